@@ -20,6 +20,18 @@ Completed = subprocess.CompletedProcess[str]
 COMMAND = Path(sys.executable).with_name("kruntimes")
 
 _TOGETHER = 4
+PLACES = ("at_import", "in_constructor", "in_hook")
+_ACTING = """
+{at_import}
+
+class {name}:
+    def __init__(self):
+        {in_constructor}
+
+    @hookimpl
+    def filter(self, pod):
+        {in_hook}
+"""
 _PRELUDE = "from kruntimes_core import *\n"
 
 
@@ -76,6 +88,16 @@ class Site:
         (self.root / f"{module}.py").write_text(_PRELUDE + source)
         self.claim(distribution, [f"{name} = {module}:{name}" for name in plugins], version=version)
         return module
+
+    def install_acting(self, name: str, place: str, statement: str, prelude: str = "") -> str:
+        """Install distribution acme with a plugin that does one thing. Returns the name of its module.
+
+        place: where it does so, one of `PLACES`. prelude: source that stands before all of it.
+        """
+        source = _ACTING
+        for one in PLACES:
+            source = source.replace(f"{{{one}}}", statement if one == place else "pass")
+        return self.install("acme", {name: prelude + source})
 
     def claim(self, distribution: str, entry_points: Iterable[str], *, version: str = "1.0") -> None:
         """Leave the metadata of a distribution with these entry points."""

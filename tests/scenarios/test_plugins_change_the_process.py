@@ -14,7 +14,7 @@ from devcluster import running
 from embedded.place import ADMINISTRATOR, embedded_place
 from kruntimes_core.testing import pod_object, run_object
 from realcluster.scheduler import Scheduler
-from tests.scenarios.site import Site, run_together
+from tests.scenarios.site import PLACES, Site, run_together
 
 PLUGIN = """
 import asyncio, decimal, faulthandler, locale, os, resource, signal, sys, tempfile, time, warnings
@@ -48,7 +48,6 @@ class {{name}}:
         if pod.name == "py-1":
             return Reject("Full")
 """
-PLACES = ("at_import", "in_constructor", "in_hook")
 CHANGES = {
     "the working directory": "os.chdir('/')",
     "a working directory that is gone": "os.chdir(tempfile.mkdtemp()); os.rmdir(os.getcwd())",

@@ -15,7 +15,7 @@ from kruntimes_core.testing import pod_object, run_object
 from realcluster.scheduler import Scheduler
 from tests.scenarios.site import Completed, Site, run_together
 
-PLUGIN = """
+PRELUDE = """
 import asyncio, atexit, multiprocessing, queue, threading
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 
@@ -26,7 +26,7 @@ def work():
     never.wait()
 
 def thread(target, **options):
-    threading.Thread(target=target, **{{"daemon": False, "name": "worker"}} | options).start()
+    threading.Thread(target=target, **{"daemon": False, "name": "worker"} | options).start()
 
 async def wait():
     await asyncio.get_running_loop().create_future()
@@ -36,17 +36,7 @@ def loop():
     loop.tasks = [loop.create_task(wait())]
     return loop
 
-{at_import}
-
-class {{name}}:
-    def __init__(self):
-        {in_constructor}
-
-    @hookimpl
-    def filter(self, pod):
-        {in_hook}
 """
-PLACES = ("at_import", "in_constructor", "in_hook")
 OF_PLUGIN = r" \(plugin Leaver of acme 1\.0\)"
 
 
@@ -101,8 +91,7 @@ SAID = r"ends without waiting any longer for (.+): let plugins end what they sta
 
 def install(folder: Path, kind: Kind) -> Site:
     site = Site(folder / "site")
-    places = dict.fromkeys(PLACES, "pass") | {kind.place: kind.statement}
-    site.install("acme", {"Leaver": PLUGIN.format(**places)})
+    site.install_acting("Leaver", kind.place, kind.statement, PRELUDE)
     return site
 
 

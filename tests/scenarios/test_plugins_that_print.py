@@ -18,7 +18,7 @@ from kruntimes_core.testing import pod_object, run_object
 from realcluster.scheduler import Scheduler
 from tests.scenarios.site import COMMAND, Completed, Site, run_together
 
-PLUGIN = """
+PRELUDE = """
 import ctypes, logging, os, subprocess, sys, threading, warnings
 
 log = logging.getLogger("acme")
@@ -32,17 +32,7 @@ class Silent(Exception):
     def __str__(self):
         raise ValueError("no text")
 
-{at_import}
-
-class {{name}}:
-    def __init__(self):
-        {in_constructor}
-
-    @hookimpl
-    def filter(self, pod):
-        {in_hook}
 """
-PLACES = ("at_import", "in_constructor", "in_hook")
 
 
 @dataclass(frozen=True)
@@ -113,8 +103,7 @@ COMMANDS = {
 def install(folder: Path, kind: Kind) -> tuple[Site, str]:
     folder.mkdir(exist_ok=True)
     site = Site(folder / "site")
-    places = dict.fromkeys(PLACES, "pass") | {kind.place: kind.statement}
-    module = site.install("acme", {"Speaker": PLUGIN.format(**places)})
+    module = site.install_acting("Speaker", kind.place, kind.statement, PRELUDE)
     return site, kind.line.replace("{module}", module)
 
 

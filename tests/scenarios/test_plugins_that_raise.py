@@ -96,23 +96,11 @@ LOADING = {
     "scheduler": "scheduler --kubeconfig {cluster}",
 }
 OF_SIGNALS = "it handles signals, which belong to the host: remove that"
-HANDLER = """
-{at_import}
-
-class {{name}}:
-    def __init__(self):
-        {in_constructor}
-
-    @hookimpl
-    def filter(self, pod):
-        {in_hook}
-"""
 
 
 def handler(folder: Path, place: str, kind: str) -> Site:
     site = Site(folder / "site")
-    places = dict.fromkeys(("at_import", "in_constructor", "in_hook"), "pass") | {place: SIGNALS[kind]}
-    site.install("acme", {"Handler": HANDLER.format(**places)})
+    site.install_acting("Handler", place, SIGNALS[kind])
     return site
 
 
