@@ -111,6 +111,12 @@ def _no_repetition(ctx: click.Context, param: click.Parameter, names: tuple[str,
     unit="PORT",
     about="The port of the API, on 127.0.0.1. Default: any free port.",
 )
+@number_option(
+    "--debug-port",
+    kind=Count(0, 65535),
+    unit="PORT",
+    about="The port of the live page and the debug pages, on 127.0.0.1. Default: any free port.",
+)
 @click.option(
     "--kubeconfig-out",
     metavar="FILE",

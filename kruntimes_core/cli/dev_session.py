@@ -6,7 +6,8 @@ import asyncio
 import os
 import signal
 import sys
-from collections.abc import Coroutine, Iterable, Iterator, Mapping
+from collections.abc import AsyncIterator, Coroutine, Iterable, Iterator, Mapping
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 from shlex import quote
@@ -16,6 +17,7 @@ from urllib.parse import urlsplit
 import click
 
 from kruntimes_core.cli.commands import Exit, require_descriptors, run_loop, stop_on_signals
+from kruntimes_core.cli.debug_pages import InForce, endpoints_of
 from kruntimes_core.cli.dev_screen import Display, Lines, LivePicture, can_be_redrawn
 from kruntimes_core.cli.options import DurationRange
 from kruntimes_core.cli.output.documents import write_json
@@ -24,6 +26,7 @@ from kruntimes_core.cli.output.text import wrapped
 from kruntimes_core.cli.plugin_output import PluginOutput, noted
 from kruntimes_core.cluster.clock import Clock, SystemClock
 from kruntimes_core.cluster.event_recorder.recorder import EventSettings
+from kruntimes_core.cluster.observability.endpoints import Endpoints, ListenAddress
 from kruntimes_core.cluster.observability.log import Level, Log
 from kruntimes_core.cluster.plugin_worker import ThreadPluginWorker
 from kruntimes_core.engine.clock import SECOND
@@ -63,6 +66,7 @@ class DevOptions:
     failure_rate: float | None
     seed: int
     port: int | None
+    debug_port: int | None
     kubeconfig_out: str | None
     config: str | None
     no_table: bool
@@ -85,30 +89,36 @@ def serve(options: DevOptions) -> Exit:
     log = Log(display.notices, clock, Level.WARNING)
     plugin_worker = ThreadPluginWorker(log)
     with PluginOutput(lambda *line: click.echo(noted(*line), file=display.notices)):
+        registry = PluginRegistry()
         placing = DevScheduling(
-            profiles=plugin_worker.build(configuration, PluginRegistry()),
+            profiles=plugin_worker.build(configuration, registry),
             plugin_worker=plugin_worker,
             engine=Settings.of(configuration),
             events=EventSettings.of(configuration),
         )
-        return run_loop(_serve(options, environment, placing, clock, display, log))
+        in_force = configuration, registry, placing.profiles
+        return run_loop(_serve(options, environment, placing, lambda: in_force, clock, display, log))
 
 
 async def _serve(
     options: DevOptions,
     environment: Mapping[str, str],
     placing: DevScheduling,
+    in_force: InForce,
     clock: Clock,
     display: Display,
     log: Log,
 ) -> Exit:
     settings, profiles = _settings(options), placing.profiles
-    async with dev_cluster(settings, placing, clock, log) as cluster:
+    async with (
+        dev_cluster(settings, placing, clock, log) as cluster,
+        _debug_address(endpoints_of(cluster.scheduler, clock, in_force, log), options) as debug,
+    ):
         path = _kubeconfig_path(options, environment, cluster)
         # Before the file exists, so that it is always removed. SIGHUP says that the terminal is gone.
         stop_on_signals(lambda _: cluster.stop(), signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
-        with kubeconfig(path, cluster.server.url):
-            for line in _introduction(cluster, path, profiles):
+        with kubeconfig(path, cluster.server.url, debug):
+            for line in _introduction(cluster, path, debug, profiles):
                 click.echo(line, file=sys.stderr if options.document else own_output())
             observer = ClusterObserver(cluster.scheduler.engine, cluster.counts, clock)
             work = cluster.run(_arrivals(options, settings), exit_when_done=options.exit_when_done)
@@ -123,6 +133,17 @@ async def _serve(
             print_note(stall_line(cluster, settings))
     succeeded = cluster.finished and cluster.counts.well
     return Exit.ANSWER_IS_NO if options.exit_when_done and not succeeded else Exit.DONE
+
+
+@asynccontextmanager
+async def _debug_address(endpoints: Endpoints, options: DevOptions) -> AsyncIterator[str]:
+    """Serve the debug pages; gives `HOST:PORT`. Raises `InputError` for a port that cannot be used."""
+    address = ListenAddress("127.0.0.1", options.debug_port or 0, "--debug-port")
+    await endpoints.open(None, None, address)
+    try:
+        yield str(replace(address, port=endpoints.listening["debug"][1]))
+    finally:
+        await endpoints.close()
 
 
 async def _show_until_done(
@@ -189,9 +210,10 @@ def _kubeconfig_path(options: DevOptions, environment: Mapping[str, str], cluste
 # What is said before and after
 
 
-def _introduction(cluster: DevCluster, path: Path, profiles: Profiles) -> Iterator[str]:
+def _introduction(cluster: DevCluster, path: Path, debug: str, profiles: Profiles) -> Iterator[str]:
     yield f"serving the Kubernetes API on {cluster.server.url}, until Ctrl-C"
     yield f"  export KUBECONFIG={quote(str(path))}"
+    yield f"  live page: http://{debug}/"
     columns = standard_output().columns
     for profile in profiles.all:
         whose = f" of profile {profile.name}" if len(profiles.all) > 1 else ""

@@ -15,10 +15,10 @@ from typing import TextIO
 
 from kruntimes_core import __version__
 from kruntimes_core.cli.commands import Exit, require_descriptors, run_loop, stop_on_signals
+from kruntimes_core.cli.debug_pages import endpoints_of, print_report
 from kruntimes_core.cli.plugin_output import PluginOutput
 from kruntimes_core.cli.process_end import ProcessEnd, Tell
 from kruntimes_core.cli.scheduler.command import SchedulerOptions
-from kruntimes_core.cli.scheduler.debug_pages import REPORT_PATH, decider_pages, print_report, report_page
 from kruntimes_core.cli.scheduler.reloading import Reloading
 from kruntimes_core.cluster.client.connection import Connection, connect, try_connection
 from kruntimes_core.cluster.client.http import HttpTransport
@@ -36,7 +36,7 @@ from kruntimes_core.cluster.leader_election.elector import (
 from kruntimes_core.cluster.leader_election.lease_lock import lease_namespace, new_identity
 from kruntimes_core.cluster.leader_election.protocol import AlwaysLeading
 from kruntimes_core.cluster.observability.endpoints import Endpoints, ListenAddress, parse_address
-from kruntimes_core.cluster.observability.http_server import CONNECTIONS, RequestProblems
+from kruntimes_core.cluster.observability.http_server import CONNECTIONS
 from kruntimes_core.cluster.observability.log import Format, Level, Log, PluginLines, log_loop_problems
 from kruntimes_core.cluster.observability.log_writer import BackgroundWriter
 from kruntimes_core.cluster.permissions import MissingPermissions, PermissionTransport
@@ -159,7 +159,7 @@ async def _serve(
             host.reload, options.config, arguments.configuration, registry, arguments.profiles, build, log
         )
         host.metrics.register_process()
-        endpoints = _endpoints(host, clock, reloading, RequestProblems(log, clock))
+        endpoints = endpoints_of(host, clock, lambda: reloading.in_force, log)
         try:
             await endpoints.open(*addresses)
             _say_started(options, connection, endpoints, log)
@@ -182,18 +182,6 @@ def _say_started(options: SchedulerOptions, connection: Connection, endpoints: E
     )
     for what, (name, port) in sorted(endpoints.listening.items()):
         log.info("listening", endpoint=what, address=ListenAddress(name, port, what))
-
-
-def _endpoints(host: Scheduler, clock: Clock, reloading: Reloading, problems: RequestProblems) -> Endpoints:
-    comparer = host.comparer
-    report = {REPORT_PATH: report_page(comparer, clock)} if comparer is not None else {}
-    return Endpoints(
-        alive=host.alive,
-        ready=host.ready,
-        metrics=host.metrics.negotiated,
-        problems=problems,
-        debug={**decider_pages(lambda: reloading.in_force), **report},
-    )
 
 
 async def _run(host: Scheduler, log: Log) -> None:

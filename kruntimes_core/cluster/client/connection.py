@@ -21,6 +21,8 @@ from kruntimes_core.model.messages import InputError
 
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 HOST, PORT = "KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"
+DEBUG_EXTENSION = "kruntimes.io/debug"
+"""The extension of a kubeconfig's context whose `address` leads to the scheduler's debug pages."""
 _ORIGIN = "in-cluster"
 # The kubelet replaces a token long before it ends; client-go looks as often.
 _TOKEN_TICKS = 10 * SECOND
@@ -60,6 +62,8 @@ class Connection:
     """Where these values were read, for errors: a context and its file, or the Pod."""
     namespace: str | None = None
     """The namespace of the Pod or of the context."""
+    debug_address: str | None = None
+    """`HOST:PORT` of the scheduler's debug pages, if the context names them."""
 
 
 class TokenFile:
@@ -164,7 +168,16 @@ async def connect_by_kubeconfig(
         proxy=choose_proxy(server, environment, found.proxy),
         origin=origin,
         namespace=chosen["context"].get("namespace"),
+        debug_address=_debug_address(chosen["context"].get("extensions")),
     )
+
+
+def _debug_address(extensions: object) -> str | None:
+    for extension in extensions if isinstance(extensions, list) else ():
+        match extension:
+            case {"name": name, "extension": {"address": str(address)}} if name == DEBUG_EXTENSION:
+                return address
+    return None
 
 
 def client_context(

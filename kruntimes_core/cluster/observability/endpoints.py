@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import errno
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from contextlib import aclosing, suppress
 from dataclasses import dataclass
 
 from aiohttp import web
 
 from kruntimes_core.cluster.observability.http_server import (
     BoundedServer,
+    RequestFunction,
     RequestProblems,
     foreign_page,
     is_loopback,
@@ -54,12 +56,30 @@ def _line(check: HealthCheck, names: bool) -> str:
 
 
 Checks = Callable[[], Sequence[HealthCheck]]
-Page = Callable[[Mapping[str, str]], tuple[str, str]]
-"""From a query to a text and its type."""
+PageContent = tuple[str | AsyncGenerator[str, None], str]
+"""A text, whole or in pieces that are sent as they come, and its media type."""
+Page = Callable[[Mapping[str, str]], PageContent | Awaitable[PageContent]]
+"""A debug page: from a query to its content. It may raise `PageError`; any other `InputError` is a 400."""
 Exposition = Callable[[str], tuple[bytes, str]]
 """From an `Accept` header to metrics and their type."""
-_Pages = Mapping[str, Callable[[web.BaseRequest], web.Response]]
+_Pages = Mapping[str, RequestFunction]
 _METHODS = ("GET", "HEAD")
+_DEBUG_HEADERS = {
+    "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self';"
+    " connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
+    "Cache-Control": "no-store",
+    "Cross-Origin-Resource-Policy": "same-origin",
+    "Referrer-Policy": "no-referrer",
+    "X-Content-Type-Options": "nosniff",
+}
+
+
+class PageError(InputError):
+    """A debug page has no answer. status: of HTTP. problem: why, in one line."""
+
+    def __init__(self, status: int, problem: str) -> None:
+        super().__init__(problem)
+        self.status = status
 
 
 class Endpoints:
@@ -118,9 +138,10 @@ class Endpoints:
         if address is None:
             return
 
-        async def answer(request: web.BaseRequest) -> web.Response:
-            refused = foreign_page(request) if "debug" in parts else ""
-            return web.Response(text=f"{refused}\n", status=403) if refused else _answer(pages, request)
+        async def answer(request: web.BaseRequest) -> web.StreamResponse:
+            if "debug" in parts and (refused := foreign_page(request) or _other_origin(request)):
+                return web.Response(text=f"{refused}\n", status=403)
+            return await _answer(pages, request)
 
         try:
             runner = await listen(BoundedServer(answer, self._problems), address.host, address.port)
@@ -132,7 +153,19 @@ class Endpoints:
         self.listening |= dict.fromkeys(parts, runner.addresses[0][:2])
 
 
-def _answer(pages: _Pages, request: web.BaseRequest) -> web.Response:
+def _other_origin(request: web.BaseRequest) -> str:
+    """Why the request counts as sent by another site, one on loopback included; empty if it does not.
+
+    A browser sends no `Origin` for an image or a script, but it sends fetch metadata. A link is allowed.
+    """
+    headers, own = request.headers, f"http://{request.host}"
+    if headers.get("Origin", own) != own:
+        return f"the Origin {headers['Origin']!r} is not this address"
+    foreign = headers.get("Sec-Fetch-Site") in ("cross-site", "same-site")
+    return "another site sent the request" if foreign and headers.get("Sec-Fetch-Dest") != "document" else ""
+
+
+async def _answer(pages: _Pages, request: web.BaseRequest) -> web.StreamResponse:
     page = pages.get(request.path)
     if page is None:
         return web.Response(text="404: Not Found\n", status=404)
@@ -140,11 +173,11 @@ def _answer(pages: _Pages, request: web.BaseRequest) -> web.Response:
         return web.Response(
             text="405: Method Not Allowed\n", status=405, headers={"Allow": ", ".join(_METHODS)}
         )
-    return page(request)
+    return await page(request)
 
 
-def _probe(checks: Checks) -> Callable[[web.BaseRequest], web.Response]:
-    def answer(request: web.BaseRequest) -> web.Response:
+def _probe(checks: Checks) -> RequestFunction:
+    async def answer(request: web.BaseRequest) -> web.Response:
         found = checks()
         status = 200 if all(check.holds for check in found) else 503
         return web.Response(text=probe_text(found, "verbose" in request.query), status=status)
@@ -161,20 +194,43 @@ def _checks_page(alive: Checks, ready: Checks) -> Page:
     return page
 
 
-def _exposition(metrics: Exposition) -> Callable[[web.BaseRequest], web.Response]:
-    def answer(request: web.BaseRequest) -> web.Response:
+def _exposition(metrics: Exposition) -> RequestFunction:
+    async def answer(request: web.BaseRequest) -> web.Response:
         body, content_type = metrics(",".join(request.headers.getall("Accept", [])))
         return web.Response(body=body, headers={"Content-Type": content_type})
 
     return answer
 
 
-def _shown(page: Page) -> Callable[[web.BaseRequest], web.Response]:
-    def answer(request: web.BaseRequest) -> web.Response:
-        text, content_type = page(request.query)
-        return web.Response(text=text, content_type=content_type)
+def _shown(page: Page) -> RequestFunction:
+    async def answer(request: web.BaseRequest) -> web.StreamResponse:
+        try:
+            content = page(request.query)
+            text, content_type = content if isinstance(content, tuple) else await content
+        except InputError as error:
+            status = error.status if isinstance(error, PageError) else 400
+            return web.Response(text=f"{error}\n", status=status, headers=_DEBUG_HEADERS)
+        if isinstance(text, str):
+            return web.Response(text=text, content_type=content_type, headers=_DEBUG_HEADERS)
+        return await _streamed(request, text, content_type)
 
     return answer
+
+
+async def _streamed(
+    request: web.BaseRequest, pieces: AsyncGenerator[str, None], content_type: str
+) -> web.StreamResponse:
+    """Send each piece before the next is made, so that a client that stops reading stops the work."""
+    response = web.StreamResponse(
+        headers={**_DEBUG_HEADERS, "Content-Type": f"{content_type}; charset=utf-8"}
+    )
+    async with aclosing(pieces):
+        with suppress(ConnectionError):  # the client has left
+            await response.prepare(request)
+            if request.method != "HEAD":
+                async for piece in pieces:
+                    await response.write(piece.encode())
+    return response
 
 
 def _same(one: ListenAddress, other: ListenAddress) -> bool:

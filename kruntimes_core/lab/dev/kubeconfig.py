@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import IO
 
+from kruntimes_core.cluster.client.connection import DEBUG_EXTENSION
 from kruntimes_core.model.messages import InputError
 
 _NAME = "kruntimes-dev"
@@ -27,7 +28,13 @@ users:
   user: {{}}
 contexts:
 - name: {name}
-  context: {{cluster: {name}, user: {name}, namespace: default}}
+  context:
+    cluster: {name}
+    user: {name}
+    namespace: default
+    extensions:
+    - name: {extension}
+      extension: {{address: "{debug_address}"}}
 """
 
 
@@ -45,13 +52,15 @@ def default_path(port: int, environment: Mapping[str, str]) -> Path:
 
 
 @contextmanager
-def kubeconfig(path: Path, url: str) -> Iterator[None]:
+def kubeconfig(path: Path, url: str, debug_address: str = "") -> Iterator[None]:
     """While it is entered, the file exists, and a lock on it tells other processes that its cluster runs.
+
+    url: of the API. debug_address: `HOST:PORT` of the debug pages, for commands such as `kruntimes why`.
 
     Raises `InputError` where it cannot be written, where the cluster of another `kruntimes dev` still runs,
     and for any other file that is not empty: a kubeconfig may hold credentials.
     """
-    text = _MARK + _TEXT.format(name=_NAME, url=url)
+    text = _MARK + _TEXT.format(name=_NAME, url=url, extension=DEBUG_EXTENSION, debug_address=debug_address)
     try:
         locked = _write(path, text)
     except OSError as error:

@@ -6,8 +6,8 @@ import json
 
 import pytest
 
+from kruntimes_core.cli.debug_pages import decider_pages
 from kruntimes_core.cli.scheduler.command import SchedulerOptions
-from kruntimes_core.cli.scheduler.debug_pages import decider_pages
 from kruntimes_core.cli.scheduler.serve import addresses_of
 from kruntimes_core.framework.configuration import (
     Configuration,

@@ -12,7 +12,10 @@ from kruntimes_core.cli.output.table import table
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.dry_run.comparer import DryRunComparer
 from kruntimes_core.cluster.dry_run.report import report_document
-from kruntimes_core.cluster.observability.endpoints import Page
+from kruntimes_core.cluster.observability.endpoints import Endpoints, Page
+from kruntimes_core.cluster.observability.http_server import RequestProblems
+from kruntimes_core.cluster.observability.log import Log
+from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 from kruntimes_core.framework.configuration import (
     Configuration,
     Profiles,
@@ -24,6 +27,33 @@ from kruntimes_core.framework.plugin_registry import PluginRegistry
 
 REPORT_PATH = "/dry-run"
 _HEADINGS = ("KIND", "PLUGIN", "REASON", "RUNS", "CLEAR", "LAST")
+InForce = Callable[[], tuple[Configuration, PluginRegistry, Profiles]]
+"""Gives the present configuration, its plugins, and the profiles built from it."""
+_TextPage = Callable[[Mapping[str, str]], tuple[str, str]]
+
+
+def endpoints_of(host: Scheduler, clock: Clock, in_force: InForce, log: Log) -> Endpoints:
+    """The probes, metrics and debug pages of a scheduler, not yet listening."""
+    return Endpoints(
+        alive=host.alive,
+        ready=host.ready,
+        metrics=host.metrics.negotiated,
+        problems=RequestProblems(log, clock),
+        debug=debug_pages(host, clock, in_force),
+    )
+
+
+def debug_pages(host: Scheduler, clock: Clock, in_force: InForce) -> dict[str, Page]:
+    """The debug pages by path, for `kruntimes scheduler` and `kruntimes dev`."""
+    pages: dict[str, Page] = {
+        **decider_pages(in_force),
+    }
+    if host.comparer is not None:
+        pages[REPORT_PATH] = report_page(host.comparer, clock)
+    return pages
+
+
+# The report of a dry run
 
 
 def print_report(comparer: DryRunComparer, clock: Clock, form: str) -> None:
@@ -35,13 +65,13 @@ def print_report(comparer: DryRunComparer, clock: Clock, form: str) -> None:
         print_lines(report_lines(document, screen), screen)
 
 
-def report_page(comparer: DryRunComparer, clock: Clock) -> Page:
+def report_page(comparer: DryRunComparer, clock: Clock) -> _TextPage:
     """The report as a page: a table, or JSON with `?output=json`."""
 
     def page(query: Mapping[str, str]) -> tuple[str, str]:
         document = _document(comparer, clock)
         if query.get("output") == "json":
-            return _json(document)
+            return json_page(document)
         return "\n".join(report_lines(document, Screen())) + "\n", "text/plain"
 
     return page
@@ -73,22 +103,20 @@ def _row(one: Mapping[str, Any]) -> tuple[object, ...]:
 # What decides
 
 
-def decider_pages(in_force: Callable[[], tuple[Configuration, PluginRegistry, Profiles]]) -> dict[str, Page]:
-    """Pages of the configuration and of the plugins by which Runs are placed now, as documents.
-
-    in_force: the configuration, its plugins, and the profiles built from it; called for each request.
-    """
+def decider_pages(in_force: InForce) -> dict[str, _TextPage]:
+    """Pages of the configuration and of the plugins by which Runs are placed now, as documents."""
 
     def configuration(_: object) -> tuple[str, str]:
         now, registry, _profiles = in_force()
-        return _json(effective_document(now, registry))
+        return json_page(effective_document(now, registry))
 
     def plugins(_: object) -> tuple[str, str]:
         now, registry, profiles = in_force()
-        return _json(plugins_document(describe_plugins(now, registry, decides=profiles)))
+        return json_page(plugins_document(describe_plugins(now, registry, decides=profiles)))
 
     return {"/configuration": configuration, "/plugins": plugins}
 
 
-def _json(document: Any) -> tuple[str, str]:
+def json_page(document: Any) -> tuple[str, str]:
+    """A document as the content of a page."""
     return json.dumps(document, indent=2, default=str) + "\n", "application/json"
