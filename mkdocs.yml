@@ -67,6 +67,7 @@ nav:
       - reference/events.md
       - reference/chart.md
       - reference/rights.md
+      - reference/cluster-access.md
   - Explanation:
       - explanation/ideas.md
       - explanation/cycle.md

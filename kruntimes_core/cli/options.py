@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
+from functools import wraps
 from math import isfinite
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 import click
 
@@ -88,6 +89,62 @@ class NameType(click.ParamType[str]):
 
 
 NAMESPACE = NameType(63, "namespace name")
+
+
+class ClusterOptions(NamedTuple):
+    """Which cluster a command reads, and where its scheduler is. None: the default."""
+
+    kubeconfig: str | None = None
+    context: str | None = None
+    lease_namespace: str | None = None
+    debug_address: str | None = None
+    """`HOST:PORT`."""
+
+
+def kubeconfig_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    """`--kubeconfig` and `--context`, as the argument `cluster: ClusterOptions` of a command."""
+
+    @click.option(
+        "--kubeconfig",
+        metavar="FILE",
+        help="How to reach the cluster. Default: $KUBECONFIG, else ~/.kube/config, else as a Pod of it.",
+    )
+    @click.option(
+        "--context", metavar="NAME", help="The context of the kubeconfig. Default: the current one."
+    )
+    @wraps(command)
+    def with_cluster(**options: Any) -> Any:
+        cluster = ClusterOptions(*(options.pop(name, None) for name in ClusterOptions._fields))
+        return command(cluster=cluster, **options)
+
+    return with_cluster
+
+
+def cluster_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Like `kubeconfig_options`, and with the options that lead to the scheduler's debug pages."""
+    lease_namespace = click.option(
+        "--lease-namespace",
+        type=NAMESPACE,
+        metavar="NAME",
+        help="The namespace of the scheduler and its Lease. Default: search for the Lease.",
+    )
+    debug_address = click.option(
+        "--debug-address",
+        metavar="HOST:PORT",
+        callback=_host_and_port,
+        help="Ask the scheduler at this address. Default: forward a port to the leader with kubectl.",
+    )
+    return kubeconfig_options(lease_namespace(debug_address(command)))
+
+
+def _host_and_port(ctx: click.Context, param: click.Parameter, text: str | None) -> str | None:
+    """Also takes `:PORT`, and the URL that `kruntimes dev` prints."""
+    if text is None:
+        return None
+    match = re.fullmatch(r"(?:http://)?(\[[0-9a-fA-F:]+\]|[\w.-]*):([0-9]{1,5})/?", text, re.ASCII)
+    if match is None or not 0 < int(match[2]) < 2**16:
+        raise click.BadParameter(f"{text!r} is not a valid address: write it as 127.0.0.1:8082")
+    return f"{match[1] or '127.0.0.1'}:{match[2]}"
 
 
 DurationRange = tuple[float, float]

@@ -4,16 +4,24 @@ from __future__ import annotations
 
 import gc
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import datetime
+from functools import partial
 from shlex import quote
 from typing import TYPE_CHECKING
 
 import click
 
 from kruntimes_core.cli.commands import Exit, UnlimitedCalls, with_time_limit
-from kruntimes_core.cli.options import CONFIG, FORMS, NAMESPACE, output_option
+from kruntimes_core.cli.options import (
+    CONFIG,
+    FORMS,
+    NAMESPACE,
+    ClusterOptions,
+    kubeconfig_options,
+    output_option,
+)
 from kruntimes_core.cli.output.screen import follow, note_waiting, print_note, print_notes, standard_output
 from kruntimes_core.cli.plugin_output import PluginCommand
 from kruntimes_core.model.messages import InputError
@@ -51,10 +59,15 @@ class FilesByOption(PluginCommand):
     "filenames",
     metavar="FILE",
     multiple=True,
-    required=True,
     help="YAML or JSON manifests: a file, a folder (its *.yaml, *.yml and *.json), or - for standard input."
     " May be given many times.",
 )
+@click.option(
+    "--live",
+    is_flag=True,
+    help="Plan the objects of a cluster instead of files: those of the context's namespace, or of -n or -A.",
+)
+@kubeconfig_options
 @click.option(
     "-n",
     "--namespace",
@@ -67,7 +80,7 @@ class FilesByOption(PluginCommand):
     "-A",
     "--all-namespaces",
     is_flag=True,
-    help="Show all namespaces, which is the default, and always name them. Not together with -n.",
+    help="Show all namespaces, which is the default for files, and always name them. Not together with -n.",
 )
 @click.option(
     "--now",
@@ -91,6 +104,8 @@ class FilesByOption(PluginCommand):
 def plan(
     *,
     filenames: tuple[str, ...],
+    live: bool,
+    cluster: ClusterOptions,
     namespace: str | None,
     all_namespaces: bool,
     now: str | None,
@@ -101,11 +116,12 @@ def plan(
 ) -> Exit:
     """Show what the scheduler would decide for the Runs in FILE.
 
-    FILE is what "kubectl get runs,pods,persistentworkspaces -A -o yaml" prints. Nothing is read from a
-    cluster, and nothing is written to one.
+    FILE is what "kubectl get runs,pods,persistentworkspaces -A -o yaml" prints. With --live the command
+    lists these objects itself. It never writes to a cluster.
 
     Exit codes: 0 every pending Run got an answer, 1 a Run waits or fails, 2 bad input or a broken plugin.
     """
+    _check_source(filenames, live, cluster)
     if all_namespaces and namespace is not None:
         raise click.UsageError("-n and -A exclude each other: choose one")
     if explain and form == "name":
@@ -116,13 +132,14 @@ def plan(
     from kruntimes_core.cli import plan_output
 
     with _without_garbage_collection():
-        reading, planner, calls = _planned(filenames, namespace, now, config)
+        read = partial(_read_live, cluster, all_namespaces) if live else partial(_read, filenames)
+        reading, planner, calls = _planned(read, namespace, now, config)
         decisions = list(planner.decision_documents(explain=False))
     states = planner.pod_states
     stale = list(plan_output.stale(states))
     outage = states is not None and states.outage
     print_notes(stale if outage else ())
-    print_notes(plan_output.absent(reading.world, namespace))
+    print_notes(() if live else plan_output.absent(reading.world, namespace))
     print_notes(plan_output.skipped(reading.skipped))
     plan_output.show(
         planner.head(),
@@ -146,8 +163,17 @@ def plan(
     return Exit.ANSWER_IS_NO if any(made["outcome"] in _NO for made in decisions) else Exit.DONE
 
 
+def _check_source(filenames: Sequence[str], live: bool, cluster: ClusterOptions) -> None:
+    if live and filenames:
+        raise click.UsageError("-f and --live exclude each other: choose one")
+    if not live and not filenames:
+        raise click.UsageError("nothing to plan: give -f FILE, or --live")
+    if not live and any(cluster):
+        raise click.UsageError("--kubeconfig and --context are for --live: leave them out with -f")
+
+
 def _planned(
-    filenames: Sequence[str], namespace: str | None, now: str | None, config: str | None
+    read: Callable[[str | None], Reading], namespace: str | None, now: str | None, config: str | None
 ) -> tuple[Reading, Planner, AttendedCalls | UnlimitedCalls]:
     """What was read, the planner that has planned it, and how its plugins are called.
 
@@ -162,7 +188,7 @@ def _planned(
     given = _given_time(now)
     configuration = configuration_from(config)
     # Plugins may change the working directory, the limit of recursion and more: all is read before.
-    reading = _read(filenames, namespace)
+    reading = read(namespace)
     registry = PluginRegistry()
     calls = with_time_limit(registry.current)
     profiles = calls.call(lambda: build_profiles(configuration, registry))
@@ -199,6 +225,17 @@ def _given_time(text: str | None) -> datetime | None:
     if moment is None:
         raise InputError(f"--now {text!r} is not a valid RFC 3339 time: write it as in 2026-01-02T03:04:05Z")
     return moment
+
+
+def _read_live(cluster: ClusterOptions, all_namespaces: bool, namespace: str | None) -> Reading:
+    from kruntimes_core.cli.cluster_access import ClusterAccess
+
+    with ClusterAccess(cluster) as access:
+        namespace = None if all_namespaces else namespace or access.namespace
+        reading = access.read(namespace)
+    if namespace and not reading.world.runs:
+        print_note(f"the namespace {namespace} has no Runs: choose another with -n, or all with -A")
+    return reading
 
 
 def _read(filenames: Sequence[str], namespace: str | None) -> Reading:

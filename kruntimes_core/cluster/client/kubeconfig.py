@@ -132,6 +132,11 @@ class KubeconfigCredentials:
         return InputError(f"kubeconfig: {where}{self._paths} cannot be used: {_bounded(problem)}")
 
 
+def has_default_kubeconfig(environment: Mapping[str, str]) -> bool:
+    """Whether $KUBECONFIG is set, or ~/.kube/config exists."""
+    return bool(environment.get("KUBECONFIG")) or os.path.exists(os.path.expanduser(_DEFAULT))
+
+
 def existing_files(path: str | None, environment: Mapping[str, str]) -> str:
     """The kubeconfig files that exist, joined as in $KUBECONFIG. Raises `InputError` for none.
 

@@ -63,6 +63,7 @@ Page = Callable[[Mapping[str, str]], PageContent | Awaitable[PageContent]]
 Exposition = Callable[[str], tuple[bytes, str]]
 """From an `Accept` header to metrics and their type."""
 _Pages = Mapping[str, RequestFunction]
+NO_SUCH_PAGE = "404: Not Found\n"
 _METHODS = ("GET", "HEAD")
 _DEBUG_HEADERS = {
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self';"
@@ -168,7 +169,7 @@ def _other_origin(request: web.BaseRequest) -> str:
 async def _answer(pages: _Pages, request: web.BaseRequest) -> web.StreamResponse:
     page = pages.get(request.path)
     if page is None:
-        return web.Response(text="404: Not Found\n", status=404)
+        return web.Response(text=NO_SUCH_PAGE, status=404)
     if request.method not in _METHODS:
         return web.Response(
             text="405: Method Not Allowed\n", status=405, headers={"Allow": ", ".join(_METHODS)}

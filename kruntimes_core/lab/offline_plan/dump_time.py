@@ -69,6 +69,8 @@ class DumpTime:
     heartbeat: datetime | None = None
     """The newest lastProbeTime of a Runtime Pod."""
     newest: NewestObject | None = None
+    taken: datetime | None = None
+    """The moment itself, where it is known."""
 
     def outlived_by(self, limit: int) -> NewestObject | None:
         """The newest object, if all heartbeats had ended before it. limit: of a fresh one's age, in ticks."""
@@ -79,6 +81,8 @@ class DumpTime:
 
     def at(self, limit: int) -> datetime | None:
         """The time to judge heartbeats and delays at; None when no object tells one. limit: in ticks."""
+        if self.taken is not None:
+            return self.taken
         if self.heartbeat is not None and self.outlived_by(limit) is None:
             return self.heartbeat
         return self.newest.at if self.newest is not None else None

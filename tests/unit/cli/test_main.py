@@ -74,7 +74,7 @@ def test_help_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
         (["plugins", "lst"], "no such command 'lst': did you mean list? (see kruntimes plugins --help)"),
         (["frob"], "no such command 'frob': known are bench, config, dev, plan, "),
         (["--frob"], "no such option '--frob' (see kruntimes --help)"),
-        (["plan"], "missing option '-f' / '--filename' (see kruntimes plan --help)"),
+        (["plan"], "nothing to plan: give -f FILE, or --live (see kruntimes plan --help)"),
         (["plan", "-f"], "option '-f' requires an argument (see kruntimes"),
         (
             ["plan", "a b.yaml"],

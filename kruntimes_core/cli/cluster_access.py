@@ -1,0 +1,164 @@
+"""How commands read a cluster: the debug pages of its leader, or its live objects. Nothing is written."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import ExitStack, closing
+from functools import cached_property
+from http.client import HTTPConnection, HTTPException
+from typing import Any, Self, TypeVar
+from urllib.parse import urlencode
+
+from kruntimes_core import __version__
+from kruntimes_core.cli.options import ClusterOptions
+from kruntimes_core.cli.port_forward import port_forward
+from kruntimes_core.cluster.client.connection import Connection, connect, connect_by_kubeconfig
+from kruntimes_core.cluster.client.errors import ApiFailure
+from kruntimes_core.cluster.client.http import HttpTransport
+from kruntimes_core.cluster.client.kubeconfig import has_default_kubeconfig
+from kruntimes_core.cluster.client.transport import ReadOnlyTransport, Transport
+from kruntimes_core.cluster.clock import SystemClock
+from kruntimes_core.cluster.leader_election.leader_lookup import (
+    LeaderLookup,
+    LeaderPod,
+    SchedulerUnreachableError,
+)
+from kruntimes_core.cluster.observability.endpoints import NO_SUCH_PAGE, PageError
+from kruntimes_core.lab.offline_plan.live_objects import read_live
+from kruntimes_core.lab.offline_plan.manifest_reader import Reading
+from kruntimes_core.model.messages import InputError
+
+__all__ = ["ClusterAccess", "PageError", "SchedulerUnreachableError"]
+
+T = TypeVar("T")
+_PAGE_SECONDS = 60.0
+_LONGEST_PROBLEM = 500
+
+
+class ClusterAccess:
+    """A context manager that connects when it is first used, and ends its port-forward at the exit.
+
+    Each method raises `InputError` for a kubeconfig that cannot be used.
+    """
+
+    def __init__(self, options: ClusterOptions) -> None:
+        self._options = options
+        self._environment = dict(os.environ)  # plugins may change it
+        self._clock = SystemClock()
+        self._runner = asyncio.Runner(loop_factory=asyncio.SelectorEventLoop)
+        self._forwarding = ExitStack()
+        self._address: str | None = None
+        self.leader: LeaderPod | None = None
+        """The Pod to which a port is forwarded now."""
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.disconnect()
+        self._runner.close()
+
+    @property
+    def namespace(self) -> str:
+        """The namespace of the context, else `default`."""
+        if self._options.debug_address and not self._has_kubeconfig:
+            return "default"
+        return self._connection.namespace or "default"
+
+    def read(self, namespace: str | None) -> Reading:
+        """The live objects of a namespace (None: of all), as input of a plan. Raises `InputError`."""
+        try:
+            return self._with_api(lambda transport: read_live(transport, namespace, self._clock))
+        except ApiFailure as failure:
+            raise InputError(f"{failure} ({self._connection.origin})") from failure
+
+    def get(self, path: str, query: Mapping[str, str] | None = None) -> Any:
+        """The JSON document of a debug page of the leader.
+
+        Raises `PageError` as the page raised it, and `SchedulerUnreachableError`; after that one, the next
+        call looks for the leader again.
+        """
+        address = self.address()
+        try:
+            return _document(address, path, query or {})
+        except (OSError, HTTPException, UnicodeError) as error:
+            who = f"the leader {self.leader}" if self.leader else f"the scheduler at {address}"
+            why = getattr(error, "strerror", None) or str(error).strip()
+            self.disconnect()
+            raise SchedulerUnreachableError(
+                f"cannot read {path} of {who}: {why[:1].lower()}{why[1:]}"
+            ) from error
+
+    def address(self, local_port: int = 0) -> str:
+        """`HOST:PORT` of the leader's debug pages. Raises `SchedulerUnreachableError`.
+
+        local_port: where a new port-forward listens; 0 for any free port.
+        """
+        if self._address is None:
+            self._address = (
+                self._options.debug_address or self._address_of_context or self._forward(local_port)
+            )
+        return self._address
+
+    def find_leader(self) -> LeaderPod:
+        """The Pod that holds the Lease now. Raises `SchedulerUnreachableError`."""
+        namespaces = self._options.lease_namespace, self.namespace
+        return self._with_api(lambda transport: LeaderLookup(transport, self._clock).find(*namespaces))
+
+    def disconnect(self) -> None:
+        """End the port-forward, if there is one."""
+        self._forwarding.close()
+        self._address = self.leader = None
+
+    def _forward(self, local_port: int) -> str:
+        leader = self.find_leader()
+        given = {"kubeconfig": self._options.kubeconfig, "context": self._options.context}
+        options = [f"--{name}={value}" for name, value in given.items() if value]
+        address = self._forwarding.enter_context(port_forward(leader, options, self._environment, local_port))
+        self.leader = leader
+        return address
+
+    @property
+    def _address_of_context(self) -> str | None:
+        return None if self._options.lease_namespace else self._connection.debug_address
+
+    @property
+    def _has_kubeconfig(self) -> bool:
+        return self._options.kubeconfig is not None or has_default_kubeconfig(self._environment)
+
+    @cached_property
+    def _connection(self) -> Connection:
+        # As in kubectl, which must reach the same cluster, a kubeconfig comes before a Pod's ServiceAccount.
+        way = connect_by_kubeconfig if self._has_kubeconfig else connect
+        return self._runner.run(
+            way(self._options.kubeconfig, self._options.context, self._environment, self._clock)
+        )
+
+    def _with_api(self, read: Callable[[Transport], Awaitable[T]]) -> T:
+        async def connected(connection: Connection) -> T:
+            async with HttpTransport(
+                connection, user_agent=f"kruntimes/{__version__}", connections=1
+            ) as http:
+                return await read(ReadOnlyTransport(http))
+
+        return self._runner.run(connected(self._connection))
+
+
+def _document(address: str, path: str, query: Mapping[str, str]) -> Any:
+    with closing(HTTPConnection(address, timeout=_PAGE_SECONDS)) as connection:
+        connection.request("GET", f"{path}?{urlencode(query)}")
+        response = connection.getresponse()
+        text = response.read().decode(errors="replace")
+    if text == NO_SUCH_PAGE:
+        raise HTTPException("there is no such page: name the debug port, or upgrade the scheduler")
+    if response.status != 200 and response.headers.get_content_type() == "text/plain":
+        raise PageError(response.status, " ".join(text.split())[:_LONGEST_PROBLEM])
+    if response.status != 200 or response.headers.get_content_type() != "application/json":
+        raise HTTPException(f"the answer ({response.status}) is not a scheduler's: name the debug port")
+    try:
+        return json.loads(text)
+    except ValueError as error:
+        raise HTTPException("the answer is not JSON") from error

@@ -1,0 +1,91 @@
+"""Runs `kubectl port-forward` to the leader's debug port, for as long as a command needs it."""
+
+from __future__ import annotations
+
+import re
+import signal
+import subprocess
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+
+from kruntimes_core.cluster.leader_election.leader_lookup import LeaderPod, SchedulerUnreachableError
+
+START_SECONDS = 15.0
+_LISTENING = re.compile(r"Forwarding from (127\.0\.0\.1:[0-9]+) ")
+_LAST_WORDS_SECONDS = 1.0
+
+
+@contextmanager
+def port_forward(
+    pod: LeaderPod, options: Sequence[str], environment: Mapping[str, str], local_port: int = 0
+) -> Iterator[str]:
+    """Gives `HOST:PORT` on loopback, which leads to the Pod's debug port. Raises `SchedulerUnreachableError`.
+
+    options, environment: of kubectl. local_port: 0 for any free port.
+    """
+    target = [f"--namespace={pod.namespace}", f"pod/{pod.name}", f"{local_port or ''}:{pod.debug_port}"]
+    try:
+        process = subprocess.Popen(  # noqa: S603 - no shell, and the Pod's name was checked
+            ["kubectl", "port-forward", *options, "--address=127.0.0.1", *target],  # noqa: S607 - the user's
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            env=environment,
+            errors="replace",
+        )
+    except OSError as error:
+        why = "is not on the PATH" if isinstance(error, FileNotFoundError) else f"fails ({error.strerror})"
+        raise SchedulerUnreachableError(f"kubectl {why}: install it to reach the leader {pod}") from error
+    output = _KubectlOutput(process)
+    try:
+        with _ended_by_signals(process):
+            output.settled.wait(START_SECONDS)
+            if not output.address:
+                raise SchedulerUnreachableError(
+                    f"kubectl cannot forward to the leader {pod}: {output.problem}"
+                )
+            yield output.address
+    finally:
+        process.kill()
+        process.wait()
+        output.join(_LAST_WORDS_SECONDS)
+
+
+class _KubectlOutput(threading.Thread):
+    """Reads to the end: kubectl prints a line for each connection, and would block on a full pipe."""
+
+    def __init__(self, process: subprocess.Popen[str]) -> None:
+        super().__init__(name="kubectl port-forward", daemon=True)
+        self._process = process
+        self.settled = threading.Event()
+        """Set when kubectl listens, or has ended."""
+        self.address = ""
+        self.problem = "it does not answer"
+        self.start()
+
+    def run(self) -> None:
+        with self._process:
+            for line in self._process.stdout or ():
+                if listening := _LISTENING.match(line):
+                    self.address = listening[1]
+                    self.settled.set()
+                self.problem = line.strip().removeprefix("error: ") or self.problem
+        self.settled.set()
+
+
+@contextmanager
+def _ended_by_signals(process: subprocess.Popen[str]) -> Iterator[None]:
+    """A signal that ends this process at once must not leave a port open that shows all namespaces."""
+
+    def end(number: int, _: object) -> None:
+        process.kill()
+        signal.signal(number, signal.SIG_DFL)
+        signal.raise_signal(number)
+
+    with ExitStack() as stack:
+        if threading.current_thread() is threading.main_thread():
+            for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
+                if signal.getsignal(number) is signal.SIG_DFL:
+                    stack.callback(signal.signal, number, signal.signal(number, end))
+        yield

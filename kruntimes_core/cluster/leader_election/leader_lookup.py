@@ -1,0 +1,142 @@
+"""Finds the leader from outside: the Lease names its Pod, and the Pod's arguments name its debug port."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+
+from pydantic_core import from_json
+
+from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind, refused, status_of, unavailable
+from kruntimes_core.cluster.client.resources import LEASE, LEASES, PODS, ApiResource
+from kruntimes_core.cluster.client.transport import Call, Transport, TransportError
+from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.leader_election.lease_lock import Json, Lease
+from kruntimes_core.model.messages import InputError
+
+USUAL_NAMESPACE = "kruntimes-system"
+"""Where the manifests and the documentation install the scheduler."""
+_CALL_SECONDS = 10.0
+_POD_NAME = re.compile(r"[a-z0-9][-a-z0-9.]{0,252}", re.ASCII)
+_DEBUG_PORT = re.compile(r"-debug-bind-address[= ](?:\S*:([0-9]{1,5}))?", re.ASCII)
+
+
+class SchedulerUnreachableError(InputError):
+    """The debug pages of the leader cannot be reached. `str()` says why and what to do, in one line."""
+
+
+@dataclass(frozen=True, slots=True)
+class LeaderPod:
+    """The Pod of a scheduler that holds a Lease."""
+
+    namespace: str
+    name: str
+    debug_port: int
+    """On the Pod's loopback; 0 if its arguments name none."""
+
+    def __str__(self) -> str:
+        return f"{self.namespace}/{self.name}"
+
+
+class LeaderLookup:
+    """Reads Leases and Pods to find the leader."""
+
+    def __init__(self, transport: Transport, clock: Clock) -> None:
+        self._transport = transport
+        self._clock = clock
+
+    async def find(self, lease_namespace: str | None, own_namespace: str) -> LeaderPod:
+        """The one leader, which has a debug port. Raises `SchedulerUnreachableError`.
+
+        lease_namespace: None searches all namespaces or, without the right to do so, `USUAL_NAMESPACE` and
+        `own_namespace`.
+        """
+        try:
+            leases = await (
+                self._lease_in(lease_namespace) if lease_namespace else self._search(own_namespace)
+            )
+            # An installation that was removed leaves its Lease behind, but not its Pod.
+            pods = [pod for lease in leases if (pod := await self._holder(lease))]
+        except ApiFailure as failure:
+            raise SchedulerUnreachableError(str(failure)) from failure
+        if problem := _problem(leases, pods, lease_namespace):
+            raise SchedulerUnreachableError(problem)
+        return pods[0]
+
+    async def _search(self, own_namespace: str) -> list[Lease]:
+        try:
+            listed = await self._read(LEASES, None, LEASE)
+        except ApiFailure as failure:
+            if failure.kind is not FailureKind.FORBIDDEN:
+                raise
+            return await self._lease_in(USUAL_NAMESPACE, own_namespace)
+        return [Lease(item) for item in listed.get("items") or ()]
+
+    async def _lease_in(self, *namespaces: str) -> list[Lease]:
+        """The first Lease of these namespaces. A failure counts only if no Lease is found."""
+        failures = []
+        for namespace in namespaces:
+            try:
+                if found := await self._read(LEASES, namespace, LEASE):
+                    return [Lease(found)]
+            except ApiFailure as failure:
+                failures.append(failure)
+        if failures:
+            raise failures[0]
+        return []
+
+    async def _holder(self, lease: Lease) -> LeaderPod | None:
+        # An identity begins with the host name, which in a Pod is the Pod's name.
+        namespace, name = _namespace(lease), lease.holder.partition("_")[0]
+        pod = await self._read(PODS, namespace, name) if _POD_NAME.fullmatch(name) else None
+        return LeaderPod(namespace, name, debug_port(pod)) if pod else None
+
+    async def _read(self, resource: ApiResource, namespace: str | None, name: str) -> Json:
+        """One object, empty if it is missing; without a namespace, the list of all objects of that name."""
+        verb, title = ("get", f"{resource.title} in {namespace}") if namespace else ("list", resource.title)
+        call = Call(
+            method="GET",
+            path=resource.path(namespace, name if namespace else None),
+            query=() if namespace else (("fieldSelector", f"metadata.name={name}"),),
+            timeout_seconds=_CALL_SECONDS,
+        )
+        try:
+            response = await self._transport.request(call)
+            if response.status not in (200, 404):
+                raise refused(status_of(response, self._clock.now().wall), verb, title)
+            return dict(from_json(response.body)) if response.status == 200 else {}
+        except TransportError as error:
+            raise unavailable(verb, title, error) from error
+        except (ValueError, TypeError) as error:
+            raise unavailable(verb, title, "the answer is not an object") from error
+
+
+def debug_port(pod: Json) -> int:
+    """The port of the last `--debug-bind-address` among the arguments of a Pod; 0 for none."""
+    containers = pod["spec"]["containers"]
+    words = [word for one in containers for key in ("command", "args") for word in one.get(key) or ()]
+    ports = _DEBUG_PORT.findall(" ".join(words))
+    return int(ports[-1] or 0) if ports else 0
+
+
+def _problem(leases: list[Lease], pods: list[LeaderPod], lease_namespace: str | None) -> str:
+    if not leases:
+        where = f" in {lease_namespace}" if lease_namespace else ""
+        return f"found no Lease of a scheduler{where}: give --lease-namespace or --debug-address"
+    if not pods:
+        lease = max(leases, key=lambda lease: str(lease.spec.get("renewTime")))
+        if not lease.holder:
+            return f"no scheduler holds the Lease in {_namespace(lease)}: check that a scheduler runs"
+        return (
+            f"the Lease in {_namespace(lease)} is held by {lease.holder}, which is not a Pod there:"
+            " check that a scheduler runs, or give --debug-address"
+        )
+    if len(pods) > 1:
+        return f"several schedulers lead ({', '.join(map(str, pods))}): choose one with --lease-namespace"
+    if not pods[0].debug_port:
+        return f"the leader {pods[0]} has no debug port: set debug.port in the chart, or --debug-bind-address"
+    return ""
+
+
+def _namespace(lease: Lease) -> str:
+    return str(lease.object["metadata"]["namespace"])

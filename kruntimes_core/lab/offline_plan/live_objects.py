@@ -1,0 +1,63 @@
+"""From the live objects of a cluster to the input of a plan, by the lists that the scheduler itself reads."""
+
+from __future__ import annotations
+
+from collections import Counter
+from datetime import UTC, datetime
+from email.utils import parsedate_to_datetime
+from typing import Any
+
+from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind
+from kruntimes_core.cluster.client.resources import PODS, RUNS, WORKSPACES, ApiResource
+from kruntimes_core.cluster.client.transport import Call, Transport, TransportError
+from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.informers.event_handler import resource_event_handlers
+from kruntimes_core.cluster.informers.lister_watcher import ListerWatcher
+from kruntimes_core.lab.offline_plan.dump_time import DumpTime
+from kruntimes_core.lab.offline_plan.manifest_reader import Reading, Unreadable
+from kruntimes_core.lab.offline_plan.planner import PlanInput
+from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.run import Phase, RunObservation
+
+_CALL_SECONDS = 10.0
+
+
+async def read_live(transport: Transport, namespace: str | None, clock: Clock) -> Reading:
+    """List the Runs, workspaces and Runtime Pods of a namespace (None: of all). Raises `ApiFailure`.
+
+    It needs the verb `list` in that namespace alone; for workspaces only if a Pending Run names one.
+    """
+    handlers = resource_event_handlers(Decoder(), [namespace] if namespace else None, lambda _: None)
+    listers = {handler.resource: ListerWatcher(transport, handler, clock) for handler in handlers}
+
+    async def listed(resource: ApiResource, *empty_if: FailureKind) -> tuple[Any, ...]:
+        try:
+            return (await listers[resource].list()).observations
+        except ApiFailure as failure:
+            if failure.kind not in empty_if:
+                raise
+            return ()
+
+    runs: tuple[RunObservation, ...] = await listed(RUNS)
+    needed = any(seen.run.workspace and seen.phase is Phase.PENDING for seen in runs)
+    workspaces = await listed(WORKSPACES, FailureKind.MISSING, *(() if needed else [FailureKind.FORBIDDEN]))
+    # Pods come last, right after the time: their heartbeats must not age while a long list of Runs is read.
+    time = DumpTime(taken=await _server_time(transport) or clock.now().wall)
+    pods = await listed(PODS)
+    return Reading(
+        world=PlanInput(runs=runs, pods=pods, workspaces=workspaces, time=time),
+        unreadable=tuple(
+            Unreadable(seen, "the cluster") for seen in runs if seen.invalid and seen.invalid.unreadable
+        ),
+        skipped=Counter(),
+        namespaces=frozenset({seen.run.namespace for seen in runs} | {seen.pod.namespace for seen in pods}),
+    )
+
+
+async def _server_time(transport: Transport) -> datetime | None:
+    """The API server's time, if it tells it: by a laptop's wrong clock, every heartbeat would be stale."""
+    try:
+        response = await transport.request(Call(method="GET", path="/version", timeout_seconds=_CALL_SECONDS))
+        return parsedate_to_datetime(response.headers.get("date", "")).astimezone(UTC)
+    except (TransportError, ValueError):
+        return None

@@ -1,0 +1,263 @@
+"""Commands reach the leader or read live objects: on the embedded API server, with a script as kubectl."""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import shutil
+from collections.abc import AsyncIterator, Iterator, Mapping
+from contextlib import asynccontextmanager
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+from threads import in_thread
+
+from embedded.api import Site, new_api
+from embedded.bodies import lease_body, namespace_body, pod_body, run_body
+from embedded.place import serving
+from kruntimes_core.cli import port_forward
+from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError
+from kruntimes_core.cli.debug_pages import json_page
+from kruntimes_core.cli.main import main
+from kruntimes_core.cli.options import ClusterOptions
+from kruntimes_core.cluster.client.resources import LEASE
+from kruntimes_core.cluster.clock import SystemClock
+from kruntimes_core.cluster.leader_election.leader_lookup import debug_port
+from kruntimes_core.cluster.observability.endpoints import Endpoints, ListenAddress, PageContent
+from kruntimes_core.cluster.observability.http_server import RequestProblems
+from kruntimes_core.cluster.observability.log import Log
+from kruntimes_core.engine.clock import Now
+from kruntimes_core.lab.dev.kubeconfig import kubeconfig
+from kruntimes_core.testing import pod_object
+from kruntimes_core.testing.access_rules import AccessRules, PolicyRule
+
+SYSTEM = "kruntimes-system"
+STAY = f"exec {shutil.which('sleep')} 60"
+
+
+def echo(query: Mapping[str, str]) -> PageContent:
+    if "missing" in query:
+        raise PageError(404, "no such Run")
+    return json_page(dict(query))
+
+
+@asynccontextmanager
+async def debug_address() -> AsyncIterator[str]:
+    problems = RequestProblems(Log(io.StringIO(), SystemClock()), SystemClock())
+    endpoints = Endpoints(
+        alive=list, ready=list, metrics=lambda _: (b"", ""), problems=problems, debug={"/plugins": echo}
+    )
+    await endpoints.open(None, None, ListenAddress("127.0.0.1", 0, ""))
+    try:
+        yield f"127.0.0.1:{endpoints.listening['debug'][1]}"
+    finally:
+        await endpoints.close()
+
+
+class Workstation:
+    """A user of the namespace team-a, with a kubeconfig and a kubectl that leads to `address`."""
+
+    def __init__(self, folder: Path, address: str) -> None:
+        self.folder, self.address, self.api = folder, address, new_api()
+        self.access = AccessRules({"token": "user"}, {})
+        self.allow("get list", "*")
+        self.kubectl(f"echo 'Forwarding from {address} -> 8082'; {STAY}")
+        for name in (SYSTEM, "other"):
+            self.create("namespaces", "", namespace_body(name))
+
+    def allow(self, verbs: str, resources: str, namespaces: str = "") -> None:
+        rule = PolicyRule(*(frozenset(words.split()) for words in (verbs, "*", resources, "", namespaces)))
+        self.access.rules = {"user": [rule]}
+
+    def kubectl(self, script: str) -> None:
+        (self.folder / "kubectl").write_text(f'#!/bin/sh\necho $$ "$@" >> {self.folder}/calls\n{script}\n')
+        (self.folder / "kubectl").chmod(0o755)
+
+    def calls(self) -> list[list[str]]:
+        """The process ID and the arguments of each kubectl."""
+        return [line.split() for line in (self.folder / "calls").read_text().splitlines()]
+
+    def create(self, plural: str, namespace: str, body: dict[str, Any]) -> None:
+        self.api.create(self.api.resources.named(plural), namespace, body)
+
+    def scheduler(
+        self, namespace: str = SYSTEM, holder: str = "host-0_1f", debug: str = "127.0.0.1:8082"
+    ) -> None:
+        container = {"name": "host", "image": "host", "args": [f"--debug-bind-address={debug}"]}
+        for name in ("host-0", "host-1"):
+            self.create("pods", namespace, pod_body(name, spec={"containers": [container]}, labels={}))
+        self.create("leases", namespace, lease_body(LEASE, holderIdentity=holder))
+
+    def runtime_pod(self, heartbeat_age: int = 0) -> None:
+        self.create("pods", "team-a", pod_body())
+        status = pod_object(probed_at=datetime.now(UTC) - timedelta(seconds=heartbeat_age))["status"]
+        Site(self.api, "pods").merge("py-0", {"status": status}, "status")
+
+
+@pytest.fixture
+def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Workstation]:
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
+    with in_thread(debug_address()) as address:
+        here = Workstation(tmp_path, address)
+        with serving(here.api, authorizer=here.access) as server:
+            (tmp_path / "config").write_text(
+                "current-context: c\n"
+                "contexts: [{name: c, context: {cluster: c, user: u, namespace: team-a}}]\n"
+                f"clusters: [{{name: c, cluster: {{server: '{server.url}'}}}}]\n"
+                "users: [{name: u, user: {token: token}}]\n"
+            )
+            yield here
+
+
+def leader(**options: str) -> str:
+    """The leader that answers, or why none does."""
+    with ClusterAccess(ClusterOptions(**options)) as access:
+        try:
+            assert access.get("/plugins", {"a": "b&c"}) == {"a": "b&c"}
+        except SchedulerUnreachableError as error:
+            return str(error)
+        return str(access.leader or access.address())
+
+
+def test_one_port_forward_serves_all_pages_and_ends_with_the_command(here: Workstation) -> None:
+    here.scheduler("other", "host-1_1f")
+    with ClusterAccess(ClusterOptions(context="c")) as access:
+        assert (access.get("/plugins"), access.namespace) == ({}, "team-a")
+        with pytest.raises(PageError, match="no such Run") as refused:
+            access.get("/plugins", {"missing": ""})
+    assert refused.value.status == 404
+    [[process, *arguments]] = here.calls()
+    assert (
+        " ".join(arguments)
+        == "port-forward --context=c --address=127.0.0.1 --namespace=other pod/host-1 :8082"
+    )
+    with pytest.raises(ProcessLookupError):
+        os.kill(int(process), 0)
+
+
+@pytest.mark.parametrize("namespace", [SYSTEM, "team-a"])
+def test_rights_in_the_schedulers_namespace_are_enough(here: Workstation, namespace: str) -> None:
+    here.scheduler(namespace)
+    here.allow("get", "leases pods", namespace)
+    assert leader() == f"{namespace}/host-0"
+
+
+def test_the_lease_of_a_removed_installation_is_ignored_and_two_leaders_need_a_choice(
+    here: Workstation,
+) -> None:
+    here.scheduler("team-a", "gone_1f")
+    here.scheduler()
+    assert leader() == f"{SYSTEM}/host-0"
+    here.scheduler("other")
+    assert leader().startswith(f"several schedulers lead ({SYSTEM}/host-0, other/host-0)")
+    assert leader(lease_namespace="other") == "other/host-0"
+
+
+@pytest.mark.parametrize(
+    ("scheduler", "reason"),
+    [
+        (None, "found no Lease"),
+        ({"holder": ""}, "no scheduler holds the Lease"),
+        ({"holder": "laptop_1f"}, "held by laptop_1f, which is not a Pod"),
+        ({"holder": "../pods/host-0"}, "which is not a Pod"),
+        ({"debug": "0"}, "has no debug port: set debug.port"),
+    ],
+)
+def test_a_leader_that_cannot_be_found(
+    here: Workstation, scheduler: dict[str, str] | None, reason: str
+) -> None:
+    if scheduler is not None:
+        here.scheduler(**scheduler)
+    assert reason in leader()
+
+
+def test_a_leader_that_cannot_be_reached(here: Workstation, monkeypatch: pytest.MonkeyPatch) -> None:
+    here.scheduler()
+    here.kubectl("echo 'error: cannot create pods/portforward' >&2; exit 1")
+    assert leader() == f"kubectl cannot forward to the leader {SYSTEM}/host-0: cannot create pods/portforward"
+    here.kubectl(f"echo 'Forwarding from 127.0.0.1:1 -> 8082'; {STAY}")
+    assert leader() == f"cannot read /plugins of the leader {SYSTEM}/host-0: connection refused"
+    here.kubectl(STAY)
+    monkeypatch.setattr(port_forward, "START_SECONDS", 0.01)
+    assert leader().endswith("it does not answer")
+    (here.folder / "kubectl").unlink()
+    assert leader().startswith("kubectl is not on the PATH")
+    here.allow("list", "runs pods", "team-a")
+    assert leader().startswith(f"cannot get leases.coordination.k8s.io in {SYSTEM}: forbidden")
+
+
+def test_an_address_needs_no_api_server_and_dev_names_its_own(here: Workstation) -> None:
+    (here.folder / "config").unlink()
+    assert leader(debug_address=here.address) == here.address
+    with kubeconfig(here.folder / "config", "http://127.0.0.1:1", here.address):
+        assert leader() == here.address
+
+
+def test_a_page_that_an_older_scheduler_lacks_is_not_a_missing_run(here: Workstation) -> None:
+    with (
+        ClusterAccess(ClusterOptions(debug_address=here.address)) as access,
+        pytest.raises(SchedulerUnreachableError, match="upgrade"),
+    ):
+        access.get("/answer")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "port"),
+    [
+        ("", 0),
+        ("-debug-bind-address [::1]:9 --v=1", 9),
+        ("--debug-bind-address=:1 --debug-bind-address=0 --a=:2", 0),
+    ],
+)
+def test_the_last_argument_names_the_port(arguments: str, port: int) -> None:
+    assert debug_port({"spec": {"containers": [{}, {"args": arguments.split()}]}}) == port
+
+
+# Live objects
+
+
+def planned(capsys: pytest.CaptureFixture[str], *arguments: str) -> dict[str, str]:
+    main(["plan", "--live", "-o", "json", *arguments])
+    return {
+        made["run"]: made["pod"] or made["reason"]
+        for made in json.loads(capsys.readouterr().out)["decisions"]
+    }
+
+
+def test_plan_live_chooses_namespaces_as_kubectl_does(
+    here: Workstation, capsys: pytest.CaptureFixture[str]
+) -> None:
+    here.runtime_pod()
+    here.create("runs", "team-a", run_body("ours"))
+    here.create("runs", "other", run_body("theirs"))
+    assert planned(capsys, "-A") == {"ours": "py-0", "theirs": "NoRuntimePods"}
+    assert planned(capsys, "-n", "other") == {"theirs": "NoRuntimePods"}
+    here.allow("list", "runs pods", "team-a")
+    assert planned(capsys) == {"ours": "py-0"}
+    here.create("runs", "team-a", run_body("pinned", spec={"workspace": {"name": "w"}}))
+    assert main(["plan", "--live"]) == 2
+    assert "cannot list persistentworkspaces.kruntimes.io in team-a: forbidden" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("age", "placed"), [(0, True), (3_600, False)])
+def test_plan_live_judges_heartbeats_by_the_servers_clock(
+    here: Workstation,
+    capsys: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
+    age: int,
+    placed: bool,
+) -> None:
+    monkeypatch.setattr(SystemClock, "now", lambda _: Now(datetime.now(UTC) + timedelta(days=1), 0))
+    here.runtime_pod(age)
+    here.create("runs", "team-a", run_body())
+    assert (planned(capsys) == {"r1": "py-0"}) == placed
+
+
+@pytest.mark.parametrize("arguments", ["--live -f x", "-f x --context c"])
+def test_files_and_a_cluster_exclude_each_other(arguments: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["plan", *arguments.split()]) == 2
+    assert "--live" in capsys.readouterr().err
