@@ -1,5 +1,10 @@
-"""What tests of the host and of plugins are made with: short ways to values and to API objects."""
+"""The testing kit: a cluster in virtual time, and short ways to values and to API objects.
 
+Only `fixtures` needs pytest, and only `strategies` needs hypothesis.
+"""
+
+from kruntimes_core.framework.profile import PluginError
+from kruntimes_core.model.messages import InputError
 from kruntimes_core.testing.builders import (
     make_affinity,
     make_pod,
@@ -9,6 +14,7 @@ from kruntimes_core.testing.builders import (
     make_workspace,
     matching,
 )
+from kruntimes_core.testing.cluster import Cluster, Placement
 from kruntimes_core.testing.objects import (
     affinity_object,
     condition_object,
@@ -19,6 +25,10 @@ from kruntimes_core.testing.objects import (
 )
 
 __all__ = [
+    "Cluster",
+    "InputError",
+    "Placement",
+    "PluginError",
     "affinity_object",
     "condition_object",
     "make_affinity",

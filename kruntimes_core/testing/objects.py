@@ -159,6 +159,7 @@ def pod_object(
     uid: str | None = None,
     version: str = "1",
     labels: Mapping[str, str] | None = None,
+    annotations: Mapping[str, str] | None = None,
     runtime: str = RUNTIME,
     capacity: Mapping[str, str | int] | None = None,
     phase: str = "Running",
@@ -173,7 +174,8 @@ def pod_object(
     capacity: resource name to quantity (a text, or a whole number), advertised as annotations; none unless
     given.
     """
-    annotations = {
+    check_texts("annotations", mapping("annotations", annotations))
+    annotations = dict(annotations or {}) | {
         CAPACITY_PREFIX + resource: _quantity(resource, amount)
         for resource, amount in mapping("capacity", capacity).items()
     }

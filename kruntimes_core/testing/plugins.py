@@ -1,15 +1,70 @@
-"""Plugins out of plain functions, and plugins that are watched, for tests of a host."""
+"""Plugins for tests: built from a name or a class, made out of plain functions, or watched."""
 
 from __future__ import annotations
 
 import inspect
+import sys
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
+from functools import lru_cache
 from typing import Any
 
-from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles
+from kruntimes_core.framework.configuration import SUPPLIED, Configuration, Profiles, build_profiles
+from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.framework.profile import ActivePlugin, Hook, Profile, wrap_hooks
+from kruntimes_core.model.pod import RuntimePod, Unavailability
+from kruntimes_core.model.run import Request
+
+
+def find_plugin(plugin: object) -> tuple[PluginRegistry, str]:
+    """The registry of a plugin, and its name there. plugin: a name, or what an entry point could name."""
+    if isinstance(plugin, str):
+        return _installed(*sys.path), plugin
+    registry, name = PluginRegistry(()), getattr(plugin, "__name__", type(plugin).__name__)
+    registry.register(name, plugin)
+    return registry, name
+
+
+@lru_cache(maxsize=1)
+def _installed(*path: str) -> PluginRegistry:
+    """Remembered for a `sys.path`, because reading all metadata takes longer than a test."""
+    return PluginRegistry()
+
+
+def build_alone(
+    registry: PluginRegistry, name: str, arguments: Mapping[str, Any] | None = None, weight: int = 1
+) -> ActivePlugin:
+    """Build one plugin as a scheduler would. Raises `InputError` where a scheduler would refuse it."""
+    entry = {"name": name, "weight": weight, "arguments": dict(arguments or {})}
+    alone = {"plugins": {"disabled": ["*"], "enabled": [entry]}, "allowNoCapacityFilter": True}
+    return build_profiles(Configuration.model_validate(alone), registry).all[0].plugins[0]
+
+
+def active_plugin(
+    plugin: object, arguments: Mapping[str, Any] | None = None, weight: int = 1
+) -> ActivePlugin:
+    """Find and build a plugin, unless it is built already."""
+    return (
+        plugin if isinstance(plugin, ActivePlugin) else build_alone(*find_plugin(plugin), arguments, weight)
+    )
+
+
+def supplied_plugins() -> list[ActivePlugin]:
+    """New instances of the supplied plugins that are installed, in their order.
+
+    The tests of a plugin need only `kruntimes-core`: a missing RuntimePodAvailability gets a stand-in.
+    """
+    registry = _installed(*sys.path)
+    built = [build_alone(registry, name) for name in SUPPLIED if name in registry.names]
+    if SUPPLIED[0] in registry.names:
+        return built
+    reasons = ["InsufficientCapacity", *Unavailability]
+    return [fake_plugin(SUPPLIED[0], reasons=reasons, prefilter=lambda request: request, filter=_fit), *built]
+
+
+def _fit(pod: RuntimePod, state: Request) -> Reject | None:
+    return None if pod.available and pod.fits(state) else Reject(pod.unavailable or "InsufficientCapacity")
 
 
 def fake_plugin(

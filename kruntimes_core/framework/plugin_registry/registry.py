@@ -159,6 +159,20 @@ class PluginRegistry:
             raise outcome.with_traceback(None)
         return outcome
 
+    def register(self, name: str, value: object) -> None:
+        """Add a class, module or object that is imported already, as a test has it. Raises `LoadError`."""
+        claim = DiscoveredPlugin(name, "module", getattr(value, "__module__", name))
+        try:
+            declaration, hooks = check_plugin(value)
+        except InvalidPlugin as invalid:
+            raise LoadError(name, claim.origin, str(invalid)) from invalid
+        if not inspect.isclass(value):
+            declaration = replace(declaration, arguments=None)
+        self._discovered[name] = (claim,)
+        self._loaded[name] = LoadedPlugin(
+            name, claim.distribution, claim.version, claim.origin, value, declaration, hooks, None
+        )
+
     def error(self, name: str) -> LoadError | None:
         """Why `name` cannot be loaded, or None. Loads it."""
         try:

@@ -22,8 +22,10 @@ from kruntimes_core.engine.clock import SECOND, Now, ticks
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.engine.engine import Engine, Settings
 from kruntimes_core.engine.events import Event
-from kruntimes_core.engine.plugin_work import BatchRetryWork, Runners, Work, WorkResult
+from kruntimes_core.engine.plugin_work import BatchRetryWork, Runners, UnreserveWork, Work, WorkResult
 from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.framework.profile import PluginError
+from kruntimes_core.framework.runtime import PluginFailure
 from kruntimes_core.lab.apiserver.storage import Change
 from kruntimes_core.model.snapshot import Pods
 from kruntimes_core.testing.builders import NAMESPACE, RUNTIME
@@ -149,6 +151,7 @@ class Host(SimulatedCluster):
         """How often each kind of work was done."""
         self.watches = Watches(self.server, self.tell)
         self._write_faults: defaultdict[str, deque[WriteFault]] = defaultdict(deque)
+        self._unreserve_errors: list[PluginError] = []
         self._ticks = 0
         self._timers: list[tuple[int, int, Callable[[], object]]] = []
         """Actions sorted by their time in ticks; those with equal times in the order in which they were set.
@@ -237,6 +240,8 @@ class Host(SimulatedCluster):
             self.works["PlanWork"] += len(result)
         else:
             self.works[type(work).__name__] += 1
+        if isinstance(work, UnreserveWork) and isinstance(result, PluginFailure):
+            self._unreserve_errors.append(result.error)
         self.engine.finish(work, result, self.now)
 
     def work(self) -> None:
@@ -292,6 +297,11 @@ class Host(SimulatedCluster):
     def cycles(self) -> int:
         """The number of plans so far."""
         return self.works["PlanWork"]
+
+    def take_unreserve_errors(self) -> list[PluginError]:
+        """The failures of `unreserve` since the last call. No decision shows them."""
+        errors, self._unreserve_errors = self._unreserve_errors, []
+        return errors
 
     def writes(self, name: str) -> list[Write]:
         """The writes for the Runs of a name that were handed to the transport."""

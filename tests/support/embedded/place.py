@@ -6,12 +6,11 @@ from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
 from typing import Any
 
-from threads import in_thread
-
 from embedded.api import new_api
 from kruntimes_core.lab.apiserver.http.embedded import EmbeddedServer, new_server
 from kruntimes_core.lab.apiserver.server import ApiServer
 from kruntimes_core.testing.access_rules import AccessRules, PolicyRule
+from kruntimes_core.testing.api_server import in_thread
 from realcluster.client import Reachable
 
 ADMINISTRATOR, HOST = "token-of-the-administrator", "token-of-the-host"

@@ -12,10 +12,10 @@ from pathlib import Path
 
 import trustme
 from aiohttp import ClientError, ClientResponse, ClientSession, ClientTimeout, TCPConnector, web
-from threads import in_thread
 from virtual.calls import target_of
 
 from faultproxy.faults import Disturbance, Fault, Match, Request
+from kruntimes_core.testing.api_server import in_thread
 from realcluster.servers import Cluster
 
 _HOST = "127.0.0.1"

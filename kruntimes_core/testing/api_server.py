@@ -1,0 +1,106 @@
+"""The embedded API server on a thread of its own, for tests that talk HTTP to it and are not async."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import threading
+from collections.abc import AsyncIterator, Iterator
+from concurrent.futures import Future
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, closing, contextmanager
+from dataclasses import dataclass
+from http import HTTPStatus
+from http.client import HTTPConnection
+from pathlib import Path
+from typing import TypeVar
+
+from kruntimes_core.lab.apiserver.http.embedded import EmbeddedServer
+from kruntimes_core.lab.dev.kubeconfig import kubeconfig
+from kruntimes_core.testing.builders import NAMESPACE
+from kruntimes_core.testing.objects import API_VERSION, Object
+
+T = TypeVar("T")
+
+_SECONDS = 20
+_GROUPS = {
+    "Namespace": "api/v1",
+    "Pod": "api/v1",
+    "Event": "apis/events.k8s.io/v1",
+    "Lease": "apis/coordination.k8s.io/v1",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class ServedApi:
+    """A running API server. url: its address on loopback. kubeconfig: a file that leads any client to it.
+
+    The methods raise `ValueError` with the server's message if the server refuses a request.
+    """
+
+    url: str
+    kubeconfig: Path
+
+    def create(self, obj: Object) -> Object:
+        """Create an object, and then write its status if it has one. Returns it with the server's UID."""
+        metadata = {key: value for key, value in obj["metadata"].items() if key != "resourceVersion"}
+        path = _path(obj["kind"], metadata.get("namespace", NAMESPACE))
+        made = self._request("POST", path, obj | {"metadata": metadata})
+        # Every new object is Pending. To write that again could undo the bind of a fast scheduler.
+        if obj.get("status") in (None, {"phase": "Pending"}):
+            return made
+        return self._request("PATCH", f"{path}/{made['metadata']['name']}/status", {"status": obj["status"]})
+
+    def get(self, kind: str, name: str, namespace: str = NAMESPACE) -> Object:
+        """Read an object. kind: as in a manifest, such as `Run`."""
+        return self._request("GET", f"{_path(kind, namespace)}/{name}")
+
+    def _request(self, method: str, path: str, body: Object | None = None) -> Object:
+        media_type = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        with closing(HTTPConnection(self.url.removeprefix("http://"), timeout=_SECONDS)) as connection:
+            connection.request(method, path, json.dumps(body) if body else None, {"Content-Type": media_type})
+            response = connection.getresponse()
+            text = response.read().decode()
+        answer: Object = json.loads(text) if text.startswith("{") else {"message": text.strip()}
+        if response.status >= HTTPStatus.BAD_REQUEST:
+            raise ValueError(f"{method} {path}: {response.status}: {answer['message']}")
+        return answer
+
+
+def _path(kind: str, namespace: str) -> str:
+    namespaces = f"/{_GROUPS.get(kind, f'apis/{API_VERSION}')}/namespaces"
+    return namespaces if kind == "Namespace" else f"{namespaces}/{namespace}/{kind.lower()}s"
+
+
+@contextmanager
+def serve_api(folder: Path) -> Iterator[ServedApi]:
+    """A server with the CRDs and the namespace `team-a`, until the block ends. folder: for its kubeconfig."""
+
+    @asynccontextmanager
+    async def served() -> AsyncIterator[ServedApi]:
+        async with EmbeddedServer() as server:
+            yield ServedApi(server.url, folder / "kubeconfig")
+
+    with in_thread(served()) as api, kubeconfig(api.kubeconfig, api.url):
+        api.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}})
+        yield api
+
+
+@contextmanager
+def in_thread(server: AbstractAsyncContextManager[T]) -> Iterator[T]:
+    """Enter a server on a loop in a thread, and leave it there at the end of the block."""
+    started: Future[tuple[T, asyncio.AbstractEventLoop]] = Future()
+    ended = asyncio.Event()
+
+    async def serve() -> None:
+        async with server as entered:
+            started.set_result((entered, asyncio.get_running_loop()))
+            await ended.wait()
+
+    thread = threading.Thread(target=asyncio.run, args=(serve(),), daemon=True)
+    thread.start()
+    entered, loop = started.result(_SECONDS)
+    try:
+        yield entered
+    finally:
+        loop.call_soon_threadsafe(ended.set)
+        thread.join(_SECONDS)

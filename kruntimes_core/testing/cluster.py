@@ -1,0 +1,324 @@
+"""A cluster for the tests of a plugin: the real engine and API server, on one thread, in virtual time."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import cached_property
+from http import HTTPStatus
+from itertools import count
+from typing import Any, TypedDict, Unpack
+
+from kruntimes_core.engine.api_calls import Refused, Write, WriteAnswer
+from kruntimes_core.engine.decisions import Decision, candidates_document
+from kruntimes_core.framework.profile import PluginError
+from kruntimes_core.framework.runtime import Runner
+from kruntimes_core.model.messages import did_you_mean
+from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.selectors import Affinity, AffinityTerm
+from kruntimes_core.testing.builders import NAMESPACE, RUNTIME
+from kruntimes_core.testing.harness import PODS, RUNS, Host, apply
+from kruntimes_core.testing.objects import Object, affinity_object, term_object, time_text
+from kruntimes_core.testing.plugins import active_plugin, profiles_of, supplied_plugins
+
+
+class RunFields(TypedDict, total=False):
+    """What a test may say about a new Run; the names and defaults are those of `make_run`."""
+
+    labels: Mapping[str, str]
+    annotations: Mapping[str, str]
+    request: Mapping[str, int | str]
+    affinity: Affinity
+    workspace: str | None
+    runtime: str
+    namespace: str
+
+
+@dataclass(frozen=True)
+class Placement:
+    """A Run at one moment: `phase`, `pod` and `message` of its status, and the last decision's `reason`."""
+
+    run: str
+    phase: str
+    pod: str | None
+    reason: str | None
+    message: str
+    _decision: Decision | None = field(repr=False, compare=False)
+
+    @property
+    def rejections(self) -> dict[str, str]:
+        """The reason for which each Pod was rejected, by the name of the Pod."""
+        return {one["pod"]: one["reason"] for one in self._candidates if one["reason"]}
+
+    @property
+    def scores(self) -> dict[str, dict[str, int]]:
+        """The normalized scores (0..100, before weights) of the feasible Pods: by plugin, then by Pod."""
+        scores: dict[str, dict[str, int]] = {}
+        for one in self._candidates:
+            for plugin, score in one["scores"].items():
+                scores.setdefault(plugin, {})[one["pod"]] = score["normalized"]
+        return scores
+
+    @cached_property
+    def _candidates(self) -> list[dict[str, Any]]:
+        return candidates_document(self._decision, Runner) if self._decision is not None else []
+
+
+class Cluster:
+    """Pods, Runs and a scheduler with the supplied plugins. Other plugins take part once they are enabled.
+
+    After each change, except `submit`, the scheduler decides all that it can. So these methods raise
+    `PluginError` if a plugin fails, and `AssertionError` if a Pod is oversold or a Run bound twice. A name
+    stands for one Run or Pod, whatever its namespace: an unknown name raises `LookupError`, and a name that
+    is taken `ValueError`.
+    """
+
+    def __init__(self, *, reuse: bool = True) -> None:
+        """reuse: False makes the host call the hooks for each decision, instead of reusing their answers."""
+        self._plugins = {plugin.name: plugin for plugin in supplied_plugins()}
+        self._host = Host(profiles_of(*self._plugins.values()), reuse=reuse)
+        self._host.engine.journal.listeners.append(self._decided)
+        self._namespaces: dict[str, dict[str, str]] = {RUNS: {}, PODS: {}}
+        self._decisions: dict[str, Decision] = {}
+        self._errors: list[PluginError] = []
+        self._numbers = count(1)
+
+    # Plugins
+
+    def enable(self, plugin: object, *, arguments: Mapping[str, Any] | None = None, weight: int = 1) -> None:
+        """Add a plugin after the others, or replace the one of its name.
+
+        plugin: the name of an installed plugin; or a class, a module or an object with hooks. arguments,
+        weight: as in a configuration. Raises `InputError` with the line that the scheduler would print.
+        """
+        built = active_plugin(plugin, arguments, weight)
+        ordering = self._host.engine.profiles.queue_plugin
+        if "queue_key" in built.hooks and ordering is not None and ordering.name != built.name:
+            raise ValueError(
+                f"{ordering.name} orders the queue already, and a host has one: disable it first"
+            )
+        self._plugins[built.name] = built
+        self._reload()
+
+    def disable(self, name: str) -> None:
+        """Remove a plugin, such as `LeastLoaded`. A plugin that is not enabled stays so."""
+        self._plugins.pop(name, None)
+        self._reload()
+
+    # Pods and workspaces
+
+    def pods(
+        self,
+        *names: str,
+        runs: int = 2,
+        capacity: Mapping[str, int | str] | None = None,
+        labels: Mapping[str, str] | None = None,
+        annotations: Mapping[str, str] | None = None,
+        ready: bool = True,
+        node: str = "node-1",
+        runtime: str = RUNTIME,
+        namespace: str = NAMESPACE,
+    ) -> None:
+        """Add Runtime Pods with room for `runs` Runs each. capacity: further resources, as `{"gpu": 1}`."""
+        for name in names:
+            self._host.pod(
+                name,
+                uid=self._new_uid(PODS, name, namespace),
+                runs=runs,
+                capacity=capacity or {},
+                labels=labels,
+                annotations=annotations,
+                ready=ready,
+                node=node,
+                runtime=runtime,
+                namespace=namespace,
+            )
+        self.settle()
+
+    def label_pod(self, name: str, labels: Mapping[str, str | None]) -> None:
+        """Set labels of a Pod; None removes a label."""
+        self._label(PODS, name, labels)
+
+    def set_ready(self, name: str, ready: bool) -> None:
+        """Set the condition Ready of a Pod."""
+        self._host.ready(name, ready, self._namespace(PODS, name))
+        self.settle()
+
+    def delete_pod(self, name: str) -> None:
+        """Delete a Pod. Its Runs stay active until they end; a new Pod may take its name."""
+        self._host.delete(name, self._namespace(PODS, name), PODS)
+        del self._namespaces[PODS][name]
+        self.settle()
+
+    def workspace(
+        self, name: str, *, pod: str | None = None, runtime: str = RUNTIME, namespace: str = NAMESPACE
+    ) -> None:
+        """Add or change a PersistentWorkspace: Bound to `pod`, or Pending without one."""
+        phase = "Pending" if pod is None else "Bound"
+        self._host.workspace(name, bound_pod=pod, phase=phase, runtime=runtime, namespace=namespace)
+        self.settle()
+
+    # Runs
+
+    def place(self, name: str, **fields: Unpack[RunFields]) -> Placement:
+        """Add a Pending Run, and return what the scheduler made of it."""
+        self.submit(name, **fields)
+        return self.run(name)
+
+    def submit(self, *names: str, **fields: Unpack[RunFields]) -> None:
+        """Add Pending Runs to the queue. The scheduler decides at the next call other than `submit`."""
+        for name in names:
+            self._add_run(name, **fields)
+
+    def running(self, *names: str, on: str, **fields: Unpack[RunFields]) -> None:
+        """Add Runs that already run on the Pod `on`. No plugin is asked."""
+        pod = self.pod(on)
+        fields = {"namespace": pod.namespace, "runtime": pod.runtime, **fields}
+        for name in names:
+            self._add_run(name, pod, **fields)
+        self.settle()
+
+    def label_run(self, name: str, labels: Mapping[str, str | None]) -> None:
+        """Set labels of a Run; None removes a label."""
+        self._label(RUNS, name, labels)
+
+    def end(self, *names: str) -> None:
+        """End Runs as Succeeded, which frees their room."""
+        self.settle()
+        for name in names:
+            self._host.end(name, self._namespace(RUNS, name))
+        self.settle()
+
+    def refuse_bind(self, name: str) -> None:
+        """Make the API server refuse the next bind of a Run, which need not exist yet.
+
+        The host calls `unreserve` with `bound=False`, and tries the Run again after its backoff.
+        """
+        self._host.disturb(name, _refuse_bind)
+
+    # Time
+
+    def settle(self) -> None:
+        """Let the scheduler decide all that it can, without any time passing."""
+        __tracebackhide__ = True
+        self._host.settle()
+        errors = [*self._errors, *self._host.take_unreserve_errors()]
+        self._errors.clear()
+        if errors:
+            raise errors[0] from errors[0].__context__
+
+    def advance(self, seconds: float) -> None:
+        """Let virtual time pass: backoffs end, `retry_at` comes, and the Pods send their heartbeats."""
+        if seconds < 0:
+            raise ValueError(f"time cannot go back: advance by 0 seconds or more, not {seconds}")
+        self._host.advance(seconds)
+        self.settle()
+
+    # Questions
+
+    @property
+    def now(self) -> datetime:
+        """The virtual time. It begins at 2026-01-02 03:04:05 UTC."""
+        return self._host.now.wall
+
+    def run(self, name: str) -> Placement:
+        """Where a Run is now, or why it waits."""
+        self.settle()
+        status, decision = self._host.status(name, self._namespace(RUNS, name)), self._decisions.get(name)
+        reason = decision.reason if decision is not None else None
+        pod, message = status.get("assignedPod"), status.get("message", "")
+        return Placement(name, status["phase"], pod, reason, message, decision)
+
+    def pod(self, name: str) -> RuntimePod:
+        """A Pod as hooks see it now, with its usage and targets."""
+        self.settle()
+        namespace = self._namespace(PODS, name)
+        runtime = self._host.server.get(PODS, namespace, name)["metadata"]["labels"]["runtime"]
+        return self._host.pods(namespace, runtime)[name]
+
+    @property
+    def placed(self) -> list[str]:
+        """The Runs that the scheduler has bound so far, in that order; those that ended included."""
+        self.settle()
+        return [write.name for write in self._host.server.accepted if _is_bind(write)]
+
+    @property
+    def waiting(self) -> list[str]:
+        """The Runs that are Pending now, in order of arrival."""
+        self.settle()
+        runs = self._namespaces[RUNS].items()
+        return [name for name, namespace in runs if self._host.status(name, namespace)["phase"] == "Pending"]
+
+    # Inside
+
+    def _reload(self) -> None:
+        self._host.engine.reload(profiles_of(*self._plugins.values()), self._host.now)
+        self.settle()
+
+    def _decided(self, decision: Decision) -> None:
+        self._decisions[decision.run.name] = decision
+        if decision.error is not None:
+            self._errors.append(decision.error)
+
+    def _add_run(self, name: str, on: RuntimePod | None = None, /, **fields: Unpack[RunFields]) -> None:
+        for unknown in fields.keys() - RunFields.__annotations__.keys():
+            raise TypeError(f"a Run has no {unknown!r}{did_you_mean(unknown, RunFields.__annotations__)}")
+        annotations = dict(fields.pop("annotations", {}))
+        self._host.run(
+            name,
+            uid=self._new_uid(RUNS, name, fields.get("namespace", NAMESPACE)),
+            pod=on and on.name,
+            pod_uid=on and on.uid,
+            requests=fields.pop("request", None),
+            affinity=_affinity_object(fields.pop("affinity", Affinity())) or None,
+            metadata={"creationTimestamp": time_text(self.now), "annotations": annotations},
+            **dict(fields),
+        )
+
+    def _label(self, kind: str, name: str, labels: Mapping[str, str | None]) -> None:
+        patch = {"metadata": {"labels": dict(labels)}}
+        self._host.server.change(kind, self._namespace(kind, name), name, patch)
+        self.settle()
+
+    def _new_uid(self, kind: str, name: str, namespace: str) -> str:
+        if name in self._namespaces[kind]:
+            raise ValueError(f"the cluster already has a {kind} {name!r}: give each its own name")
+        self._namespaces[kind][name] = namespace
+        return f"uid-{name}-{next(self._numbers)}"
+
+    def _namespace(self, kind: str, name: str) -> str:
+        known = self._namespaces[kind]
+        if name not in known:
+            raise LookupError(f"the cluster has no {kind} {name!r}{did_you_mean(name, known)}")
+        return known[name]
+
+
+def _is_bind(write: Write) -> bool:
+    return bool(write.body["status"].get("assignedPod"))
+
+
+def _refuse_bind(host: Host, write: Write) -> WriteAnswer:
+    """A fault that lets waiting texts through until the bind comes."""
+    if _is_bind(write):
+        return Refused(HTTPStatus.FORBIDDEN)
+    host.disturb(write.name, _refuse_bind)
+    return apply(host, write)
+
+
+def _affinity_object(affinity: Affinity) -> Object:
+    return affinity_object(
+        required=[_term_object(term) for term in affinity.required],
+        required_anti=[_term_object(term) for term in affinity.required_anti],
+        preferred=[(one.weight, _term_object(one.term)) for one in affinity.preferred],
+        preferred_anti=[(one.weight, _term_object(one.term)) for one in affinity.preferred_anti],
+    )
+
+
+def _term_object(term: AffinityTerm) -> Object:
+    return term_object(
+        expressions=[
+            {"key": one.key, "operator": one.operator.value, "values": sorted(one.values)}
+            for one in term.selector.requirements
+        ]
+    )
