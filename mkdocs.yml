@@ -22,6 +22,7 @@ nav:
       - how-to/install-in-a-cluster.md
       - how-to/add-plugins-in-a-cluster.md
       - how-to/monitor.md
+      - how-to/try-a-plugin-file.md
       - how-to/write-a-filter.md
       - how-to/write-a-scorer.md
       - how-to/keep-state.md

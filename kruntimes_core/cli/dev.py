@@ -10,6 +10,7 @@ import click
 from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.options import (
     CONFIG,
+    PLUGIN,
     TABLE_OR_DOCUMENT,
     Count,
     DurationType,
@@ -123,12 +124,14 @@ def _no_repetition(ctx: click.Context, param: click.Parameter, names: tuple[str,
     help="Where to write the kubeconfig. Default: a file in $XDG_RUNTIME_DIR, else in the cache folder.",
 )
 @CONFIG
+@PLUGIN
 @click.option("--no-table", is_flag=True, help="Print a line from time to time, on a terminal too.")
 @output_option(TABLE_OR_DOCUMENT, "json: only one document, at the end, on standard output.")
 def dev(**options: object) -> Exit:
     """Run the scheduler on a simulated cluster, in one process.
 
-    The command serves the Kubernetes API for kubectl on 127.0.0.1. Ctrl-C ends it.
+    The command serves the Kubernetes API for kubectl on 127.0.0.1. Ctrl-C ends it. When you save a file
+    of --plugin, the command loads it again.
 
     Exit codes: 0 it was stopped, or every Run succeeded, 1 with --exit-when-done a Run did not succeed, 2 it
     cannot start.

@@ -65,6 +65,10 @@ class Display:
         """Show one. Raises: `BrokenPipeError` when the output has lost its reader."""
         raise NotImplementedError
 
+    def announce(self, line: str, failed: bool) -> None:
+        """Say what became of a saved plugin."""
+        click.echo(printable(line), file=self.notices)
+
 
 class Lines(Display):
     """A line now and then, if something happened."""
@@ -113,7 +117,8 @@ class LivePicture(Display):
     def __init__(self, out: TextIO) -> None:
         self.notices = self._notices = Notices()
         self._out = out
-        self._shown: tuple[Overview, list[str]] | None = None
+        self._shown: tuple[Overview, list[str], Text | None] | None = None
+        self._announced: Text | None = None
         # That of the user: a plugin may choose another one for the process.
         self._zone = datetime.now(UTC).astimezone().tzinfo
         console = Console(file=out, highlight=False)
@@ -132,10 +137,16 @@ class LivePicture(Display):
         # rich takes a terminal that is gone for a file, and silently draws nothing.
         if has_no_reader(self._out):
             raise BrokenPipeError
-        wanted = (overview, list(self._notices.lines))
+        notices = list(self._notices.lines)
+        wanted = (overview, notices, self._announced)
         if wanted != self._shown:
             self._shown = wanted
-            self._live.update(Picture(*wanted, self._zone), refresh=True)
+            self._live.update(Picture(overview, notices, self._zone, self._announced), refresh=True)
+
+    def announce(self, line: str, failed: bool) -> None:
+        """See `Display`. The line stays until the next one; notices of the former version go."""
+        self._announced = Text(printable(line), "red" if failed else "green")
+        self._notices.lines.clear()
 
 
 def can_be_redrawn(out: TextIO) -> bool:
@@ -146,15 +157,26 @@ def can_be_redrawn(out: TextIO) -> bool:
 class Picture:
     """An overview that rich draws in whatever room there is."""
 
-    def __init__(self, overview: Overview, notices: Sequence[str] = (), zone: tzinfo | None = None) -> None:
-        """notices: the latest log lines. zone: of the times; None for that of the process."""
+    def __init__(
+        self,
+        overview: Overview,
+        notices: Sequence[str] = (),
+        zone: tzinfo | None = None,
+        announced: Text | None = None,
+    ) -> None:
+        """notices: the latest log lines. zone: of the times; None for that of the process.
+
+        announced: a line that is wrapped and never cut.
+        """
+        self._announced = announced
         self._overview = overview
         self._notices = notices
         self._zone = zone
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[RenderableType]:
         overview, width, unicode = self._overview, options.max_width, not options.ascii_only
-        room = max(console.height - _OTHER_LINES - len(self._notices), 2 * _FEWEST_LINES)
+        announced = list(self._announced.wrap(console, width)) if self._announced else []
+        room = max(console.height - _OTHER_LINES - len(self._notices) - len(announced), 2 * _FEWEST_LINES)
         yield _counts(overview)
         yield Text()
         if width >= _WIDE:
@@ -169,6 +191,7 @@ class Picture:
             yield _pods(overview.pods, width, room - lines, unicode=unicode)
             yield Text()
             yield from _decisions(overview.decisions, self._zone, lines, unicode=unicode)
+        yield from announced
         for notice in self._notices:
             yield Text(printable(notice), "yellow", no_wrap=True, overflow="ellipsis")
 

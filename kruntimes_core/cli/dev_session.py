@@ -9,6 +9,7 @@ import sys
 from collections.abc import AsyncIterator, Coroutine, Iterable, Iterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from shlex import quote
 from typing import Any
@@ -17,7 +18,8 @@ from urllib.parse import urlsplit
 import click
 
 from kruntimes_core.cli.commands import Exit, require_descriptors, run_loop, stop_on_signals
-from kruntimes_core.cli.debug_pages import InForce, endpoints_of
+from kruntimes_core.cli.debug_pages import endpoints_of
+from kruntimes_core.cli.dev_reload import PluginFileWatcher
 from kruntimes_core.cli.dev_screen import Display, Lines, LivePicture, can_be_redrawn
 from kruntimes_core.cli.options import DurationRange
 from kruntimes_core.cli.output.documents import write_json
@@ -33,7 +35,7 @@ from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.engine.decisions import Outcome, plugin_document
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.framework.configuration import Profiles, configuration_from
-from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.framework.plugin_registry import PluginFile
 from kruntimes_core.lab.dev.cluster import DevCluster, DevScheduling, DevSettings, dev_cluster
 from kruntimes_core.lab.dev.kubeconfig import default_path, kubeconfig
 from kruntimes_core.lab.dev.overview import ClusterObserver, RunCounts
@@ -69,6 +71,7 @@ class DevOptions:
     debug_port: int | None
     kubeconfig_out: str | None
     config: str | None
+    plugin_files: tuple[PluginFile, ...]
     no_table: bool
     form: str
 
@@ -89,22 +92,24 @@ def serve(options: DevOptions) -> Exit:
     log = Log(display.notices, clock, Level.WARNING)
     plugin_worker = ThreadPluginWorker(log)
     with PluginOutput(lambda *line: click.echo(noted(*line), file=display.notices)):
-        registry = PluginRegistry()
+        watcher = PluginFileWatcher(
+            options.plugin_files, configuration, plugin_worker.build, display.announce
+        )
+        _, _, profiles = watcher.in_force
         placing = DevScheduling(
-            profiles=plugin_worker.build(configuration, registry),
+            profiles=profiles,
             plugin_worker=plugin_worker,
             engine=Settings.of(configuration),
             events=EventSettings.of(configuration),
         )
-        in_force = configuration, registry, placing.profiles
-        return run_loop(_serve(options, environment, placing, lambda: in_force, clock, display, log))
+        return run_loop(_serve(options, environment, placing, watcher, clock, display, log))
 
 
 async def _serve(
     options: DevOptions,
     environment: Mapping[str, str],
     placing: DevScheduling,
-    in_force: InForce,
+    watcher: PluginFileWatcher,
     clock: Clock,
     display: Display,
     log: Log,
@@ -112,7 +117,9 @@ async def _serve(
     settings, profiles = _settings(options), placing.profiles
     async with (
         dev_cluster(settings, placing, clock, log) as cluster,
-        _debug_address(endpoints_of(cluster.scheduler, clock, in_force, log), options) as debug,
+        _debug_address(
+            endpoints_of(cluster.scheduler, clock, lambda: watcher.in_force, log), options
+        ) as debug,
     ):
         path = _kubeconfig_path(options, environment, cluster)
         # Before the file exists, so that it is always removed. SIGHUP says that the terminal is gone.
@@ -121,12 +128,13 @@ async def _serve(
             for line in _introduction(cluster, path, debug, profiles):
                 click.echo(line, file=sys.stderr if options.document else own_output())
             observer = ClusterObserver(cluster.scheduler.engine, cluster.counts, clock)
-            work = cluster.run(_arrivals(options, settings), exit_when_done=options.exit_when_done)
+            watch = partial(watcher.run, cluster.scheduler.reload)
+            work = cluster.run(_arrivals(options, settings), watch, exit_when_done=options.exit_when_done)
             await _show_until_done(work, cluster, observer, display)
         if display.redraws:
             write_output("")
         if options.document:
-            write_json(_summary_document(cluster, profiles))
+            write_json(_summary_document(cluster, cluster.scheduler.engine.profiles))
         else:
             write_output(summary_line(cluster.counts))
         if cluster.stalled:

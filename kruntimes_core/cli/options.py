@@ -6,16 +6,42 @@ import re
 from collections.abc import Callable, Sequence
 from functools import wraps
 from math import isfinite
-from typing import Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 import click
 
 from kruntimes_core.model.times import parse_duration
 
+if TYPE_CHECKING:
+    from kruntimes_core.framework.plugin_registry import PluginFile
+
 Command = TypeVar("Command", bound=Callable[..., Any])
 
 CONFIG = click.option(
     "--config", metavar="FILE", help="The configuration of the scheduler. Default: all its defaults."
+)
+
+
+def _read_plugin_files(
+    ctx: click.Context, _: click.Parameter, given: Sequence[str]
+) -> tuple[PluginFile, ...]:
+    if not given or ctx.resilient_parsing:
+        return ()
+    # Only here: help and completion need nothing of the framework.
+    from kruntimes_core.framework.plugin_registry import PluginFile
+
+    return tuple(map(PluginFile.read, given))
+
+
+PLUGIN = click.option(
+    "--plugin",
+    "plugin_files",
+    type=click.Path(readable=False),
+    metavar="FILE.py[:NAME]",
+    multiple=True,
+    callback=_read_plugin_files,
+    help="Also use the plugin in this file, without installing it. NAME: its class, if the file has several."
+    " May be given many times.",
 )
 
 FORMS = ("table", "wide", "json", "yaml", "name")

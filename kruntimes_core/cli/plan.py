@@ -18,6 +18,7 @@ from kruntimes_core.cli.options import (
     CONFIG,
     FORMS,
     NAMESPACE,
+    PLUGIN,
     ClusterOptions,
     kubeconfig_options,
     output_option,
@@ -29,6 +30,7 @@ from kruntimes_core.model.times import parse_time
 
 if TYPE_CHECKING:
     from kruntimes_core.cluster.plugin_thread import AttendedCalls
+    from kruntimes_core.framework.plugin_registry import PluginFile
     from kruntimes_core.lab.offline_plan.manifest_reader import Reader, Reading
     from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
 
@@ -96,6 +98,7 @@ class FilesByOption(PluginCommand):
 )
 @click.option("--all-pods", is_flag=True, help="With --explain: a line for each Pod.")
 @CONFIG
+@PLUGIN
 @output_option(
     FORMS,
     "How to show the plan. name: each decided Run, in order, with the -n that kubectl needs to find it;"
@@ -112,6 +115,7 @@ def plan(
     explain: bool,
     all_pods: bool,
     config: str | None,
+    plugin_files: tuple[PluginFile, ...],
     form: str,
 ) -> Exit:
     """Show what the scheduler would decide for the Runs in FILE.
@@ -133,7 +137,7 @@ def plan(
 
     with _without_garbage_collection():
         read = partial(_read_live, cluster, all_namespaces) if live else partial(_read, filenames)
-        reading, planner, calls = _planned(read, namespace, now, config)
+        reading, planner, calls = _planned(read, namespace, now, config, plugin_files)
         decisions = list(planner.decision_documents(explain=False))
     states = planner.pod_states
     stale = list(plan_output.stale(states))
@@ -173,7 +177,11 @@ def _check_source(filenames: Sequence[str], live: bool, cluster: ClusterOptions)
 
 
 def _planned(
-    read: Callable[[str | None], Reading], namespace: str | None, now: str | None, config: str | None
+    read: Callable[[str | None], Reading],
+    namespace: str | None,
+    now: str | None,
+    config: str | None,
+    plugin_files: Sequence[PluginFile],
 ) -> tuple[Reading, Planner, AttendedCalls | UnlimitedCalls]:
     """What was read, the planner that has planned it, and how its plugins are called.
 
@@ -189,7 +197,7 @@ def _planned(
     configuration = configuration_from(config)
     # Plugins may change the working directory, the limit of recursion and more: all is read before.
     reading = read(namespace)
-    registry = PluginRegistry()
+    registry = PluginRegistry(files=plugin_files)
     calls = with_time_limit(registry.current)
     profiles = calls.call(lambda: build_profiles(configuration, registry))
     pending = _pending(reading.world, namespace)

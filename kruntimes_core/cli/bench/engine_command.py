@@ -6,14 +6,17 @@ What it does is imported when it is called.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from kruntimes_core.cli.commands import Exit
-from kruntimes_core.cli.options import CONFIG, TABLE_OR_DOCUMENT, Count, number_option, output_option
+from kruntimes_core.cli.options import CONFIG, PLUGIN, TABLE_OR_DOCUMENT, Count, number_option, output_option
 from kruntimes_core.cli.plugin_output import PluginCommand
 from kruntimes_core.lab.bench.engine.shape import DIMENSIONS, Shape
+
+if TYPE_CHECKING:
+    from kruntimes_core.framework.plugin_registry import PluginFile
 
 WORKLOADS = (
     "placements",
@@ -67,6 +70,7 @@ def _size(dimension: str, about: str, least: int = 1) -> Callable[..., Any]:
     help="Also measure at four sizes of each dimension, and calculate how the cost grows. Takes minutes.",
 )
 @CONFIG
+@PLUGIN
 @number_option("--seed", kind=click.INT, default=0, about="Determines which Runs are on which Pod.")
 @output_option(TABLE_OR_DOCUMENT, "json: only one document on standard output.")
 def engine(
@@ -75,6 +79,7 @@ def engine(
     repeat: int,
     growth: bool,
     config: str | None,
+    plugin_files: tuple[PluginFile, ...],
     seed: int,
     form: str,
     **sizes: int,
@@ -90,4 +95,4 @@ def engine(
     shape = Shape(seed=seed, **{dimension: sizes[dimension] for dimension in DIMENSIONS})
     from kruntimes_core.cli.bench.engine_tables import measure_and_show
 
-    return measure_and_show(shape, workloads, config, repeat=repeat, growth=growth, form=form)
+    return measure_and_show(shape, workloads, config, plugin_files, repeat=repeat, growth=growth, form=form)

@@ -11,7 +11,7 @@ from kruntimes_core.cli.output.screen import Screen, follow, print_lines, print_
 from kruntimes_core.cli.output.table import table
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.framework.configuration import build_profiles, configuration_from
-from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
 from kruntimes_core.lab.bench.engine.driver import EngineSetup, fine_clock, processor_clock
 from kruntimes_core.lab.bench.engine.measurement import Document, EngineBench
 from kruntimes_core.lab.bench.engine.shape import Shape
@@ -33,14 +33,21 @@ _PLACING = frozenset(one.name for one in WORKLOADS if isinstance(one, Timed) and
 
 
 def measure_and_show(
-    shape: Shape, workloads: Collection[str], config: str | None, *, repeat: int, growth: bool, form: str
+    shape: Shape,
+    workloads: Collection[str],
+    config: str | None,
+    plugin_files: Sequence[PluginFile],
+    *,
+    repeat: int,
+    growth: bool,
+    form: str,
 ) -> Exit:
     """Measure and show. workloads: their names; none for all.
 
     Raises: `InputError` for a bad configuration, or a broken plugin.
     """
     configuration = configuration_from(config)
-    registry = PluginRegistry()
+    registry = PluginRegistry(files=plugin_files)
     calls = with_time_limit(registry.current)
     profiles = calls.call(lambda: build_profiles(configuration, registry))
     setup = EngineSetup(

@@ -118,7 +118,7 @@ def configured_plugins(profile: ConfiguredProfile, registry: PluginRegistry) -> 
         if registry.discovered(entry.name)
     }
     disabled = set(profile.plugins.disabled)
-    names: Iterable[str] = entries
+    names: Iterable[str] = dict.fromkeys([*entries, *registry.file_names])
     if EVERY not in disabled:
         installed = registry.names
         names = dict.fromkeys([*(name for name in SUPPLIED if name in installed), *entries, *installed])
@@ -126,14 +126,17 @@ def configured_plugins(profile: ConfiguredProfile, registry: PluginRegistry) -> 
 
 
 def is_active(plugin: ConfiguredPlugin, registry: PluginRegistry) -> bool:
-    """Whether the plugin is named, or on by default. Raises `LoadError` when it is and cannot be loaded."""
+    """Whether the plugin is named, comes from a file, or is on by default.
+
+    Raises `LoadError` when it is active and cannot be loaded.
+    """
     try:
         loaded = registry.load(plugin.name)
     except LoadError as error:
         if plugin.path is None and error.off_by_default:
             return False
         raise
-    return plugin.path is not None or loaded.declaration.on_by_default
+    return plugin.path is not None or loaded.file is not None or loaded.declaration.on_by_default
 
 
 def build_profiles(
@@ -245,6 +248,8 @@ class _ProfileBuilder:
                     active.append(plugin)
                     plugins.append(self._attempt(plugin))
             except LoadError as error:
+                if plugin.name in self.registry.file_names:
+                    raise
                 raise error.advising(self._how_to_disable(plugin)) from error
         return Profile(
             name=self.profile.name,

@@ -9,6 +9,7 @@ from kruntimes_core.framework.plugin_registry.errors import (
     LoadError,
     plugin_code,
 )
+from kruntimes_core.framework.plugin_registry.plugin_file import PluginFile
 from kruntimes_core.framework.plugin_registry.registry import (
     LoadedPlugin,
     PluginRegistry,
@@ -23,6 +24,7 @@ __all__ = [
     "InvalidPlugin",
     "LoadError",
     "LoadedPlugin",
+    "PluginFile",
     "PluginRegistry",
     "build_plugin",
     "plugin_code",

@@ -12,7 +12,8 @@ import inspect
 import re
 import types
 import typing
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -115,11 +116,24 @@ def is_off_by_default(plugin: object) -> bool:
 def _check_hooks(plugin: object) -> dict[str, Hook]:
     found = _marked(plugin)
     _check_marks(plugin, found)
-    hooks = {one.hook: Hook(one.function, _check_function(one, plugin)) for one in found}
+    hooks = {}
+    for one in found:
+        with _about(one.function):
+            hooks[one.hook] = Hook(one.function, _check_function(one, plugin))
     _check_together(hooks)
     for name, hook in hooks.items():
-        _check_annotations(name, hook.function, normalized="normalize" in hooks)
+        with _about(hook.function):
+            _check_annotations(name, hook.function, normalized="normalize" in hooks)
     return hooks
+
+
+@contextmanager
+def _about(function: Callable[..., Any]) -> Iterator[None]:
+    """Let a refusal in the block say which function it is about."""
+    try:
+        yield
+    except InvalidPlugin as invalid:
+        raise InvalidPlugin(str(invalid), function) from invalid
 
 
 def _check_declared(plugin: object, declaration: Declaration, hooks: Mapping[str, Hook]) -> None:
@@ -136,7 +150,9 @@ def _check_marks(plugin: object, found: Sequence[HookImplementation]) -> None:
     for implementation in found:
         if implementation.hook not in known:
             advice = did_you_mean(implementation.hook, known)
-            raise InvalidPlugin(f"it implements {implementation.hook!r}, which is not a hook{advice}")
+            raise InvalidPlugin(
+                f"it implements {implementation.hook!r}, which is not a hook{advice}", implementation.function
+            )
     marked = {implementation.hook for implementation in found}
     for name in known:
         if name not in marked:
@@ -165,7 +181,8 @@ def _check_together(hooks: Mapping[str, Hook]) -> None:
     for name, hook in hooks.items():
         if "state" in hook.names:
             raise InvalidPlugin(
-                f"{name} takes state, but there is no prefilter to make it: add one, or drop the argument"
+                f"{name} takes state, but there is no prefilter to make it: add one, or drop the argument",
+                hook.function,
             )
 
 

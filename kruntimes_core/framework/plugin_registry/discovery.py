@@ -31,7 +31,8 @@ _LEFTOVER = "~"
 class DiscoveredPlugin:
     """One claim of a distribution to a plugin name.
 
-    problem: why it cannot be loaded whatever it names, or None. entry_point is None only then.
+    problem: why it cannot be loaded whatever it names, or None. entry_point is None only then, and for
+    a `PluginFile`.
     shadowed_by: the distribution of the same name, first on the path, that counts instead of this one.
     """
 

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import inspect
 import traceback
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from types import CodeType
 
 from kruntimes_core import __version__
 from kruntimes_core.framework.runtime.plugin_calls import describe
@@ -19,6 +21,11 @@ HOST = f"kruntimes-core {__version__}"
 
 class InvalidPlugin(Exception):  # noqa: N818 - as `InvalidRun`: an answer, not an error of the host
     """Why a plugin cannot be used, in words that do not name it. Becomes a `LoadError`."""
+
+    def __init__(self, problem: str | None, function: Callable[..., object] | None = None) -> None:
+        """function: the hook that the problem is about, if any."""
+        super().__init__(problem)
+        self.code: CodeType | None = getattr(function and inspect.unwrap(function), "__code__", None)
 
 
 class LoadError(InputError):

@@ -35,7 +35,9 @@ from kruntimes_core.framework.plugin_registry.discovery import (
     owner_key,
 )
 from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin, LoadError, plugin_code
+from kruntimes_core.framework.plugin_registry.plugin_file import PluginFile
 from kruntimes_core.framework.profile import ActivePlugin, CurrentCall, Hook
+from kruntimes_core.model.messages import InputError
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,13 +57,20 @@ class LoadedPlugin:
     hooks: Mapping[str, Hook]
     code_changed_at: int | None
     """See `module_changed_at`."""
+    file: PluginFile | None = None
+    """Where it comes from, if not from a distribution."""
 
 
 class PluginRegistry:
     """What is installed, by plugin name. It reads all entry points at once and imports a plugin by `load`."""
 
-    def __init__(self, distributions: Iterable[Distribution] | None = None) -> None:
-        """distributions: where to look; the environment of this process when None."""
+    def __init__(
+        self, distributions: Iterable[Distribution] | None = None, files: Iterable[PluginFile] = ()
+    ) -> None:
+        """distributions: where to look; the environment of this process when None.
+
+        files: each takes the place of an installed plugin of its name. Raises `InputError` for two of a name.
+        """
         # The path as it is now: a plugin may change it.
         self._path = list(sys.path)
         self._given = None if distributions is None else tuple(distributions)
@@ -70,6 +79,9 @@ class PluginRegistry:
         for plugin in claims:
             if plugin.shadowed_by is None:
                 self._discovered[plugin.name] = (*self.discovered(plugin.name), plugin)
+        self._files = _by_name(files)
+        for name, file in self._files.items():
+            self._discovered[name] = (DiscoveredPlugin(name, file.file, file.version),)
         self.shadowed = tuple(plugin for plugin in claims if plugin.shadowed_by is not None)
         """Claims that do not count: another version of their distribution comes first on the path."""
         self._loaded: dict[str, LoadedPlugin | LoadError] = {}
@@ -129,7 +141,12 @@ class PluginRegistry:
     @property
     def names(self) -> tuple[str, ...]:
         """The names of all installed plugins, sorted; broken and doubly claimed ones included."""
-        return tuple(self._discovered)
+        return tuple(sorted(self._discovered))
+
+    @property
+    def file_names(self) -> tuple[str, ...]:
+        """The names of the plugins that come from files."""
+        return tuple(self._files)
 
     def discovered(self, name: str) -> tuple[DiscoveredPlugin, ...]:
         """The claims to `name`: one where all is well, none where the name is unknown."""
@@ -153,7 +170,7 @@ class PluginRegistry:
                 warnings.catch_warnings(),
                 self.current.load(name, f"{first.distribution} {first.version}", "import"),
             ):
-                self._loaded[name] = _load(self._discovered[name], self._installed)
+                self._loaded[name] = _load(self._discovered[name], self._installed, self._files.get(name))
         outcome = self._loaded[name]
         if isinstance(outcome, LoadError):
             raise outcome.with_traceback(None)
@@ -205,7 +222,8 @@ def build_plugin(
             declaration, hooks = check_plugin(plugin)
             check_specification(plugin)
     except InvalidPlugin as invalid:
-        raise LoadError(loaded.name, loaded.origin, str(invalid)) from invalid
+        origin = loaded.origin if loaded.file is None else loaded.file.place(invalid)
+        raise LoadError(loaded.name, origin, str(invalid)) from invalid
     return ActivePlugin(
         name=loaded.name,
         distribution=loaded.distribution,
@@ -217,6 +235,16 @@ def build_plugin(
         provides=declaration.provides,
         normalize_keeps_best=declaration.normalize_keeps_best,
     )
+
+
+def _by_name(files: Iterable[PluginFile]) -> dict[str, PluginFile]:
+    named: dict[str, PluginFile] = {}
+    for file in files:
+        if file.name in named:
+            both = f"{named[file.name].argument} and {file.argument}"
+            raise InputError(f"{both} are both the plugin {file.name}: rename one, or leave it out")
+        named[file.name] = file
+    return named
 
 
 def _import(discovered: DiscoveredPlugin, installed: Iterable[Distribution] | None) -> object:
@@ -241,7 +269,9 @@ def _import(discovered: DiscoveredPlugin, installed: Iterable[Distribution] | No
 
 
 def _load(
-    discovered: tuple[DiscoveredPlugin, ...], installed: Iterable[Distribution] | None
+    discovered: tuple[DiscoveredPlugin, ...],
+    installed: Iterable[Distribution] | None,
+    file: PluginFile | None,
 ) -> LoadedPlugin | LoadError:
     first = discovered[0]
     if len(discovered) > 1:
@@ -249,9 +279,11 @@ def _load(
         return LoadError(first.name, owners, "both claim this name: uninstall one of them")
     value: object = None
     try:
-        value = _import(first, installed)
+        value = _import(first, installed) if file is None else file.load()
         declaration, hooks = check_plugin(value)
     except InvalidPlugin as invalid:
+        if file is not None:
+            return LoadError(first.name, file.place(invalid), str(invalid))
         return LoadError(first.name, first.origin, str(invalid), off_by_default=is_off_by_default(value))
     if not inspect.isclass(value):
         # Its Arguments are its class's: it is built already, and what is configured would be lost.
@@ -266,6 +298,7 @@ def _load(
         declaration,
         hooks,
         module_changed_at(module),
+        file,
     )
 
 
@@ -274,7 +307,7 @@ def _instance(loaded: LoadedPlugin, arguments: Mapping[str, Any] | None) -> obje
         return loaded.value
     create: Callable[..., object] = loaded.value
     model = loaded.declaration.arguments
-    advice = f"correct or upgrade {loaded.distribution}"
+    advice = f"correct or upgrade {loaded.distribution}" if loaded.file is None else ""
     with plugin_code("its Arguments fail", advice, passes=ValidationError):
         given = () if model is None else (model.model_validate(dict(arguments or {})),)
     with plugin_code("it cannot be built", advice):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
-from collections.abc import AsyncIterator, Iterable, Mapping
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 from random import Random
@@ -100,13 +100,19 @@ class DevCluster:
         """End `run`: no new cycle begins, and binds in flight settle."""
         self.scheduler.stop()
 
-    async def run(self, arrivals: Iterable[Arrival], *, exit_when_done: bool) -> None:
+    async def run(
+        self,
+        arrivals: Iterable[Arrival],
+        *more: Callable[[], Coroutine[None, None, None]],
+        exit_when_done: bool,
+    ) -> None:
         """Work until `stop`, or (exit_when_done) until every Run has ended, or all wait for too long.
 
-        A defect in any part ends it.
+        more: what else runs meanwhile. A defect in any part ends it.
         """
         async with asyncio.TaskGroup() as group:
             beside = [group.create_task(self._runtimes.run()), group.create_task(self._feed(arrivals))]
+            beside += [group.create_task(one()) for one in more]
             if exit_when_done:
                 self.server.api.observers.append(lambda _: self._stop_when_done())
                 beside.append(group.create_task(self._stop_when_stalled()))

@@ -1,0 +1,77 @@
+"""`kruntimes dev --plugin`: loads a plugin's file again when it is saved."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+
+from kruntimes_core.framework.configuration import Configuration, Profiles
+from kruntimes_core.framework.plugin_registry import LoadError, PluginFile, PluginRegistry
+from kruntimes_core.model.messages import InputError
+
+POLL_SECONDS = 0.2
+
+_Reading = tuple[PluginFile, ...] | str
+"""The files as they are now, or why one of them cannot be read."""
+
+
+class PluginFileWatcher:
+    """Compares the texts of the files: editors save in too many ways for times or inodes to tell."""
+
+    def __init__(
+        self,
+        files: Sequence[PluginFile],
+        configuration: Configuration,
+        build: Callable[[Configuration, PluginRegistry], Profiles],
+        tell: Callable[[str, bool], None],
+    ) -> None:
+        """Build the first profiles. build: see `ThreadPluginWorker.build`, whose errors this raises.
+
+        tell: shows a line, and whether it is an error.
+        """
+        self._files = tuple(files)
+        self._build = build
+        self._configuration = configuration
+        self._tell = tell
+        self._seen: _Reading = self._files
+        self._tried: _Reading = self._files
+        self.in_force = self._built(self._files)
+        """The configuration, the plugins that decide now, and the profiles built from both."""
+
+    async def run(self, use: Callable[[Profiles], None]) -> None:
+        """Watch until cancelled. use: places Runs by these profiles from then on."""
+        while self._files:
+            await asyncio.sleep(POLL_SECONDS)
+            await self.poll(use)
+
+    async def poll(self, use: Callable[[Profiles], None]) -> None:
+        """Load a text that two polls in a row have seen: half of a file may be a valid plugin too."""
+        before, self._seen = self._seen, self._read()
+        if self._seen != before or self._seen == self._tried:
+            return
+        self._tried = self._seen
+        problem = self._seen if isinstance(self._seen, str) else await self._reload(self._seen, use)
+        if problem is not None:
+            self._tell(f"error: {problem} (the last good version still decides)", True)
+
+    def _read(self) -> _Reading:
+        try:
+            return tuple(one.again() for one in self._files)
+        except InputError as error:
+            return str(error)
+
+    def _built(self, files: Sequence[PluginFile]) -> tuple[Configuration, PluginRegistry, Profiles]:
+        registry = PluginRegistry(files=files)
+        return self._configuration, registry, self._build(self._configuration, registry)
+
+    async def _reload(self, files: tuple[PluginFile, ...], use: Callable[[Profiles], None]) -> str | None:
+        """Place Runs by these files from now on; or return why not."""
+        try:
+            _, _, profiles = self.in_force = await asyncio.to_thread(self._built, files)
+        except InputError as error:
+            return f"{error.origin}: {error.cause}" if isinstance(error, LoadError) else str(error)
+        use(profiles)
+        saved = [one for one in files if one not in self._files] or files
+        self._files = files
+        self._tell("reloaded " + ", ".join(f"{one.name} ({one.file} {one.version})" for one in saved), False)
+        return None

@@ -1,0 +1,149 @@
+"""A plugin in a Python file that no distribution has installed: `--plugin FILE.py[:NAME]`.
+
+As with an entry point, the name is known before any code runs, so that an import that hangs can be named.
+"""
+
+from __future__ import annotations
+
+import ast
+import hashlib
+import os
+import re
+import sys
+import traceback
+from contextlib import suppress
+from dataclasses import dataclass, field
+from importlib.util import module_from_spec, spec_from_file_location
+from pathlib import Path
+from types import ModuleType
+
+from kruntimes_core.framework.hookspecs import hook_names
+from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin
+from kruntimes_core.framework.runtime.plugin_calls import describe
+from kruntimes_core.model.messages import InputError, did_you_mean
+from kruntimes_core.model.yaml_files import SETTINGS_BYTES, read_file
+
+_ARGUMENT = re.compile(r"(?P<file>.+\.py)(:(?P<attribute>\w+))?")
+_DIGEST_LENGTH = 7
+
+
+@dataclass(frozen=True, slots=True)
+class PluginFile:
+    """The text of a file at one moment, and which plugin of it is wanted.
+
+    argument: `FILE.py[:NAME]` as the user wrote it, and file: its first part. path: absolute, because a
+    plugin may change the working directory. attribute: the class or object; None for the module itself.
+    """
+
+    argument: str
+    file: str
+    path: Path
+    attribute: str | None
+    source: bytes = field(repr=False)
+
+    @classmethod
+    def read(cls, argument: str, path: Path | None = None) -> PluginFile:
+        """Read `FILE.py[:NAME]`, and run none of it. path: where an earlier reading found the file.
+
+        Without a name the plugin is the one class with hooks, or else the module. Raises `InputError`.
+        """
+        parts = _ARGUMENT.fullmatch(argument)
+        if parts is None:
+            raise InputError(f"{argument!r} is not a Python file: write FILE.py, or FILE.py:CLASS")
+        file = parts["file"]
+        path = path or Path(os.path.abspath(file))
+        try:
+            source = read_file(path, SETTINGS_BYTES)
+            tree = ast.parse(source, file)
+        except OSError as error:
+            raise InputError(f"{file}: {str(error.strerror).lower()}: name a readable file") from error
+        except SyntaxError as error:
+            raise InputError(f"{file}:{error.lineno or 1}: {type(error).__name__}: {error.msg}") from error
+        return cls(argument, file, path, parts["attribute"] or _only_plugin(tree, file), source)
+
+    def again(self) -> PluginFile:
+        """The file as it is now. Raises as `read` does."""
+        with suppress(OSError):
+            if read_file(self.path, SETTINGS_BYTES) == self.source:
+                return self
+        return self.read(self.argument, self.path)
+
+    @property
+    def name(self) -> str:
+        """The plugin's name: that of its class, or else of its file, in UpperCamelCase."""
+        module = self.path.parent.name if self.path.stem == "__init__" else self.path.stem
+        words = re.findall("[A-Za-z0-9]+", self.attribute or module)
+        name = "".join(word[0].upper() + word[1:] for word in words)
+        return name if name[:1].isalpha() else f"Plugin{name}"
+
+    @property
+    def version(self) -> str:
+        """A digest of the text, by which a decision tells which save made it."""
+        return hashlib.sha256(self.source).hexdigest()[:_DIGEST_LENGTH]
+
+    def load(self) -> object:
+        """Run the text as a new module; returns the class, module or object. Raises `InvalidPlugin`."""
+        module = self._new_module()
+        try:
+            # Not by Python's loader: its cache of bytecode misses a second save within one second.
+            exec(compile(self.source, self.path, "exec", dont_inherit=True), vars(module))  # noqa: S102
+        except KeyboardInterrupt:
+            raise
+        except BaseException as error:
+            raise InvalidPlugin(describe(error)) from error
+        if self.attribute is None:
+            return module
+        if self.attribute not in vars(module):
+            hint = did_you_mean(self.attribute, _plugin_classes(ast.parse(self.source)))
+            raise InvalidPlugin(f"the file defines no {self.attribute}{hint}")
+        return vars(module)[self.attribute]
+
+    def place(self, invalid: InvalidPlugin) -> str:
+        """The file, with the line that raised or the line of the hook that was refused: `rule.py:12`."""
+        raised = invalid.__cause__.__traceback__ if invalid.__cause__ is not None else None
+        places = [(frame.f_code, line) for frame, line in traceback.walk_tb(raised)]
+        if invalid.code is not None:
+            places.append((invalid.code, invalid.code.co_firstlineno))
+        lines = [line for code, line in places if code.co_filename == str(self.path)]
+        return f"{self.file}:{lines[-1]}" if lines else self.file
+
+    def _new_module(self) -> ModuleType:
+        # Not the file's own name: a `queue.py` would take the place of Python's.
+        name = f"plugin_{self.name}"
+        spec = spec_from_file_location(name, self.path)
+        assert spec is not None
+        # A script may import the modules beside it. Last on the path, they hide no others.
+        if spec.submodule_search_locations is None and str(self.path.parent) not in sys.path:
+            sys.path.append(str(self.path.parent))
+        # dataclasses and pydantic look the module up while it runs.
+        module = sys.modules[name] = module_from_spec(spec)
+        return module
+
+
+def _only_plugin(tree: ast.Module, file: str) -> str | None:
+    """The class that is the plugin; None where the module is. Raises `InputError` for several classes."""
+    classes = [] if any(map(_is_marked, tree.body)) else _plugin_classes(tree)
+    if len(classes) > 1:
+        raise InputError(f"{file} has the plugins {', '.join(classes)}: name one, as in {file}:{classes[0]}")
+    return classes[0] if classes else None
+
+
+def _plugin_classes(tree: ast.Module) -> list[str]:
+    """The classes that have or inherit hooks, without their bases.
+
+    If no class has a marked function, those with a function of a hook's name: the checks say what is missing.
+    """
+    classes = [node for node in tree.body if isinstance(node, ast.ClassDef)]
+    for is_hook in (_is_marked, lambda node: getattr(node, "name", None) in hook_names()):
+        bases: dict[str, set[str]] = {}
+        for node in classes:
+            named = set(map(ast.unparse, node.bases))
+            if any(map(is_hook, node.body)) or named & bases.keys():
+                bases[node.name] = named
+        if bases:
+            return [name for name in bases if not any(name in named for named in bases.values())]
+    return []
+
+
+def _is_marked(node: ast.stmt) -> bool:
+    return any("hookimpl" in ast.unparse(mark) for mark in getattr(node, "decorator_list", ()))
