@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from threads import in_thread
 
 from embedded.api import Site, new_api
 from embedded.bodies import lease_body, namespace_body, pod_body, run_body
@@ -33,6 +32,7 @@ from kruntimes_core.engine.clock import Now
 from kruntimes_core.lab.dev.kubeconfig import kubeconfig
 from kruntimes_core.testing import pod_object
 from kruntimes_core.testing.access_rules import AccessRules, PolicyRule
+from kruntimes_core.testing.api_server import in_thread
 
 SYSTEM = "kruntimes-system"
 STAY = f"exec {shutil.which('sleep')} 60"
