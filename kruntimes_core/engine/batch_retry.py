@@ -65,7 +65,7 @@ class BatchRetry:
             return None
         if not self._queue.eligible(entry):
             return None
-        waiting.begin_cycle()
+        waiting.begin_cycle(entry)
         if like is None:
             return self._cycle.cycle(entry, waiting)
         before = entry.prefilter_state

@@ -74,6 +74,22 @@ class Decision:
         return (self.outcome, self.reason, self.message, self.until, pod, self.run)
 
 
+History = tuple[tuple[datetime, Outcome, str, str | None, str | None], ...]
+"""The last decisions of one Run, oldest first: time, outcome, reason, Pod, and what woke the Run.
+
+Plain tuples, because every decision makes one. They keep neither the Run nor a snapshot in memory.
+"""
+HISTORY_LENGTH = 8
+
+
+def with_decision(history: History, decision: Decision, at: datetime, woken_by: str | None) -> History:
+    """The history with one more decision; the same history if the Run only goes on waiting for the same."""
+    outcome, reason, pod = decision.outcome, decision.reason, decision.pod
+    if history and pod is None and history[-1][1] is outcome and history[-1][2] == reason:
+        return history
+    return (*history[1 - HISTORY_LENGTH :], (at, outcome, reason, pod.name if pod else None, woken_by))
+
+
 JOURNAL_BYTES = 8 * MIB
 """Of the Runs whose decisions the journal keeps."""
 
@@ -83,21 +99,32 @@ class Journal:
 
     def __init__(self, kept: int = 1000) -> None:
         self.latest: deque[Decision] = deque()
+        self._histories: deque[History] = deque()
+        """For each of the latest decisions, the history of its Run up to it."""
         self.most = kept
         self._bytes = 0
         self.listeners: list[Callable[[Decision], None]] = []
         """Told of each decision at once: the planner collects them, a host logs them."""
 
-    def note(self, former: Decision | None, decision: Decision) -> None:
+    def note(self, former: Decision | None, decision: Decision, history: History = ()) -> None:
         """Record a decision, unless it is the same answer. former: the one before it for the same Run."""
         if former is not None and former.same_answer(decision):
             return
         self.latest.append(decision)
+        self._histories.append(history)
         self._bytes += run_size(decision.run)
         while len(self.latest) > self.most or self._bytes > JOURNAL_BYTES:
             self._bytes -= run_size(self.latest.popleft().run)
+            self._histories.popleft()
         for listener in self.listeners:
             listener(decision)
+
+    def last_of(self, run: Run) -> tuple[Decision | None, History]:
+        """The last decision for a Run with its history, if it is among the latest."""
+        for decision, history in zip(reversed(self.latest), reversed(self._histories), strict=False):
+            if decision.run.uid == run.uid and decision.run.namespace == run.namespace:
+                return decision, history
+        return None, ()
 
 
 class NeverFits:

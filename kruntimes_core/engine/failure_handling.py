@@ -77,7 +77,7 @@ class FailureHandler:
             furthest=message.place,
             verdicts=outcome.verdicts,
         )
-        entry.decide(decision, self._journal)
+        entry.decide(decision, self._journal, self._clock.now.wall)
         entry.show(text)
         # While a write is in flight, the text in the status is not known: decided again after its answer.
         if self._calls.in_flight(entry) is None and waiting_patch(entry.observation, text) is None:
@@ -101,7 +101,7 @@ class FailureHandler:
         decision = Decision(run=entry.run, outcome=outcome, reason=reason, message=status_message(message))
         if outcome is Outcome.FAILED and not _same_end(entry.decision, decision):
             self._counters.failed(self._label(entry.run, reason))
-        entry.decide(decision, self._journal)
+        entry.decide(decision, self._journal, self._clock.now.wall)
 
     def _label(self, run: Run, reason: str) -> str:
         """The reason where the host or a plugin of the Run's profile declares it, else `OTHER`."""
@@ -120,7 +120,7 @@ class FailureHandler:
         decision = work.decision(
             outcome=Outcome.BACKOFF, reason="PluginError", message=message, until=until, error=error
         )
-        entry.decide(decision, self._journal)
+        entry.decide(decision, self._journal, self._clock.now.wall)
 
     def count_error(self, error: PluginError) -> None:
         """Count a plugin's failure."""

@@ -80,4 +80,4 @@ def _assumed_allocation(assumption: Assumption | None) -> Allocation | None:
     if assumption is None:
         return None
     run, pod = assumption.run, assumption.pod
-    return Allocation(run.namespace, pod.name, pod.uid, run.request, run.labels)
+    return Allocation(run.namespace, pod.name, pod.uid, run.request, run.labels, run.name)

@@ -5,16 +5,17 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from enum import Enum
 from typing import Any
 
 from kruntimes_core.engine.cache import Allocation, RunKey
-from kruntimes_core.engine.decisions import Decision, Journal, Outcome
+from kruntimes_core.engine.decisions import Decision, History, Journal, Outcome, with_decision
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime import PreFilterState, Verdict
 from kruntimes_core.model.bounded import KIB
 from kruntimes_core.model.pod import RuntimePod
-from kruntimes_core.model.run import Phase, Run, RunObservation, run_identity
+from kruntimes_core.model.run import TERMINAL_PHASES, Phase, Run, RunObservation, run_identity
 from kruntimes_core.model.selectors import affinity_size
 
 # Bytes. A larger affinity is discarded when its Run is active or has ended.
@@ -133,6 +134,10 @@ class RunEntry:
     waiting_text: str | None = None
     """The text that the Run should show while it waits."""
     decision: Decision | None = None
+    history: History = ()
+    """Empty once the Run has ended: then the journal has it for a while."""
+    woken_by: str | None = None
+    """The kind of change for which the Run is tried again; None on its arrival, or after its own change."""
 
     @property
     def key(self) -> RunKey:
@@ -163,7 +168,9 @@ class RunEntry:
         if not seen.active or seen.assigned_pod is None:
             return None
         run = seen.run
-        return Allocation(run.namespace, seen.assigned_pod, seen.assigned_pod_uid, seen.held, run.labels)
+        return Allocation(
+            run.namespace, seen.assigned_pod, seen.assigned_pod_uid, seen.held, run.labels, run.name
+        )
 
     # Observations
 
@@ -197,6 +204,10 @@ class RunEntry:
         """Set the Run's place in the queue. keyed_for: see the field; None without a plugin's key."""
         self.order = order
         self.keyed_for = keyed_for
+
+    def wake(self, cause: str | None) -> None:
+        """Note why the Run is tried next, for its history."""
+        self.woken_by = cause
 
     def attempt_ended(self) -> None:
         """Count one more try to place the Run, whatever came of it."""
@@ -240,10 +251,11 @@ class RunEntry:
         """Note that a write was refused in the newest known version."""
         self.refused_in = version
 
-    def decide(self, decision: Decision, journal: Journal) -> None:
+    def decide(self, decision: Decision, journal: Journal, at: datetime) -> None:
         """Keep the last decision, and record it."""
         former, self.decision = self.decision, decision
-        journal.note(former, decision)
+        self.history = with_decision(self.history, decision, at, self.woken_by)
+        journal.note(former, decision, self.history)
 
     def show(self, waiting_text: str) -> None:
         """Set the text that the Run should show while it waits."""
@@ -260,6 +272,8 @@ class RunEntry:
         if self.decision is not None and self.decision.snapshot is not None:
             self.decision = None
         seen = self.observation
+        if seen.phase in TERMINAL_PHASES:
+            self.history = ()
         if seen.phase is not Phase.PENDING and affinity_size(seen.run.affinity) > _LARGE_AFFINITY:
             self.observation = seen.without_affinity()
 
@@ -268,6 +282,7 @@ class RunEntry:
         to it.
         """
         self.waiting_text = self.prefilter_state = self.decision = None
+        self.history = ()
         self.observation = replace(self.observation, run=run_identity(self.run), conditions=())
 
 

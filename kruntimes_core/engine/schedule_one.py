@@ -132,7 +132,7 @@ class ScheduleOne:
             message=entry.observation.message,
             until=self._clock.wall_at(until) if until is not None else None,
         )
-        entry.decide(decision, self._journal)
+        entry.decide(decision, self._journal, self._clock.now.wall)
 
     # Finish
 

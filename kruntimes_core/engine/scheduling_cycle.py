@@ -221,7 +221,7 @@ class SchedulingCycle:
             pod=assumption.pod,
             verdicts=assumption.verdicts,
         )
-        entry.decide(decision, self._journal)
+        entry.decide(decision, self._journal, self._clock.now.wall)
         if waiting is not None and waiting.rescued():
             self._counters.rescued()
 

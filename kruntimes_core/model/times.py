@@ -28,6 +28,19 @@ _DURATION_PART = re.compile(r"(?=\.?[0-9])([0-9]*)(?:\.([0-9]*))?(" + "|".join(_
 _MAX_DURATION_LENGTH = 256
 _MAX_NANOSECONDS = 2**63 - 1
 
+_MINUTE, _HOUR, _DAY, _YEAR = 60, 3600, 86400, 365 * 86400
+_STEPS = (
+    # (below, unit, its sign, the smaller unit shown beside it or none, its sign)
+    (2 * _MINUTE, 1, "s", 0, ""),
+    (10 * _MINUTE, _MINUTE, "m", 1, "s"),
+    (3 * _HOUR, _MINUTE, "m", 0, ""),
+    (8 * _HOUR, _HOUR, "h", _MINUTE, "m"),
+    (2 * _DAY, _HOUR, "h", 0, ""),
+    (8 * _DAY, _DAY, "d", _HOUR, "h"),
+    (2 * _YEAR, _DAY, "d", 0, ""),
+    (8 * _YEAR, _YEAR, "y", _DAY, "d"),
+)
+
 
 def parse_time(value: object) -> datetime | None:
     """An RFC 3339 time as an aware UTC `datetime`; None for anything else, a missing zone included.
@@ -60,6 +73,18 @@ def micro_time(moment: datetime) -> str:
     if moment.tzinfo is None:
         raise ValueError(f"cannot write {moment!r} as a time: give it a time zone")
     return moment.astimezone(UTC).replace(tzinfo=None).isoformat(timespec="microseconds") + "Z"
+
+
+def format_duration(exact_seconds: float) -> str:
+    """A span as kubectl shows an age: rounded down, in at most two units, as in `5m30s`."""
+    if exact_seconds < -1:
+        return "<invalid>"
+    seconds = max(0, int(exact_seconds))
+    for below, unit, sign, smaller, smaller_sign in _STEPS:
+        if seconds < below:
+            rest = seconds % unit // smaller if smaller else 0
+            return f"{seconds // unit}{sign}" + (f"{rest}{smaller_sign}" if rest else "")
+    return f"{seconds // _YEAR}y"
 
 
 def parse_duration(value: object) -> float | None:

@@ -108,6 +108,10 @@ class Cache:
         """How many Runs hold room on a Pod."""
         return len(self._allocations)
 
+    def all_allocations(self) -> tuple[Allocation, ...]:
+        """What each Run holds, in all namespaces."""
+        return self._allocations.all()
+
     # Changing
 
     def allocate(self, run: RunKey, allocation: Allocation | None, cause: WakeupSource) -> None:

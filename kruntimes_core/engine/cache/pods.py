@@ -39,6 +39,7 @@ class Allocation:
     pod_uid: str | None
     request: Request
     labels: LabelSet
+    run_name: str = field(default="", compare=False)
 
     @property
     def place(self) -> Place:
@@ -103,6 +104,10 @@ class Allocations:
         by_uid = self._sums.get((namespace, "uid", uid), self._none)
         by_name = self._sums.get((namespace, "name", name))
         return by_uid if by_name is None else by_uid + by_name
+
+    def all(self) -> tuple[Allocation, ...]:
+        """A copy, which any thread may read."""
+        return tuple(self._by_run.values())
 
     def __iter__(self) -> Iterator[RunKey]:
         """The Runs that hold something."""

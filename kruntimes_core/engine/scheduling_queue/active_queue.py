@@ -40,6 +40,8 @@ class EquivalenceClass:
     """Not to be part of a batch: one with it did not come back."""
     retry_at: int | None = None
     """When a rejection may turn by itself, in ticks."""
+    woken_by: str | None = None
+    """The kind of change that woke it last, or `sweep`."""
     size: int = 0
     _members: list[_Member] = field(default_factory=list)
 
@@ -88,18 +90,20 @@ class EquivalenceClass:
         """Its queue entries are void from here on."""
         self.token += 1
 
-    def wake(self) -> None:
+    def wake(self, cause: str | None = None) -> None:
         """Something changed: its first Run is to be tried."""
         self.awake = True
         self.swept = False
+        self.woken_by = cause
 
     def sleep(self) -> None:
         """Its answer is known to hold until something changes."""
         self.awake = False
 
-    def begin_cycle(self) -> None:
+    def begin_cycle(self, first: RunEntry) -> None:
         """Its first Run is being scheduled; no other one is tried meanwhile."""
         self.in_cycle = True
+        first.wake(self.woken_by)
 
     def end_cycle(self) -> None:
         """Its first Run was tried."""
@@ -108,6 +112,7 @@ class EquivalenceClass:
     def begin_sweep(self) -> None:
         """The sweep tries it, although nothing woke it."""
         self.swept = True
+        self.woken_by = "sweep"
 
     def rescued(self) -> bool:
         """Whether the sweep placed one of its Runs while it slept; then it goes on with the next one."""

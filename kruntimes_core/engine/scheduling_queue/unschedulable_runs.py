@@ -83,7 +83,7 @@ class UnschedulableRuns:
         entry = waiting.first()
         if entry is None:
             return None
-        waiting.begin_cycle()
+        waiting.begin_cycle(entry)
         self.remove(entry)
         return entry
 
@@ -145,6 +145,7 @@ class UnschedulableRuns:
     def activate(self, entry: RunEntry, cause: WakeupSource | None) -> None:
         """Queue one Run by itself, whether it waits or not."""
         self.remove(entry)
+        entry.wake(cause)
         self._active.push(entry)
         self._counters.woken(cause)
 
@@ -185,7 +186,7 @@ class UnschedulableRuns:
     def _wake(self, waiting: EquivalenceClass, cause: WakeupSource | None) -> None:
         if waiting.awake:
             return
-        waiting.wake()
+        waiting.wake(cause)
         if not waiting.in_cycle:
             self._active.push_class(waiting)
         self._counters.woken(cause)

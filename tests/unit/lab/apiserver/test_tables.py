@@ -15,8 +15,8 @@ from kruntimes_core.lab.apiserver.table_printers import (
     PrinterColumn,
     age,
     custom_columns,
-    duration,
 )
+from kruntimes_core.model.times import format_duration
 
 DAY = 86400
 
@@ -45,7 +45,7 @@ DAY = 86400
     ],
 )
 def test_spans_are_written_as_kubectl_writes_them(seconds: float, text: str) -> None:
-    assert duration(seconds) == text
+    assert format_duration(seconds) == text
 
 
 def test_the_age_of_no_time_is_unknown() -> None:
