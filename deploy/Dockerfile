@@ -45,5 +45,5 @@ ENV PATH=/opt/kruntimes/bin:$PATH \
 EXPOSE 8080 8081
 # A number, because only then the kubelet can tell that the user is not root. It needs no entry in /etc/passwd.
 USER 65532:65532
-ENTRYPOINT ["kruntimes"]
-CMD ["scheduler"]
+# The scheduler itself: the platform's Deployment gives flags and no command.
+ENTRYPOINT ["kruntimes-scheduler"]

@@ -2,7 +2,7 @@
 
 # Another name for the chart in the names of the objects.
 nameOverride: ""
-# The whole name of the objects, instead of one made from the release and the chart.
+# The whole name of the objects, instead of one made from the release, the chart and `-host`.
 fullnameOverride: ""
 # Labels of every object, also of the Pods.
 commonLabels: {}
@@ -28,7 +28,8 @@ leaderElection:
   enabled: true
   # How long the Lease must stay unchanged before another replica takes it.
   leaseDuration: 15s
-  # How long a leader writes after its last successful renewal; shorter than the lease duration.
+  # How long a leader writes after its last successful renewal; at least 2 s shorter than the lease duration, and longer than 1.2
+  # retry periods.
   renewDeadline: 10s
   # How often a leader renews the Lease.
   retryPeriod: 2s

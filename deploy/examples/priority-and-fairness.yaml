@@ -32,7 +32,7 @@ spec:
   rules:
   - subjects:
     - kind: ServiceAccount
-      serviceAccount: {namespace: kruntimes-system, name: kruntimes-scheduler}
+      serviceAccount: {namespace: kruntimes-system, name: kruntimes-scheduler-host}
     resourceRules:
     - apiGroups: [coordination.k8s.io]
       resources: [leases]
@@ -50,7 +50,7 @@ spec:
   rules:
   - subjects:
     - kind: ServiceAccount
-      serviceAccount: {namespace: kruntimes-system, name: kruntimes-scheduler}
+      serviceAccount: {namespace: kruntimes-system, name: kruntimes-scheduler-host}
     resourceRules:
     - apiGroups: ["*"]
       resources: ["*"]

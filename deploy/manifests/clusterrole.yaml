@@ -1,7 +1,7 @@
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: kruntimes-scheduler
+  name: kruntimes-scheduler-host
   labels:
     app.kubernetes.io/name: kruntimes-scheduler
     app.kubernetes.io/instance: kruntimes-scheduler

@@ -1,7 +1,7 @@
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
-  name: kruntimes-scheduler
+  name: kruntimes-scheduler-host
   labels:
     app.kubernetes.io/name: kruntimes-scheduler
     app.kubernetes.io/instance: kruntimes-scheduler
@@ -9,8 +9,8 @@ metadata:
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
-  name: kruntimes-scheduler
+  name: kruntimes-scheduler-host
 subjects:
   - kind: ServiceAccount
-    name: kruntimes-scheduler
+    name: kruntimes-scheduler-host
     namespace: kruntimes-system

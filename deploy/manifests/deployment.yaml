@@ -1,7 +1,7 @@
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: kruntimes-scheduler
+  name: kruntimes-scheduler-host
   namespace: kruntimes-system
   labels:
     app.kubernetes.io/name: kruntimes-scheduler
@@ -28,7 +28,7 @@ spec:
         # The host reads its configuration at the start, so a changed configuration must replace the Pods.
         checksum/files: bdd99c9dcddbd5048035d61726abc705757f608d68184eb5112d3e20e75bccee
     spec:
-      serviceAccountName: kruntimes-scheduler
+      serviceAccountName: kruntimes-scheduler-host
       automountServiceAccountToken: true
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
@@ -41,7 +41,6 @@ spec:
           image: registry.example.com/kruntimes-scheduler:0.1.0
           imagePullPolicy: IfNotPresent
           args:
-            - scheduler
             - --config=/etc/kruntimes/config.yaml
             - --leader-elect
             - --leader-elect-lease-duration=15s
@@ -89,7 +88,7 @@ spec:
       volumes:
         - name: configuration
           configMap:
-            name: kruntimes-scheduler
+            name: kruntimes-scheduler-host
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1

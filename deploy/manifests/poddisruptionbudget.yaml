@@ -1,7 +1,7 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: kruntimes-scheduler
+  name: kruntimes-scheduler-host
   namespace: kruntimes-system
   labels:
     app.kubernetes.io/name: kruntimes-scheduler

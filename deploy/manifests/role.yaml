@@ -1,7 +1,7 @@
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: kruntimes-scheduler-leader-election
+  name: kruntimes-scheduler-host-leader-election
   namespace: kruntimes-system
   labels:
     app.kubernetes.io/name: kruntimes-scheduler

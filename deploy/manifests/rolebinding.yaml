@@ -1,7 +1,7 @@
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: kruntimes-scheduler-leader-election
+  name: kruntimes-scheduler-host-leader-election
   namespace: kruntimes-system
   labels:
     app.kubernetes.io/name: kruntimes-scheduler
@@ -10,8 +10,8 @@ metadata:
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
-  name: kruntimes-scheduler-leader-election
+  name: kruntimes-scheduler-host-leader-election
 subjects:
   - kind: ServiceAccount
-    name: kruntimes-scheduler
+    name: kruntimes-scheduler-host
     namespace: kruntimes-system

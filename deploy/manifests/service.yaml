@@ -1,7 +1,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: kruntimes-scheduler
+  name: kruntimes-scheduler-host
   namespace: kruntimes-system
   labels:
     app.kubernetes.io/name: kruntimes-scheduler

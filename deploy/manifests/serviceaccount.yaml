@@ -1,7 +1,7 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: kruntimes-scheduler
+  name: kruntimes-scheduler-host
   namespace: kruntimes-system
   labels:
     app.kubernetes.io/name: kruntimes-scheduler

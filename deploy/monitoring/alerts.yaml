@@ -1,14 +1,14 @@
 # Written by `python -m deployment`: the chart's alerts, for a Prometheus without the operator.
 groups:
-- name: kruntimes-scheduler
+- name: kruntimes-scheduler-host
   rules:
   - alert: KruntimesSchedulerNobodyDecides
     annotations:
       description: No Run has been placed for 2 minutes, because no replica decides or none is scraped.
       runbook: docs/runbooks/nobody-decides.md
       summary: No replica of the scheduler decides.
-    expr: max by (job, namespace) (kruntimes_scheduler_deciding{job="kruntimes-scheduler",namespace="kruntimes-system"}) ==
-      0 or absent(kruntimes_scheduler_deciding{job="kruntimes-scheduler",namespace="kruntimes-system"})
+    expr: max by (job, namespace) (kruntimes_scheduler_deciding{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
+      == 0 or absent(kruntimes_scheduler_deciding{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
     for: 2m
     labels:
       severity: critical
@@ -28,7 +28,7 @@ groups:
         what the Runs wait for.
       runbook: docs/runbooks/runs-wait-too-long.md
       summary: A Run has waited for {{ $value | humanizeDuration }} for something that can change.
-    expr: max by (job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="now",job="kruntimes-scheduler",namespace="kruntimes-system"})
+    expr: max by (job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="now",job="kruntimes-scheduler-host",namespace="kruntimes-system"})
       > 3600
     for: 5m
     labels:
@@ -38,7 +38,7 @@ groups:
       description: Runs of this kind are not placed before the plugin works again. The runbook shows which plugin fails.
       runbook: docs/runbooks/runs-wait-too-long.md
       summary: A Run has waited for {{ $value | humanizeDuration }} because a plugin fails.
-    expr: max by (job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="error",job="kruntimes-scheduler",namespace="kruntimes-system"})
+    expr: max by (job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="error",job="kruntimes-scheduler-host",namespace="kruntimes-system"})
       > 300
     labels:
       severity: critical
@@ -47,7 +47,7 @@ groups:
       description: Waiting does not help these Runs. They need smaller requests, or larger Runtime Pods.
       runbook: docs/runbooks/runs-never-fit.md
       summary: A Run has waited for {{ $value | humanizeDuration }}, and fits no Runtime Pod even when all others end.
-    expr: max by (job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="never",job="kruntimes-scheduler",namespace="kruntimes-system"})
+    expr: max by (job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="never",job="kruntimes-scheduler-host",namespace="kruntimes-system"})
       > 900
     for: 5m
     labels:
@@ -57,7 +57,7 @@ groups:
       description: The Runtime Pods are there, but no runtimed in them has reported for longer than heartbeatStalenessSeconds.
       runbook: docs/runbooks/heartbeats-stale.md
       summary: '{{ $value }} Runs wait because their Runtime Pods send no heartbeat.'
-    expr: sum by (job, namespace) (kruntimes_scheduler_waiting_runs{reason="HeartbeatStale",job="kruntimes-scheduler",namespace="kruntimes-system"})
+    expr: sum by (job, namespace) (kruntimes_scheduler_waiting_runs{reason="HeartbeatStale",job="kruntimes-scheduler-host",namespace="kruntimes-system"})
       > 0
     for: 2m
     labels:
@@ -67,7 +67,7 @@ groups:
       description: A Run for which a plugin fails is not placed; it is tried again after a backoff.
       runbook: docs/runbooks/plugin-errors.md
       summary: The plugin {{ $labels.plugin }} fails in its hook {{ $labels.hook }}.
-    expr: sum by (job, namespace, plugin, hook) (increase(kruntimes_scheduler_plugin_errors_total{job="kruntimes-scheduler",namespace="kruntimes-system"}[10m]))
+    expr: sum by (job, namespace, plugin, hook) (increase(kruntimes_scheduler_plugin_errors_total{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[10m]))
       > 0
     labels:
       severity: warning
@@ -76,7 +76,7 @@ groups:
       description: No plugin of its profile is called before the call returns, so none of the profile's Runs is placed.
       runbook: docs/runbooks/plugin-stuck.md
       summary: A call of the plugin {{ $labels.plugin }} does not return.
-    expr: max by (job, namespace, plugin) (kruntimes_scheduler_plugin_stuck_calls{job="kruntimes-scheduler",namespace="kruntimes-system"})
+    expr: max by (job, namespace, plugin) (kruntimes_scheduler_plugin_stuck_calls{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
       > 0
     for: 1m
     labels:
@@ -86,7 +86,7 @@ groups:
       description: The Runs of these writes wait, and the room that they may have taken is held for them.
       runbook: docs/runbooks/writes-in-doubt.md
       summary: For 5 minutes the scheduler has not known whether {{ $value }} of its writes were applied.
-    expr: max by (job, namespace) (kruntimes_scheduler_writes_outcome_unknown{job="kruntimes-scheduler",namespace="kruntimes-system"})
+    expr: max by (job, namespace) (kruntimes_scheduler_writes_outcome_unknown{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
       > 0
     for: 5m
     labels:
@@ -96,14 +96,14 @@ groups:
       description: Something else writes Runs, or fills Runtime Pods, while the scheduler places Runs there.
       runbook: docs/runbooks/conflicts.md
       summary: '{{ $value | humanize }} placements in 15 minutes met a Run or a Pod that had changed.'
-    expr: 'sum by (job, namespace) (increase(kruntimes_scheduler_reservation_conflicts_total{job="kruntimes-scheduler",namespace="kruntimes-system"}[15m]))
+    expr: 'sum by (job, namespace) (increase(kruntimes_scheduler_reservation_conflicts_total{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[15m]))
       > 10
 
       and
 
-      sum by (job, namespace) (increase(kruntimes_scheduler_reservation_conflicts_total{job="kruntimes-scheduler",namespace="kruntimes-system"}[15m]))
+      sum by (job, namespace) (increase(kruntimes_scheduler_reservation_conflicts_total{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[15m]))
 
-      > 0.1 * sum by (job, namespace) (increase(kruntimes_scheduler_sync_total{result="scheduled",job="kruntimes-scheduler",namespace="kruntimes-system"}[15m]))'
+      > 0.1 * sum by (job, namespace) (increase(kruntimes_scheduler_sync_total{result="scheduled",job="kruntimes-scheduler-host",namespace="kruntimes-system"}[15m]))'
     for: 5m
     labels:
       severity: warning
@@ -112,9 +112,9 @@ groups:
       description: Timeouts, broken connections and answers 5xx. The scheduler tries each of them again.
       runbook: docs/runbooks/api-errors.md
       summary: More than 5 % of the scheduler's requests get no answer from the API server, or one that says it failed.
-    expr: 'sum by (job, namespace) (rate(kruntimes_scheduler_requests_total{outcome="OutcomeUnknown",job="kruntimes-scheduler",namespace="kruntimes-system"}[5m]))
+    expr: 'sum by (job, namespace) (rate(kruntimes_scheduler_requests_total{outcome="OutcomeUnknown",job="kruntimes-scheduler-host",namespace="kruntimes-system"}[5m]))
 
-      > 0.05 * sum by (job, namespace) (rate(kruntimes_scheduler_requests_total{job="kruntimes-scheduler",namespace="kruntimes-system"}[5m]))'
+      > 0.05 * sum by (job, namespace) (rate(kruntimes_scheduler_requests_total{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[5m]))'
     for: 5m
     labels:
       severity: warning
@@ -123,7 +123,7 @@ groups:
       description: It decides nothing while it does not know what is in the cluster.
       runbook: docs/runbooks/watch-stopped.md
       summary: The scheduler cannot list and watch {{ $labels.resource }}.
-    expr: min by (job, namespace, resource) (kruntimes_scheduler_watch_following{job="kruntimes-scheduler",namespace="kruntimes-system"})
+    expr: min by (job, namespace, resource) (kruntimes_scheduler_watch_following{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
       == 0
     for: 5m
     labels:
@@ -133,7 +133,7 @@ groups:
       description: What happens without it depends on the right; the runbook says so.
       runbook: docs/runbooks/missing-permissions.md
       summary: The API server refuses the scheduler the right to {{ $labels.verb }} {{ $labels.resource }}.
-    expr: max by (job, namespace, verb, resource) (kruntimes_scheduler_missing_permissions{job="kruntimes-scheduler",namespace="kruntimes-system"})
+    expr: max by (job, namespace, verb, resource) (kruntimes_scheduler_missing_permissions{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
       > 0
     for: 5m
     labels:
@@ -143,6 +143,6 @@ groups:
       description: A replica that ends again and again neither decides nor stands by.
       runbook: docs/runbooks/restarts.md
       summary: A replica of the scheduler started {{ $value }} times more in an hour.
-    expr: changes(process_start_time_seconds{job="kruntimes-scheduler",namespace="kruntimes-system"}[1h]) > 2
+    expr: changes(process_start_time_seconds{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[1h]) > 2
     labels:
       severity: warning

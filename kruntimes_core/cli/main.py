@@ -22,6 +22,8 @@ from kruntimes_core.model.messages import InputError
 PROGRAM = "kruntimes"
 # The name by which kubectl finds the command, and the words with which its users call it.
 _KUBECTL_PLUGIN, _BY_KUBECTL = "kubectl-kruntimes", "kubectl kruntimes"
+_SCHEDULER = "kruntimes-scheduler"
+"""Under this name the program is `kruntimes scheduler` alone, like the reference scheduler's binary."""
 _COMPLETION = "_KRUNTIMES_COMPLETE"
 _SHARED_METRICS = ("PROMETHEUS_MULTIPROC_DIR", "prometheus_multiproc_dir")
 _TLS_KEYS = "SSLKEYLOGFILE"
@@ -79,16 +81,23 @@ def _invoke(arguments: list[str], end: ProcessEnd | None) -> int:
     instruction = os.environ.get(_COMPLETION, "")
     if instruction.endswith("_source") or (instruction and "COMP_WORDS" in os.environ):
         app.main(arguments, prog_name=PROGRAM, complete_var=_COMPLETION)
+    command = _scheduler_program() if _invoked_as() == _SCHEDULER else app
     try:
-        with app.make_context(_invoked_as(), arguments, obj=end) as context:
-            return app.invoke(context) or Exit.DONE
+        with command.make_context(_invoked_as(), arguments, obj=end) as context:
+            return command.invoke(context) or Exit.DONE
     except click.exceptions.Exit as end:
         return end.exit_code
 
 
+def _scheduler_program() -> click.Command:
+    from kruntimes_core.cli.scheduler.command import scheduler
+
+    return scheduler
+
+
 def _invoked_as() -> str:
     """The command as the user typed it, for help and errors."""
-    return _BY_KUBECTL if Path(sys.argv[0]).stem == _KUBECTL_PLUGIN else PROGRAM
+    return {_KUBECTL_PLUGIN: _BY_KUBECTL, _SCHEDULER: _SCHEDULER}.get(Path(sys.argv[0]).stem, PROGRAM)
 
 
 def _prepare_streams() -> None:

@@ -21,7 +21,7 @@ OPERATOR = page("docs/how-to/monitor.md")
 RUNBOOKS = DEPLOY.parent / "docs" / "runbooks"
 PREFIX = "KruntimesScheduler"
 
-TARGET = {"job": "kruntimes-scheduler", "namespace": "kruntimes-system"}
+TARGET = {"job": "kruntimes-scheduler-host", "namespace": "kruntimes-system"}
 MINUTES = 120
 """How long the made series are; two samples a minute, as with the chart's interval."""
 

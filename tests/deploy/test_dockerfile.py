@@ -58,8 +58,8 @@ def test_the_image_runs_as_a_number_that_is_not_root(path: Path) -> None:
 def test_the_image_starts_the_host_and_says_which() -> None:
     *_, last = stages(HOST)
     said = {one.name: one for one in last}
-    assert said["ENTRYPOINT"].words == ["kruntimes"]
-    assert said["CMD"].words == ["scheduler"]
+    assert said["ENTRYPOINT"].words == ["kruntimes-scheduler"]
+    assert "CMD" not in said
     assert dict(said["LABEL"].pairs)["org.opencontainers.image.version"] == __version__
     ports = [str(port["containerPort"]) for port in render().pod["spec"]["containers"][0]["ports"]]
     assert said["EXPOSE"].words == ports

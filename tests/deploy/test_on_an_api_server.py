@@ -52,13 +52,13 @@ def test_the_plain_manifests_are_applied_as_they_are(site: Site) -> None:
     site.kubectl(
         "apply", "--server-side", "--validate=strict", "--force-conflicts", f"--kustomize={MANIFESTS}"
     )
-    there = site.cluster.client().get(DEPLOYMENTS, "kruntimes-scheduler", NAMESPACE)
+    there = site.cluster.client().get(DEPLOYMENTS, "kruntimes-scheduler-host", NAMESPACE)
     assert there.body["spec"]["replicas"] == 2
 
 
 def test_helm_installs_upgrades_and_removes_it(site: Site, place: str) -> None:
     client, release = site.cluster.client(), Release(site.cluster.kubeconfig, place, place)
-    name = f"{place}-kruntimes-scheduler"
+    name = f"{place}-kruntimes-scheduler-host"
 
     def mark() -> str:
         template = client.get(DEPLOYMENTS, name, place).body["spec"]["template"]

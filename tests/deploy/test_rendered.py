@@ -30,9 +30,7 @@ def host(rendered: Rendered) -> Object:
 
 def options(rendered: Rendered) -> SchedulerOptions:
     """What the command makes of the arguments in the Deployment."""
-    command, *arguments = host(rendered)["args"]
-    assert command == "scheduler"
-    return SchedulerOptions(**scheduler.make_context("scheduler", list(arguments)).params)
+    return SchedulerOptions(**scheduler.make_context("scheduler", list(host(rendered)["args"])).params)
 
 
 def test_every_object_is_as_kubernetes_describes_it(rendered: Rendered) -> None:

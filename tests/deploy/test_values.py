@@ -1,6 +1,7 @@
 """Values are explained, and a mistake in them is told with its path before anything is installed."""
 
 import re
+from contextlib import nullcontext
 from typing import Any
 
 import pytest
@@ -10,6 +11,9 @@ from deployment.chart import CHART, ChartError, lint, render
 from deployment.meaning import meaning
 from deployment.readme import README, REFERENCE, readme, reference
 from deployment.schema import complete_schema, documented_values, paths_of, written_schema
+from kruntimes_core.cluster.leader_election.elector import LeaseDurations
+from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.times import parse_duration
 from tests.docs.pages import Page, first_column
 
 DIGEST = "sha256:" + "0" * 64
@@ -55,6 +59,9 @@ def test_helm_has_nothing_against_it(values: dict[str, Any]) -> None:
         ({"image": {"repository": f"registry.example.com/x@{DIGEST}"}}, r"at '/image/repository'"),
         ({"namespaces": ["Team"]}, r"at '/namespaces/0'"),
         ({"leaderElection": {"leaseDuration": 15}}, r"at '/leaderElection/leaseDuration'"),
+        ({"leaderElection": {"retryPeriod": "0m0.0s"}}, r"at '/leaderElection/retryPeriod'"),
+        ({"leaderElection": {"renewDeadline": "10"}}, r"at '/leaderElection/renewDeadline'"),
+        ({"leaderElection": {"renewDeadline": None}}, r"at '/leaderElection'.*'renewDeadline'"),
         ({"config": {"plugins": {"enabld": []}}}, r"at '/config/plugins'.*'enabld'"),
         ({"config": {"heartbeatStalenessSeconds": 0}}, r"at '/config/heartbeatStalenessSeconds'"),
         ({"config": {"profiles": [{"name": "a"}]}}, r"at '/config/profiles/0'.*'runtimes'"),
@@ -111,6 +118,28 @@ def test_a_wrong_value_is_told_by_its_path(wrong: dict[str, Any], where: str) ->
 def test_values_that_contradict_each_other_are_refused(wrong: dict[str, Any], problem: str) -> None:
     with pytest.raises(ChartError, match=re.escape(problem)):
         render(wrong)
+
+
+@pytest.mark.parametrize(
+    ("durations", "too_short"),
+    [
+        (("12s", "10s", "2s"), None),
+        (("11999ms", "10s", "2s"), "leaseDuration"),
+        (("15s", "1m", "2s"), "leaseDuration"),
+        (("1m30s", "6.001s", "5s"), None),
+        (("1m30s", "6s", "5s"), "renewDeadline"),
+    ],
+    ids=str,
+)
+def test_the_chart_refuses_the_durations_that_the_host_refuses(
+    durations: tuple[str, ...], too_short: str | None
+) -> None:
+    election = dict(zip(("leaseDuration", "renewDeadline", "retryPeriod"), durations, strict=True))
+    with pytest.raises(ChartError, match=f"{too_short}: .* is too short") if too_short else nullcontext():
+        render({"leaderElection": election})
+    lease, deadline, retry = (parse_duration(one) or 0 for one in durations)
+    with pytest.raises(InputError) if too_short else nullcontext():
+        LeaseDurations(lease=lease, deadline=deadline, retry=retry).check()
 
 
 def test_a_larger_chart_may_hand_on_its_global_values() -> None:

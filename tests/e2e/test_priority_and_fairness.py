@@ -36,7 +36,7 @@ def account(service_account: ServiceAccounts) -> ServiceAccount:
 def applied(cluster: Cluster, account: ServiceAccount) -> Iterator[None]:
     """The objects of the example, for the test's account, are in force."""
     text = EXAMPLE.read_text().replace(
-        "{namespace: kruntimes-system, name: kruntimes-scheduler}",
+        "{namespace: kruntimes-system, name: kruntimes-scheduler-host}",
         f"{{namespace: {account.namespace}, name: {account.name}}}",
     )
     assert text.count(account.name) == 2

@@ -10,7 +10,6 @@
 
 {{- /* What the values say, as the command line of the host. */ -}}
 {{- define "kruntimes.arguments" -}}
-- scheduler
 - --config=/etc/kruntimes/config.yaml
 {{- if .Values.dryRun }}
 - --dry-run

@@ -3,6 +3,18 @@
 {{- if and (gt (int .Values.replicas) 1) (not .Values.leaderElection.enabled) (not .Values.dryRun) }}
 {{- fail "replicas: more than one needs leaderElection.enabled, or each of them places every Run" }}
 {{- end }}
+{{- if include "kruntimes.elects" . }}
+{{- with .Values.leaderElection }}
+{{- /* The rules of LeaseDurations.check in the host, which would refuse to start. */}}
+{{- $deadline := include "kruntimes.milliseconds" .renewDeadline | int64 }}
+{{- if le (mul $deadline 10) (mul (include "kruntimes.milliseconds" .retryPeriod) 12) }}
+{{- fail (printf "leaderElection.renewDeadline: %s is too short: make it longer than 1.2 times retryPeriod, %s" .renewDeadline .retryPeriod) }}
+{{- end }}
+{{- if lt (include "kruntimes.milliseconds" .leaseDuration | int64) (add $deadline 2000) }}
+{{- fail (printf "leaderElection.leaseDuration: %s is too short: make it at least 2s longer than renewDeadline, %s" .leaseDuration .renewDeadline) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- if and .Values.plugins.requirements .Values.plugins.volume }}
 {{- fail "plugins.volume: not together with plugins.requirements: both fill /plugins" }}
 {{- end }}

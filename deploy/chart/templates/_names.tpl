@@ -2,11 +2,14 @@
 {{- .Values.nameOverride | default .Chart.Name | trunc 63 | trimSuffix "-" -}}
 {{- end -}}
 
-{{- /* 40 characters, so that what is appended to it stays below 63. */ -}}
+{{- /*
+At most 45 characters, so that what is appended stays below 63. The platform's chart names its Deployment, ServiceAccount and
+ClusterRole `<release>-scheduler`: a name that ends with `-host` collides with none of its releases.
+*/ -}}
 {{- define "kruntimes.fullname" -}}
 {{- $name := include "kruntimes.name" . -}}
 {{- $full := ternary .Release.Name (printf "%s-%s" .Release.Name $name) (contains $name .Release.Name) -}}
-{{- .Values.fullnameOverride | default $full | trunc 40 | trimSuffix "-" -}}
+{{- .Values.fullnameOverride | default (printf "%s-host" ($full | trunc 40 | trimSuffix "-")) | trunc 45 | trimSuffix "-" -}}
 {{- end -}}
 
 {{- define "kruntimes.serviceAccount" -}}

@@ -117,7 +117,7 @@ def _address(name: str, default: str, about: str) -> Callable[[Command], Command
     return click.option(name, metavar="ADDRESS", default=default, show_default=True, help=about)
 
 
-@click.command(cls=GoCommand)
+@click.command(cls=GoCommand, context_settings={"help_option_names": ["-h", "--help"]})
 @_switch("--leader-elect", "Elect the scheduler that decides among several, with a Lease.")
 @_duration(
     "--leader-elect-lease-duration",

@@ -57,7 +57,7 @@ class Site:
             (folder / name).write_text(text)
         account = rendered.one("ServiceAccount")["metadata"]
         token = self.kubectl("create", "token", account["name"], f"--namespace={account['namespace']}")
-        _, *arguments = rendered.pod["spec"]["containers"][0]["args"]
+        arguments = rendered.pod["spec"]["containers"][0]["args"]
         there = [one.replace("/etc/kruntimes", str(folder)) for one in arguments]
         scheduler = Scheduler(
             [

@@ -39,7 +39,8 @@ class Scheduler:
     """A running `kruntimes scheduler`, and its log lines."""
 
     def __init__(self, arguments: Sequence[str], program: Sequence[str] = (COMMAND,)) -> None:
-        command = [*program, "scheduler", "--log-format=json", *arguments]
+        subcommand = [] if program[-1].endswith("kruntimes-scheduler") else ["scheduler"]
+        command = [*program, *subcommand, "--log-format=json", *arguments]
         self._process = subprocess.Popen(command, stderr=subprocess.PIPE, text=True)
         self.lines: list[dict[str, Any]] = []
         self._changed = threading.Condition()

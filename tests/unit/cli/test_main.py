@@ -48,6 +48,16 @@ def test_help_and_errors_call_the_command_as_the_user_does(
     assert capsys.readouterr().err.endswith(f"(see {name} plan --help)\n")
 
 
+def test_kruntimes_scheduler_is_the_scheduler_alone(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(sys, "argv", ["/opt/kruntimes/bin/kruntimes-scheduler"])
+    assert main(["-h"]) == 0
+    assert capsys.readouterr().out.startswith("Usage: kruntimes-scheduler [OPTIONS]\n")
+    assert main(["-leader-elect=maybe"]) == 2
+    assert capsys.readouterr().err.endswith("write true or false (see kruntimes-scheduler --help)\n")
+
+
 def test_help_beside_a_file_without_its_option_is_an_answer(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["plan", "x.yaml", "--help"]) == 0
     assert capsys.readouterr().out.startswith("Usage: kruntimes plan")
