@@ -9,6 +9,7 @@ from typing import Any
 from kruntimes_core.cli.output.documents import write_json
 from kruntimes_core.cli.output.screen import Screen, print_lines, standard_output
 from kruntimes_core.cli.output.table import table
+from kruntimes_core.cli.output.text import printable
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.dry_run.comparer import DryRunComparer
 from kruntimes_core.cluster.dry_run.report import report_document
@@ -88,6 +89,10 @@ def report_lines(document: Mapping[str, Any], screen: Screen) -> Iterator[str]:
         yield f"not compared: {', '.join(skipped)}"
     if document["differences"]:
         yield from table(_HEADINGS, [_row(one) for one in document["differences"]], screen)
+    for one in document["differences"]:
+        last = one["last"]
+        if one["clear"] and last["detail"]:
+            yield printable(f"{last['namespace']}/{last['run']}: {last['detail']}")
 
 
 def _document(comparer: DryRunComparer, clock: Clock) -> dict[str, Any]:

@@ -129,6 +129,7 @@ class Engine:
             case events.WorkspaceGone():
                 self.cache.workspaces.gone(event.namespace, event.name, event.uid, event.version)
             case events.WorkspacesListed():
+                self.cache.forbid_workspaces(event.namespace, event.forbidden)
                 self.cache.workspaces.listed(event.observations, event.version, event.namespace)
         self._kinds_seen.add(type(event))
 

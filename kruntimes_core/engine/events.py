@@ -78,6 +78,8 @@ class WorkspacesListed(_Listed):
     """A whole consistent list of PersistentWorkspaces."""
 
     observations: tuple[WorkspaceObservation, ...]
+    forbidden: bool = False
+    """The list is empty because the scheduler may not read workspaces."""
 
 
 Event = (

@@ -34,8 +34,8 @@ from kruntimes_core.framework.runtime import (
 )
 from kruntimes_core.model.pod import RuntimePod, shortage
 from kruntimes_core.model.run import Phase
+from kruntimes_core.model.snapshot import named_workspace
 from kruntimes_core.model.status_patches import is_waiting_text
-from kruntimes_core.model.workspace import WorkspacePhase
 
 # The host's own reason when its capacity check rejects a chosen Pod.
 INSUFFICIENT_CAPACITY = "InsufficientCapacity"
@@ -236,11 +236,10 @@ class SchedulingCycle:
         targets = self._cache.targets(run.namespace)
         if targets is not cycle.snapshot.targets and not state.reads.hold(targets):
             return False
-        known = self._cache.workspace(run.namespace, run.workspace) if run.workspace is not None else None
-        read = state.workspace
-        if read is not None and read.phase is WorkspacePhase.MISSING:
-            read = None
-        return known == read
+        if run.workspace is None:
+            return True
+        current = self._cache.snapshot(run.namespace, run.runtime, cycle.snapshot.now)
+        return named_workspace(current, run.workspace) == state.workspace
 
     def still_current(self, cycle: Cycle) -> bool:
         """Whether nothing changed since the snapshot that could make a Pod feasible."""

@@ -92,7 +92,8 @@ class SchedulerHooks:
         """Prepare this plugin's state for a Run, before any Pod is looked at.
 
         request, labels, affinity: of the Run. workspace: the PersistentWorkspace that the Run names, of
-        phase `WorkspacePhase.MISSING` when it does not exist; None when the Run names none.
+        phase `WorkspacePhase.MISSING` when it does not exist, and `FORBIDDEN` when the host may not read
+        workspaces; None when the Run names none.
         targets: the active and assumed Runs of the namespace, by label set.
         run, snapshot: all data. A `prefilter` that names `run` is called for each Run, and one that names
         `snapshot` each time.

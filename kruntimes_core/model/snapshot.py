@@ -12,7 +12,7 @@ from immutables import Map
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.targets import Targets
 from kruntimes_core.model.validation import check_instance, check_text, check_time, mapping
-from kruntimes_core.model.workspace import Workspace
+from kruntimes_core.model.workspace import Workspace, WorkspacePhase
 
 D = TypeVar("D")
 
@@ -98,6 +98,8 @@ class Snapshot:
     pods: Pods = field(default_factory=Pods)
     targets: Targets = field(default_factory=Targets)
     workspaces: Mapping[str, Workspace] = field(default_factory=Map)
+    workspaces_forbidden: bool = False
+    """Whether the host may not read the namespace's workspaces; `workspaces` is empty then."""
     now: datetime = datetime(1970, 1, 1, tzinfo=UTC)
 
     def __post_init__(self) -> None:
@@ -108,3 +110,14 @@ class Snapshot:
         check_instance("Snapshot.targets", self.targets, Targets)
         check_instance("Snapshot.workspaces", self.workspaces, Mapping)
         check_time("Snapshot.now", self.now)
+
+
+def named_workspace(snapshot: Snapshot, name: str | None) -> Workspace | None:
+    """The workspace that a Run names: as known, else Missing or Forbidden. None if the Run names none."""
+    if name is None:
+        return None
+    known = snapshot.workspaces.get(name)
+    if known is not None:
+        return known
+    phase = WorkspacePhase.FORBIDDEN if snapshot.workspaces_forbidden else WorkspacePhase.MISSING
+    return Workspace(namespace=snapshot.namespace, name=name, runtime="", phase=phase)

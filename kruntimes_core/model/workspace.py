@@ -16,7 +16,8 @@ class WorkspacePhase(StrEnum):
 
     UNKNOWN stands for a phase of a later API version. MISSING is not a phase of the API: the host gives
     it to a workspace that a Run names and that does not exist (its runtime is then empty), so that a
-    plugin can tell "names none" from "does not exist" without a look at the Run.
+    plugin can tell "names none" from "does not exist" without a look at the Run. Nor is FORBIDDEN: the
+    host may not read workspaces, and so does not know whether this one exists.
     """
 
     PENDING = "Pending"
@@ -25,6 +26,7 @@ class WorkspacePhase(StrEnum):
     RELEASED = "Released"
     UNKNOWN = "?"
     MISSING = "Missing"
+    FORBIDDEN = "Forbidden"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

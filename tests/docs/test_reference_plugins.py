@@ -60,7 +60,7 @@ def test_every_public_attribute_of_a_value_is_listed(name: str) -> None:
 )
 def test_members_have_their_values(name: str) -> None:
     # What stands for no value of the API is described instead.
-    described = {"UNKNOWN", "MISSING"}
+    described = {"UNKNOWN", "MISSING", "FORBIDDEN"}
     values = {member.name: member.value for member in getattr(kruntimes_core, name)}
     said = dict(rows(NAMES.section(name)))
     assert {key: said[key] for key in said if key not in described} == {

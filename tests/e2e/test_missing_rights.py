@@ -158,13 +158,13 @@ def test_a_right_that_is_taken_is_named_until_it_is_given_again(site: Site, righ
     named = f"cannot {right.verb} {right.title} in {site.work.namespace}: forbidden: grant the verb"
     site.scheduler.wait_until(lambda: named in site.checks())
     status, why = site.scheduler.get("probes", "/readyz")
-    needed = right.resource != "events"
+    needed = right.resource not in ("events", "persistentworkspaces")
     told = f"cannot {right.verb} {right.title}: forbidden: grant the verb"
     assert (status, told in why) == ((503, True) if needed else (200, False))
     assert site.work.namespace not in why
     assert site.scheduler.get("probes", "/livez")[0] == 200
     assert site.missing(right) == 1
-    if needed:
+    if right.resource != "events":
         site.scheduler.wait_until(lambda: said_since(site, said, named))
     else:
         # Of Events at most one line a minute, whatever is refused.

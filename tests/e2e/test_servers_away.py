@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, ExitStack
+from pathlib import Path
 from functools import partial
 
 import pytest
@@ -12,7 +13,7 @@ import pytest
 from realcluster.client import RUNS
 from realcluster.electing import LONG, SHORT, Figures, Join
 from realcluster.leases import LeaseLog, seconds_between
-from realcluster.scheduler import Scheduler
+from realcluster.scheduler import Scheduler, running_scheduler
 from realcluster.servers import Cluster
 from realcluster.traffic import Traffic
 
@@ -77,6 +78,23 @@ def test_a_server_that_is_started_again_at_once_costs_nobody_the_lease(
     outlasted(hosts, lines)
     assert (lease_log.transitions, lease_log.last.holder) == (0, holder)
     assert [host.metric("lease_terms_total") for host in hosts] == [1, 0]
+
+
+def test_a_scheduler_that_starts_while_the_server_is_away_waits_for_it(
+    cluster: Cluster, namespace: str, tmp_path: Path
+) -> None:
+    flags = (f"--namespaces={namespace}", f"--lease-namespace={namespace}", *SHORT.flags)
+    with ExitStack() as running:
+        with cluster.server.killed():
+            host = running.enter_context(running_scheduler(cluster, cluster.token, tmp_path, *flags))
+            host.says_like("cannot reach the API server at https://.*: no connection")
+            host.says_like("cannot list pods")
+            status, why = host.get("probes", "/readyz")
+            assert (status, host.get("probes", "/healthz")[0]) == (503, 200)
+            assert "cannot list pods: the API server cannot be reached" in why
+        cluster.wait_until_ready()
+        host.says("deciding")
+        host.wait_until(partial(is_ready, host))
 
 
 AWAY: dict[str, Away] = {

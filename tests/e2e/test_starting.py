@@ -67,7 +67,6 @@ def test_a_port_in_use_is_named(cluster: Cluster, tmp_path: Path, refusal: Start
     [
         ("pods", "watch", "cannot watch pods in"),
         ("pods", "list", "cannot list pods in"),
-        ("persistentworkspaces", "list", "cannot list persistentworkspaces.kruntimes.io in"),
         ("runs", "watch", "cannot watch runs.kruntimes.io in"),
     ],
 )

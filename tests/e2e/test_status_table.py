@@ -18,7 +18,10 @@ __all__ = ["place", "work"]
 AFFINITY_TEXT = "waiting for a runtime pod that satisfies required run affinity"
 ANTI_TEXT = "waiting for a runtime pod without the runs that required run anti-affinity excludes"
 MISSING_TEXT = "waiting for its persistent workspace to be created"
-UNBOUND_TEXT = "waiting for its persistent workspace to be bound to a runtime pod"
+UNBOUND_TEXT = (
+    "waiting for its persistent workspace to be bound to a runtime pod;"
+    " if the platform binds none, give WorkspacePlacement the argument unbound: place"
+)
 WITH_A = affinity_object(required=[term_object({"app": "a"})])
 WITHOUT_A = affinity_object(required_anti=[term_object({"app": "a"})])
 Step = Callable[[Workload], object]

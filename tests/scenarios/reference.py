@@ -262,6 +262,8 @@ def _not_there(pod: Object, workspace: Object) -> str | None:
     if workspace["spec"]["runtime"] != labels(pod)["runtime"]:
         return "WorkspaceRuntimeMismatch"
     phase = status.get("phase") or "Pending"
+    if phase == "Pending" and not status.get("boundPod"):
+        return "WorkspaceNeverBound"
     if phase != "Bound":
         return f"Workspace{phase}"
     if not status.get("boundPod"):

@@ -20,7 +20,7 @@ from kruntimes_core.cli.plugin_output import PluginOutput
 from kruntimes_core.cli.process_end import ProcessEnd, Tell
 from kruntimes_core.cli.scheduler.command import SchedulerOptions
 from kruntimes_core.cli.scheduler.reloading import Reloading
-from kruntimes_core.cluster.client.connection import Connection, connect, try_connection
+from kruntimes_core.cluster.client.connection import Connection, ServerAwayError, connect, try_connection
 from kruntimes_core.cluster.client.http import HttpTransport
 from kruntimes_core.cluster.client.transport import Gate
 from kruntimes_core.cluster.clock import Clock, SystemClock
@@ -267,7 +267,7 @@ async def scheduler_of(
             await stack.enter_async_context(event_transport)
             instance = elector.identity if elector is not None else new_identity()
             events = events_to(event_transport, instance, EventSettings.of(configuration))
-        await try_connection(transport, connection, clock)
+        await _try_once(transport, connection, clock, log)
         scheduler = Scheduler(
             profiles=arguments.profiles,
             settings=Settings.of(configuration),
@@ -286,6 +286,17 @@ async def scheduler_of(
         if elector is not None:
             register_election_metrics(scheduler.metrics, elector)
         yield scheduler
+
+
+async def _try_once(transport: HttpTransport, connection: Connection, clock: Clock, log: Log) -> None:
+    """Raises `InputError` for a wrong certificate, credentials or server; not for an outage.
+
+    The reflectors outlast an outage and show it on /readyz. A crash loop would add up to five minutes to it.
+    """
+    try:
+        await try_connection(transport, connection, clock, patience_seconds=0)
+    except ServerAwayError as error:
+        log.warning(str(error), meanwhile="not ready, and trying again")
 
 
 async def _elector(

@@ -207,14 +207,20 @@ def client_context(
     return context
 
 
-async def try_connection(transport: Transport, connection: Connection, clock: Clock) -> None:
-    """Ask the server for its version; a server that is still starting gets `PATIENCE_SECONDS`.
+class ServerAwayError(InputError):
+    """The API server is not reached now, but may be later."""
 
-    A refusal such as 403 or 503 will do. Raises `InputError` for a server that is not reached, does not
-    accept the credentials, or is no API server.
+
+async def try_connection(
+    transport: Transport, connection: Connection, clock: Clock, patience_seconds: float = PATIENCE_SECONDS
+) -> None:
+    """Ask the server for its version; a server that is still starting gets `patience_seconds`.
+
+    A refusal such as 403 or 503 will do. Raises `ServerAwayError` after that time, and `InputError` for a
+    server that is not trusted, does not accept the credentials, or is no API server.
     """
     where = f"the API server at {connection.server} ({connection.origin})"
-    response = await _version_response(transport, where, clock)
+    response = await _version_response(transport, where, clock, patience_seconds)
     if response.status == 401:
         raise InputError(f"{where} does not accept the credentials: log in again, or choose another context")
     if response.status in _NO_API_SERVER or (response.status < 400 and not _is_version(response)):
@@ -232,15 +238,18 @@ def _is_version(response: Response) -> bool:
     return response.status == 200 and isinstance(answer, dict) and "major" in answer
 
 
-async def _version_response(transport: Transport, where: str, clock: Clock) -> Response:
-    given_up_at = clock.now().ticks + round(PATIENCE_SECONDS * SECOND)
+async def _version_response(
+    transport: Transport, where: str, clock: Clock, patience_seconds: float
+) -> Response:
+    given_up_at = clock.now().ticks + round(patience_seconds * SECOND)
     call = Call(method="GET", path="/version", timeout_seconds=_CALL_SECONDS)
     while True:
         try:
             return await transport.request(call)
         except TransportError as error:
             if error.lasting or clock.now().ticks >= given_up_at:
-                raise InputError(f"cannot reach {where}: {error}") from error
+                kind = InputError if error.lasting else ServerAwayError
+                raise kind(f"cannot reach {where}: {error}") from error
         await asyncio.sleep(_PAUSE_SECONDS)
 
 

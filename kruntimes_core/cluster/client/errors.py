@@ -11,7 +11,7 @@ from enum import Enum
 
 from pydantic_core import from_json
 
-from kruntimes_core.cluster.client.transport import Response
+from kruntimes_core.cluster.client.transport import Response, TransportError
 
 _SECONDS = re.compile(r"[0-9]{1,9}", re.ASCII)
 _LONGEST_MESSAGE = 300
@@ -147,6 +147,8 @@ class ApiFailure(Exception):  # noqa: N818 - what failed is the API, as often as
     @property
     def without_names(self) -> str:
         """What failed, for those who may not know the names of namespaces."""
+        if isinstance(self.__cause__, TransportError):
+            return f"cannot {self._what}: the API server cannot be reached"
         why = _EXPLANATIONS.get(self.kind, "the API server does not answer as it should")
         return f"cannot {self._what}: {why}"
 

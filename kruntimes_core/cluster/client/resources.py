@@ -17,7 +17,7 @@ class ApiResource:
     selector: Query = ()
     """Query parameters that leave out the objects that do not concern the scheduler."""
     optional: bool = False
-    """Where the server does not serve this resource, there are no such objects."""
+    """Whether the scheduler goes on without this resource where it is not served, or forbidden."""
 
     def path(self, namespace: str | None = None, name: str | None = None, subresource: str = "") -> str:
         """The path of the collection (namespace None: of all namespaces), or of one object."""

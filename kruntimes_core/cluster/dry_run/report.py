@@ -246,6 +246,7 @@ def _group(report: DryRunReport, group: DifferenceGroup, number: int) -> dict[st
             "run": last.run.name,
             "ours": last.ours,
             "theirs": last.theirs,
+            "detail": last.detail or None,
         },
     }
 

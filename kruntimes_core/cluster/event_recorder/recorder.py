@@ -441,7 +441,8 @@ class EventRecorder:
         # Once a minute at most, because some may be refused while others are not.
         if (before is None or before.kind is not failure.kind) and now >= self._quiet_until:
             self._quiet_until = now + _QUIET
-            self._log.warning(str(failure))
+            needed = "create,patch" if failure.kind is FailureKind.FORBIDDEN else None
+            self._log.warning(str(failure), verbs_needed=needed, meanwhile="runs are placed without events")
 
     def _requeue(self, event: QueuedEvent, outcome: EventOutcome) -> None:
         """Record a cause again later, and send again what failed."""

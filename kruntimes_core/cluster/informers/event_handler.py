@@ -64,6 +64,10 @@ class ResourceEventHandler:
         """All objects were listed: any other object is gone."""
         self.handle(self.listed(observations=observations, version=version, namespace=self.namespace))
 
+    def on_forbidden(self) -> None:
+        """An optional resource may not be read: none of its objects is known until the next list."""
+        self.handle(self.listed(observations=(), namespace=self.namespace, forbidden=True))
+
 
 def resource_event_handlers(
     decoder: Decoder,

@@ -186,6 +186,11 @@ class ListerWatcher:
             except TransportError as error:
                 raise unavailable("watch", self._title, error) from error
 
+    async def try_watch(self, version: str) -> None:
+        """Open a watch and close it again. Raises `ApiFailure` if it does not open."""
+        async with aclosing(self.watch(version)) as batches:
+            await anext(batches, None)
+
     def _parse_event(self, line: bytes) -> WatchEvent:
         try:
             event = from_json(line)

@@ -20,6 +20,8 @@ from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.model.metadata import older
 
+WITHOUT_OPTIONAL = "only runs that name one wait"
+"""What follows from a forbidden optional resource."""
 _LIST_AGAIN_SECONDS = 60.0
 """After how long a resource that the server does not serve is listed again."""
 _STEADY_TICKS = 5 * SECOND
@@ -96,6 +98,8 @@ class Reflector:
         self.problem: str | None = f"{handler.title}: not listed yet"
         self.problem_without_names = "not listed yet"
         """Why it does not follow, in one line; None while it does."""
+        self.forbidden: ApiFailure | None = None
+        """The refusal for which the scheduler does without an optional resource, which counts as followed."""
         self.relisted = True
         """Whether the resource was listed after `expect_relist`, if that was called."""
         self.heard_at: int | None = None
@@ -107,6 +111,8 @@ class Reflector:
         self._backoff = RetryBackoff(random)
         self._expiry_backoff = RetryBackoff(random)
         """Apart from the other: a server that calls a version too old is up again after an outage."""
+        self._forbidden_backoff = RetryBackoff(random, 1.0, _LIST_AGAIN_SECONDS)
+        """Longer than the others: the right may stay missing for good."""
         self._lister_watcher = ListerWatcher(transport, handler, clock, self.liveness.worked)
         self._version = ""
         self._unknown_type_logged = False
@@ -128,7 +134,11 @@ class Reflector:
         """List until one list is whole, and commit it."""
         while True:
             try:
-                self._commit(await self._lister_watcher.list())
+                listed = await self._lister_watcher.list()
+                if self.forbidden is not None:
+                    # With the right to list alone, the objects would come and go at each try.
+                    await self._lister_watcher.try_watch(listed.version)
+                self._commit(listed)
                 return
             except ApiFailure as failure:
                 if failure.kind is FailureKind.MISSING and self.handler.resource.optional:
@@ -141,16 +151,32 @@ class Reflector:
             raise outdated("list", self.handler.title)
         self.liveness.caught_up()
         self._version = listed.version
-        self.handler.on_replace(listed.observations, listed.version)
+        self._replace(listed)
         self._log.debug("listed", resource=self.handler.title, count=len(listed.observations))
 
     async def _do_without(self) -> None:
         """The server does not serve the resource: there are none, until it does."""
-        if not self.following:
-            self.handler.on_replace((), "")
+        if not self.following or self.forbidden is not None:
+            self._replace(ResourceList((), ""))
             self._log.info("not served, so there are none", resource=self.handler.title)
         self._note_following()
         await asyncio.sleep(_LIST_AGAIN_SECONDS)
+
+    def _replace(self, listed: ResourceList) -> None:
+        self.handler.on_replace(listed.observations, listed.version)
+        if self.forbidden is not None:
+            self.forbidden = None
+            self._forbidden_backoff.reset()
+            self._log.info(f"can list and watch {self.handler.title} again")
+
+    async def _do_without_permission(self, failure: ApiFailure) -> None:
+        """An optional resource is forbidden: none is known, and all else goes on (semantics, Lists)."""
+        if self.forbidden is None:
+            self.handler.on_forbidden()
+            self._log.warning(str(failure), verbs_needed="list,watch", meanwhile=WITHOUT_OPTIONAL)
+        self.forbidden = failure
+        self._note_following()
+        await asyncio.sleep(self._forbidden_backoff.next())
 
     # Watch
 
@@ -163,7 +189,7 @@ class Reflector:
             except ApiFailure as failure:
                 self._note_steady(began)
                 await self._failed(failure)
-                if failure.kind in (FailureKind.EXPIRED, FailureKind.MISSING):
+                if failure.kind in (FailureKind.EXPIRED, FailureKind.MISSING) or self.forbidden is not None:
                     return
             else:
                 self._note_steady(began)
@@ -214,7 +240,7 @@ class Reflector:
     def _note_following(self) -> None:
         self.liveness.worked()
         self.heard_at = self._clock.now().ticks
-        if not self.following:
+        if not self.following and self.forbidden is None:
             self._log.info("following", resource=self.handler.title)
         if not (self.following and self.relisted):
             self.following, self.relisted, self.problem = True, True, None
@@ -228,6 +254,9 @@ class Reflector:
 
     async def _failed(self, failure: ApiFailure) -> None:
         """Show the failure, and wait until the next attempt."""
+        if failure.kind is FailureKind.FORBIDDEN and self.handler.resource.optional:
+            await self._do_without_permission(failure)
+            return
         self.liveness.failed(outdated=failure.kind is FailureKind.OUTDATED)
         problem = str(failure)
         if problem != self.problem:

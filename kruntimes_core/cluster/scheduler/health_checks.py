@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Iterator, Sequence
 
 from kruntimes_core.cluster.api_dispatcher import ApiDispatcher
-from kruntimes_core.cluster.informers.reflector import Reflector
+from kruntimes_core.cluster.informers.reflector import WITHOUT_OPTIONAL, Reflector
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.cluster.plugin_worker import Block, PluginWorker
 from kruntimes_core.engine.engine import Engine
@@ -115,13 +115,22 @@ class HealthChecks:
         for title, reflectors in by_resource.items():
             failed = [one for one in reflectors if one.problem is not None]
             if not failed:
-                yield HealthCheck(title)
+                yield _holding(title, reflectors)
                 continue
             kind = failed[0].problem_without_names
             if len(reflectors) > 1:
                 kind = f"in {len(failed)} of {counted(len(reflectors), 'namespace')}: {kind}"
             problems = "; ".join(one.problem or "" for one in failed)
             yield HealthCheck(title, problems, without_names=kind)
+
+
+def _holding(name: str, reflectors: Sequence[Reflector]) -> HealthCheck:
+    """The check of a resource without problems; its note names a right that the scheduler does without."""
+    refusals = [one.forbidden for one in reflectors if one.forbidden is not None]
+    if not refusals:
+        return HealthCheck(name)
+    note = "; ".join([*map(str, refusals), WITHOUT_OPTIONAL])
+    return HealthCheck(name, note=note, without_names=f"{refusals[0].without_names}; {WITHOUT_OPTIONAL}")
 
 
 def _of_resources(name: str, problem: str, reflectors: Sequence[Reflector]) -> HealthCheck:

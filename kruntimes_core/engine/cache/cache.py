@@ -34,6 +34,9 @@ class CacheEventHandler(Protocol):
     def workspace_changed(self, namespace: str, name: str) -> None:
         """A workspace is new, changed or gone."""
 
+    def activate_all(self, cause: WakeupSource) -> None:
+        """Something changed that may concern any waiting Run."""
+
 
 @dataclass(slots=True)
 class NamespaceInfo:
@@ -67,6 +70,8 @@ class Cache:
         self._allocations = Allocations()
         self.pods = PodCache(self._put_pod, self._allocations, heartbeat_staleness)
         self.workspaces = WorkspaceCache(self._put_workspace)
+        self.workspaces_forbidden_in: frozenset[str | None] = frozenset()
+        """The namespaces whose workspaces the scheduler may not read; None stands for all."""
 
     # Reading
 
@@ -79,16 +84,13 @@ class Cache:
             pods=info.pods.get(runtime, self._no_pods),
             targets=info.targets,
             workspaces=info.workspaces,
+            workspaces_forbidden=not self.workspaces_forbidden_in.isdisjoint((None, namespace)),
             now=wall,
         )
 
     def pods_of(self, namespace: str, runtime: str) -> Pods:
         """The Pods of a Runtime in one namespace."""
         return self._of(namespace).pods.get(runtime, self._no_pods)
-
-    def workspace(self, namespace: str, name: str) -> Workspace | None:
-        """A workspace as it is now."""
-        return self._of(namespace).workspaces.get(name)
 
     def targets(self, namespace: str) -> Targets:
         """The targets of a namespace, actual and assumed."""
@@ -119,6 +121,16 @@ class Cache:
         for changed, sign in self._allocations.replace(run, allocation):
             self.pods.allocation_changed(changed, cause)
             self._change_targets(changed.namespace, changed.labels, sign, cause)
+
+    def forbid_workspaces(self, namespace: str | None, forbidden: bool) -> None:
+        """Set whether the workspaces of a namespace (None: of all) may not be read."""
+        if forbidden == (namespace in self.workspaces_forbidden_in):
+            return
+        self.workspaces_forbidden_in ^= {namespace}
+        self._version += 1
+        for info in (self._nothing, *self._infos.values()):
+            info.version = self._version
+        self._handler.activate_all(WakeupSource.WORKSPACE)
 
     def _put_pod(
         self, namespace: str, runtime: str, name: str, pod: RuntimePod | None, cause: WakeupSource

@@ -150,7 +150,7 @@ class UnschedulableRuns:
         self._counters.woken(cause)
 
     def activate_all(self, cause: WakeupSource) -> None:
-        """Queue every waiting Run by itself: its profile is another one now.
+        """Queue every waiting Run by itself: its profile, or the right to read workspaces, has changed.
 
         A class whose first Run is being scheduled goes too: no Run may join it by what the former
         profile depended on.

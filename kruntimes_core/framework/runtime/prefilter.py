@@ -17,9 +17,9 @@ from kruntimes_core.framework.runtime.state_equality import StateKey, share_key
 from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
 from kruntimes_core.model.run import Run, run_size
 from kruntimes_core.model.selectors import LabelSelector, LabelSet
-from kruntimes_core.model.snapshot import Snapshot
+from kruntimes_core.model.snapshot import Snapshot, named_workspace
 from kruntimes_core.model.targets import SelectorCounts, Targets
-from kruntimes_core.model.workspace import Workspace, WorkspacePhase
+from kruntimes_core.model.workspace import Workspace
 
 # The hooks whose answers decide whether a waiting Run may be placed.
 _DECIDING = ("prefilter", "filter", "reserve")
@@ -184,7 +184,7 @@ class PreFilters:
 
         before: the state that this very Run had.
         """
-        workspace = _workspace_of(run, run.workspace, snapshot) if run.workspace is not None else None
+        workspace = named_workspace(snapshot, run.workspace)
         if not self._reusable:
             return self._call(run, snapshot, workspace)
         if before is not None and before.workspace == workspace and before.holds(snapshot.targets):
@@ -298,11 +298,3 @@ def _own_class(profile: Profile) -> bool:
         for name in _DECIDING
         if (hook := plugin.hooks.get(name)) is not None
     )
-
-
-def _workspace_of(run: Run, name: str, snapshot: Snapshot) -> Workspace:
-    """The PersistentWorkspace that `run` names, as known or as Missing."""
-    known = snapshot.workspaces.get(name)
-    if known is not None:
-        return known
-    return Workspace(namespace=run.namespace, name=name, runtime="", phase=WorkspacePhase.MISSING)

@@ -60,7 +60,9 @@ def test_bound_to_no_pod_is_as_good_as_pending() -> None:
     assert reason(make_workspace(bound_pod=None)) == "WorkspacePending"
 
 
-@pytest.mark.parametrize("phase", [phase for phase in WorkspacePhase if phase is not WorkspacePhase.MISSING])
+@pytest.mark.parametrize(
+    "phase", [phase for phase in WorkspacePhase if phase not in ("Missing", "Forbidden")]
+)
 def test_a_workspace_of_another_runtime_is_never_right_whatever_its_phase(phase: WorkspacePhase) -> None:
     assert reason(make_workspace(runtime="js", phase=phase)) == "WorkspaceRuntimeMismatch"
 
@@ -81,3 +83,26 @@ def test_every_reason_is_declared_with_a_text_of_its_own() -> None:
     assert given == set(WorkspacePlacement.reasons)
     assert len(set(WorkspacePlacement.reasons.values())) == len(given)
     assert all(text.format(runtime="py") for text in WorkspacePlacement.reasons.values())
+
+
+@pytest.mark.parametrize(
+    ("phase", "bound_pod", "runtime", "waiting", "placing"),
+    [
+        ("Pending", None, "py", "WorkspaceNeverBound", None),
+        ("Pending", None, "js", "WorkspaceRuntimeMismatch", "WorkspaceRuntimeMismatch"),
+        ("Pending", "py-0", "py", "WorkspacePending", "WorkspacePending"),
+        ("Bound", None, "py", "WorkspacePending", "WorkspacePending"),
+        ("Bound", "py-1", "py", "WorkspaceOnOtherPod", "WorkspaceOnOtherPod"),
+        ("Lost", None, "py", "WorkspaceLost", "WorkspaceLost"),
+        ("Released", None, "py", "WorkspaceReleased", "WorkspaceReleased"),
+        ("Missing", None, "", "WorkspaceMissing", "WorkspaceMissing"),
+        ("Forbidden", None, "", "WorkspaceForbidden", "WorkspaceForbidden"),
+    ],
+)
+def test_unbound_place_frees_only_the_runs_of_a_workspace_that_was_never_bound(
+    phase: str, bound_pod: str | None, runtime: str, waiting: str, placing: str | None
+) -> None:
+    workspace = make_workspace(phase=WorkspacePhase(phase), bound_pod=bound_pod, runtime=runtime)
+    plugin = WorkspacePlacement(WorkspacePlacement.Arguments(unbound="place"))
+    rejection = plugin.filter(make_pod("py-0"), plugin.prefilter(workspace))
+    assert (reason(workspace), rejection.reason if rejection else None) == (waiting, placing)

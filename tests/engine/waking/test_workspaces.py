@@ -43,7 +43,8 @@ def test_a_workspace_that_is_missing_then_pending_then_bound_then_lost_then_boun
     assert host.pod_of("r") == "py-0"
     assert host.texts("r") == [
         "waiting for its persistent workspace to be created",
-        "waiting for its persistent workspace to be bound to a runtime pod",
+        "waiting for its persistent workspace to be bound to a runtime pod;"
+        " if the platform binds none, give WorkspacePlacement the argument unbound: place",
     ]
     assert host.texts("r2") == ['waiting for a persistent workspace of runtime "py"']
     host.workspace("ws-1", phase="Lost", bound_pod=None)

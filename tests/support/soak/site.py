@@ -59,16 +59,10 @@ class Member:
         self.close()
         self.scheduler = self._started()
 
-    def revive(self) -> None:
-        """Start it again if it gave up because it found no API server, as a kubelet would.
-
-        Raises `SoakError` for a scheduler that ended after it had begun.
-        """
-        if not self.scheduler.ended:
-            return
-        if self.scheduler.said("started"):
+    def require_running(self) -> None:
+        """Raises `SoakError` for a scheduler that ended by itself: no fault is a reason to."""
+        if self.scheduler.ended:
             raise SoakError(f"{self.name} ended by itself: {self.scheduler.lines[-3:]}")
-        self.restart()
 
     def stop(self) -> None:
         """SIGTERM. Raises `SoakError` for a scheduler that does not end as it should."""

@@ -119,7 +119,7 @@ class Soak:
             while self._seconds < until:
                 self._strike()
                 for member in self._site.members:
-                    member.revive()
+                    member.require_running()
                 self._site.pause(self._random.uniform(0.1, 1.5))
             self._calm()
         self._load.width = 0

@@ -1,19 +1,26 @@
 """WorkspacePlacement: a Run that names a PersistentWorkspace goes to the Pod that holds it.
 
 The rule is the API contract's "Workspace": only `boundPod`, only while the workspace is Bound, only
-with the Run's own Runtime. Anything else is waited for, and never a failure of the Run.
+with the Run's own Runtime. Anything else is waited for, and never a failure of the Run. With
+`unbound: place`, a workspace that was never bound holds no Run back.
 """
 
 from collections.abc import Mapping
 from dataclasses import dataclass
 from types import MappingProxyType
-from typing import ClassVar
+from typing import ClassVar, Literal
+
+from pydantic import BaseModel, Field
 
 from kruntimes_core import Reject, RuntimePod, Workspace, WorkspacePhase, hookimpl
 
+_ADVICE = "if the platform binds none, give WorkspacePlacement the argument unbound: place"
 _REASONS = MappingProxyType(
     {
         "WorkspaceMissing": "its persistent workspace to be created",
+        "WorkspaceForbidden": "its persistent workspace, which the scheduler may not read:"
+        " grant it list and watch on persistentworkspaces.kruntimes.io",
+        "WorkspaceNeverBound": f"its persistent workspace to be bound to a runtime pod; {_ADVICE}",
         "WorkspacePending": "its persistent workspace to be bound to a runtime pod",
         "WorkspaceLost": "its persistent workspace, which is lost, to be bound again",
         "WorkspaceReleased": "its persistent workspace, which is released, to be bound again",
@@ -26,12 +33,14 @@ _REASONS = MappingProxyType(
 _UNUSABLE = MappingProxyType(
     {
         WorkspacePhase.MISSING: Reject("WorkspaceMissing"),
+        WorkspacePhase.FORBIDDEN: Reject("WorkspaceForbidden"),
         WorkspacePhase.PENDING: Reject("WorkspacePending"),
         WorkspacePhase.LOST: Reject("WorkspaceLost"),
         WorkspacePhase.RELEASED: Reject("WorkspaceReleased"),
         WorkspacePhase.UNKNOWN: Reject("WorkspaceUnknown"),
     }
 )
+_NEVER_BOUND = Reject("WorkspaceNeverBound", detail=f"the workspace was never bound; {_ADVICE}")
 _MISMATCH = Reject("WorkspaceRuntimeMismatch")
 _OTHER_POD = Reject("WorkspaceOnOtherPod", pinned_elsewhere=True)
 
@@ -51,6 +60,18 @@ class WorkspacePlacement:
     host_api: ClassVar[str] = ">=1,<2"
     reasons: ClassVar[Mapping[str, str]] = _REASONS
 
+    class Arguments(BaseModel):
+        """What a configuration may say."""
+
+        unbound: Literal["wait", "place"] = Field(
+            default="wait",
+            description="What a Run does whose workspace was never bound: wait until it is, or go to any Pod."
+            " Say place where the platform creates workspaces but binds none.",
+        )
+
+    def __init__(self, arguments: Arguments | None = None) -> None:
+        self._never_bound = None if (arguments or self.Arguments()).unbound == "place" else _NEVER_BOUND
+
     @hookimpl
     def prefilter(self, workspace: Workspace | None) -> Placement | None:
         """Where the workspace stands; None for a Run that names none."""
@@ -67,10 +88,12 @@ class WorkspacePlacement:
         """
         if state is None:
             return None
-        if state.phase is WorkspacePhase.MISSING:
-            return _UNUSABLE[WorkspacePhase.MISSING]
+        if state.phase in (WorkspacePhase.MISSING, WorkspacePhase.FORBIDDEN):
+            return _UNUSABLE[state.phase]
         if state.runtime != pod.runtime:
             return _MISMATCH
+        if state.phase is WorkspacePhase.PENDING and state.bound_pod is None:
+            return self._never_bound
         if state.phase is not WorkspacePhase.BOUND:
             return _UNUSABLE[state.phase]
         if state.bound_pod is None:

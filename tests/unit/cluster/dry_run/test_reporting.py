@@ -144,7 +144,8 @@ async def test_the_table_counts_by_kind_plugin_and_reason_and_shows_the_last(
     site.run("r3")
     other.binds("r3", "py-0")
     await site.passes(1)
-    head, skipped, heading, row = report_lines(document(site, other), Screen())
+    head, skipped, heading, row, detail = report_lines(document(site, other), Screen())
+    assert detail == ""
     assert head == ("dry run from 2026-01-02T03:04:05Z to 2026-01-02T03:04:08Z: 0 agreed, 2 differed, 0 open")
     assert skipped == "not compared: 1 before"
     assert heading.split() == ["KIND", "PLUGIN", "REASON", "RUNS", "CLEAR", "LAST"]

@@ -48,7 +48,7 @@ async def test_retry_after_is_honoured_within_a_cap(site: Site, asked: str, wait
 
 
 @pytest.mark.parametrize("verb", ["list", "watch"])
-@pytest.mark.parametrize("plural", ["pods", "runs", "persistentworkspaces"])
+@pytest.mark.parametrize("plural", ["pods", "runs"])
 @scheduler_scene()
 async def test_a_missing_right_is_named_and_recovers_when_it_is_granted(
     site: Site, verb: str, plural: str
@@ -90,6 +90,54 @@ async def test_workspaces_that_are_not_served_are_none_until_they_are(site: Site
     site.workspace("ws", bound_pod="py-0")
     await site.passes(62)
     assert site.pod_of("tied") == "py-0"
+
+
+@pytest.mark.parametrize("verb", ["list", "watch"])
+@scheduler_scene()
+async def test_without_the_right_to_workspaces_only_runs_that_name_one_wait(site: Site, verb: str) -> None:
+    site.api.faults.append(always((verb, "persistentworkspaces"), status(403, "Forbidden")))
+    site.workspace("ws", bound_pod="py-0")
+    await started(site, runs=3)
+    site.run("r1")
+    site.run("tied", workspace="ws")
+    site.run("astray", workspace="none")
+    await site.passes(600)
+    assert (site.pod_of("r1"), site.pod_of("tied"), site.why_not_ready()) == ("py-0", None, [])
+    assert "grant it list and watch on persistentworkspaces" in site.status("tied")["message"]
+    assert all(check.holds for check in site.host.alive())
+    assert any(f"cannot {verb} persistentworkspaces" in check.note for check in site.host.ready())
+    assert (site.log.count("forbidden"), site.api.count("patch", "runs")) == (1, 3)
+    assert site.api.count("list", "persistentworkspaces") < 30
+    site.api.faults.clear()
+    await site.passes(62)
+    assert site.pod_of("tied") == "py-0"
+    assert site.status("astray")["message"] == "waiting for its persistent workspace to be created"
+    assert not any("forbidden" in check.note for check in site.host.ready())
+    assert site.host.engine.counters.rescues == 0
+
+
+@scheduler_scene(namespaces=["team-a", "team-b"])
+async def test_a_right_to_workspaces_that_is_taken_in_one_namespace_leaves_the_other_alone(
+    site: Site,
+) -> None:
+    denied = always(("watch", "persistentworkspaces"), status(403, "Forbidden"))
+
+    async def in_team_b(call: Call) -> Response | None:
+        return await denied(call) if target(call).namespace == "team-b" else None
+
+    for namespace in ("team-a", "team-b"):
+        site.pod("py-0", namespace=namespace, uid=f"pod-in-{namespace}")
+        site.workspace("ws", namespace=namespace, bound_pod="py-0")
+    site.start()
+    await site.passes(1)
+    site.api.faults.append(in_team_b)
+    await site.passes(60)
+    for namespace in ("team-a", "team-b"):
+        site.run("tied", namespace=namespace, uid=f"run-in-{namespace}", workspace="ws")
+    await site.passes(3)
+    assert site.pod_of("tied") == "py-0"
+    assert "may not read" in site.status("tied", "team-b")["message"]
+    assert "not deciding" not in site.log
 
 
 @scheduler_scene()
