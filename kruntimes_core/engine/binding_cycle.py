@@ -162,7 +162,7 @@ class BindingCycle:
         entry.succeed()
         if entry.assumption is not assumption:
             return
-        self._counters.synced(SyncResult.SCHEDULED)
+        self._counters.synced(SyncResult.SCHEDULED, entry.run.runtime)
         assumption.applied(answer.version)
         self._run_handlers.bound(entry, answer.version)
 

@@ -1,6 +1,7 @@
 """What the engine counts, under closed label sets. A driver turns it into metrics.
 
-Names and labels are the specification's and the contract's; no label ever holds a user's value.
+Names and labels are the specification's and the contract's; only the optional label `runtime` holds a user's
+value.
 """
 
 from __future__ import annotations
@@ -39,6 +40,8 @@ class WakeupSource(StrEnum):
 
 OTHER = "_other"
 """The label of every reason that nothing declares: such a reason may hold what a user wrote."""
+MAX_RUNTIME_LABELS = 100
+"""How many Runtimes are counted by name (API contract): users choose these names."""
 
 
 class Counters:
@@ -46,6 +49,8 @@ class Counters:
 
     def __init__(self) -> None:
         self.syncs: Counter[SyncResult] = Counter()
+        self.runtime_syncs: dict[str, Counter[SyncResult]] = {OTHER: Counter()}
+        """The same by `runtime_label`."""
         self.filter_rejections: Counter[tuple[str, str]] = Counter()
         """(plugin, reason)."""
         self.reservation_conflicts: Counter[ConflictStage] = Counter()
@@ -59,9 +64,18 @@ class Counters:
         self.rescues = 0
         """Runs that only the sweep got placed; stays 0 unless a wakeup was lost."""
 
-    def synced(self, result: SyncResult) -> None:
-        """Count one cycle by its result."""
+    def runtime_label(self, runtime: str) -> str:
+        """The label under which a Runtime is counted: its name for the first 100, else `OTHER`."""
+        if runtime not in self.runtime_syncs:
+            if len(self.runtime_syncs) > MAX_RUNTIME_LABELS:
+                return OTHER
+            self.runtime_syncs[runtime] = Counter()
+        return runtime
+
+    def synced(self, result: SyncResult, runtime: str) -> None:
+        """Count one cycle by its result, and by the Runtime of its Run."""
         self.syncs[result] += 1
+        self.runtime_syncs[self.runtime_label(runtime)][result] += 1
 
     def conflicted(self, stage: ConflictStage) -> None:
         """Count a reservation that met a conflict."""

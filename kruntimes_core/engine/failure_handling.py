@@ -43,7 +43,7 @@ class FailureHandler:
         entry = cycle.entry
         entry.attempt_ended()
         message = reserve_message(cycle) if cycle.turned_down else outcome.waiting_message
-        self._counters.synced(SyncResult.NO_PODS)
+        self._counters.synced(SyncResult.NO_PODS, entry.run.runtime)
         if cycle.turned_down:
             self._queue.back_off(entry)
         else:
@@ -114,7 +114,7 @@ class FailureHandler:
         entry = work.entry
         entry.attempt_ended()
         self.count_error(error)
-        self._counters.synced(SyncResult.SELECTION_ERROR)
+        self._counters.synced(SyncResult.SELECTION_ERROR, entry.run.runtime)
         until = self._clock.wall_at(self._queue.back_off(entry))
         message = entry.observation.message
         decision = work.decision(

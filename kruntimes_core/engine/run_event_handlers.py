@@ -101,7 +101,7 @@ class RunEventHandlers:
         ours = _is_ours(assumption, entry.observation)
         if ours and not assumption.bound_version:
             # Seen before its answer, or instead of it: a lost answer must not be a lost count.
-            self._counters.synced(SyncResult.SCHEDULED)
+            self._counters.synced(SyncResult.SCHEDULED, entry.run.runtime)
         self._assumed.end(entry, bound=ours, cause=WakeupSource.TARGET)
 
     def _ended(self, entry: RunEntry, cause: WakeupSource) -> None:

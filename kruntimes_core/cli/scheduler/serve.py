@@ -281,6 +281,7 @@ async def scheduler_of(
             permissions=permissions,
             in_flight=configuration.requests_in_flight,
             events=events,
+            runtime_label=configuration.metrics_runtime_label,
             dry_run=DryRunSettings() if options.dry_run else None,
         )
         if elector is not None:

@@ -1,8 +1,9 @@
-"""All metrics of one scheduler, in a registry of its own. No label ever holds what a user wrote."""
+"""All metrics of one scheduler, in a registry of its own. Only the label `runtime` holds a name."""
 
 from __future__ import annotations
 
 import platform
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from enum import StrEnum
 from typing import TypeVar
@@ -33,8 +34,13 @@ _Name = TypeVar("_Name", bound=StrEnum)
 class Metrics(Collector):
     """What is shown at a scrape. Counters and gauges are read then; only durations are kept here."""
 
-    def __init__(self, counters: Counters, profiles: Profiles) -> None:
-        """counters: the engine's. profiles: whose plugins have series of their own."""
+    def __init__(self, counters: Counters, profiles: Profiles, *, runtime_label: bool = False) -> None:
+        """counters: the engine's. profiles: whose plugins have series of their own.
+
+        runtime_label: whether the reference scheduler's four metrics have its label `runtime`.
+        """
+        self._counters = counters
+        self._runtime: Labels = ("runtime",) if runtime_label else ()
         self._registry = CollectorRegistry(auto_describe=False)
         self._sources: list[Callable[[], Iterable[Metric]]] = []
         self._broken_sources = 0
@@ -45,11 +51,13 @@ class Metrics(Collector):
             "sync_duration_seconds",
             "Duration of a scheduling cycle's plan, by the host's clock.",
             _CYCLE_BUCKETS,
+            self._runtime,
         )
         self._queue_seconds = self._histogram(
             "run_queue_duration_seconds",
-            "Time from when a Run was first seen Pending until its bind was applied.",
+            "Time from the creation of a Run, or from when a later attempt was seen, until its bind.",
             _QUEUE_BUCKETS,
+            self._runtime,
         )
         self._attempts = self._histogram(
             "run_scheduling_attempts",
@@ -110,29 +118,45 @@ class Metrics(Collector):
         broken.add_metric([], self._broken_sources)
         yield broken
 
-    def planned(self, ticks: int) -> None:
+    def planned(self, ticks: int, runtime: str = OTHER) -> None:
         """Note how many ticks a plan of a scheduling cycle took."""
-        self._cycle_seconds.observe(ticks / SECOND)
+        self._series(self._cycle_seconds, runtime).observe(ticks / SECOND)
 
-    def bound(self, ticks: int, attempts: int) -> None:
+    def bound(self, ticks: int, attempts: int, runtime: str = OTHER) -> None:
         """Note how many ticks a Run was in the queue before it was bound, and how often it was tried."""
-        self._queue_seconds.observe(max(ticks, 0) / SECOND)
+        self._series(self._queue_seconds, runtime).observe(max(ticks, 0) / SECOND)
         self._attempts.observe(attempts)
 
-    def _histogram(self, name: str, text: str, buckets: tuple[float, ...]) -> Histogram:
-        histogram = Histogram(PREFIX + name, text, buckets=buckets, registry=None)
+    def _series(self, histogram: Histogram, runtime: str) -> Histogram:
+        return histogram.labels(self._counters.runtime_label(runtime)) if self._runtime else histogram
+
+    def _syncs(self) -> Mapping[Labels, Counter[SyncResult]]:
+        """The cycles by the value of the label `runtime`, or all under no label."""
+        if not self._runtime:
+            return {(): self._counters.syncs}
+        return {(runtime,): syncs for runtime, syncs in dict(self._counters.runtime_syncs).items()}
+
+    def _histogram(self, name: str, text: str, buckets: tuple[float, ...], labels: Labels = ()) -> Histogram:
+        histogram = Histogram(PREFIX + name, text, labels, buckets=buckets, registry=None)
         self._sources.append(lambda: map(_without_created, histogram.collect()))
         return histogram
 
     def _register_cycles(self, counters: Counters) -> None:
         self.counter(
-            "sync", "Scheduling cycles by result.", ("result",), lambda: _closed(SyncResult, counters.syncs)
+            "sync",
+            "Scheduling cycles by result.",
+            (*self._runtime, "result"),
+            lambda: {
+                (*runtime, result.value): syncs[result]
+                for runtime, syncs in self._syncs().items()
+                for result in SyncResult
+            },
         )
         self.counter(
             "no_pods",
             "Cycles that found no feasible Runtime Pod.",
-            (),
-            lambda: {(): counters.syncs[SyncResult.NO_PODS]},
+            self._runtime,
+            lambda: {runtime: syncs[SyncResult.NO_PODS] for runtime, syncs in self._syncs().items()},
         )
         self.counter(
             "reservation_conflicts",

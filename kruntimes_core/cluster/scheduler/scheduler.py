@@ -31,7 +31,9 @@ from kruntimes_core.cluster.scheduler.scheduling_loop import SchedulingLoop
 from kruntimes_core.cluster.scheduler.unreadable_runs import UnreadableRuns
 from kruntimes_core.engine import events as engine_events
 from kruntimes_core.engine.api_calls import Applied, ReadAnswer, Request, Write, WriteAnswer, WriteKind
+from kruntimes_core.engine.clock import Now, ticks
 from kruntimes_core.engine.engine import Engine, Settings
+from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.run import RunObservation
@@ -61,6 +63,7 @@ class Scheduler:
         in_flight: int = 32,
         events: EventSink | None = None,
         dry_run: DryRunSettings | None = None,
+        runtime_label: bool = False,
     ) -> None:
         """Make the parts and join them.
 
@@ -68,6 +71,7 @@ class Scheduler:
         permissions: learns from all answers, also from those about the Lease; None for one of its own.
         in_flight: writes and reads at a time. events: where Events go; None for none. dry_run: given, the
         scheduler writes nothing, and compares what it would do with what the running one does.
+        runtime_label: see `Metrics`.
         """
         if dry_run is not None:  # no part gets hold of a way to write, of a Lease or of Events
             transport, leadership, events = ReadOnlyTransport(transport), AlwaysLeading(), None
@@ -76,7 +80,7 @@ class Scheduler:
         self._permissions = permissions or MissingPermissions(clock, log)
         self.transport = PermissionTransport(transport, self._permissions)
         self.engine = Engine(profiles, settings, clock.now())
-        self.metrics = Metrics(self.engine.counters, profiles)
+        self.metrics = Metrics(self.engine.counters, profiles, runtime_label=runtime_label)
         decoder = Decoder()
 
         self._reflectors = [
@@ -220,10 +224,10 @@ class Scheduler:
             self.comparer.was_read()
 
     def _count_bind(self, bind: Request) -> None:
-        """Note how long the Run was queued since it was first seen Pending, and how often it was tried."""
+        """Note how long the Run was queued, and how often it was tried."""
         entry = self.engine.find(bind.namespace, bind.name)
         if entry is not None and entry.run.uid == bind.uid:
-            self.metrics.bound(self._clock.now().ticks - entry.pending_since, entry.attempts)
+            self.metrics.bound(_queue_ticks(entry, self._clock.now()), entry.attempts, entry.run.runtime)
 
     def _known(self, namespace: str, name: str) -> RunObservation | None:
         """What was last seen of the Run that bears the name."""
@@ -317,3 +321,10 @@ class Scheduler:
                 "dry-run", note=f"nothing is written; {report.agreed} agreed, {report.differed} differed"
             )
         ]
+
+
+def _queue_ticks(entry: RunEntry, now: Now) -> int:
+    """Queue time (API contract): from the creation; for a later attempt, from when it was seen Pending."""
+    if entry.run.attempt == 1 and entry.run.created is not None:
+        return ticks((now.wall - entry.run.created).total_seconds())
+    return now.ticks - entry.pending_since

@@ -135,7 +135,7 @@ class SchedulingLoop:
     def _finished(self, work: Work, began: int, result: WorkResult) -> None:
         now = self._clock.now()
         if isinstance(work, (PlanWork, BatchRetryWork)):
-            self._metrics.planned(now.ticks - began)
+            self._metrics.planned(now.ticks - began, work.run.runtime)
         self._engine.finish(work, result, now)
         self._early_retries.look()
         self._wakeup.set()

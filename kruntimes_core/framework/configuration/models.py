@@ -255,6 +255,10 @@ class Configuration(Section):
     events: Events = Events()
     """Events about what lasts or needs an operator."""
 
+    metrics_runtime_label: bool = False
+    """Whether the reference scheduler's four metrics have its label `runtime`, for at most 100 Runtimes.
+    False: users choose these names, and /metrics needs no authentication."""
+
     _origin: Origin = PrivateAttr(default_factory=Origin)
 
     @property

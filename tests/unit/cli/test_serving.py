@@ -32,9 +32,11 @@ def given(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
     return given
 
 
-@pytest.mark.parametrize(("text", "expected"), [("", 32), ("requestsInFlight: 7\n", 7)])
-def test_requests_in_flight_are_those_of_the_file(
-    text: str, expected: int, given: list[dict[str, Any]], tmp_path: Path
+@pytest.mark.parametrize(
+    ("text", "expected"), [("", (32, False)), ("{requestsInFlight: 7, metricsRuntimeLabel: true}", (7, True))]
+)
+def test_the_settings_are_those_of_the_file(
+    text: str, expected: tuple[int, bool], given: list[dict[str, Any]], tmp_path: Path
 ) -> None:
     configuration = tmp_path / "scheduler.yaml"
     configuration.write_text(text)
@@ -43,4 +45,4 @@ def test_requests_in_flight_are_those_of_the_file(
         kubeconfig = place.kubeconfig_of(ADMINISTRATOR, tmp_path)
         arguments = ["scheduler", f"--kubeconfig={kubeconfig}", f"--config={configuration}", *addresses]
         assert main(arguments) == 0
-    assert [one["in_flight"] for one in given] == [expected]
+    assert [(one["in_flight"], one["runtime_label"]) for one in given] == [expected]

@@ -145,7 +145,7 @@ async def test_the_table_counts_by_kind_plugin_and_reason_and_shows_the_last(
     other.binds("r3", "py-0")
     await site.passes(1)
     head, skipped, heading, row, detail = report_lines(document(site, other), Screen())
-    assert detail == ""
+    assert detail == "team-a/r2: runs: 2 in use + 1 requested > 1"
     assert head == ("dry run from 2026-01-02T03:04:05Z to 2026-01-02T03:04:08Z: 0 agreed, 2 differed, 0 open")
     assert skipped == "not compared: 1 before"
     assert heading.split() == ["KIND", "PLUGIN", "REASON", "RUNS", "CLEAR", "LAST"]

@@ -253,15 +253,14 @@ async def test_durations_are_never_negative(site: Site) -> None:
     await site.passes(1)
     # Whoever created it has a clock that is 10 s ahead.
     site.run("r1", metadata={"creationTimestamp": "2026-01-02T03:04:16Z"})
-    site.clock.jump(3600)
     await site.passes(1)
-    site.clock.jump(-7200)
+    site.clock.jump(-3600)
     site.pod("py-1", runs=2, probed_at=site.clock.now().wall)
     site.run("r2")
     await site.passes(6)
     text = site.host.metrics.exposition().decode()
     assert "run_queue_duration_seconds_count 2.0" in text
-    assert 'run_queue_duration_seconds_bucket{le="10.0"} 2.0' in text
+    assert "run_queue_duration_seconds_sum 0.0" in text
 
 
 # Probes
