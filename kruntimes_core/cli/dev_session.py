@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
-import sys
 from collections.abc import AsyncIterator, Coroutine, Iterable, Iterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
@@ -23,9 +22,9 @@ from kruntimes_core.cli.dev_reload import PluginFileWatcher
 from kruntimes_core.cli.dev_screen import Display, Lines, LivePicture, can_be_redrawn
 from kruntimes_core.cli.options import DurationRange
 from kruntimes_core.cli.output.documents import write_json
-from kruntimes_core.cli.output.screen import own_output, print_note, standard_output, write_output
+from kruntimes_core.cli.output.screen import own_errors, own_output, print_note, standard_output, write_output
 from kruntimes_core.cli.output.text import wrapped
-from kruntimes_core.cli.plugin_output import PluginOutput, noted
+from kruntimes_core.cli.plugin_output import notes_to, plugin_output
 from kruntimes_core.cluster.clock import Clock, SystemClock
 from kruntimes_core.cluster.event_recorder.recorder import EventSettings
 from kruntimes_core.cluster.observability.endpoints import Endpoints, ListenAddress
@@ -91,7 +90,7 @@ def serve(options: DevOptions) -> Exit:
     clock, display = SystemClock(), _display(options)
     log = Log(display.notices, clock, Level.WARNING)
     plugin_worker = ThreadPluginWorker(log)
-    with PluginOutput(lambda *line: click.echo(noted(*line), file=display.notices)):
+    with plugin_output().redirected(notes_to(display.notices)):
         watcher = PluginFileWatcher(
             options.plugin_files, configuration, plugin_worker.build, display.announce
         )
@@ -126,7 +125,7 @@ async def _serve(
         stop_on_signals(lambda _: cluster.stop(), signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
         with kubeconfig(path, cluster.server.url, debug):
             for line in _introduction(cluster, path, debug, profiles):
-                click.echo(line, file=sys.stderr if options.document else own_output())
+                click.echo(line, file=own_errors() if options.document else own_output())
             observer = ClusterObserver(cluster.scheduler.engine, cluster.counts, clock)
             watch = partial(watcher.run, cluster.scheduler.reload)
             work = cluster.run(_arrivals(options, settings), watch, exit_when_done=options.exit_when_done)
@@ -202,10 +201,10 @@ def _arrivals(options: DevOptions, settings: DevSettings) -> Iterable[Arrival]:
 
 def _display(options: DevOptions) -> Display:
     if options.document:
-        return Lines(sys.stderr, sys.stderr)
+        return Lines(own_errors(), own_errors())
     out = own_output()
     if options.no_table or not can_be_redrawn(out):
-        return Lines(out, sys.stderr)
+        return Lines(out, own_errors())
     return LivePicture(out)
 
 

@@ -9,6 +9,7 @@ import sys
 import traceback
 from collections.abc import Sequence
 from pathlib import Path
+from typing import TextIO
 
 import click
 
@@ -61,19 +62,20 @@ def main(arguments: Sequence[str] | None = None, end: ProcessEnd | None = None) 
 
     end: of this process, for a command that says itself how that is told; None where the process goes on.
     """
+    # Kept here, because plugins may replace the streams in `sys`.
+    out, errors = streams = _prepared_streams()
     try:
-        _prepare_streams()
         _prepare_environment()
         code = _invoke(list(sys.argv[1:] if arguments is None else arguments), end)
-        sys.stdout.flush()
+        out.flush()
     except (KeyboardInterrupt, click.Abort):
         return Exit.INTERRUPTED
     except OSError as error:
-        return Exit.PIPE_CLOSED if lost_its_reader(error, (sys.stdout, sys.stderr)) else _report(error)
+        return Exit.PIPE_CLOSED if lost_its_reader(error, streams) else _report(error, errors)
     except Exception as error:  # noqa: BLE001 - the one place where a defect becomes a line
-        return _report(error)
+        return _report(error, errors)
     finally:
-        _flush_output()
+        _flush(streams)
     return code
 
 
@@ -100,7 +102,7 @@ def _invoked_as() -> str:
     return {_KUBECTL_PLUGIN: _BY_KUBECTL, _SCHEDULER: _SCHEDULER}.get(Path(sys.argv[0]).stem, PROGRAM)
 
 
-def _prepare_streams() -> None:
+def _prepared_streams() -> tuple[TextIO, TextIO]:
     """Replace streams that the caller closed, and escape characters that its encoding does not have."""
     for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
         if getattr(sys, name) is None:
@@ -108,6 +110,7 @@ def _prepare_streams() -> None:
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
             stream.reconfigure(errors="backslashreplace")
+    return sys.stdout, sys.stderr
 
 
 def _prepare_environment() -> None:
@@ -116,12 +119,12 @@ def _prepare_environment() -> None:
         os.environ.pop(name, None)
 
 
-def _report(error: Exception) -> int:
+def _report(error: Exception, errors: TextIO) -> int:
     # If standard error has no reader, the exit code has to be enough.
     with contextlib.suppress(OSError):
         if os.environ.get(DEBUG):
-            traceback.print_exception(error)
-        click.echo(f"error: {printable(_line(error))}", err=True)
+            traceback.print_exception(error, file=errors)
+        click.echo(f"error: {printable(_line(error))}", file=errors)
     return Exit.BAD_INPUT
 
 
@@ -150,10 +153,10 @@ def _lowered(message: str) -> str:
     return line[:1].lower() + line[1:]
 
 
-def _flush_output() -> None:
+def _flush(streams: Sequence[TextIO]) -> None:
     """Flush the streams, and discard what has no reader: else Python's own flush at the end would fail."""
     nowhere = os.open(os.devnull, os.O_WRONLY)
-    for stream in (sys.stdout, sys.stderr):
+    for stream in streams:
         try:
             stream.flush()
         except OSError:

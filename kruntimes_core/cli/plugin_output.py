@@ -9,16 +9,19 @@ import io
 import logging
 import sys
 import traceback
-from collections.abc import Callable
-from contextlib import ExitStack, suppress
-from threading import Lock
-from typing import Any, Self, TextIO
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from threading import RLock
+from typing import Any, TextIO
 
 import click
 
-from kruntimes_core.cli.output.screen import OWN_OUTPUT, print_note
+from kruntimes_core.cli.output.screen import OWN_ERRORS, OWN_OUTPUT, own_errors
+from kruntimes_core.cli.output.text import printable
 from kruntimes_core.cli.plugin_owners import PluginOwners, function_of
+from kruntimes_core.cli.process_end import ProcessEnd
 
+_PLUGIN_OUTPUT = "kruntimes.plugin_output"
 _LONGEST_LINE = 8_192
 """Characters of a line that never ends."""
 
@@ -27,38 +30,48 @@ Tell = Callable[[int, str | None, str], None]
 
 
 class PluginOutput:
-    """Takes what plugins print, log and warn, from its beginning to its end.
+    """Takes what plugins print, log and warn, and passes each line to one `Tell`."""
 
-    One inside another stands in for it: nothing is said twice.
-    """
+    def __init__(self, tell: Tell) -> None:
+        self._tell = tell
+        self._streams = (PrintedLines(self._say, own_errors()), PrintedLines(self._say, own_errors()))
+        self._records = Records(self._say)
 
-    def __init__(self, tell: Tell, level: int = logging.WARNING) -> None:
-        """level: of the records that are wanted, as `logging` counts it. A plugin may set others."""
-        self._printed = PrintedLines(tell)
-        self._records = Records(tell)
-        self._level = level
-        self._ended = ExitStack()
-
-    def __enter__(self) -> Self:
-        root = logging.getLogger()
-        self._ended.callback(setattr, sys, "stdout", sys.stdout)
-        self._ended.callback(root.setLevel, root.level)
-        outer = [handler for handler in root.handlers if isinstance(handler, Records)]
-        for handler in outer:
-            root.removeHandler(handler)
-            self._ended.callback(root.addHandler, handler)
-        if not outer:
-            logging.captureWarnings(True)
-            self._ended.callback(logging.captureWarnings, False)
-        sys.stdout = self._printed
+    def install(self) -> ExitStack:
+        """Replace `sys.stdout` and `sys.stderr`, and take records and warnings. Returns what undoes that."""
+        undo, root = ExitStack(), logging.getLogger()
+        undo.callback(vars(sys).update, stdout=sys.stdout, stderr=sys.stderr)
+        self.reset_streams()
+        logging.captureWarnings(True)
+        undo.callback(logging.captureWarnings, False)
         root.addHandler(self._records)
-        self._ended.callback(root.removeHandler, self._records)
-        root.setLevel(self._level)
-        self._ended.callback(self._printed.flush)
-        return self
+        undo.callback(root.removeHandler, self._records)
+        return undo
 
-    def __exit__(self, *_: object) -> None:
-        self._ended.close()
+    @contextmanager
+    def redirected(self, tell: Tell, level: int = logging.WARNING) -> Iterator[None]:
+        """Pass the lines to `tell` for a while. level: the lowest of records, as `logging` counts it."""
+        root = logging.getLogger()
+        former_tell, former_level = self._tell, root.level
+        self._tell = tell
+        root.setLevel(level)
+        try:
+            yield
+        finally:
+            self.reset_streams()
+            self._tell = former_tell
+            root.setLevel(former_level)
+
+    def reset_streams(self) -> None:
+        """Pass on the lines that have not ended, and undo what plugins did to the streams in `sys`."""
+        sys.stdout, sys.stderr = self._streams
+        for stream in self._streams:
+            stream.flush()
+
+    def _say(self, level: int, source: str | None, text: str) -> None:
+        # A full or closed standard error must not make a plugin's `print` fail.
+        with suppress(OSError):
+            self._tell(level, source, text)
 
 
 class PluginCommand(click.Command):
@@ -66,44 +79,62 @@ class PluginCommand(click.Command):
 
     def invoke(self, ctx: click.Context) -> Any:
         """Run the command."""
-        ctx.meta[OWN_OUTPUT] = sys.stdout
-        with PluginOutput(note):
-            return super().invoke(ctx)
+        ctx.meta[OWN_OUTPUT], ctx.meta[OWN_ERRORS] = sys.stdout, sys.stderr
+        output = ctx.meta[_PLUGIN_OUTPUT] = PluginOutput(notes_to(sys.stderr))
+        undo = output.install()
+        # Where the process ends with the command, threads of plugins may print until its last moment.
+        if ctx.find_object(ProcessEnd) is None:
+            ctx.call_on_close(undo.close)
+        ctx.call_on_close(output.reset_streams)
+        return super().invoke(ctx)
 
 
-def note(level: int, source: str | None, text: str) -> None:
-    """A line on standard error, if that takes one: printing must not fail in a plugin."""
-    with suppress(OSError):
-        print_note(noted(level, source, text))
+def plugin_output() -> PluginOutput:
+    """The output of the plugins of the `PluginCommand` that is running."""
+    output: PluginOutput = click.get_current_context().meta[_PLUGIN_OUTPUT]
+    return output
 
 
-def noted(level: int, source: str | None, text: str) -> str:
-    """A line for people."""
+def notes_to(out: TextIO) -> Tell:
+    """Writes lines for people to `out`."""
+    return lambda level, source, text: click.echo(printable(_noted(level, source, text)), file=out)
+
+
+def _noted(level: int, source: str | None, text: str) -> str:
     return f"{logging.getLevelName(level).lower()} from {source}: {text}" if source else text
 
 
 class PrintedLines(io.TextIOBase, TextIO):
-    """Stands in for `sys.stdout`: whole lines are said, with the plugin that printed them."""
-
-    def __init__(self, tell: Tell) -> None:
-        self._tell = tell
-        self._lock = Lock()
-        self._begun = ""
-        self._owners: PluginOwners | None = None
+    """Stands in for `sys.stdout` or `sys.stderr`: says whole lines, with the plugin that printed them."""
 
     encoding = "utf-8"
 
+    def __init__(self, tell: Tell, errors: TextIO) -> None:
+        """errors: the command's standard error, whose descriptor takes what is not text."""
+        self._tell = tell
+        self._errors = errors
+        self._lock = RLock()  # a finalizer may print in the middle of a print
+        self._begun = ""
+        self._owners: PluginOwners | None = None
+
     @property
     def buffer(self) -> Any:
-        """For those who print bytes."""
-        return sys.stderr.buffer
+        """A stream for bytes. A plugin may wrap or close it: the descriptor stays open."""
+        return io.FileIO(self.fileno(), "w", closefd=False)
+
+    def detach(self) -> Any:
+        """The same as `buffer`; this stream goes on working."""
+        return self.buffer
 
     def fileno(self) -> int:
         """The descriptor of standard error."""
-        return sys.stderr.fileno()
+        return self._errors.fileno()
+
+    def reconfigure(self, **_: object) -> None:
+        """Accept what a real stream accepts. Encoding and buffering stay those of the host."""
 
     def writable(self) -> bool:
-        """It is."""
+        """Always true."""
         return True
 
     def write(self, text: str) -> int:
@@ -118,6 +149,8 @@ class PrintedLines(io.TextIOBase, TextIO):
 
     def flush(self) -> None:
         """Say a line that has not ended."""
+        if sys.is_finalizing():  # Python has stopped the other threads, with whatever locks they held
+            return
         with self._lock:
             line, self._begun = self._begun, ""
         if line:

@@ -6,7 +6,9 @@ When a process ends, Python waits for threads that are no daemons, for pools, fo
 
 from __future__ import annotations
 
+import faulthandler
 import os
+import signal
 import sys
 import threading
 import time
@@ -27,6 +29,8 @@ GRACE_SECONDS = 3.0
 """How long what was left may take to end."""
 _TELL_SECONDS = 1.0
 """For the line that names what was left: standard error may block."""
+LAST_RESORT_SECONDS = 15
+"""After this time the kernel ends the process. Longer than Python needs to free the largest plan."""
 _POOLS = ("concurrent.futures.process.", "concurrent.futures.thread.")
 _LOOP = ("asyncio.base_events", "BaseEventLoop.run_forever")
 
@@ -58,6 +62,7 @@ class ProcessEnd:
         with suppress(RuntimeError):
             for work in (lambda: self._tell(tell or _note), self._end):
                 threading.Thread(target=work, name="kruntimes-end", daemon=True).start()
+            _arm_last_resort()
 
     def _tell(self, tell: Tell) -> None:
         time.sleep(GRACE_SECONDS)
@@ -72,6 +77,13 @@ class ProcessEnd:
         for process in _processes():
             process.terminate()
         os._exit(self._code)
+
+
+def _arm_last_resort() -> None:
+    """Limit what no thread of Python can limit: a finalizer, or code in C that holds the interpreter lock."""
+    faulthandler.dump_traceback_later(LAST_RESORT_SECONDS - _TELL_SECONDS, file=2)
+    signal.signal(signal.SIGALRM, signal.SIG_DFL)
+    signal.alarm(LAST_RESORT_SECONDS)
 
 
 def _note(left: Sequence[str]) -> None:

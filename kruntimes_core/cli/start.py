@@ -17,7 +17,7 @@ _INIT = 1
 def start() -> int:
     """Run the command with the arguments of the process. Returns the exit code."""
     _end_quietly()
-    _keep_standard_output()
+    _open_own_streams()
     # By default pydantic searches all installed distributions for pydantic plugins when it is imported. Then
     # a distribution with broken metadata, although it has nothing to do with kruntimes, would end every
     # command.
@@ -30,9 +30,6 @@ def start() -> int:
         _interrupt_by_exception()
         code = main(end=end)
         end.begin(code)
-        # What plugins left running may still print.
-        own, sys.stdout = sys.stdout, sys.stderr
-        own.close()
         return code
     except KeyboardInterrupt:
         return _SIGNALLED + signal.SIGINT
@@ -40,24 +37,22 @@ def start() -> int:
         _end_quietly()
 
 
-def _keep_standard_output() -> None:
+def _open_own_streams() -> None:
     """Give the command a descriptor of its own for its output, and lead descriptor 1 to standard error.
 
     So tables and documents stay whole whatever plugins, their libraries and the programs that these start
-    write to it.
+    write to it. The streams are new objects, because a plugin may close `sys.__stderr__`.
     """
     _open_what_the_caller_closed()
-    usual = sys.stdout
-    if usual is not None:
-        usual.flush()
-        sys.stdout = open(  # noqa: SIM115 - to the end
-            os.dup(_OUTPUT),
-            "w",
-            encoding=usual.encoding,
-            errors=usual.errors,
-            buffering=1 if usual.isatty() else -1,
-        )
+    own = os.dup(_OUTPUT)
+    for name, descriptor in (("stdout", own), ("stderr", _ERRORS)):
+        if (usual := getattr(sys, name)) is not None:
+            usual.flush()
+            by_line = descriptor == _ERRORS or usual.isatty()
+            setattr(sys, name, open(descriptor, "w", 1 if by_line else -1, usual.encoding, closefd=False))  # noqa: SIM115
     os.dup2(_ERRORS, _OUTPUT)
+    # A fork that outlives the command would keep the reader of the output waiting.
+    os.register_at_fork(after_in_child=lambda: os.dup2(_ERRORS, own, inheritable=False))
 
 
 def _open_what_the_caller_closed() -> None:

@@ -64,6 +64,7 @@ CHANGES = {
     "a strict umask": "os.umask(0o777)",
     "the recursion limit": "sys.setrecursionlimit(10 ** 6)",
     "the search path": "vendor('aiohttp', 'jinja2', 'kubernetes', 'rich', 'yaml')",
+    "no search path": "sys.path.clear()",
     "the filters of warnings": "warnings.simplefilter('error')",
     "the precision of decimals": "decimal.DefaultContext.prec = decimal.getcontext().prec = 1",
     "the kind of event loop": "asyncio.set_event_loop_policy(Policy())",

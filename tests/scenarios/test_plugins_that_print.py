@@ -19,7 +19,7 @@ from realcluster.scheduler import Scheduler
 from tests.scenarios.site import COMMAND, Completed, Site, run_together
 
 PRELUDE = """
-import ctypes, logging, os, subprocess, sys, threading, warnings
+import ctypes, io, logging, os, subprocess, sys, threading, warnings
 
 log = logging.getLogger("acme")
 
@@ -62,6 +62,14 @@ SPEAKING = {
     ),
     "a stream that fails": Kind("at_import", "sys.stdout = None; os.write(2, b'said\\n')", "said"),
     "a closed stream": Kind("at_import", "sys.stdout.close(); os.write(2, b'said\\n')", "said"),
+    "print to standard error": Kind(
+        "in_constructor", "print('said', file=sys.stderr)", FROM.replace("{function}", "Speaker.__init__")
+    ),
+    "a reconfigured stream": Kind(
+        "at_import",
+        "sys.stdout.reconfigure(line_buffering=True); print('said')",
+        FROM.replace("{function}", "<module>"),
+    ),
     "the descriptor": Kind("in_hook", "os.write(1, b'said\\n')", "said"),
     "a library in C": Kind(
         "in_constructor", "libc = ctypes.CDLL(None); libc.puts(b'said'); libc.fflush(None)", "said"
@@ -182,6 +190,46 @@ def test_what_a_plugin_writes_gets_into_no_file_that_took_the_place_of_a_closed_
     assert (ended.returncode, opened.read_text()) == (0, "")
 
 
+BREAKING = {
+    "closed": "sys.stderr.close(); sys.__stderr__.close()",
+    "replaced": "sys.stderr = None",
+    "deleted": "del sys.stderr, sys.stdout",
+    "wrapped and closed": "io.TextIOWrapper(sys.stdout.detach()).close(); sys.stderr.buffer.close()",
+    "flooded": "threading.Thread(target=lambda: [print('x') for _ in iter(int, 1)], daemon=True).start()",
+}
+
+
+def test_a_plugin_that_breaks_the_standard_streams_takes_nothing_from_the_command(tmp_path: Path) -> None:
+    sites = {
+        name: install(folder_of(tmp_path, name), Kind("in_hook", statement, ""))[0]
+        for name, statement in BREAKING.items()
+    }
+    for name, ended in run_together(sites, "plan", "-f", cluster_file(tmp_path)).items():
+        first_words = [line.split()[0] for line in ended.stdout.splitlines()]
+        assert (ended.returncode, first_words) == (0, ["RUN", "r1"]), (name, ended.stderr[-500:])
+        assert "1 Run: 1 Scheduled" in ended.stderr, name
+
+
+def test_a_plugin_that_closes_all_descriptors_ends_the_command_with_one_line(tmp_path: Path) -> None:
+    site, _ = install(tmp_path, Kind("in_hook", "os.closerange(3, 100)", ""))
+    (ended,) = run_together({"": site}, "plan", "-f", cluster_file(tmp_path)).values()
+    assert ended.returncode == 2
+    assert ended.stderr == "error: cannot read input or write output: bad file descriptor\n"
+
+
+def test_a_fork_does_not_keep_the_reader_of_the_output_waiting(tmp_path: Path) -> None:
+    # The fork lives until its standard input ends, which is after the output was read to its end.
+    site, _ = install(tmp_path, Kind("at_import", "os.fork() or (os.read(0, 1), os._exit(0))", ""))
+    with subprocess.Popen(
+        [COMMAND, "plan", "-f", cluster_file(tmp_path), "-o", "name"],
+        env={**os.environ, "PYTHONPATH": str(site.root)},
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+    ) as command:
+        assert command.stdout is not None
+        assert command.stdout.read() == b"run.kruntimes.io/r1 -n team-a\n"
+
+
 SILENCING = {
     "disable": "logging.disable(logging.CRITICAL)",
     "another configuration": "logging.basicConfig(force=True, level=60)",
@@ -189,7 +237,10 @@ SILENCING = {
     "existing loggers disabled": "import logging.config; logging.config.dictConfig({'version': 1})",
 }
 LOGGED = {
-    **{name: SPEAKING[name] for name in ("print in the constructor", "a record of the root")},
+    **{
+        name: SPEAKING[name]
+        for name in ("print in the constructor", "print to standard error", "a record of the root")
+    },
     "a quiet record": Kind("in_constructor", "log.info('said')", ""),
     "a detail": Kind("in_constructor", "log.debug('never said'); log.error('said')", ""),
 }
@@ -229,6 +280,7 @@ def test_a_schedulers_log_has_the_text_with_its_logger_and_level(
     assert said == [
         {
             "print in the constructor": ("info", "Speaker.__init__ (plugin Speaker of acme 1.0)"),
+            "print to standard error": ("info", "Speaker.__init__ (plugin Speaker of acme 1.0)"),
             "a record of the root": ("error", "root"),
             "a quiet record": ("info", "acme"),
             "a detail": ("error", "acme"),

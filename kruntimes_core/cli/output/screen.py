@@ -23,8 +23,8 @@ _GONE = select.POLLERR | select.POLLHUP | select.POLLNVAL
 _CAN_MEAN_NO_READER = (errno.EPIPE, errno.EIO)
 _SECONDS_WITHOUT_BAR = 1.0
 _USUAL_COLUMNS = 80
-OWN_OUTPUT = "kruntimes.own_output"
-"""Where click's context has the command's standard output, while `sys.stdout` is that of plugins."""
+OWN_OUTPUT, OWN_ERRORS = "kruntimes.own_output", "kruntimes.own_errors"
+"""Where click's context keeps the command's streams, while those in `sys` belong to plugins."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,9 +49,17 @@ def standard_output() -> Screen:
 
 def own_output() -> TextIO:
     """The command's standard output. While plugins may be called, `sys.stdout` is theirs."""
+    return _kept(OWN_OUTPUT) or sys.stdout
+
+
+def own_errors() -> TextIO:
+    """The command's standard error. While plugins may be called, `sys.stderr` is theirs."""
+    return _kept(OWN_ERRORS) or sys.stderr
+
+
+def _kept(key: str) -> TextIO | None:
     context = click.get_current_context(silent=True)
-    own: TextIO | None = context.meta.get(OWN_OUTPUT) if context is not None else None
-    return own or sys.stdout
+    return context.meta.get(key) if context is not None else None
 
 
 def write_output(text: str | bytes, end: bool = True, color: bool | None = None) -> None:
@@ -79,7 +87,7 @@ def print_lines(lines: Iterable[str], screen: Screen) -> None:
 
 def print_note(line: str) -> None:
     """Write a line that may quote foreign text to standard error."""
-    click.echo(printable(line), err=True)
+    click.echo(printable(line), file=own_errors())
 
 
 def print_notes(lines: Iterable[str]) -> int:
@@ -119,7 +127,7 @@ def follow(counts: Iterable[int], description: str, total: int | None = None) ->
 
     description: of the work, one or two words. total: where the count will end, None when that is unknown.
     """
-    if not sys.stderr.isatty():
+    if not own_errors().isatty():
         for _ in counts:
             pass
         return
@@ -140,6 +148,7 @@ class LateBar:
     """A progress bar that one thread draws and another one advances; it leaves no trace."""
 
     def __init__(self, description: str, total: int | None) -> None:
+        self._out = own_errors()
         self._description = description
         self._total = total
         self._count = 0
@@ -158,7 +167,7 @@ class LateBar:
             from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
 
             columns = (TextColumn("{task.description}"), BarColumn(), TextColumn("{task.completed:.0f}"))
-            drawn = Progress(*columns, TimeElapsedColumn(), console=Console(file=sys.stderr), transient=True)
+            drawn = Progress(*columns, TimeElapsedColumn(), console=Console(file=self._out), transient=True)
             drawn.add_task(self._description, total=self._total, completed=self._count)
             drawn.start()
             self._drawn = drawn

@@ -6,7 +6,6 @@ import asyncio
 import logging
 import os
 import signal
-import sys
 from collections.abc import AsyncIterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, replace
@@ -16,7 +15,8 @@ from typing import TextIO
 from kruntimes_core import __version__
 from kruntimes_core.cli.commands import Exit, require_descriptors, run_loop, stop_on_signals
 from kruntimes_core.cli.debug_pages import endpoints_of, print_report
-from kruntimes_core.cli.plugin_output import PluginOutput
+from kruntimes_core.cli.output.screen import own_errors
+from kruntimes_core.cli.plugin_output import plugin_output
 from kruntimes_core.cli.process_end import ProcessEnd, Tell
 from kruntimes_core.cli.scheduler.command import SchedulerOptions
 from kruntimes_core.cli.scheduler.reloading import Reloading
@@ -84,7 +84,7 @@ def serve(options: SchedulerOptions, end: ProcessEnd | None = None) -> Exit:
         # Plugins may change the working directory, the environment and more: all that leads to the API server
         # is read before there are any. Its errors are told after those of plugins.
         read = asyncio.run(_read_connection(options, environment, clock))
-        with PluginOutput(PluginLines(log, clock), _records_wanted(log)):
+        with plugin_output().redirected(PluginLines(log, clock), _records_wanted(log)):
             profiles = plugin_worker.build(configuration, registry)
             arguments = SchedulerArguments(options, environment, configuration, profiles, plugin_worker)
             arguments.require_descriptors()
@@ -115,9 +115,9 @@ def addresses_of(options: SchedulerOptions) -> _Addresses:
 def _log_writer() -> BackgroundWriter | TextIO:
     """Standard error, written beside the loop. The descriptor is a copy: a plugin may close the original."""
     try:
-        return BackgroundWriter(os.dup(sys.stderr.fileno()))
+        return BackgroundWriter(os.dup(own_errors().fileno()))
     except (OSError, ValueError):  # no descriptor: a stream in memory
-        return sys.stderr
+        return own_errors()
 
 
 async def _read_connection(

@@ -10,7 +10,8 @@ from __future__ import annotations
 import inspect
 import sys
 import warnings
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from copy import copy
 from dataclasses import dataclass, replace
 from importlib import invalidate_caches
@@ -165,9 +166,8 @@ class PluginRegistry:
             first = self._discovered[name][0]
             if (change := self._change_of(name)) is not None:
                 raise LoadError(name, first.origin, change)
-            # A filter that turns warnings into errors would do so in this host's code too.
             with (
-                warnings.catch_warnings(),
+                _interpreter_kept(),
                 self.current.load(name, f"{first.distribution} {first.version}", "import"),
             ):
                 self._loaded[name] = _load(self._discovered[name], self._installed, self._files.get(name))
@@ -214,7 +214,7 @@ def build_plugin(
     noting = current or CurrentCall()
     try:
         with (
-            warnings.catch_warnings(),
+            _interpreter_kept(),
             noting.load(loaded.name, f"{loaded.distribution} {loaded.version}", "constructor"),
         ):
             plugin = _instance(loaded, arguments)
@@ -245,6 +245,17 @@ def _by_name(files: Iterable[PluginFile]) -> dict[str, PluginFile]:
             raise InputError(f"{both} are both the plugin {file.name}: rename one, or leave it out")
         named[file.name] = file
     return named
+
+
+@contextmanager
+def _interpreter_kept() -> Iterator[None]:
+    """Undo what would break the host's own code: filters of warnings, and entries taken from `sys.path`."""
+    path = list(sys.path)
+    try:
+        with warnings.catch_warnings():
+            yield
+    finally:
+        sys.path = [*sys.path, *(entry for entry in path if entry not in sys.path)]
 
 
 def _import(discovered: DiscoveredPlugin, installed: Iterable[Distribution] | None) -> object:
