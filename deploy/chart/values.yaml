@@ -90,9 +90,9 @@ health:
   # The port of /livez and /readyz in the Pod.
   port: 8081
 debug:
-  # The port of the debug address, on the Pod's loopback: kubectl port-forward reaches it, and what it serves names
-  # Runs and namespaces. 0 switches it off; a dry run then takes 8082.
-  port: 0
+  # The port of the live page and the debug pages, on the Pod's loopback. kruntimes why, queue and ui reach it by kubectl
+  # port-forward; a user with that right sees the Runs of all namespaces. 0 switches it off; a dry run then takes 8082.
+  port: 8082
 service:
   # Annotations of the Service. The Service is headless, so that Prometheus scrapes each replica.
   annotations: {}

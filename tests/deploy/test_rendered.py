@@ -10,6 +10,7 @@ import pytest
 from deployment.chart import Object, Rendered, is_test, render
 from kruntimes_core.cli.scheduler.command import SchedulerOptions, scheduler
 from kruntimes_core.cli.scheduler.serve import durations_of
+from kruntimes_core.cluster.leader_election.leader_lookup import debug_port
 from kruntimes_core.framework.configuration import build_profiles, load_configuration
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 
@@ -37,6 +38,11 @@ def test_every_object_is_as_kubernetes_describes_it(rendered: Rendered) -> None:
     for one in rendered.objects:
         if one["kind"] not in NOT_KUBERNETES:
             kubernetes_validate.validate(one, KUBERNETES, strict=True)
+
+
+def test_commands_find_the_debug_port_of_a_default_installation() -> None:
+    assert debug_port(render().pod) == 8082
+    assert debug_port(render({"debug": {"port": 0}}).pod) == 0
 
 
 def test_the_oldest_kubernetes_knows_every_field_of_the_defaults() -> None:

@@ -3,6 +3,11 @@
 {{- if and (gt (int .Values.replicas) 1) (not .Values.leaderElection.enabled) (not .Values.dryRun) }}
 {{- fail "replicas: more than one needs leaderElection.enabled, or each of them places every Run" }}
 {{- end }}
+{{- with include "kruntimes.debugPort" . }}
+{{- if has (int .) (list (int $.Values.metrics.port) (int $.Values.health.port)) }}
+{{- fail (printf "debug.port: %s is also metrics.port or health.port: choose another" .) }}
+{{- end }}
+{{- end }}
 {{- if include "kruntimes.elects" . }}
 {{- with .Values.leaderElection }}
 {{- /* The rules of LeaseDurations.check in the host, which would refuse to start. */}}
