@@ -142,6 +142,8 @@ class QueueKeyWork:
     now: datetime
     last: Any
     """The greatest key of the Runs placed so far."""
+    last_of_runtime: Any
+    """The same among the Runs of its namespace and Runtime."""
     sample: Any
     """Another key of the plugin, or None: the new one must be comparable with it."""
 
@@ -152,7 +154,7 @@ class QueueKeyWork:
             plugin = runners.plugins(self.owner)[self.owner.plugins.index(self.plugin)]
             with _named(self.plugin, "queue_key"):
                 call = plugin_calls.positional(plugin.hooks["queue_key"], plugin_calls.QUEUE_KEY)
-                key = call(self.run, self.now, self.last)
+                key = call(self.run, self.now, self.last, self.last_of_runtime)
                 check_key(self.plugin, key, self.sample, self.last)
                 return key
 

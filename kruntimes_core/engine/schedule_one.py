@@ -72,6 +72,7 @@ class ScheduleOne:
             plugin=plugin,
             now=self._clock.now.wall,
             last=self._queue.greatest_key,
+            last_of_runtime=self._queue.greatest_key_beside(entry),
             sample=self._queue.last_key,
         )
 

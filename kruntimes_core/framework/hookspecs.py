@@ -67,7 +67,7 @@ class SchedulerHooks:
     """The hooks that a plugin may implement, in the order in which a cycle calls them."""
 
     @hookspec
-    def queue_key(self, run: Run, now: datetime, last: Any) -> Any:
+    def queue_key(self, run: Run, now: datetime, last: Any, last_of_runtime: Any) -> Any:
         """Give the place of a Run in the queue: smaller keys leave it first.
 
         Called once for each attempt of a Run, when the attempt first may be scheduled, in order of arrival,
@@ -75,6 +75,7 @@ class SchedulerHooks:
         after wakeups and errors. At most one plugin of a host may implement this hook, and may keep state.
 
         run: the Run. now: the time, aware and UTC. last: the greatest key of the Runs placed so far, or None.
+        last_of_runtime: the same among the Runs of this Run's namespace and Runtime, which share its Pods.
         Returns: a key that can be compared with all other keys of this plugin.
         """
 

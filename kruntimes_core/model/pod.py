@@ -95,6 +95,10 @@ class RuntimePod:
         """Running, ready, with a fresh heartbeat, and not being deleted."""
         return self.unavailable is None
 
+    def free(self, resource: str) -> int | Fraction:
+        """Capacity minus usage of a resource; 0 where it is not advertised, or oversold."""
+        return max(self.capacity.get(resource, 0) - self.usage.get(resource, 0), 0)
+
     def fits(self, request: Request) -> bool:
         """Whether usage + request <= capacity for every requested resource (exact)."""
         return shortage(self, request) is None

@@ -6,7 +6,8 @@ these rules, and it cannot match what its author meant, so the Run that carries 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Self, TypeVar
@@ -155,6 +156,28 @@ class LabelSelector(bytes):
         """
         given = members_of("LabelSelector", requirements, Requirement)
         return super().__new__(cls, b"".join(sorted({_text(requirement) for requirement in given})))
+
+    @classmethod
+    def of(cls, labels: Mapping[str, str]) -> Self:
+        """The selector that requires all of these labels, as `matchLabels` does."""
+        return cls(Requirement(key, Operator.IN, frozenset({value})) for key, value in labels.items())
+
+    @classmethod
+    def parse(cls, text: str) -> Self:
+        """A selector as `kubectl -l` takes it, without `<` and `>`: `app=web,tier in (a,b),!old`.
+
+        An empty text matches all labels. Raises `ValueError` with what to correct.
+        """
+        try:
+            return cls(
+                _requirement({"key": key, "operator": operator, "values": values}, "")
+                for key, operator, values in written_requirements(text)
+            )
+        except DecodeError as error:
+            raise ValueError(error.problem) from None
+
+    def __str__(self) -> str:
+        return ",".join(sorted(map(_written, self.requirements)))
 
     def __reduce__(self) -> tuple[type[Self], tuple[frozenset[Requirement]]]:
         return type(self), (self.requirements,)
@@ -394,3 +417,44 @@ def _label_value(value: object, key: object, path: str) -> str:
         rule = "write nothing or up to 63 letters, digits, '-', '_' or '.'"
         raise DecodeError(path, f"{quoted(value)} of key {quoted(key)} is not a label value: {rule}")
     return value
+
+
+# Selectors as kubectl writes them
+
+_WORD = r"[^\s=!<>(),]+"
+_REQUIREMENT = re.compile(
+    rf"\s*(?P<negated>!?)\s*(?P<key>{_WORD})"
+    rf"(?:\s*(?P<operator>==|!=|[=<>])\s*(?P<value>{_WORD})?|\s+(?P<set>in|notin)\s*\((?P<values>[^()]*)\))?"
+    r"\s*(?P<end>,|$)"
+)
+_SPELLINGS = {"=": "In", "==": "In", "in": "In", "!=": "NotIn", "notin": "NotIn"}
+
+
+def written_requirements(text: str) -> Iterator[tuple[str, str, list[str]]]:
+    """Key, operator (an `Operator`, `<` or `>`) and values of each part, unchecked. Raises `ValueError`."""
+    place, more = 0, bool(text.strip())
+    while more:
+        found = _REQUIREMENT.match(text, place)
+        if found is None or (found["negated"] and (found["operator"] or found["set"])):
+            rest = text[place:]
+            raise ValueError(f"cannot read {rest!r}" if rest else "a requirement is missing at the end")
+        yield found["key"], *_operator_and_values(found)
+        place, more = found.end(), bool(found["end"])
+
+
+def _operator_and_values(found: re.Match[str]) -> tuple[str, list[str]]:
+    if found["set"]:
+        listed = found["values"].split(",") if found["values"].strip() else []
+        return _SPELLINGS[found["set"]], [value.strip() for value in listed]
+    if found["operator"]:
+        return _SPELLINGS.get(found["operator"], found["operator"]), [found["value"] or ""]
+    return Operator.DOES_NOT_EXIST if found["negated"] else Operator.EXISTS, []
+
+
+def _written(requirement: Requirement) -> str:
+    key, operator, values = requirement.key, requirement.operator, ",".join(sorted(requirement.values))
+    if not requirement.values:
+        return key if operator is Operator.EXISTS else f"!{key}"
+    if len(requirement.values) == 1:
+        return f"{key}={values}" if operator is Operator.IN else f"{key}!={values}"
+    return f"{key} {operator.lower()} ({values})"

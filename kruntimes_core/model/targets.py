@@ -115,6 +115,14 @@ class Targets(Mapping[LabelSet, int]):
                 counts.remember(selector, counted)
         return counted
 
+    def matching(self, selector: LabelSelector) -> Targets:
+        """The targets whose labels match `selector`. Unlike `any` and `count`, this reads all targets."""
+        return Targets({labels: n for labels, n in self._sets.items() if labels.satisfies(selector)})
+
+    def total(self) -> int:
+        """How many targets there are, as `Counter.total`; `len` counts their distinct label sets."""
+        return self.count(LabelSelector())
+
     def changed_by(self, labels: LabelSet, difference: int) -> Targets:
         """The multiset with `difference` more (or, negative, fewer) targets that carry `labels`."""
         if not difference:

@@ -22,8 +22,6 @@ from kruntimes_core.model.selectors import (
     AffinityTerm,
     LabelSelector,
     LabelSet,
-    Operator,
-    Requirement,
     WeightedTerm,
 )
 from kruntimes_core.model.snapshot import Pods, Snapshot
@@ -41,10 +39,7 @@ def matching(labels: Mapping[str, str] | None = None, /, **more: str) -> LabelSe
 
     labels: for keys that are not Python names (`app.kubernetes.io/name`).
     """
-    wanted = {**(labels or {}), **more}
-    return LabelSelector(
-        frozenset(Requirement(key, Operator.IN, frozenset({value})) for key, value in wanted.items())
-    )
+    return LabelSelector.of({**(labels or {}), **more})
 
 
 def make_affinity(

@@ -68,6 +68,28 @@ def test_members_have_their_values(name: str) -> None:
     }
 
 
+def signatures(name: str) -> list[str]:
+    """How a class is built and its methods are called; a line each."""
+    kind = getattr(kruntimes_core, name)
+    if isinstance(kind, EnumType):
+        return [f"{name}(value: str)"]
+    lines = [f"{name}{inspect.signature(kind)}".partition(" -> ")[0]]
+    for attribute, value in vars(kind).items():
+        if isinstance(value, property) and attribute[0] != "_":
+            lines.append(f"{name}.{attribute}: {value.fget.__annotations__['return']}")
+        elif inspect.isroutine(value) and attribute[0] != "_":
+            lines.append(f"{name}.{attribute}{inspect.signature(getattr(kind, attribute))}")
+    quoted_type = re.compile(r"(: |-> )'(.*?)'")
+    plain = [quoted_type.sub(r"\1\2", line).replace("<factory>", "...") for line in lines]
+    return [re.sub(r"\(self(, )?", "(", line) for line in plain]
+
+
+@pytest.mark.parametrize("name", CLASSES)
+def test_the_signatures_are_those_of_the_code(name: str) -> None:
+    shown = NAMES.section("Signatures").replace("\n    ", " ").splitlines()
+    assert [line for line in shown if line.startswith((f"{name}(", f"{name}."))] == signatures(name)
+
+
 def _section_or_nothing(name: str) -> str:
     return NAMES.section(name) if f"\n## {name}\n" in NAMES.text else ""
 

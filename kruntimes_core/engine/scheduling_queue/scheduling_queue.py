@@ -13,7 +13,10 @@ from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue, Equ
 from kruntimes_core.engine.scheduling_queue.backoff import RunBackoff
 from kruntimes_core.engine.scheduling_queue.queue_sort import by_arrival, by_key, greatest, key_of
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
+from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
 
+# At a KiB for each, the keys of at least the 8,192 Runtimes that placed a Run most recently.
+_KEYS_BYTES = 16 * MIB
 SMALLEST_PAUSE = SECOND // 10
 """In ticks. A plugin that names the next moment each time must not keep the host busy."""
 
@@ -40,6 +43,8 @@ class SchedulingQueue:
         self._arrivals = 0
         self.greatest_key: object = None
         """The greatest queue key of the Runs placed so far."""
+        self._greatest_keys: BoundedCache[tuple[str, str], object] = BoundedCache(_KEYS_BYTES, KIB)
+        """The same by namespace and Runtime."""
         self.last_key: object = None
         """The queue key that was given last."""
 
@@ -105,11 +110,20 @@ class SchedulingQueue:
 
     def placed(self, entry: RunEntry) -> None:
         """A Run was placed: `queue_key` is told of the greatest key so far."""
-        self.greatest_key = greatest(self.greatest_key, key_of(entry.order))
+        key = key_of(entry.order)
+        if key is not None:
+            self.greatest_key = greatest(self.greatest_key, key)
+            beside = greatest(self.greatest_key_beside(entry), key)
+            self._greatest_keys.keep((entry.run.namespace, entry.run.runtime), beside, KIB)
+
+    def greatest_key_beside(self, entry: RunEntry) -> object:
+        """The greatest queue key placed so far in the namespace and Runtime of a Run, or None."""
+        return self._greatest_keys.get((entry.run.namespace, entry.run.runtime))
 
     def forget_keys(self, entries: Iterable[RunEntry]) -> None:
         """Place Runs by their arrival again: another plugin orders the queue, or none."""
         self.greatest_key = self.last_key = None
+        self._greatest_keys = BoundedCache(_KEYS_BYTES, KIB)
         for entry in entries:
             entry.set_order(by_arrival(entry.arrival), None)
 

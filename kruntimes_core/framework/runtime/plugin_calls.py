@@ -39,7 +39,7 @@ FILTER = ("pod", "state", "run", "snapshot")
 NORMALIZE = ("scores", "state", "run", "snapshot")
 RESERVE = ("pod", "state", "run")
 UNRESERVE = ("pod", "state", "run", "bound")
-QUEUE_KEY = ("run", "now", "last")
+QUEUE_KEY = ("run", "now", "last", "last_of_runtime")
 
 
 def positional(hook: Hook, canonical: Sequence[str]) -> Callable[..., Any]:

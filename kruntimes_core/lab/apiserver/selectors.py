@@ -8,51 +8,34 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from kruntimes_core.lab.apiserver.errors import bad_request
 from kruntimes_core.lab.apiserver.metadata import problems_of_key, problems_of_value
 from kruntimes_core.lab.apiserver.objects import Object, metadata_of
+from kruntimes_core.model.selectors import Operator, written_requirements
 
 # Labels
 
 Labels = Mapping[str, str]
 Requirement = Callable[[Labels], bool]
 
-_WORD = r"[^\s=!<>(),]+"
-_REQUIREMENT = re.compile(
-    rf"\s*(?P<negated>!?)\s*(?P<key>{_WORD})"
-    rf"(?:\s*(?P<operator>==|!=|[=<>])\s*(?P<value>{_WORD})?|\s+(?P<set>in|notin)\s*\((?P<values>[^()]*)\))?"
-    r"\s*(?P<end>,|$)"
-)
-
 
 def label_requirements(text: str) -> Iterator[Requirement]:
     """What a label selector requires, all at once. Raises `ApiError` (400) for another text."""
-    place, more = 0, bool(text.strip())
-    while more:
-        found = _REQUIREMENT.match(text, place)
-        if found is None or (found["negated"] and (found["operator"] or found["set"])):
-            problem = (
-                f"cannot read {text[place:]!r}" if text[place:] else "a requirement is missing at the end"
-            )
-            raise bad_request(f"invalid label selector {text!r}: {problem}")
-        yield _requirement(found)
-        place, more = found.end(), bool(found["end"])
+    try:
+        written = list(written_requirements(text))
+    except ValueError as error:
+        raise bad_request(f"invalid label selector {text!r}: {error}") from None
+    return (_requirement(*one) for one in written)
 
 
-def _requirement(found: re.Match[str]) -> Requirement:
-    key, operator = found["key"], found["operator"] or found["set"]
+def _requirement(key: str, operator: str, values: list[str]) -> Requirement:
     _check(key, problems_of_key(key))
-    if operator is None:
-        there = not found["negated"]
+    if operator in (Operator.EXISTS, Operator.DOES_NOT_EXIST):
+        there = operator == Operator.EXISTS
         return lambda labels: (key in labels) is there
     if operator in ("<", ">"):
-        return _number_comparison(key, found["value"] or "", greater=operator == ">")
-    values = _values(found["values"]) if found["set"] else frozenset({found["value"] or ""})
+        return _number_comparison(key, values[0], greater=operator == ">")
     for value in values:
         _check(value, problems_of_value(value))
-    wanted = operator not in ("notin", "!=")
+    wanted = operator == Operator.IN
     return lambda labels: (labels.get(key) in values) is wanted
-
-
-def _values(text: str) -> frozenset[str]:
-    return frozenset(value.strip() for value in text.split(",")) if text.strip() else frozenset()
 
 
 def _number_comparison(key: str, value: str, *, greater: bool) -> Requirement:

@@ -140,3 +140,33 @@ def test_label_sets_keep_answering_right_beyond_what_they_remember() -> None:
     ]
     for _ in range(2):
         assert [n for n, selector in enumerate(selectors) if labels.satisfies(selector)] == [7]
+
+
+@pytest.mark.parametrize(
+    ("text", "canonical", "matched", "unmatched"),
+    [
+        ("a == x", "a=x", {"a": "x"}, {}),
+        ("a=", "a=", {"a": ""}, {}),
+        ("a!=x", "a!=x", {}, {"a": "x"}),
+        ("a in (y, x)", "a in (x,y)", {"a": "y"}, {"a": "z"}),
+        ("a notin (y,x)", "a notin (x,y)", {"a": "z"}, {"a": "y"}),
+        ("acme.io/a, !b", "!b,acme.io/a", {"acme.io/a": ""}, {"acme.io/a": "", "b": ""}),
+    ],
+)
+def test_kubectls_notation(
+    text: str, canonical: str, matched: dict[str, str], unmatched: dict[str, str]
+) -> None:
+    selector = LabelSelector.parse(text)
+    assert (selector.matches(matched), selector.matches(unmatched)) == (True, False)
+    assert f"{selector}" == canonical
+    assert LabelSelector.parse(canonical) == selector
+
+
+@pytest.mark.parametrize("text", ["a b", "a,", "!a=b", "a in ()", "a>1", "a=*", "a/b/c"])
+def test_what_is_not_kubectls_notation(text: str) -> None:
+    with pytest.raises(ValueError, match=r"cannot read|is missing|needs at least|: write"):
+        LabelSelector.parse(text)
+
+
+def test_a_selector_of_labels() -> None:
+    assert LabelSelector.of({"a": "x", "b": "y"}) == LabelSelector.parse("b=y,a=x")

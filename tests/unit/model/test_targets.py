@@ -2,6 +2,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kruntimes_core.framework.runtime.prefilter import ReadTargets
 from kruntimes_core.model.selectors import LabelSelector, LabelSet
 from kruntimes_core.model.targets import Targets
 from kruntimes_core.testing import make_targets, matching
@@ -127,3 +128,19 @@ def test_a_change_looks_at_the_selectors_that_match_it_and_not_at_the_others(
     monkeypatch.setattr(LabelSet, "satisfies", satisfies)
     assert targets.changed_by(LabelSet({"n": "7"}), 1).count(matching(n="7")) == 3
     assert asked == []
+
+
+def test_matching_keeps_the_numbers() -> None:
+    targets = Targets(dict.fromkeys(MANY, 3))
+    assert targets.matching(matching(tier="gold")) == Targets({SETS[2]: 3})
+    assert targets.total() == 3 * len(MANY)
+    assert targets.changed_by(SETS[0], -1).total() == 3 * len(MANY) - 1
+
+
+def test_a_prefilter_depends_on_what_the_conveniences_read() -> None:
+    targets = Targets({SETS[1]: 1})
+    for ask in (Targets.total, lambda read: read.matching(SELECTORS[0])):
+        read = ReadTargets(targets)
+        ask(read)
+        assert read.reads.hold(targets)
+        assert not read.reads.hold(targets.changed_by(SETS[1], 1))
