@@ -60,6 +60,7 @@ nav:
       - reference/bench-document.md
       - reference/configuration.md
       - reference/plugins.md
+      - reference/optional-plugins.md
       - reference/hooks.md
       - reference/names.md
       - reference/attributes.md

@@ -15,6 +15,7 @@ from deployment.image import Image
 from kruntimes_core import __version__
 from kruntimes_core.framework.configuration import SUPPLIED
 
+PLUGINS = [*SUPPLIED, "FairQueue", "LabelFilter", "MostLoaded"]
 pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(300)]
 PYTHON = "/opt/kruntimes/bin/python"
 
@@ -55,7 +56,7 @@ def test_it_has_what_is_locked_and_our_wheels(image: Image) -> None:
     ours = {name for name in installed if name.startswith("kruntimes-")}
     locked = pins((DEPLOY / "requirements.lock").read_text())
     assert {name: installed[name] for name in installed.keys() - ours} == locked
-    assert len(ours) == 1 + len(SUPPLIED)
+    assert len(ours) == 1 + len(PLUGINS)
 
 
 def test_nothing_that_it_needs_is_missing(image: Image) -> None:
@@ -74,7 +75,7 @@ def test_it_shows_its_commands_as_another_user_on_a_file_system_that_it_only_rea
 
 def test_the_supplied_plugins_are_active_in_it(image: Image) -> None:
     listed = image.run("kruntimes", "plugins", "list", "-o", "name")
-    assert (listed.returncode, listed.stdout.split()) == (0, list(SUPPLIED))
+    assert (listed.returncode, listed.stdout.split()) == (0, PLUGINS)
 
 
 def test_without_a_cluster_it_ends_with_one_line(image: Image) -> None:

@@ -7,9 +7,10 @@ from dataclasses import fields
 from enum import EnumType
 
 import pytest
+import yaml
 
 import kruntimes_core
-from kruntimes_core.framework.configuration import SUPPLIED
+from kruntimes_core.framework.configuration import SUPPLIED, build_profiles, load_configuration
 from kruntimes_core.framework.hookspecs import SchedulerHooks, argument_names, hook_names
 from kruntimes_core.framework.plugin_registry import HOST_API, PluginRegistry
 from kruntimes_core.framework.plugin_registry import checks as declared
@@ -133,3 +134,16 @@ def test_the_readme_of_a_supplied_plugin_names_its_reasons(name: str) -> None:
     assert set(first_column(page(f"plugins/{installed.distribution}/README.md").text)) == set(
         installed.declaration.reasons
     )
+
+
+@pytest.mark.parametrize("name", first_column(page("docs/reference/optional-plugins.md").text))
+def test_the_readme_of_an_optional_plugin_is_true(name: str) -> None:
+    registry = PluginRegistry()
+    declaration = registry.load(name).declaration
+    readme = page(f"plugins/{registry.load(name).distribution}/README.md")
+    assert declaration.arguments is not None
+    defaults = {row[0]: yaml.safe_load(row[1]) for row in rows(readme.section("Arguments"))}
+    assert defaults == declaration.arguments().model_dump(by_alias=True)
+    assert not declaration.reasons or dict(rows(readme.section("Reasons"))) == declaration.reasons
+    (profile,) = build_profiles(load_configuration(readme.blocks[0].text, readme.name), registry).all
+    assert name in [plugin.name for plugin in profile.plugins]

@@ -18,7 +18,13 @@ SUPPLIED = {
     "PreferredRunAffinity": "kruntimes-preferred-run-affinity",
     "LeastLoaded": "kruntimes-least-loaded",
 }
-PLUGINS = {**SUPPLIED, "ZoneSpread": "kruntimes-example-zone-spread"}
+PLUGINS = {
+    **SUPPLIED,
+    "FairQueue": "kruntimes-fair-queue",
+    "LabelFilter": "kruntimes-label-filter",
+    "MostLoaded": "kruntimes-most-loaded",
+    "ZoneSpread": "kruntimes-example-zone-spread",
+}
 PACKAGES = ["kruntimes_core", *(name.replace("-", "_") for name in PLUGINS.values())]
 
 

@@ -1,0 +1,137 @@
+"""Each guarantee of the README, on the real engine: one Pod with room for one Run, and many that wait."""
+
+from collections import Counter
+from itertools import permutations
+from typing import Any
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from kruntimes_core.testing import Cluster, InputError, make_run
+from kruntimes_fair_queue import FairQueue
+
+
+def full(**arguments: Any) -> Cluster:
+    cluster = Cluster()
+    cluster.enable("FairQueue", arguments=arguments)
+    cluster.pods("py-0", runs=1)
+    cluster.place("first", labels={"tenant": "first"})
+    return cluster
+
+
+def burst(cluster: Cluster, tenant: str, runs: int, priority: str = "0", **fields: Any) -> None:
+    labels = {"tenant": tenant, "priority": priority}
+    cluster.submit(*(f"{tenant}-{number}" for number in range(runs)), labels=labels, **fields)
+
+
+def turns(cluster: Cluster, number: int) -> str:
+    """The tenants that get the Pod next, by their letters."""
+    for _ in range(number):
+        cluster.end(cluster.placed[-1])
+    return "".join(name[0] for name in cluster.placed[-number:])
+
+
+def test_tenants_take_turns_and_keep_their_own_order() -> None:
+    cluster = full()
+    burst(cluster, "a", 4)
+    burst(cluster, "b", 2)
+    turns(cluster, 6)
+    assert cluster.placed[1:] == ["a-0", "b-0", "a-1", "b-1", "a-2", "a-3"]
+
+
+def test_a_newcomer_waits_for_one_run_of_a_burst_of_ten_thousand() -> None:
+    queue, now = FairQueue(FairQueue.Arguments()), Cluster().now
+    a, b = make_run(labels={"tenant": "a"}), make_run(labels={"tenant": "b"})
+    keys = [queue.queue_key(a, now, None) for _ in range(10_000)]
+    for placed in (1, 5_000, 9_000):
+        key = queue.queue_key(b, now, keys[placed - 1])
+        assert sum(other <= key for other in keys[placed:]) == 1
+
+
+def test_an_idle_tenant_saves_up_nothing_and_a_busy_one_owes_nothing() -> None:
+    cluster = full()
+    burst(cluster, "a", 30)
+    turns(cluster, 20)
+    burst(cluster, "b", 10)
+    assert turns(cluster, 6) == "ababab"
+
+
+@pytest.mark.parametrize("elsewhere", [{"namespace": "other"}, {"runtime": "node"}])
+def test_what_is_placed_elsewhere_does_not_count(elsewhere: dict[str, Any]) -> None:
+    cluster = full()
+    burst(cluster, "a", 20)
+    cluster.pods("large", runs=20, **elsewhere)
+    cluster.submit(*(f"x-{number}" for number in range(20)), labels={"tenant": "b"}, **elsewhere)
+    cluster.settle()
+    burst(cluster, "b", 1)
+    cluster.end("first")
+    assert turns(cluster, 1) == "b"
+
+
+def test_a_higher_priority_goes_first_but_not_for_ever() -> None:
+    cluster = full(priorityFactor=4)
+    burst(cluster, "low", 2)
+    burst(cluster, "high", 20, priority="1")
+    assert turns(cluster, 10) == "hhhlhhhhlh"
+
+
+def test_an_urgent_run_passes_the_burst_of_its_own_tenant() -> None:
+    cluster = full()
+    burst(cluster, "a", 5)
+    cluster.submit("urgent", labels={"tenant": "a", "priority": "1"})
+    assert turns(cluster, 1) == "u"
+
+
+@pytest.mark.parametrize(("written", "means"), [("high", "0"), ("", "0"), ("1_0", "0"), ("9" * 63, "3")])
+def test_any_label_value_is_some_priority(written: str, means: str) -> None:
+    cluster = full()
+    burst(cluster, "a", 2, priority=means)
+    burst(cluster, "b", 2, priority=written)
+    assert turns(cluster, 4) == "abab"
+
+
+@pytest.mark.parametrize(("waited", "order"), [(59, "baaa"), (60, "aaab")])
+def test_no_new_run_passes_one_that_has_aged(waited: int, order: str) -> None:
+    cluster = full(agingSeconds=60)
+    burst(cluster, "a", 3)
+    cluster.settle()
+    cluster.advance(waited)
+    burst(cluster, "b", 1, priority="3")
+    assert turns(cluster, 4) == order
+
+
+WEIGHTS = {"a0": 1, "b0": 1, "c0": 3, "a1": 2, "c1": 6}
+"""By tenant and priority."""
+
+
+@settings(max_examples=30, deadline=None)
+@given(
+    st.lists(
+        st.tuples(st.sampled_from([*WEIGHTS]), st.integers(1, 9), st.integers(0, 6)), min_size=4, max_size=8
+    )
+)
+def test_the_bound_holds_in_every_stretch_of_any_history(history: list[tuple[str, int, int]]) -> None:
+    cluster, waiting = full(shares={"c": 3}, priorityFactor=2), Counter[str]()
+    # The most that one flow is ahead of another, over the stretches that end now; times both weights.
+    leads = dict.fromkeys(permutations(WEIGHTS, 2), 0)
+    for step, (flow, arrivals, ends) in enumerate(history):
+        labels = {"tenant": flow[0], "priority": flow[1]}
+        cluster.submit(*(f"{flow}-{step}-{number}" for number in range(arrivals)), labels=labels)
+        waiting[flow] += arrivals
+        for _ in range(min(ends, waiting.total())):
+            turns(cluster, 1)
+            served = cluster.placed[-1][:2]
+            for (one, other), lead in leads.items():
+                lead += WEIGHTS[other] * (served == one) - WEIGHTS[one] * (served == other)
+                leads[one, other] = max(lead, 0) if waiting[other] else 0
+                assert leads[one, other] <= WEIGHTS[one] + WEIGHTS[other]
+            waiting[served] -= 1
+
+
+@pytest.mark.parametrize(
+    "arguments", [{"shares": {"a": 0}}, {"priorityFactor": 1}, {"agingSeconds": 0}, {"tenantLabel": "a b"}]
+)
+def test_bad_arguments_are_named(arguments: dict[str, Any]) -> None:
+    with pytest.raises(InputError, match=next(iter(arguments))):
+        full(**arguments)
