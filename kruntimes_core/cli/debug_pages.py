@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
+import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
@@ -13,10 +15,11 @@ from kruntimes_core.cli.output.text import printable
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.dry_run.comparer import DryRunComparer
 from kruntimes_core.cluster.dry_run.report import report_document
-from kruntimes_core.cluster.observability.endpoints import Endpoints, Page
+from kruntimes_core.cluster.observability.endpoints import Endpoints, Page, PageError
 from kruntimes_core.cluster.observability.http_server import RequestProblems
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.scheduler.scheduler import Scheduler
+from kruntimes_core.engine.queue_document import queue_document
 from kruntimes_core.framework.configuration import (
     Configuration,
     Profiles,
@@ -25,6 +28,7 @@ from kruntimes_core.framework.configuration import (
     plugins_document,
 )
 from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.model.messages import quoted
 
 REPORT_PATH = "/dry-run"
 _HEADINGS = ("KIND", "PLUGIN", "REASON", "RUNS", "CLEAR", "LAST")
@@ -47,11 +51,27 @@ def endpoints_of(host: Scheduler, clock: Clock, in_force: InForce, log: Log) -> 
 def debug_pages(host: Scheduler, clock: Clock, in_force: InForce) -> dict[str, Page]:
     """The debug pages by path, for `kruntimes scheduler` and `kruntimes dev`."""
     pages: dict[str, Page] = {
+        "/queue": queue_page(host, clock),
         **decider_pages(in_force),
     }
     if host.comparer is not None:
         pages[REPORT_PATH] = report_page(host.comparer, clock)
     return pages
+
+
+def queue_page(host: Scheduler, clock: Clock) -> Page:
+    """The queue document. `?namespace=` for one namespace; `?runs=N` names the first N Runs of each group."""
+
+    async def page(query: Mapping[str, str]) -> tuple[str, str]:
+        runs, now = query.get("runs", "0"), clock.now().wall
+        if not re.fullmatch(r"[0-9]{1,9}", runs):
+            raise PageError(400, f"runs={quoted(runs)} is not a number of Runs: write one such as 100")
+        groups = host.pending_groups(int(runs), query.get("namespace") or None)
+        if groups is None:
+            raise PageError(503, "this scheduler does not decide now: ask the leader")
+        return await asyncio.to_thread(lambda: json_page(queue_document(groups, now)))
+
+    return page
 
 
 # The report of a dry run

@@ -18,6 +18,7 @@ from threading import Lock
 from typing import Protocol
 from weakref import WeakSet
 
+from kruntimes_core.cluster.observability.hook_durations import HookDurations
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.plugin_thread import (
     LIMIT_SECONDS,
@@ -82,6 +83,8 @@ class Block:
 class PluginWorker(Protocol):
     """Executes one piece of work at a time."""
 
+    hook_durations: HookDurations
+
     @property
     def free(self) -> bool:
         """Whether the worker takes work now."""
@@ -129,6 +132,7 @@ class ThreadPluginWorker:
         moment_seconds: how long `submit` waits at most for the result.
         """
         self._log = log
+        self.hook_durations = HookDurations()
         self._limit = limit_seconds
         self._grace = grace_seconds
         self._wait = AdaptiveWait(moment_seconds)
@@ -264,7 +268,9 @@ class ThreadPluginWorker:
         return _Place(profile)
 
     def _new_thread(self, rebuild: bool) -> ProfileThread:
-        return ProfileThread(lambda thread, error: self._tell(self._ended, thread, error), rebuild)
+        return ProfileThread(
+            lambda thread, error: self._tell(self._ended, thread, error), rebuild, self.hook_durations
+        )
 
     def _execute(self, call: PluginCall) -> None:
         """Called on the profile's thread."""
@@ -467,11 +473,16 @@ class _Place:
 class ProfileThread:
     """The thread of one profile, with the instances that were built on it."""
 
-    def __init__(self, ended: Callable[[PluginThread, BaseException | None], None], rebuild: bool) -> None:
+    def __init__(
+        self,
+        ended: Callable[[PluginThread, BaseException | None], None],
+        rebuild: bool,
+        durations: HookDurations,
+    ) -> None:
         """ended: see `PluginThread`. rebuild: whether to build new instances of the profile's plugins."""
         self.current = CurrentCall()
         self.thread = PluginThread(ended)
-        self._runners = Runners(rebuild=rebuild, current=self.current)
+        self._runners = Runners(rebuild=rebuild, current=self.current, wrap=durations.sampled)
 
     def build(self, work: PluginWork) -> PluginError | None:
         """Build the plugins for work, if they are not built. Called on this thread, like `execute`.

@@ -27,6 +27,7 @@ from kruntimes_core.engine.api_calls import (
 from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.counters import ConflictStage, Counters, SyncResult
+from kruntimes_core.engine.decisions import WRITE_FAILED
 from kruntimes_core.engine.reserve import AssumedRuns
 from kruntimes_core.engine.run_event_handlers import RunEventHandlers
 from kruntimes_core.engine.runs import Assumption, RunEntry, Runs, Stage
@@ -181,7 +182,7 @@ class BindingCycle:
             self._counters.conflicted(ConflictStage.BIND)
             self._await_newer(entry, write.guard)
         else:
-            self._queue.back_off(entry, answer.retry_after)
+            self._queue.back_off(entry, WRITE_FAILED, answer.retry_after)
 
     def _await_newer(self, entry: RunEntry, guard: str) -> None:
         """The Run was changed by another client: go on from the newer version, read it if need be."""
@@ -200,7 +201,7 @@ class BindingCycle:
         elif answer.conflict:
             self._await_newer(entry, write.guard)
         else:
-            self._queue.back_off(entry, answer.retry_after)
+            self._queue.back_off(entry, WRITE_FAILED, answer.retry_after)
 
     def _text_failed(self, entry: RunEntry, write: Write, answer: Refused | OutcomeUnknown) -> None:
         """A text is written again if it is still true, after a read; nothing else depends on it.

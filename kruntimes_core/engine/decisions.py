@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
-from typing import Any
+from typing import Any, NamedTuple
 
 from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.profile import ActivePlugin, PluginError, Profile
-from kruntimes_core.framework.runtime import PodScores, Runner, Verdict
+from kruntimes_core.framework.runtime import PodScores, Runner, Verdict, WaitingMessage
 from kruntimes_core.framework.runtime.plugin_calls import safe_str
 from kruntimes_core.model.bounded import MIB
 from kruntimes_core.model.frozen import FrozenMap
@@ -30,6 +30,46 @@ class Outcome(StrEnum):
     CANCELLED = "Cancelled"
     BACKOFF = "Backoff"
     IGNORED = "Ignored"
+
+
+class Tier(StrEnum):
+    """Whether waiting helps a Run."""
+
+    NOW = "now"
+    """No Pod can take the Run now; a change of Pods, Runs or workspaces may help."""
+    NEVER = "never"
+    """The Runtime has Pods, and none advertises as much as the Run requests."""
+    ERROR = "error"
+    """A plugin fails, or the API server does not take the write."""
+
+
+HOST = "host"
+"""Stands in the place of a plugin's name where the host gives the reason."""
+PLUGIN_ERROR = "PluginError"
+
+
+class Cause(NamedTuple):
+    """What holds a Pending Run back. The tier is not `NEVER` yet: that depends on the Pods of the moment."""
+
+    tier: Tier | None
+    plugin: str | None
+    reason: str
+    message: str
+
+    @classmethod
+    def of_message(cls, message: WaitingMessage) -> Cause:
+        """No Pod takes the Run."""
+        return cls(Tier.NOW, message.plugin or HOST, message.reason, message.text)
+
+    @classmethod
+    def of_error(cls, error: PluginError) -> Cause:
+        """A plugin fails. What it raised may hold anything, and stays in the log."""
+        text = f"plugin {error.plugin} ({error.origin}) fails in {error.hook}: the scheduler's log says how"
+        return cls(Tier.ERROR, error.plugin, PLUGIN_ERROR, text)
+
+
+RETRY_DELAY = Cause(None, HOST, "RetryDelay", "the delay before the next attempt has not ended")
+WRITE_FAILED = Cause(Tier.ERROR, HOST, "FailedUpdateStatus", "what was decided cannot be written")
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +93,8 @@ class Decision:
     reason: str
     message: str = ""
     """What `status.message` says after it."""
+    plugin: str | None = None
+    """The plugin whose reason a waiting Run shows, or that failed; else None."""
     pod: RuntimePod | None = None
     furthest: int = -1
     """Waiting only: how far in the order of filters the Pods got."""
@@ -144,8 +186,21 @@ class NeverFits:
         if self._pods is not decision.snapshot.pods:
             self._pods = decision.snapshot.pods
             self._capacities = frozenset(pod.capacity for pod in self._pods.values())
-        request = decision.run.request
-        return bool(self._capacities) and not any(_holds(held, request) for held in self._capacities)
+        return never_fits(self._capacities, decision.run.request)
+
+
+def tier_of(decision: Decision) -> Tier | None:
+    """The tier at the time of a decision; None unless the Run waits or a plugin failed."""
+    if decision.error is not None:
+        return Tier.ERROR
+    if decision.outcome is not Outcome.WAITING:
+        return None
+    return Tier.NEVER if NeverFits().of(decision) else Tier.NOW
+
+
+def never_fits(capacities: Collection[Capacity], request: Request) -> bool:
+    """Whether a Runtime has Pods, and none of their capacities holds the request (semantics, Headline)."""
+    return bool(capacities) and not any(_holds(capacity, request) for capacity in capacities)
 
 
 def _holds(capacity: Capacity, request: Request) -> bool:

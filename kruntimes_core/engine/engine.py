@@ -29,6 +29,7 @@ from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import Journal
 from kruntimes_core.engine.failure_handling import FailureHandler
 from kruntimes_core.engine.outcome_resolver import OutcomeResolver
+from kruntimes_core.engine.pending_runs import PendingRuns
 from kruntimes_core.engine.plugin_work import BatchRetryWork, Work, WorkResult
 from kruntimes_core.engine.reserve import AssumedRuns
 from kruntimes_core.engine.run_event_handlers import RunEventHandlers
@@ -72,7 +73,7 @@ class Settings:
 class Engine:
     """Places Pending Runs on Runtime Pods. Called by one thread at a time; most calls pass the time, `now`.
 
-    A driver may read `cache`, `journal` and `counters` between its calls.
+    A driver may read `cache`, `pending`, `journal` and `counters` between its calls.
     """
 
     def __init__(self, profiles: Profiles, settings: Settings, now: Now) -> None:
@@ -87,6 +88,7 @@ class Engine:
         backoff = RunBackoff(clock, settings.backoff_initial, settings.backoff_max)
         self._queue = queue = SchedulingQueue(current, backoff, clock, timers, counters)
         self.cache = cache = Cache(queue.unschedulable, settings.heartbeat_staleness)
+        self.pending = PendingRuns(queue.index, cache)
         self._assumed = assumed = AssumedRuns(cache)
         self._calls = calls = CallQueue(runs, timers)
 
@@ -283,6 +285,7 @@ class Engine:
             "timers": len(self._timers),
             "allocations": self.cache.allocations,
             "unschedulable": len(self._queue.unschedulable),
+            "pending": len(self._queue.index),
             "classes": len(self._queue.unschedulable.classes()),
         }
 

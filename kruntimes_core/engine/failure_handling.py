@@ -9,7 +9,7 @@ from kruntimes_core.engine.api_calls import CallQueue, PendingTerminal, PendingT
 from kruntimes_core.engine.clock import EngineClock, ticks
 from kruntimes_core.engine.counters import OTHER, Counters, SyncResult
 from kruntimes_core.engine.current_profiles import CurrentProfiles
-from kruntimes_core.engine.decisions import Decision, Journal, Outcome
+from kruntimes_core.engine.decisions import PLUGIN_ERROR, Cause, Decision, Journal, Outcome
 from kruntimes_core.engine.plugin_work import Cycle, QueueKeyWork
 from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue import SMALLEST_PAUSE, EquivalenceClass, SchedulingQueue
@@ -45,11 +45,9 @@ class FailureHandler:
         message = reserve_message(cycle) if cycle.turned_down else outcome.waiting_message
         self._counters.synced(SyncResult.NO_PODS, entry.run.runtime)
         if cycle.turned_down:
-            self._queue.back_off(entry)
+            self._queue.back_off(entry, Cause.of_message(message))
         else:
-            profile, state = cycle.profile, outcome.prefilter_state
-            dependencies = self._profiles.dependencies(profile)
-            waiting = self._queue.unschedulable.add(entry, profile.name, state, dependencies, current)
+            waiting = self._queue.add_unschedulable(entry, cycle.profile, outcome, current)
             if outcome.retry_at is not None:
                 self._retry_at(cycle, outcome, outcome.retry_at, waiting)
         if is_news(entry.decision, cycle.equivalence_class, message):
@@ -74,6 +72,7 @@ class FailureHandler:
             outcome=Outcome.WAITING,
             reason=message.reason,
             message=text,
+            plugin=message.plugin,
             furthest=message.place,
             verdicts=outcome.verdicts,
         )
@@ -115,10 +114,15 @@ class FailureHandler:
         entry.attempt_ended()
         self.count_error(error)
         self._counters.synced(SyncResult.SELECTION_ERROR, entry.run.runtime)
-        until = self._clock.wall_at(self._queue.back_off(entry))
+        until = self._clock.wall_at(self._queue.back_off(entry, Cause.of_error(error)))
         message = entry.observation.message
         decision = work.decision(
-            outcome=Outcome.BACKOFF, reason="PluginError", message=message, until=until, error=error
+            outcome=Outcome.BACKOFF,
+            reason=PLUGIN_ERROR,
+            plugin=error.plugin,
+            message=message,
+            until=until,
+            error=error,
         )
         entry.decide(decision, self._journal, self._clock.now.wall)
 

@@ -20,6 +20,7 @@ from kruntimes_core.engine.api_calls import (
 )
 from kruntimes_core.engine.binding_cycle import BindingCycle
 from kruntimes_core.engine.clock import Timers
+from kruntimes_core.engine.decisions import WRITE_FAILED
 from kruntimes_core.engine.run_event_handlers import RunEventHandlers
 from kruntimes_core.engine.runs import Assumption, RunEntry, Runs, Stage
 from kruntimes_core.engine.scheduling_queue import SchedulingQueue
@@ -76,7 +77,7 @@ class OutcomeResolver:
         The first time it is tried at once; again in the same version, after a backoff.
         """
         if entry.refused_in == version:
-            self._queue.back_off(entry)
+            self._queue.back_off(entry, WRITE_FAILED)
         else:
             entry.refuse_in(version)
             self._queue.requeue(entry)

@@ -16,7 +16,15 @@ from kruntimes_core.engine.decisions import NONE_TURNED_DOWN, Decision, ReserveR
 from kruntimes_core.engine.runs import Assumption, RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue import EquivalenceClass, check_key
 from kruntimes_core.framework.hookspecs import Reject
-from kruntimes_core.framework.profile import ActivePlugin, CurrentCall, PluginError, Profile
+from kruntimes_core.framework.profile import (
+    ActivePlugin,
+    CurrentCall,
+    HookWrapper,
+    PluginError,
+    Profile,
+    Profiles,
+    wrap_hooks,
+)
 from kruntimes_core.framework.runtime import (
     InvalidRunResult,
     PlanOutcome,
@@ -44,8 +52,15 @@ class Runners:
     With `rebuild=True` the worker has instances of its own of the plugins, not those that the profile names.
     """
 
-    def __init__(self, reuse: bool = True, rebuild: bool = False, current: CurrentCall | None = None) -> None:
-        """current: where the building of instances is noted."""
+    def __init__(
+        self,
+        reuse: bool = True,
+        rebuild: bool = False,
+        current: CurrentCall | None = None,
+        wrap: HookWrapper | None = None,
+    ) -> None:
+        """current: where the building of instances is noted. wrap: see `wrap_hooks`."""
+        self._wrap = wrap
         self._reuse = reuse
         self._rebuild = rebuild
         self._current = current or CurrentCall()
@@ -61,6 +76,8 @@ class Runners:
             own = profile
             if self._rebuild and profile.build is not None:
                 own = replace(profile, plugins=profile.build(self._current))
+            if self._wrap is not None:
+                (own,) = wrap_hooks(Profiles((own,)), self._wrap).all
             runner = Runner(own, self._reuse)
             self._runners[profile.name] = (profile, runner)
         return runner

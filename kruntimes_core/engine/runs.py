@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from enum import Enum
 from typing import Any
 
 from kruntimes_core.engine.cache import Allocation, RunKey
+from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.decisions import Decision, History, Journal, Outcome, with_decision
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime import PreFilterState, Verdict
@@ -284,6 +285,17 @@ class RunEntry:
         self.waiting_text = self.prefilter_state = self.decision = None
         self.history = ()
         self.observation = replace(self.observation, run=run_identity(self.run), conditions=())
+
+
+def pending_since(entry: RunEntry, now: Now) -> datetime:
+    """Since when a Run is Pending: its creation, or the end of its former attempt.
+
+    The object says that, so a failover does not make a Run younger. Where it does not, or names a later
+    time: since this scheduler saw the Run Pending.
+    """
+    seen = now.wall - timedelta(seconds=(now.ticks - entry.pending_since) / SECOND)
+    written = entry.run.created if entry.run.attempt == 1 else entry.observation.stopped_at
+    return min(written, seen) if written is not None else seen
 
 
 class Runs:

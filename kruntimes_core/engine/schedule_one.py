@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from kruntimes_core.engine.batch_retry import BatchRetry
 from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.current_profiles import CurrentProfiles
-from kruntimes_core.engine.decisions import Decision, Journal, Outcome
+from kruntimes_core.engine.decisions import RETRY_DELAY, Decision, Journal, Outcome
 from kruntimes_core.engine.failure_handling import FailureHandler
 from kruntimes_core.engine.plugin_work import (
     BatchRetryWork,
@@ -112,13 +112,13 @@ class ScheduleOne:
         """Begin a cycle for a Run, unless there is nothing to plan: then do what is due instead."""
         seen = entry.observation
         if seen.deleting:
-            entry.enter(Stage.IDLE)
+            self._queue.enter(entry, Stage.IDLE)
             self._note(entry, Outcome.IGNORED, "BeingDeleted")
         elif seen.cancel_requested:
             self._failures.end(entry, Phase.CANCELLED, "Cancelled", CANCELLED_MESSAGE)
         elif self._queue.backoff.retry_due(entry) > self._clock.now.ticks:
-            self._queue.delay(entry, entry.retry_delay_until)
-            self._note(entry, Outcome.BACKOFF, "RetryDelay", entry.retry_delay_until)
+            self._queue.delay(entry, RETRY_DELAY, entry.retry_delay_until)
+            self._note(entry, Outcome.BACKOFF, RETRY_DELAY.reason, entry.retry_delay_until)
         elif seen.invalid is not None:
             self._failures.end(entry, Phase.FAILED, seen.invalid.reason, seen.invalid.message)
         else:

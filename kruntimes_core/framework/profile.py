@@ -174,7 +174,10 @@ class Profiles:
         return self._by_runtime.get(runtime, self.all[0])
 
 
-def wrap_hooks(profiles: Profiles, wrap: Callable[[ActivePlugin, str, Hook], Callable[..., Any]]) -> Profiles:
+HookWrapper = Callable[[ActivePlugin, str, Hook], Callable[..., Any]]
+
+
+def wrap_hooks(profiles: Profiles, wrap: HookWrapper) -> Profiles:
     """The same profiles with something around every hook, to watch, count or time the calls.
 
     wrap: gives the function that the host calls in the place of a hook's own, with the same arguments.

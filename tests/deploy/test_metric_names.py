@@ -23,15 +23,6 @@ GRAFANA = {"$__rate_interval": "5m"}
 """What Grafana writes for a variable that stands outside of a string."""
 
 
-AWAITED: Mapping[str, frozenset[str]] = {
-    "kruntimes_scheduler_pending_runs": frozenset({"state"}),
-    "kruntimes_scheduler_waiting_runs": frozenset({"plugin", "reason", "tier"}),
-    "kruntimes_scheduler_oldest_waiting_seconds": frozenset({"tier"}),
-    "kruntimes_scheduler_hook_duration_seconds": frozenset({"plugin", "hook"}),
-}
-"""Metrics that are asked for, and that the reference does not have yet."""
-
-
 @cache
 def documented() -> Mapping[str, frozenset[str]]:
     """The labels of each metric of the reference; another test compares its names with a registry."""
@@ -46,7 +37,7 @@ def labels_of(metric: str | None) -> frozenset[str]:
     """The labels of a series. Raises `LookupError` if the scheduler has none of that name."""
     if metric is None:
         raise LookupError("a selector without a name")
-    known = {**AWAITED, **documented()}
+    known = documented()
     if metric in known:
         return known[metric]
     families = [metric.removesuffix(end) for end in OF_HISTOGRAM if metric.endswith(end)]
@@ -125,10 +116,6 @@ def test_every_expression_asks_for_what_a_scheduler_has() -> None:
 )
 def test_a_wrong_name_is_found_wherever_it_stands(expression: str, problem: str) -> None:
     assert problems(expression) == [problem]
-
-
-def test_a_metric_that_the_reference_has_is_awaited_no_longer() -> None:
-    assert sorted(AWAITED.keys() & documented().keys()) == [], "remove it from AWAITED"
 
 
 def test_a_label_of_a_histogram_is_known() -> None:

@@ -13,7 +13,8 @@ from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.main import app
 from kruntimes_core.cli.options import FORMS
 from kruntimes_core.engine.counters import ConflictStage, Counters, SyncResult, WakeupSource
-from kruntimes_core.engine.decisions import Outcome
+from kruntimes_core.engine.decisions import Outcome, Tier
+from kruntimes_core.engine.pending_runs import PendingState
 from kruntimes_core.framework.configuration import ActivationState, models
 from kruntimes_core.framework.configuration.models import Section
 from tests.docs.pages import ROOT, all_pages, first_column, page, rows
@@ -145,6 +146,11 @@ def test_the_reasons_of_the_host_stand_in_its_code() -> None:
     for reason, outcome, _ in rows(DOCUMENT.section("Reasons of the host")):
         assert f'"{reason}"' in source
         assert outcome in set(Outcome)
+
+
+@pytest.mark.parametrize(("label", "values"), [("state", PendingState), ("tier", Tier)])
+def test_the_labels_of_pending_runs_are_closed_sets(label: str, values: type[PendingState | Tier]) -> None:
+    assert first_column(METRICS.section(label)) == list(values)
 
 
 def test_counters_are_those_of_the_tally() -> None:

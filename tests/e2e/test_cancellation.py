@@ -8,7 +8,7 @@ import pytest
 
 from kruntimes_core.testing.objects import condition_object
 from realcluster.places import place, work
-from realcluster.workload import BASE_TEXT, Workload, condition, now_text, placed, saying
+from realcluster.workload import BASE_TEXT, TOO_LARGE_TEXT, Workload, condition, now_text, placed, saying
 
 __all__ = ["place", "work"]
 
@@ -29,7 +29,7 @@ def test_a_run_that_is_cancelled_from_the_beginning_ends_as_cancelled(
 def test_a_run_is_cancelled_during_its_retry_delay(work: Workload) -> None:
     work.pod("py-0")
     work.run("r", resources={"requests": {"gpu": 1}}, retryPolicy={"maxAttempts": 3, "backoff": "60s"})
-    work.wait_for("r", saying(BASE_TEXT))
+    work.wait_for("r", saying(TOO_LARGE_TEXT))
     lost = {**condition_object("Running", False), "lastTransitionTime": now_text()}
     work.write("r", phase="Pending", attempt=2, conditions=[lost])
     work.cancel("r")

@@ -15,7 +15,6 @@ import pytest
 from faultproxy.faults import Fault, Match, refusal
 from faultproxy.proxy import FaultProxy
 from kruntimes_core.cluster.event_recorder.event import CONTROLLER, EventOutcome, EventReason
-from kruntimes_core.cluster.event_recorder.sources import NEVER, OUTAGE
 from realcluster.access import RULES
 from realcluster.client import PODS, Object, Resource
 from realcluster.fixtures import ServiceAccounts
@@ -168,9 +167,15 @@ def is_invalid(work: Workload) -> Object:
 
 
 CASES: dict[EventReason, tuple[Callable[[Workload], Object], str]] = {
-    EventReason.FAILED_SCHEDULING: (waits, 'waiting for available runtime pods for runtime "none"'),
-    EventReason.NEVER_FITS: (never_fits, f'waiting for available runtime pods for runtime "py": {NEVER}'),
-    EventReason.HEARTBEAT_STALE: (beats_no_more, OUTAGE),
+    EventReason.FAILED_SCHEDULING: (
+        waits,
+        'waiting for available runtime pods for runtime "none": there are none',
+    ),
+    EventReason.NEVER_FITS: (
+        never_fits,
+        'waiting for available runtime pods for runtime "py": larger than any of them',
+    ),
+    EventReason.HEARTBEAT_STALE: (beats_no_more, ": no fresh heartbeat"),
     EventReason.PLUGIN_ERROR: (fails_in_a_plugin, "plugin Fickle (fickle 1.0) fails in filter"),
     EventReason.FAILED_UPDATE_STATUS: (asks_for_a_pod, "cannot be written: the API server answers 422"),
     EventReason.INVALID_RUN: (is_invalid, "can never be scheduled (InvalidResources)"),

@@ -12,7 +12,17 @@ from kruntimes_core.testing.objects import condition_object
 from realcluster.client import RUNS, Object
 from realcluster.hosts import Start
 from realcluster.scheduler import Scheduler
-from realcluster.workload import BASE_TEXT, Workload, condition, now_text, placed, saying
+from realcluster.workload import (
+    BASE_TEXT,
+    NO_PODS_TEXT,
+    NOT_READY_TEXT,
+    TOO_LARGE_TEXT,
+    Workload,
+    condition,
+    now_text,
+    placed,
+    saying,
+)
 
 IN_FLIGHT = 32
 """How many writes the scheduler has in flight at most."""
@@ -58,7 +68,7 @@ def test_a_run_that_was_created_again_is_placed_by_its_own_needs(work: Workload,
     work.run("r1", resources={"requests": {"gpu": 1}})
     held.release()
     work.wait_for("r2", placed, seconds=2)
-    work.wait_for("r1", saying(BASE_TEXT))
+    work.wait_for("r1", saying(TOO_LARGE_TEXT))
     work.pod("py-1", gpu=1)
     assert work.wait_for("r1", placed)["assignedPod"] == "py-1"
 
@@ -91,7 +101,7 @@ def test_a_bind_that_waits_for_its_turn_does_not_go_to_a_pod_that_was_replaced(
     new = work.pod("py-0", ready=False)
     scheduler.wait_until(lambda: _rejections(scheduler, "PodNotReady") > 0)
     others.release()
-    work.wait_for("r1", saying(BASE_TEXT))
+    work.wait_for("r1", saying(NOT_READY_TEXT))
     work.beat("py-0")
     assert work.wait_for("r1", placed)["assignedPodUID"] == new
 
@@ -105,7 +115,7 @@ def test_a_text_that_meets_a_conflict_is_written_all_the_same(
     text.hit()
     work.label("r1", team="a")
     text.release()
-    work.wait_for("r1", saying(BASE_TEXT), seconds=2)
+    work.wait_for("r1", saying(NO_PODS_TEXT), seconds=2)
     assert work.get("r1")["metadata"]["labels"] == {"team": "a"}
 
 

@@ -11,7 +11,17 @@ import pytest
 from kruntimes_core.testing.objects import affinity_object, condition_object, term_object
 from realcluster.client import RUNS
 from realcluster.places import place, work
-from realcluster.workload import BASE_TEXT, Workload, condition, now_text, placed, saying
+from realcluster.workload import (
+    BASE_TEXT,
+    NO_PODS_TEXT,
+    NOT_READY_TEXT,
+    TOO_LARGE_TEXT,
+    Workload,
+    condition,
+    now_text,
+    placed,
+    saying,
+)
 
 __all__ = ["place", "work"]
 
@@ -47,13 +57,13 @@ def pending_workspace(work: Workload) -> None:
 @pytest.mark.parametrize(
     ("before", "spec", "text", "change"),
     [
-        (nothing, {}, BASE_TEXT, lambda work: work.pod("py-0")),
-        (lambda work: work.pod("py-0", ready=False), {}, BASE_TEXT, lambda work: work.beat("py-0")),
+        (nothing, {}, NO_PODS_TEXT, lambda work: work.pod("py-0")),
+        (lambda work: work.pod("py-0", ready=False), {}, NOT_READY_TEXT, lambda work: work.beat("py-0")),
         (full, {}, BASE_TEXT, lambda work: work.end(["x"])),
         (
             lambda work: work.pod("py-0"),
             {"resources": {"requests": {"gpu": 1}}},
-            BASE_TEXT,
+            TOO_LARGE_TEXT,
             lambda work: work.pod("py-1", gpu=1),
         ),
         (
@@ -99,14 +109,14 @@ def test_a_reason_is_written_once_when_it_becomes_another(work: Workload) -> Non
     work.wait_for("x", placed)
     work.beat("py-0", ready=False)
     work.run("r", affinity=WITHOUT_A)
-    work.wait_for("r", saying(BASE_TEXT))
+    work.wait_for("r", saying(NOT_READY_TEXT))
     work.beat("py-0")
     work.wait_for("r", saying(ANTI_TEXT))
     work.end(["x"])
     assert work.wait_for("r", placed, seconds=10)["assignedPod"] == "py-0"
     assert [status.get("message") for status in work.ledger.history("r")] == [
         None,
-        BASE_TEXT,
+        NOT_READY_TEXT,
         ANTI_TEXT,
         None,
     ]
@@ -127,7 +137,7 @@ def test_a_workspace_is_waited_for_state_by_state(work: Workload) -> None:
 def test_a_retry_delay_that_ends_wakes_its_run(work: Workload) -> None:
     work.pod("py-0")
     work.run("r", resources={"requests": {"gpu": 1}}, retryPolicy={"maxAttempts": 3, "backoff": "2s"})
-    work.wait_for("r", saying(BASE_TEXT))
+    work.wait_for("r", saying(TOO_LARGE_TEXT))
     lost = {**condition_object("Running", False), "lastTransitionTime": now_text()}
     work.write("r", phase="Pending", attempt=2, conditions=[lost])
     work.pod("py-1", gpu=1)
@@ -181,7 +191,7 @@ def test_a_pod_that_turns_unhealthy_after_the_bind_is_the_platforms_affair(work:
     version = work.get("r")["metadata"]["resourceVersion"]
     work.beat("py-0", ready=False)
     work.run("other")
-    work.wait_for("other", saying(BASE_TEXT))
+    work.wait_for("other", saying(NOT_READY_TEXT))
     assert work.get("r")["metadata"]["resourceVersion"] == version
     # The platform's own retry flow: the Pod is replaced, and the Run queued again.
     work.delete_pod("py-0")
@@ -194,7 +204,7 @@ def test_a_pod_that_turns_unhealthy_after_the_bind_is_the_platforms_affair(work:
 
 def test_a_run_that_is_being_deleted_is_left_alone(work: Workload) -> None:
     made = work.run("r", resources={"requests": {"gpu": 1}})
-    work.wait_for("r", saying(BASE_TEXT))
+    work.wait_for("r", saying(NO_PODS_TEXT))
     kept = {"metadata": {"finalizers": ["example.com/keep"]}}
     assert work.client.patch(RUNS, made["metadata"]["name"], kept, work.namespace).status == 200
     work.delete("r")

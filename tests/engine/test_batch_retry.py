@@ -73,7 +73,7 @@ def test_a_bind_that_was_not_sent_before_its_pod_went_is_not_sent(
     scene.host.observe()
     scene.host.settle()
     assert scene.placed == []
-    full_or_none = ("waiting for Full", 'waiting for available runtime pods for runtime "py"')
+    full_or_none = ("waiting for Full", 'waiting for available runtime pods for runtime "py": there are none')
     assert scene.host.status("c1-0")["message"] == full_or_none[change is gone]
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from engine_scenes import BASE_TEXT
+from engine_scenes import BASE_TEXT, NO_PODS_TEXT
 
 from kruntimes_core.engine.counters import ConflictStage
 from kruntimes_core.engine.decisions import Outcome
@@ -63,7 +63,7 @@ def test_a_placement_costs_one_small_patch_and_changes_nothing_else(host: Host) 
 def test_a_bind_clears_a_waiting_text_and_leaves_the_text_of_somebody_else(host: Host) -> None:
     host.run("ours")
     host.settle()
-    assert host.status("ours")["message"] == BASE_TEXT
+    assert host.status("ours")["message"] == NO_PODS_TEXT
     host.pod("py-0", runs=2)
     host.run("theirs", status={"message": "runtimed wrote this"})
     host.settle()

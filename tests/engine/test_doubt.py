@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from engine_scenes import BASE_TEXT
+from engine_scenes import NO_PODS_TEXT
 
 from kruntimes_core.engine.api_calls import OutcomeUnknown, Read
 from kruntimes_core.engine.counters import SyncResult
@@ -250,7 +250,7 @@ def test_a_write_gets_through_once_whatever_happens_to_the_first(
     host.advance(60)
     status = host.status("r")
     assert status["phase"] == phase
-    assert status["completionTime"] if phase == "Failed" else status["message"] == BASE_TEXT
+    assert status["completionTime"] if phase == "Failed" else status["message"] == NO_PODS_TEXT
     assert len([write for write in host.server.accepted if write.name == "r"]) == 1
 
 
@@ -261,7 +261,7 @@ def test_a_text_that_met_an_edit_is_written_if_it_is_still_true(host: Host) -> N
     host.watches.hold(RUNS)
     host.change("r", metadata={"labels": {"a": "b"}})
     host.settle()
-    assert host.status("r")["message"] == BASE_TEXT
+    assert host.status("r")["message"] == NO_PODS_TEXT
 
 
 def test_a_text_that_changed_back_while_another_was_under_way_is_corrected(host: Host) -> None:

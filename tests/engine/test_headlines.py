@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from engine_scenes import BASE_TEXT, condition, decision
+from engine_scenes import BASE_TEXT, NO_PODS_TEXT, condition, decision
 
 from kruntimes_core import InvalidRun, Reject
 from kruntimes_core.engine.decisions import NeverFits
@@ -106,14 +106,14 @@ def test_each_reason_is_written_once_and_an_unchanged_one_never_again(host: Host
     host.advance(95)
     host.end("x")
     host.settle()
-    assert host.texts("r") == [BASE_TEXT, ANTI_TEXT]
+    assert host.texts("r") == [NO_PODS_TEXT, ANTI_TEXT]
     assert host.pod_of("r") == "py-0"
 
 
 def test_a_text_of_somebody_else_is_replaced_by_a_waiting_text(host: Host) -> None:
     host.run("r", status={"message": "the pod was lost"})
     host.settle()
-    assert host.status("r")["message"] == BASE_TEXT
+    assert host.status("r")["message"] == NO_PODS_TEXT
 
 
 def test_the_texts_of_hopeless_runs_do_not_follow_the_others(host: Host) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 import pytest
-from engine_scenes import BASE_TEXT
+from engine_scenes import BASE_TEXT, NO_PODS_TEXT
 
 from kruntimes_core.engine.api_calls import CallPriority, CallQueue, PendingText, Write, WriteKind
 from kruntimes_core.engine.clock import SECOND, Timers
@@ -139,7 +139,7 @@ def test_nothing_wakes_a_host_whose_held_texts_are_not_due_any_more(patient: Hos
 def test_without_a_delay_texts_are_said_at_once(host: Host) -> None:
     host.run("r")
     host.settle()
-    assert host.status("r")["message"] == BASE_TEXT
+    assert host.status("r")["message"] == NO_PODS_TEXT
 
 
 def test_a_scheduler_holds_texts_back_for_a_second() -> None:

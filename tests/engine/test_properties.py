@@ -138,7 +138,17 @@ def test_waking_by_classes_places_what_trying_every_run_after_each_change_would(
             one.play(step)
             one.host.settle()
         assert placements(by_classes.host) == placements(by_trying.host)
+        assert pending_groups(by_classes.host) == pending_groups(by_trying.host)
     assert by_classes.host.engine.counters.rescues == 0
+
+
+def pending_groups(host: Host) -> dict[str, tuple[object, ...]]:
+    """What the groups say of each Run. They must have each Pending Run of the server once."""
+    groups = host.engine.pending.groups(host.now, runs=1_000)
+    seen = map(host.server.decoder.run, host.server.all(RUNS))
+    pending = [one.run.name for one in seen if one.phase == "Pending" and not one.deleting]
+    assert sorted(name for group in groups for name in group.runs) == sorted(pending)
+    return {name: (one.state, one.tier, one.message, one.count) for one in groups for name in one.runs}
 
 
 # A plugin gets back each reservation that it was asked to keep, once.
@@ -176,6 +186,7 @@ def test_each_reserve_is_given_back_exactly_once(profiles: Profiles, history: li
         played.play(step)
     played.calm()
     assert ledger.problems == []
+    assert {state for state, *_ in pending_groups(played.host).values()} <= {"waiting", "backoff"}
     assert set(ledger.kept.values()) <= {0}
 
 

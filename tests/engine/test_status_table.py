@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from engine_scenes import BASE_TEXT, condition
+from engine_scenes import NO_PODS_TEXT, NOT_READY_TEXT, TOO_LARGE_TEXT, condition
 
 from kruntimes_core import InvalidRun
 from kruntimes_core.engine.counters import SyncResult
@@ -20,9 +20,9 @@ ANTI_TEXT = "waiting for a runtime pod without the runs that required run anti-a
 @pytest.mark.parametrize(
     ("prepare", "run", "text"),
     [
-        (lambda host: None, {}, BASE_TEXT),
-        (lambda host: host.pod("py-0", ready=False), {}, BASE_TEXT),
-        (lambda host: host.pod("py-0", runs=1), {"requests": {"runs": "2"}}, BASE_TEXT),
+        (lambda host: None, {}, NO_PODS_TEXT),
+        (lambda host: host.pod("py-0", ready=False), {}, NOT_READY_TEXT),
+        (lambda host: host.pod("py-0", runs=1), {"requests": {"runs": "2"}}, TOO_LARGE_TEXT),
         (
             lambda host: host.pod("py-0"),
             {"affinity": affinity_object(required=[term_object({"app": "a"})])},

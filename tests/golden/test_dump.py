@@ -84,7 +84,7 @@ WAITING = {
     # Must be beside a Run that never comes, so nothing wakes it: its first answer stays.
     14: NO_TARGET,
     # No python Pod advertises a gpu.
-    15: NO_ROOM,
+    15: "PodTooSmall",
     # gpu 4: two are in use on G1, all on G0.
     18: NO_ROOM,
     22: NO_ROOM,
@@ -178,8 +178,14 @@ def test_a_candidate_that_is_not_ready_says_so(document: dict[str, Any]) -> None
 def test_waiting_texts_are_bounded_and_the_same_for_equal_reasons(document: dict[str, Any]) -> None:
     texts = {(one["runtime"], one["message"]) for one in document["decisions"] if one["outcome"] == "Waiting"}
     assert texts == {
-        (runtime, f'waiting for available runtime pods for runtime "{runtime}"')
-        for runtime in ("python", "gpu-torch", "bash", "nosuch")
+        (runtime, f'waiting for available runtime pods for runtime "{runtime}"{ending}')
+        for runtime, ending in (
+            ("python", ""),
+            ("python", ": larger than any of them"),
+            ("gpu-torch", ""),
+            ("bash", ""),
+            ("nosuch", ": there are none"),
+        )
     } | {("python", "waiting for a runtime pod that satisfies required run affinity")}
 
 

@@ -13,7 +13,7 @@ RUN        RUNTIME   OUTCOME     POD      REASON                 MESSAGE
 embed      py        Scheduled   py-1     Assigned               <none>
 evaluate   py        Scheduled   py-1     Assigned               <none>
 report     py        Waiting     <none>   AffinityNotSatisfied   waiting for a runtime pod that satisfies required run affinity
-train      py        Waiting     <none>   InsufficientCapacity   waiting for available runtime pods for runtime "py"
+train      py        Waiting     <none>   PodTooSmall            waiting for available runtime pods for runtime "py": larger than any of them
 """  # noqa: E501 - a table is as wide as it is
 
 # embed: py-1 would be 1/4 full, py-0 1/2. evaluate: both would be 1/2 full, so that its preference decides.
@@ -33,15 +33,15 @@ default/report (runtime py): Waiting, AffinityNotSatisfied
   POD      VERDICT    TOTAL    WHY
   2 of 2   rejected   <none>   RunAffinity: AffinityNotSatisfied
 
-default/train (runtime py): Waiting, InsufficientCapacity
+default/train (runtime py): Waiting, PodTooSmall
   POD      VERDICT    TOTAL    WHY
-  2 of 2   rejected   <none>   RuntimePodAvailability: InsufficientCapacity (gpu is not advertised)
+  2 of 2   rejected   <none>   RuntimePodAvailability: PodTooSmall (gpu is not advertised)
 """  # noqa: E501
 
 FIRST_NOTES = """\
 4 Runs: 2 Scheduled, 2 Waiting
   RUNTIME   REASON                 NEVER   RUNS
-  py        InsufficientCapacity   true    1
+  py        PodTooSmall            true    1
   py        AffinityNotSatisfied   false   1
 2 Runtime Pods: 2 Available
 """
@@ -56,7 +56,7 @@ team-a      etl-3             Waiting     <none>          AffinityNotSatisfied  
 team-a      notebook-1        Scheduled   py-7d4f9-1      Assigned               <none>                 false
 team-a      notebook-2        Waiting     <none>          WorkspaceMissing       <none>                 false
 team-a      report-obsolete   Cancelled   <none>          Cancelled              <none>                 false
-team-a      train-large       Waiting     <none>          InsufficientCapacity   <none>                 true
+team-a      train-large       Waiting     <none>          PodTooSmall            <none>                 true
 team-a      train-small       Scheduled   torch-66c5b-0   Assigned               <none>                 false
 team-b      cache-1           Scheduled   py-5b8c6-0      Assigned               <none>                 false
 team-b      cache-2           Scheduled   py-5b8c6-0      Assigned               <none>                 false
@@ -96,7 +96,7 @@ def test_the_dump_of_two_namespaces(capsys: pytest.CaptureFixture[str]) -> None:
         " outage, give an earlier --now, or dump Pods and Runs together",
         "11 Runs: 5 Scheduled, 4 Waiting, 1 Backoff, 1 Cancelled",
         "  NAMESPACE   RUNTIME   REASON                 NEVER   RUNS",
-        "  team-a      torch     InsufficientCapacity   true    1",
+        "  team-a      torch     PodTooSmall            true    1",
         "  team-a      py        AffinityNotSatisfied   false   1",
         "  team-a      py        WorkspaceMissing       false   1",
         "  team-b      py        AntiAffinityConflict   false   1",

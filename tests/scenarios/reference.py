@@ -35,6 +35,7 @@ _AVAILABILITY = (
     "PodNotReady",
     "PodNotRunning",
     "PodTerminating",
+    "PodTooSmall",
 )
 _AFFINITY = ("AntiAffinityConflict", "AffinityNotSatisfied")
 _FILTERS = (_AVAILABILITY, _AFFINITY)
@@ -191,7 +192,7 @@ class ReferencePlanner:
         workspace: Object | None,
     ) -> tuple[int, str] | None:
         """The first filter that rejects a Pod, by its place, and the reason; None where all pass."""
-        why = unavailable(pod, self.now)
+        why = unavailable(pod, self.now) if _fits(asked, {}, capacity(pod)) else "PodTooSmall"
         if why is None and not _fits(asked, self._usage(pod), capacity(pod)):
             why = "InsufficientCapacity"
         if why is not None:

@@ -105,7 +105,7 @@ class TestShape:
     def test_a_waiting_run(self, document: dict[str, Any]) -> None:
         made = document["decisions"][1]
         assert (made["outcome"], made["pod"], made["podUID"], made["never"]) == ("Waiting", None, None, True)
-        assert [one["detail"] for one in made["candidates"]] == ["gpu is not advertised"] * 2 + [None]
+        assert [one["detail"] for one in made["candidates"]] == ["gpu is not advertised"] * 3
 
     def test_a_failed_run_was_never_offered_a_pod(self, document: dict[str, Any]) -> None:
         made = document["decisions"][2]
@@ -210,7 +210,7 @@ class TestInput:
             for listed in (objects, backwards)
         ]
         assert plans[0] == plans[1]
-        assert "a: 0 in use + 9 requested > 1" in plans[0]
+        assert "a: 9 requested > 1" in plans[0]
 
     def test_yaml_output_says_what_json_says(self, manifests: Write, kruntimes: Command) -> None:
         file = manifests(*story())

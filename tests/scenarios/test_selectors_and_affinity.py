@@ -289,7 +289,7 @@ class TestLeavingRunsAndPods:
         pod = pod_object("py-0", metadata={"deletionTimestamp": "2026-01-02T03:04:00Z"})
         made = plan(pod, run_object("r"))["r"]
         assert (made["reason"], made["never"]) == ("PodTerminating", False)
-        assert made["message"] == 'waiting for available runtime pods for runtime "py"'
+        assert made["message"] == 'waiting for available runtime pods for runtime "py": none is ready'
 
     def test_a_pending_run_that_is_being_deleted_is_left_alone(self, plan: Planned) -> None:
         made = plan(*TWO_PODS, run_object("r", metadata=LEAVING))["r"]

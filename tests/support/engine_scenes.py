@@ -20,6 +20,10 @@ from kruntimes_core.testing.plugins import profiles_of
 
 BASE_TEXT = 'waiting for available runtime pods for runtime "py"'
 """Of a Run that waits for room on any Pod (specification, Status and Retry Semantics)."""
+NO_PODS_TEXT = f"{BASE_TEXT}: there are none"
+NOT_READY_TEXT = f"{BASE_TEXT}: none is ready"
+TOO_LARGE_TEXT = f"{BASE_TEXT}: larger than any of them"
+STALE_TEXT = f"{BASE_TEXT}: no fresh heartbeat"
 
 
 def decision(host: Host, name: str = "r") -> Decision:

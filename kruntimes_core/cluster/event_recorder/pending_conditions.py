@@ -1,8 +1,13 @@
-"""What holds Runs back for long; those of one Runtime that one cause holds back share an Event."""
+"""What holds Runs back for long; those of one Runtime that one cause holds back share an Event.
+
+Runs that wait for a Pod come from the engine, in groups. A failure is followed for each Run, as a condition,
+because only a failure that repeats is worth an Event.
+"""
 
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from enum import Enum
 
@@ -13,6 +18,8 @@ from kruntimes_core.cluster.event_recorder.event import (
     shared_note,
 )
 from kruntimes_core.engine.cache import RunKey
+from kruntimes_core.engine.clock import Now
+from kruntimes_core.engine.pending_runs import PendingGroup
 
 _MOST_CONDITIONS = 20_000
 # In the time for which a condition must last. A round over 20,000 conditions takes about 0.1 s.
@@ -22,7 +29,6 @@ _ROUNDS_AT_LEAST, _ROUNDS_AT_MOST = 4, 20
 class ConditionKind(Enum):
     """What holds a Run back; the value is the reason under which a condition is counted that was dropped."""
 
-    WAITING = EventReason.FAILED_SCHEDULING
     BROKEN = EventReason.PLUGIN_ERROR
     UNWRITTEN = EventReason.FAILED_UPDATE_STATUS
 
@@ -48,7 +54,7 @@ class PendingCause:
 
 @dataclass(slots=True, eq=False)
 class PendingCondition:
-    """One Run is held back. Changed by `PendingConditions` alone."""
+    """A failure holds one Run back. Changed by `PendingConditions` alone."""
 
     key: RunKey
     name: str
@@ -71,20 +77,38 @@ class SharedCause:
 
     cause: PendingCause
     conditions: dict[RunKey, PendingCondition] = field(default_factory=dict)
-    """One at least, while anything is to be said."""
+    groups: list[PendingGroup] = field(default_factory=list)
+    """As the last round found them. A cause has either groups or conditions."""
+    found_at: int = 0
+    """When a round last found Runs with this cause, in ticks."""
     next_at: int = 0
     """Until then it is not recorded again, in ticks."""
 
+    @property
+    def count(self) -> int:
+        """How many Runs it holds back."""
+        return len(self.conditions) + sum(group.count for group in self.groups)
+
     def due_at(self, after: int) -> int:
         """When it is to be recorded, in ticks. after: for how long one of the Runs must be held back."""
-        return max(self.next_at, min(condition.since for condition in self.conditions.values()) + after)
+        since = [one.since for one in self.conditions.values()] + [one.held_since for one in self.groups]
+        return max(self.next_at, min(since) + after)
 
     def content(self) -> EventContent:
         """An Event regarding the oldest of the Runs."""
-        oldest = min(self.conditions.values(), key=lambda condition: condition.arrival)
-        namespace, uid = oldest.key
-        note = shared_note(self.cause.note, len(self.conditions) - 1)
-        return EventContent(self.cause.reason, reference_to_run(namespace, oldest.name, uid), note)
+        run = reference_to_run(self.cause.namespace, *self.oldest())
+        return EventContent(self.cause.reason, run, shared_note(self.cause.note, self.count - 1))
+
+    def oldest(self) -> tuple[str, str]:
+        """The name and the UID of the oldest Run."""
+        if self.groups:
+            run = min(self.groups, key=lambda group: (group.since, group.arrival)).oldest
+            return run.name, run.uid
+        condition = min(self.conditions.values(), key=lambda condition: condition.arrival)
+        return condition.name, condition.key[1]
+
+
+WaitingGroups = Callable[[Now], Iterable[tuple[PendingCause, PendingGroup]]]
 
 
 class PendingConditions:
@@ -94,16 +118,20 @@ class PendingConditions:
     end, the causes that are due to be recorded are queued.
     """
 
-    def __init__(self, after: int, repeat: int, most: int = _MOST_CONDITIONS) -> None:
+    def __init__(self, after: int, repeat: int, waiting: WaitingGroups, most: int = _MOST_CONDITIONS) -> None:
         """after: for how long a Run must be held back before its cause is recorded, in ticks.
 
-        repeat: ticks after which a cause is recorded again. most: conditions at a time.
+        repeat: ticks after which a cause is recorded again. waiting: gives the Runs that wait for a Pod.
+        most: conditions at a time.
         """
         self._after = after
         self._repeat = repeat
+        self._waiting = waiting
         self._most = most
         self._conditions: dict[RunKey, PendingCondition] = {}
         self._causes: dict[PendingCause, SharedCause] = {}
+        self._regarded: dict[RunKey, SharedCause] = {}
+        """The causes that have groups, by their oldest Run."""
         self._round: deque[PendingCondition] | None = None
         """Those that are still to be looked at in this round; None between two rounds."""
         self._round_at = 0
@@ -112,7 +140,7 @@ class PendingConditions:
         self._others: deque[SharedCause] = deque()
 
     def __len__(self) -> int:
-        return len(self._conditions)
+        return len(self._conditions) + sum(shared.count for shared in self._regarded.values())
 
     # What is observed
 
@@ -134,6 +162,8 @@ class PendingConditions:
         condition = self._conditions.pop(key, None)
         if condition is not None:
             self.early(condition)
+        if (shared := self._regarded.pop(key, None)) is not None:
+            shared.groups = []  # the next round finds the Run that its Event is to regard
 
     def of(self, key: RunKey) -> PendingCondition | None:
         """The condition of a Run."""
@@ -141,23 +171,24 @@ class PendingConditions:
 
     # Looking
 
-    def next_at(self, now: int) -> int | None:
+    def next_at(self, now: int) -> int:
         """When there is something to look at or to record, in ticks; it may be over by then."""
         if self._urgent or self._others or self._round:
             return now
-        return self._round_at if self._conditions else None
+        return self._round_at
 
-    def pop(self, now: int) -> PendingCondition | None:
+    def pop(self, now: Now) -> PendingCondition | None:
         """The next condition to look at; None if no round is due, or at the end of one."""
         if self._round is None:
-            if not self._conditions or now < self._round_at:
+            if now.ticks < self._round_at:
                 return None
             self._round = deque(self._conditions.values())
         while self._round:
             condition = self._round.popleft()
             if self._conditions.get(condition.key) is condition:
                 return condition
-        self._end_round(now)
+        self._read_groups(now)
+        self._end_round(now.ticks)
         return None
 
     def early(self, condition: PendingCondition) -> None:
@@ -165,8 +196,6 @@ class PendingConditions:
         shared, condition.shares = condition.shares, None
         if shared is not None:
             del shared.conditions[condition.key]
-            if not shared.conditions:
-                del self._causes[shared.cause]
 
     def holds(self, condition: PendingCondition, cause: PendingCause, arrival: int) -> None:
         """A condition that was looked at has this cause. arrival: the Run's place in the order of arrival."""
@@ -183,7 +212,7 @@ class PendingConditions:
         queue = self._urgent if urgent else self._others
         while queue:
             shared = queue.popleft()
-            if shared.conditions:
+            if shared.count:
                 return shared
         return None
 
@@ -193,11 +222,29 @@ class PendingConditions:
 
     # Inside
 
+    def _read_groups(self, now: Now) -> None:
+        for shared in self._regarded.values():
+            shared.groups = []
+        for cause, group in self._waiting(now):
+            self._causes.setdefault(cause, SharedCause(cause)).groups.append(group)
+        found = (shared for shared in self._causes.values() if shared.groups)
+        self._regarded = {(shared.cause.namespace, shared.oldest()[1]): shared for shared in found}
+
+    def _forget_causes(self, now: int) -> None:
+        """Forget a cause only after a while: one that comes and goes must not be recorded each time."""
+        for shared in list(self._causes.values()):
+            if shared.count:
+                shared.found_at = now
+            elif now - shared.found_at >= self._after:
+                del self._causes[shared.cause]
+
     def _end_round(self, now: int) -> None:
-        """Queue what is due, the longest due first; what was queued before and not recorded is due still."""
+        """Queue what is due: outages first, then the longest due. What was not recorded is due still."""
         self._round = None
-        due_at = {shared: shared.due_at(self._after) for shared in self._causes.values()}
+        self._forget_causes(now)
+        due_at = {shared: shared.due_at(self._after) for shared in self._causes.values() if shared.count}
         due = sorted((shared for shared, at in due_at.items() if at <= now), key=due_at.__getitem__)
+        due.sort(key=lambda shared: shared.cause.reason is not EventReason.HEARTBEAT_STALE)
         self._urgent = deque(shared for shared in due if shared.cause.reason.urgent)
         self._others = deque(shared for shared in due if not shared.cause.reason.urgent)
         next_due = min((at for at in due_at.values() if at > now), default=now + self._after)

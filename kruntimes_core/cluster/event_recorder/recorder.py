@@ -68,7 +68,7 @@ class EventQueue:
     def __init__(
         self,
         conditions: PendingConditions,
-        evaluate: Callable[[PendingCondition, Now], HeldBack | EventContent | NoEvent],
+        evaluate: Callable[[PendingCondition], HeldBack | EventContent | NoEvent],
     ) -> None:
         """evaluate: says what holds a Run back, if something still does."""
         self._conditions = conditions
@@ -106,7 +106,7 @@ class EventQueue:
             queue.clear()
         return left
 
-    def next_at(self, now: int) -> int | None:
+    def next_at(self, now: int) -> int:
         """When there may be an Event to send, in ticks."""
         return now if any(self._queues.values()) else self._conditions.next_at(now)
 
@@ -115,10 +115,10 @@ class EventQueue:
 
         All are looked at before an Event is sent: only then is it known how many Runs share each cause.
         """
-        condition = self._conditions.pop(now.ticks)
+        condition = self._conditions.pop(now)
         if condition is None:
             return False
-        match self._evaluate(condition, now):
+        match self._evaluate(condition):
             case HeldBack(cause, arrival):
                 self._conditions.holds(condition, cause, arrival)
             case NoEvent.EARLY:
@@ -328,8 +328,9 @@ class EventRecorder:
         self._clock = clock
         self._log = log
         self._may_record = may_record
-        self._conditions = PendingConditions(settings.after, settings.repeat)
-        self._queue = EventQueue(self._conditions, ConditionEvents(engine, settings.after).of)
+        causes = ConditionEvents(engine, settings.after)
+        self._conditions = PendingConditions(settings.after, settings.repeat, causes.waiting)
+        self._queue = EventQueue(self._conditions, causes.of)
         self._ending = EndingNamespaces()
         self._bucket = TokenBucket(settings.per_second)
         self._pauses = RetryBackoff(random, _FIRST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS)
@@ -396,10 +397,7 @@ class EventRecorder:
                 self._dropped(event.content.reason)
             return _LONGEST_REST
         now = self._clock.now().ticks
-        due_at = self._queue.next_at(now)
-        if due_at is None:
-            return _LONGEST_REST
-        return max(due_at, self._paused_until, self._bucket.free_at(now)) - now
+        return max(self._queue.next_at(now), self._paused_until, self._bucket.free_at(now)) - now
 
     def _next(self) -> QueuedEvent | None:
         """The next Event to send; None if there is none, or a slice of time was not enough to find it."""

@@ -6,8 +6,8 @@ repeats only the `status.message` of a waiting Run: more people may read Events 
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.event_recorder.event import (
@@ -37,21 +37,16 @@ from kruntimes_core.engine.api_calls import (
     WriteAnswer,
 )
 from kruntimes_core.engine.cache import RunKey
-from kruntimes_core.engine.clock import SECOND, Now
-from kruntimes_core.engine.decisions import Decision, NeverFits, Outcome
+from kruntimes_core.engine.clock import Now
+from kruntimes_core.engine.decisions import WRITE_FAILED, Cause, Decision, Outcome, Tier
 from kruntimes_core.engine.engine import Engine
+from kruntimes_core.engine.pending_runs import PendingGroup
 from kruntimes_core.engine.runs import RunEntry
-from kruntimes_core.framework.profile import PluginError
-from kruntimes_core.framework.runtime import BASE_COMPLETION, waiting_text
-from kruntimes_core.model.pod import RuntimePod, Unavailability
+from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import Phase, Run
-from kruntimes_core.model.snapshot import Snapshot
-
-NEVER = "no runtime pod advertises that much room, even when idle"
-OUTAGE = "no ready runtime pod has a fresh heartbeat"
 
 _NOT_FOUND = 404
-_KNOWN_FOR = SECOND
+_OF_TIER = {Tier.NOW: EventReason.FAILED_SCHEDULING, Tier.NEVER: EventReason.NEVER_FITS}
 # Whether these hold is known when they were written, and that may fail for long.
 _TO_BE_WRITTEN = (Outcome.SCHEDULED, Outcome.FAILED, Outcome.CANCELLED)
 
@@ -86,8 +81,6 @@ class EventSources:
         key = (run.namespace, run.uid)
         if decision.error is not None:
             self._held_back(key, run.name, ConditionKind.BROKEN)
-        elif decision.outcome is Outcome.WAITING:
-            self._held_back(key, run.name, ConditionKind.WAITING)
         elif decision.outcome not in _TO_BE_WRITTEN or not self._is_unwritten(key):
             self._conditions.end(key)
 
@@ -147,83 +140,43 @@ class HeldBack:
 
 
 class ConditionEvents:
-    """What Events say of pending conditions, from the record that the status message is made of."""
+    """What Events say of failures that last, and of the groups of waiting Runs."""
 
     def __init__(self, engine: Engine, after: int) -> None:
         """after: for how long a failure must last, in ticks."""
         self._engine = engine
         self._after = after
-        self._known: dict[tuple[str, str], WaitingCauses] = {}
-        """By namespace and Runtime; for a moment, because it holds on to the Pods."""
-        self._known_until = 0
 
-    def of(self, condition: PendingCondition, now: Now) -> HeldBack | EventContent | NoEvent:
+    def of(self, condition: PendingCondition) -> HeldBack | EventContent | NoEvent:
         """What holds the Run back at this moment, or the Event of a Run that has ended."""
         entry = self._engine.find(condition.key[0], condition.name)
         if entry is None or entry.key != condition.key or entry.decision is None:
             return NoEvent.OVER
         if entry.observation.phase is not Phase.PENDING or entry.observation.deleting:
             return _ended(condition, entry, entry.decision)
-        if condition.kind is not ConditionKind.WAITING and condition.last - condition.since < self._after:
+        if condition.last - condition.since < self._after:
             # One failure of a Run that has waited for long, or then queues for long, does not last.
             return NoEvent.EARLY
-        cause = self._cause(condition, entry.decision, now)
+        cause = self._cause(condition, entry.decision)
         return HeldBack(cause, entry.arrival) if cause is not None else NoEvent.OVER
 
-    def _cause(self, condition: PendingCondition, decision: Decision, now: Now) -> PendingCause | None:
+    def _cause(self, condition: PendingCondition, decision: Decision) -> PendingCause | None:
         run = decision.run
         if condition.kind is ConditionKind.UNWRITTEN:
             return PendingCause(
                 run.namespace, run.runtime, EventReason.FAILED_UPDATE_STATUS, condition.refusal
             )
         if decision.error is not None:
-            return PendingCause(
-                run.namespace, run.runtime, EventReason.PLUGIN_ERROR, _failure(decision.error)
-            )
-        if decision.outcome is Outcome.WAITING:
-            return self._waits(decision, now)
+            note = Cause.of_error(decision.error).message
+            return PendingCause(run.namespace, run.runtime, EventReason.PLUGIN_ERROR, note)
         return None
 
-    def _waits(self, decision: Decision, now: Now) -> PendingCause:
-        """By the Pods of now. Thousands of Runs are looked at together, with few different requests."""
-        run = decision.run
-        if now.ticks >= self._known_until:
-            self._known.clear()
-            self._known_until = now.ticks + _KNOWN_FOR
-        runtime = run.namespace, run.runtime
-        known = self._known.get(runtime)
-        if known is None:
-            known = self._known[runtime] = WaitingCauses(self._engine.cache.snapshot(*runtime, now.wall))
-        return known.of(decision)
-
-
-class WaitingCauses:
-    """Why Runs of one Runtime wait, by what is known of its Pods at one moment."""
-
-    def __init__(self, snapshot: Snapshot) -> None:
-        self._snapshot = snapshot
-        self._states = {pod.unavailable for pod in snapshot.pods.values()}
-        self._never_fits = NeverFits()
-        self._causes: dict[tuple[object, str], PendingCause] = {}
-        """By request and text."""
-
-    def of(self, decision: Decision) -> PendingCause:
-        """Why the Run of a decision waits."""
-        key = decision.run.request, decision.message
-        if key not in self._causes:
-            self._causes[key] = self._cause(decision)
-        return self._causes[key]
-
-    def _cause(self, decision: Decision) -> PendingCause:
-        reason, note = EventReason.FAILED_SCHEDULING, decision.message
-        if self._never_fits.of(replace(decision, snapshot=self._snapshot)):
-            reason, note = EventReason.NEVER_FITS, f"{decision.message}: {NEVER}"
-        elif None not in self._states:
-            # No Pod is available, which holds all Runs back, whatever they waited for before.
-            note = waiting_text(BASE_COMPLETION, decision.run.runtime)
-            if Unavailability.HEARTBEAT_STALE in self._states:
-                reason, note = EventReason.HEARTBEAT_STALE, f"{note}: {OUTAGE}"
-        return PendingCause(decision.run.namespace, decision.run.runtime, reason, note)
+    def waiting(self, now: Now) -> Iterator[tuple[PendingCause, PendingGroup]]:
+        """The groups of Runs that wait for a Pod at this moment, each with what its Event says."""
+        for group in self._engine.pending.groups(now):
+            if group.tier in _OF_TIER:
+                reason = EventReason.HEARTBEAT_STALE if group.outage else _OF_TIER[group.tier]
+                yield PendingCause(group.namespace, group.runtime, reason, group.message), group
 
 
 def _ended(condition: PendingCondition, entry: RunEntry, decision: Decision) -> EventContent | NoEvent:
@@ -242,10 +195,5 @@ def _invalid(namespace: str, name: str, uid: str, reason: str) -> EventContent:
 def _refusal(answer: WriteAnswer | ReadAnswer) -> str:
     """Why a status is not as was decided."""
     if isinstance(answer, Refused) and answer.status:
-        return f"what was decided cannot be written: the API server answers {answer.status}"
-    return "what was decided cannot be written: the API server gives no clear answer"
-
-
-def _failure(error: PluginError) -> str:
-    """What the plugin raised may hold anything: it stays in the log."""
-    return f"plugin {error.plugin} ({error.origin}) fails in {error.hook}: the scheduler's log says how"
+        return f"{WRITE_FAILED.message}: the API server answers {answer.status}"
+    return f"{WRITE_FAILED.message}: the API server gives no clear answer"

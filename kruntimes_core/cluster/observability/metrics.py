@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import platform
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 from typing import TypeVar
 
@@ -84,7 +84,22 @@ class Metrics(Collector):
 
     def gauge(self, name: str, text: str, labels: Labels, read: Callable[[], Samples]) -> None:
         """Add a gauge. name: without prefix. read: called at each scrape."""
-        self._sources.append(lambda: [_filled(GaugeMetricFamily(PREFIX + name, text, labels=labels), read())])
+        self.gauges([(name, text, labels)], lambda: [read()])
+
+    def gauges(
+        self, gauges: Sequence[tuple[str, str, Labels]], read: Callable[[], Sequence[Samples]]
+    ) -> None:
+        """Add gauges that are read together. gauges: as for `gauge`. read: samples for each, or none."""
+        self._sources.append(
+            lambda: [
+                _filled(GaugeMetricFamily(PREFIX + name, text, labels=labels), samples)
+                for (name, text, labels), samples in zip(gauges, read(), strict=False)
+            ]
+        )
+
+    def register(self, histogram: Histogram) -> None:
+        """Add a histogram that is in no registry."""
+        self._sources.append(lambda: map(_without_created, histogram.collect()))
 
     def register_process(self) -> None:
         """Add memory, processor time and open files of this process: for its only scheduler."""
@@ -138,7 +153,7 @@ class Metrics(Collector):
 
     def _histogram(self, name: str, text: str, buckets: tuple[float, ...], labels: Labels = ()) -> Histogram:
         histogram = Histogram(PREFIX + name, text, labels, buckets=buckets, registry=None)
-        self._sources.append(lambda: map(_without_created, histogram.collect()))
+        self.register(histogram)
         return histogram
 
     def _register_cycles(self, counters: Counters) -> None:

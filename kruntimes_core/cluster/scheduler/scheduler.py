@@ -26,13 +26,18 @@ from kruntimes_core.cluster.plugin_worker import PluginWorker
 from kruntimes_core.cluster.scheduler.health_checks import HealthChecks
 from kruntimes_core.cluster.scheduler.leader_callbacks import SchedulerLeadership
 from kruntimes_core.cluster.scheduler.oversold_pods import OversoldPods
-from kruntimes_core.cluster.scheduler.scheduler_metrics import register_scheduler_metrics
+from kruntimes_core.cluster.scheduler.scheduler_metrics import (
+    register_pending_runs,
+    register_scheduler_metrics,
+)
 from kruntimes_core.cluster.scheduler.scheduling_loop import SchedulingLoop
 from kruntimes_core.cluster.scheduler.unreadable_runs import UnreadableRuns
+from kruntimes_core.cluster.scheduler.waiting_log import log_waiting_runs
 from kruntimes_core.engine import events as engine_events
 from kruntimes_core.engine.api_calls import Applied, ReadAnswer, Request, Write, WriteAnswer, WriteKind
 from kruntimes_core.engine.clock import Now, ticks
 from kruntimes_core.engine.engine import Engine, Settings
+from kruntimes_core.engine.pending_runs import PendingGroup
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.model.decode import Decoder
@@ -174,6 +179,7 @@ class Scheduler:
             register_event_metrics(self.metrics, self.event_recorder)
         if (comparer := self.comparer) is not None:
             register_dry_run_metrics(self.metrics, comparer.report, lambda: comparer.held)
+        register_pending_runs(self.metrics, self.pending_groups, self._clock)
         register_scheduler_metrics(
             self.metrics,
             dispatcher=self.dispatcher,
@@ -241,6 +247,10 @@ class Scheduler:
         """Whether Runs are placed now."""
         return self.leadership.deciding
 
+    def pending_groups(self, runs: int = 0, namespace: str | None = None) -> list[PendingGroup] | None:
+        """See `PendingRuns.groups`. None while this scheduler does not decide: a standby tries no Run."""
+        return self.engine.pending.groups(self._clock.now(), runs, namespace) if self.deciding else None
+
     async def run(self) -> None:
         """Follow, decide and write until `stop`; then no new cycle, and what is in flight settles.
 
@@ -250,6 +260,7 @@ class Scheduler:
             self.dispatcher.start(group.create_task)
             self._informers.start(group.create_task)
             beside = [group.create_task(self._election.campaign(self.leadership))]
+            beside.append(group.create_task(log_waiting_runs(self.pending_groups, self._log, self._clock)))
             if self.event_recorder is not None:
                 beside.append(group.create_task(self.event_recorder.run()))
             while not self.leadership.stopping:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from datetime import datetime
 
 from kruntimes_core.cluster.api_dispatcher import ApiDispatcher
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.informers.reflector import Reflector
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.cluster.observability.metrics import Metrics, Samples, counted
+from kruntimes_core.cluster.observability.metrics import Labels, Metrics, Samples, counted
 from kruntimes_core.cluster.permissions import MissingPermissions
 from kruntimes_core.cluster.plugin_worker import PluginWorker
 from kruntimes_core.cluster.scheduler.leader_callbacks import SchedulerLeadership
@@ -22,6 +23,11 @@ from kruntimes_core.engine.api_calls import (
     WriteKind,
 )
 from kruntimes_core.engine.clock import SECOND
+from kruntimes_core.engine.counters import OTHER
+from kruntimes_core.engine.decisions import HOST, PLUGIN_ERROR, WRITE_FAILED, Tier
+from kruntimes_core.engine.pending_runs import PendingGroup, PendingState
+from kruntimes_core.engine.scheduling_cycle import INSUFFICIENT_CAPACITY
+from kruntimes_core.framework.runtime import NO_RUNTIME_PODS
 
 _READ_OUTCOMES = (Found, NotFound, OutcomeUnknown)
 _WRITE_OUTCOMES = (Applied, Refused, OutcomeUnknown)
@@ -53,6 +59,61 @@ def register_scheduler_metrics(
     metrics.counter(
         "log_lines_lost", "Lines of the log that could not be written.", (), lambda: {(): log.lost}
     )
+
+
+def register_pending_runs(
+    metrics: Metrics, read: Callable[[], Sequence[PendingGroup] | None], clock: Clock
+) -> None:
+    """Add the gauges of Pending Runs. read: gives None on a standby, which then has none of them."""
+
+    def samples() -> list[Samples]:
+        groups = read()
+        if groups is None:
+            return []
+        return [_by_state(groups), _by_reason(groups, metrics), _oldest(groups, clock.now().wall)]
+
+    gauges = [
+        ("pending_runs", "Pending Runs, by where they stand.", ("state",)),
+        (
+            "waiting_runs",
+            "Runs that are held back, by what holds them back now.",
+            ("plugin", "reason", "tier"),
+        ),
+        ("oldest_waiting_seconds", "For how long the oldest Run of a tier is Pending.", ("tier",)),
+    ]
+    metrics.gauges(gauges, samples)
+
+
+def _by_state(groups: Sequence[PendingGroup]) -> Samples:
+    return {(state.value,): sum(one.count for one in groups if one.state is state) for state in PendingState}
+
+
+def _by_reason(groups: Sequence[PendingGroup], metrics: Metrics) -> Samples:
+    declared = [(one.name, reason) for one in metrics.plugins.values() for reason in one.reasons]
+    series: list[Labels] = [
+        *[
+            (*cause, tier)
+            for cause in (*declared, (HOST, INSUFFICIENT_CAPACITY))
+            for tier in (Tier.NOW, Tier.NEVER)
+        ],
+        *[(name, PLUGIN_ERROR, Tier.ERROR) for name in (*metrics.plugins, HOST)],
+        (HOST, NO_RUNTIME_PODS, Tier.NOW),
+        (HOST, WRITE_FAILED.reason, Tier.ERROR),
+    ]
+    counts, known = dict.fromkeys(series, 0), {labels[:2] for labels in series}
+    for group in groups:
+        if group.tier is not None:
+            plugin = group.plugin if group.plugin in metrics.plugins else HOST
+            labels = (plugin, group.reason if (plugin, group.reason) in known else OTHER, group.tier)
+            counts[labels] = counts.get(labels, 0) + group.count
+    return counts
+
+
+def _oldest(groups: Sequence[PendingGroup], now: datetime) -> Samples:
+    return {
+        (tier.value,): max((one.age_seconds(now) for one in groups if one.tier is tier), default=0.0)
+        for tier in Tier
+    }
 
 
 def _register_requests(metrics: Metrics, dispatcher: ApiDispatcher) -> None:
@@ -97,6 +158,7 @@ def _register_placing(metrics: Metrics, oversold_pods: OversoldPods, leadership:
 
 
 def _register_plugin_worker(metrics: Metrics, plugin_worker: PluginWorker) -> None:
+    metrics.register(plugin_worker.hook_durations.histogram)
     metrics.gauge(
         "plugin_stuck_calls",
         "Calls that were abandoned and have not returned, by plugin.",

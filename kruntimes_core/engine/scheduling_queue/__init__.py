@@ -2,13 +2,17 @@
 
 from kruntimes_core.engine.scheduling_queue.active_queue import EquivalenceClass
 from kruntimes_core.engine.scheduling_queue.backoff import RunBackoff
+from kruntimes_core.engine.scheduling_queue.pending_index import Bucket, PendingIndex, PendingState
 from kruntimes_core.engine.scheduling_queue.queue_sort import check_key
 from kruntimes_core.engine.scheduling_queue.scheduling_queue import SMALLEST_PAUSE, SchedulingQueue
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
 
 __all__ = [
     "SMALLEST_PAUSE",
+    "Bucket",
     "EquivalenceClass",
+    "PendingIndex",
+    "PendingState",
     "RunBackoff",
     "SchedulingQueue",
     "UnschedulableRuns",

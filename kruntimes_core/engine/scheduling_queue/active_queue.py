@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from kruntimes_core.engine.current_profiles import ProfileDependencies
 from kruntimes_core.engine.runs import Order, RunEntry, Stage
+from kruntimes_core.framework.runtime import WaitingMessage
 
 _CLEANED_EVERY = 1024
 
@@ -28,6 +29,8 @@ class EquivalenceClass:
 
     key: ClassKey
     dependencies: ProfileDependencies
+    message: WaitingMessage
+    """The latest answer; its Runs may show the texts of earlier ones."""
     token: int = 0
     """Void queue entries bear an older one."""
     awake: bool = False
@@ -95,6 +98,10 @@ class EquivalenceClass:
         self.awake = True
         self.swept = False
         self.woken_by = cause
+
+    def answered(self, message: WaitingMessage) -> None:
+        """One of its Runs was planned, and found no Pod."""
+        self.message = message
 
     def sleep(self) -> None:
         """Its answer is known to hold until something changes."""

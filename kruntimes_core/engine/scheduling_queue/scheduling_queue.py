@@ -8,11 +8,15 @@ from datetime import datetime
 from kruntimes_core.engine.clock import SECOND, EngineClock, Timers
 from kruntimes_core.engine.counters import Counters, WakeupSource
 from kruntimes_core.engine.current_profiles import CurrentProfiles
+from kruntimes_core.engine.decisions import Cause
 from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue, EquivalenceClass
 from kruntimes_core.engine.scheduling_queue.backoff import RunBackoff
+from kruntimes_core.engine.scheduling_queue.pending_index import PendingIndex, PendingState
 from kruntimes_core.engine.scheduling_queue.queue_sort import by_arrival, by_key, greatest, key_of
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
+from kruntimes_core.framework.profile import Profile
+from kruntimes_core.framework.runtime import Unschedulable
 from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
 
 # At a KiB for each, the keys of at least the 8,192 Runtimes that placed a Run most recently.
@@ -38,6 +42,7 @@ class SchedulingQueue:
         self._timers = timers
         self.active = ActiveQueue()
         self.unschedulable = UnschedulableRuns(self.active, counters)
+        self.index = PendingIndex(clock)
         self._awaiting_key: dict[RunEntry, None] = {}
         """In order of arrival."""
         self._arrivals = 0
@@ -63,6 +68,7 @@ class SchedulingQueue:
 
     def requeue(self, entry: RunEntry, cause: WakeupSource | None = None) -> None:
         """Queue a Run. `queue_key` is called for it first if it has no key for what it is now."""
+        self.index.requeued(entry)
         if not self._needs_key(entry):
             self.unschedulable.activate(entry, cause)
         elif entry.stage is not Stage.AWAITING_QUEUE_KEY:
@@ -75,10 +81,24 @@ class SchedulingQueue:
             return False
         return entry.keyed_for != _keyed_for(entry) and self.eligible(entry)
 
+    def add_unschedulable(
+        self, entry: RunEntry, profile: Profile, outcome: Unschedulable, current: bool
+    ) -> EquivalenceClass:
+        """Let a Run wait in its class. current: see `UnschedulableRuns.add`."""
+        waiting = self.unschedulable.add(
+            entry, profile.name, outcome, self._profiles.dependencies(profile), current
+        )
+        self.index.put(entry, PendingState.WAITING, waiting)
+        return waiting
+
     def enter(self, entry: RunEntry, stage: Stage) -> None:
         """Take a Run out of its class, if it waits, and let it go on to a stage."""
         self.unschedulable.remove(entry)
         entry.enter(stage)
+        if stage is Stage.IDLE:
+            self.index.remove(entry)
+        elif stage is Stage.ENDING:
+            self.index.put(entry, PendingState.BINDING)
 
     def forget(self, entry: RunEntry) -> None:
         """The Run does not exist any more."""
@@ -110,6 +130,7 @@ class SchedulingQueue:
 
     def placed(self, entry: RunEntry) -> None:
         """A Run was placed: `queue_key` is told of the greatest key so far."""
+        self.index.put(entry, PendingState.BINDING)
         key = key_of(entry.order)
         if key is not None:
             self.greatest_key = greatest(self.greatest_key, key)
@@ -135,19 +156,20 @@ class SchedulingQueue:
         barred = seen.cancel_requested or seen.deleting or seen.invalid is not None
         return not barred and self.backoff.retry_due(entry) <= self._clock.now.ticks
 
-    def delay(self, entry: RunEntry, until: int) -> None:
+    def delay(self, entry: RunEntry, cause: Cause, until: int) -> None:
         """Let a Run wait for a time, in ticks."""
         self.enter(entry, Stage.BACKOFF)
+        self.index.put(entry, PendingState.BACKOFF, cause, until)
         token = entry.token
         self._timers.at(until, lambda: entry.token == token, lambda: self.requeue(entry, WakeupSource.TIMER))
 
-    def back_off(self, entry: RunEntry, at_least: float | None = None) -> int:
+    def back_off(self, entry: RunEntry, cause: Cause, at_least: float | None = None) -> int:
         """Let a Run wait longer after each failure. Returns until when, in ticks.
 
         at_least: seconds that the API server asked for (see `RunBackoff.until`).
         """
         until = self.backoff.after_failure(entry, at_least)
-        self.delay(entry, until)
+        self.delay(entry, cause, until)
         return until
 
     def retry_class_at(self, waiting: EquivalenceClass, moment: datetime) -> None:

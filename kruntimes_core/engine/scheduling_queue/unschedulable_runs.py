@@ -13,7 +13,7 @@ from kruntimes_core.engine.counters import Counters, WakeupSource
 from kruntimes_core.engine.current_profiles import ProfileDependencies
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue, ClassKey, EquivalenceClass
-from kruntimes_core.framework.runtime import PreFilterState
+from kruntimes_core.framework.runtime import PreFilterState, Unschedulable, WaitingMessage
 from kruntimes_core.model.selectors import LabelSelector, LabelSet
 from kruntimes_core.model.targets import Targets
 
@@ -43,7 +43,7 @@ class UnschedulableRuns:
         self,
         entry: RunEntry,
         profile: str,
-        state: PreFilterState,
+        outcome: Unschedulable,
         dependencies: ProfileDependencies,
         current: bool,
     ) -> EquivalenceClass:
@@ -51,11 +51,11 @@ class UnschedulableRuns:
 
         The class goes to sleep when its answer is known to hold, else it stays in the queue.
         """
-        waiting = entry.equivalence_class
+        waiting, state = entry.equivalence_class, outcome.prefilter_state
         if not isinstance(waiting, EquivalenceClass):
             run = entry.run
             key: ClassKey = (run.namespace, run.runtime, profile, state.class_key)
-            waiting = self._classes.get(key) or self._new_class(key, dependencies)
+            waiting = self._classes.get(key) or self._new_class(key, dependencies, outcome.waiting_message)
             waiting.add(entry)
             self._dependencies.add(entry, state)
             if not current:
@@ -65,6 +65,7 @@ class UnschedulableRuns:
             self._dependencies.add(entry, state)
         if entry.prefilter_state is not state:
             entry.answered_from(state)
+        waiting.answered(outcome.waiting_message)
         if current:
             waiting.sleep()
         return waiting
@@ -162,8 +163,10 @@ class UnschedulableRuns:
 
     # Inside
 
-    def _new_class(self, key: ClassKey, dependencies: ProfileDependencies) -> EquivalenceClass:
-        waiting = self._classes[key] = EquivalenceClass(key, dependencies)
+    def _new_class(
+        self, key: ClassKey, dependencies: ProfileDependencies, message: WaitingMessage
+    ) -> EquivalenceClass:
+        waiting = self._classes[key] = EquivalenceClass(key, dependencies, message)
         self._by_runtime.setdefault(key[:2], {})[key] = waiting
         if dependencies.any_change:
             self._any_change.setdefault(key[0], {})[key] = waiting

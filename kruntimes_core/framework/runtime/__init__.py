@@ -17,12 +17,14 @@ from kruntimes_core.framework.runtime.runner import Runner
 from kruntimes_core.framework.runtime.score import PodScores
 from kruntimes_core.framework.runtime.waiting_message import (
     BASE_COMPLETION,
+    NO_RUNTIME_PODS,
     WaitingMessage,
     waiting_text,
 )
 
 __all__ = [
     "BASE_COMPLETION",
+    "NO_RUNTIME_PODS",
     "InvalidRunResult",
     "PlanOutcome",
     "PlanResult",

@@ -10,7 +10,7 @@ from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.model.status_patches import status_message
 
 BASE_COMPLETION = 'available runtime pods for runtime "{runtime}"'
-"""The API contract's base text of a waiting Run; also what RuntimePodAvailability says."""
+"""The API contract's base text of a waiting Run; the texts of RuntimePodAvailability begin with it."""
 
 # The reason of a Run whose Runtime has no Pods at all: no plugin was there to give one.
 NO_RUNTIME_PODS = "NoRuntimePods"
@@ -42,7 +42,7 @@ def choose_waiting_message(
     """
     here = [(place, kind) for place, kind in rejections if not kind[1]] or rejections
     if not here:
-        return WaitingMessage(NO_RUNTIME_PODS, waiting_text(BASE_COMPLETION, runtime))
+        return WaitingMessage(NO_RUNTIME_PODS, waiting_text(f"{BASE_COMPLETION}: there are none", runtime))
     furthest = max(place for place, _ in here)
     plugin = filters[furthest]
     reasons = {kind[0] for place, kind in here if place == furthest}

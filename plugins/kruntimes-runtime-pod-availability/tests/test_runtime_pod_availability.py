@@ -32,6 +32,19 @@ def test_availability_is_told_before_capacity(plugin: RuntimePodAvailability) ->
     assert rejection.reason == "PodTerminating"
 
 
+@pytest.mark.parametrize("why", [None, *Unavailability])
+@pytest.mark.parametrize(
+    ("resource", "detail"), [("gpu", "gpu: 5 requested > 4"), ("tpu", "tpu is not advertised")]
+)
+def test_a_pod_that_is_too_small_says_so_even_if_it_is_full_or_not_available(
+    plugin: RuntimePodAvailability, why: Unavailability | None, resource: str, detail: str
+) -> None:
+    pod = make_pod(capacity={"cpu": 1, "gpu": 4}, usage={"cpu": 1}, unavailable=why)
+    rejection = plugin.filter(pod, Request({"cpu": 1, resource: 5}))
+    assert rejection is not None
+    assert (rejection.reason, rejection.detail) == ("PodTooSmall", detail)
+
+
 def test_room_for_all_is_a_yes(plugin: RuntimePodAvailability) -> None:
     pod = make_pod(capacity={"runs": 2, "gpu": 4}, usage={"runs": 1, "gpu": 3})
     assert plugin.filter(pod, Request({"runs": 1, "gpu": 1})) is None
@@ -42,7 +55,6 @@ def test_room_for_all_is_a_yes(plugin: RuntimePodAvailability) -> None:
     [
         ({"runs": 2}, {"runs": 2}, {"runs": 1}, "runs: 2 in use + 1 requested > 2"),
         ({"runs": 2, "gpu": 4}, {"gpu": 2}, {"runs": 1, "gpu": 3}, "gpu: 2 in use + 3 requested > 4"),
-        ({"runs": 2}, {}, {"runs": 1, "gpu": 1}, "gpu is not advertised"),
         ({"runs": Fraction(5, 2)}, {"runs": 2}, {"runs": 1}, "runs: 2 in use + 1 requested > 5/2"),
     ],
 )
@@ -107,5 +119,7 @@ def test_runs_with_equal_requests_share_one_state(plugin: RuntimePodAvailability
 
 def test_it_says_that_it_knows_capacity_and_declares_all_reasons(plugin: RuntimePodAvailability) -> None:
     assert plugin.provides == {"capacity"}
-    assert list(plugin.reasons) == ["InsufficientCapacity", *reversed(Unavailability)]
-    assert set(plugin.reasons.values()) == {'available runtime pods for runtime "{runtime}"'}
+    assert list(plugin.reasons) == ["InsufficientCapacity", *reversed(Unavailability), "PodTooSmall"]
+    base = 'available runtime pods for runtime "{runtime}"'
+    endings = ["", ": no fresh heartbeat", *[": none is ready"] * 4, ": larger than any of them"]
+    assert list(plugin.reasons.values()) == [base + ending for ending in endings]

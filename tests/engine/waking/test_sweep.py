@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 import pytest
-from engine_scenes import BASE_TEXT, full
+from engine_scenes import TOO_LARGE_TEXT, full
 
 from kruntimes_core.engine import events
 from kruntimes_core.engine.plugin_work import PlanWork
@@ -88,7 +88,7 @@ def test_a_heartbeat_storm_moves_nothing_and_does_not_delay_a_run_that_fits(host
     host.settle()
     assert host.pod_of("ok") == "py-00"
     assert len(host.requests) == 61
-    assert all(host.texts(f"r{number:02}") == [BASE_TEXT] for number in range(60))
+    assert all(host.texts(f"r{number:02}") == [TOO_LARGE_TEXT] for number in range(60))
     assert host.engine.counters.rescues == 0
 
 

@@ -11,6 +11,9 @@ from realcluster.client import PODS, RUNS, WORKSPACES, Client, KeptClient, Objec
 from realcluster.ledger import Ledger, Statuses, ledger_of
 
 BASE_TEXT = 'waiting for available runtime pods for runtime "py"'
+NO_PODS_TEXT = f"{BASE_TEXT}: there are none"
+NOT_READY_TEXT = f"{BASE_TEXT}: none is ready"
+TOO_LARGE_TEXT = f"{BASE_TEXT}: larger than any of them"
 """What a Run of Runtime py waits for as long as no Pod can take it (API contract)."""
 
 _KINDS = {RUNS: "Run", PODS: "Pod", WORKSPACES: "PersistentWorkspace"}

@@ -12,6 +12,7 @@ from datetime import UTC, datetime, timedelta
 from types import MappingProxyType
 from typing import Any, TypeVar
 
+from kruntimes_core.cluster.observability.hook_durations import HookDurations
 from kruntimes_core.cluster.plugin_worker import Block, Done
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.plugin_work import PluginWork, Runners
@@ -90,6 +91,7 @@ class InlinePlanner:
     worked_at = 0.0
 
     def __init__(self) -> None:
+        self.hook_durations = HookDurations()
         self._runners = Runners()
 
     @property

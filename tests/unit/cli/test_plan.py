@@ -270,7 +270,7 @@ def test_a_thousand_waiting_runs_of_five_causes_are_a_few_lines(plan: Plan) -> N
         [
             ["1000", "Runs:", "1000", "Waiting"],
             ["RUNTIME", "REASON", "NEVER", "RUNS"],
-            ["large", "InsufficientCapacity", "true", "40"],
+            ["large", "PodTooSmall", "true", "40"],
             ["full", "InsufficientCapacity", "false", "400"],
             ["dead", "HeartbeatStale", "false", "300"],
             ["absent", "NoRuntimePods", "false", "200"],
@@ -281,7 +281,10 @@ def test_a_thousand_waiting_runs_of_five_causes_are_a_few_lines(plan: Plan) -> N
 
 
 def test_pods_that_say_the_same_share_a_line_unless_all_are_asked_for(plan: Plan) -> None:
-    pods = [pod_object(f"py-{number}", capacity={"cpu": "4", "runs": "9"}) for number in range(15)]
+    pods = [
+        pod_object(f"py-{number}", capacity={"cpu": "4", "runs": "9", "gpu": "1"}) for number in range(12)
+    ]
+    pods += [pod_object(f"py-{number}", capacity={"cpu": "4"}) for number in range(12, 15)]
     held = [
         run_object(f"held-{number}", pod=f"py-{number}", requests={"cpu": 3 + number % 2})
         for number in range(12)
@@ -292,7 +295,7 @@ def test_pods_that_say_the_same_share_a_line_unless_all_are_asked_for(plan: Plan
     why = "RuntimePodAvailability: InsufficientCapacity"
     assert [re.split(r" {3,}", line.strip()) for line in shown.splitlines()[5:]] == [
         ["12 of 15", "rejected", "<none>", f"{why} (cpu: 3..4 in use + 2 requested > 4)"],
-        ["3 of 15", "rejected", "<none>", f"{why} (gpu is not advertised)"],
+        ["3 of 15", "rejected", "<none>", "RuntimePodAvailability: PodTooSmall (gpu is not advertised)"],
     ]
     _, every, _ = plan(*asked, "--all-pods")
     assert [line.split()[0] for line in every.splitlines()[5:]] == sorted(f"py-{n}" for n in range(15))

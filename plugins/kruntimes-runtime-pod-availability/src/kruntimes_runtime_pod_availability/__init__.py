@@ -12,30 +12,40 @@ from typing import ClassVar
 
 from kruntimes_core import Reject, Request, RuntimePod, Unavailability, hookimpl
 
-# The contract's base text: to the owner of a Run it makes no difference what a Pod lacks. The
-# record and the metrics tell the reasons apart.
+# The contract's base text, which is all that a Run shows when Pods are merely full.
 _TEXT = 'available runtime pods for runtime "{runtime}"'
 INSUFFICIENT_CAPACITY = "InsufficientCapacity"
+POD_TOO_SMALL = "PodTooSmall"
 
 _UNAVAILABLE = MappingProxyType({why: Reject(why.value) for why in Unavailability})
 
 
 def fit(pod: RuntimePod, request: Request) -> Reject | None:
-    """Why `request` finds no room on `pod`, or None. Exact; the first resource that lacks room tells."""
-    usage, capacity = pod.usage, pod.capacity
+    """Why `request` finds no room on `pod`, or None. Exact.
+
+    It names the first resource that an idle Pod would lack too, else the first that lacks room now.
+    """
+    usage, capacity, full = pod.usage, pod.capacity, None
     for resource, asked in request.items():
         used, limit = usage.get(resource, 0), capacity.get(resource)
         if limit is None or used + asked > limit:
-            return _insufficient(resource, used, asked, limit)
-    return None
+            if limit is None or asked > limit:
+                return _too_small(resource, asked, limit)
+            full = full or _full(resource, used, asked, limit)
+    return full
+
+
+# Rejections are remembered: a Runtime's Pods are alike, and texts cost time.
+@lru_cache(maxsize=1024)
+def _full(resource: str, used: int, asked: int, limit: int | Fraction) -> Reject:
+    return Reject(INSUFFICIENT_CAPACITY, f"{resource}: {used} in use + {asked} requested > {limit}")
 
 
 @lru_cache(maxsize=1024)
-def _insufficient(resource: str, used: int, asked: int, limit: int | Fraction | None) -> Reject:
-    """The rejection with its figures. Remembered: a Runtime's Pods are alike, texts cost time."""
+def _too_small(resource: str, asked: int, limit: int | Fraction | None) -> Reject:
     if limit is None:
-        return Reject(INSUFFICIENT_CAPACITY, f"{resource} is not advertised")
-    return Reject(INSUFFICIENT_CAPACITY, f"{resource}: {used} in use + {asked} requested > {limit}")
+        return Reject(POD_TOO_SMALL, f"{resource} is not advertised")
+    return Reject(POD_TOO_SMALL, f"{resource}: {asked} requested > {limit}")
 
 
 class RuntimePodAvailability:
@@ -46,7 +56,15 @@ class RuntimePodAvailability:
     # The first of these that rejected a Pod becomes the Run's reason, so the last to be checked comes
     # first: a Pod that lacks only room explains more than one that is being deleted.
     reasons: ClassVar[Mapping[str, str]] = MappingProxyType(
-        {INSUFFICIENT_CAPACITY: _TEXT, **{why.value: _TEXT for why in reversed(Unavailability)}}
+        {
+            INSUFFICIENT_CAPACITY: _TEXT,
+            Unavailability.HEARTBEAT_STALE.value: f"{_TEXT}: no fresh heartbeat",
+            Unavailability.RUNTIMED_NOT_READY.value: f"{_TEXT}: none is ready",
+            Unavailability.NOT_READY.value: f"{_TEXT}: none is ready",
+            Unavailability.NOT_RUNNING.value: f"{_TEXT}: none is ready",
+            Unavailability.TERMINATING.value: f"{_TEXT}: none is ready",
+            POD_TOO_SMALL: f"{_TEXT}: larger than any of them",
+        }
     )
 
     @hookimpl
@@ -56,7 +74,9 @@ class RuntimePodAvailability:
 
     @hookimpl
     def filter(self, pod: RuntimePod, state: Request) -> Reject | None:
-        """None for an available Pod with room; else what is amiss, availability first."""
-        if pod.unavailable is not None:
-            return _UNAVAILABLE[pod.unavailable]
-        return fit(pod, state)
+        """None for an available Pod with room; else what is amiss: its size, its availability, its room."""
+        no_room = fit(pod, state)
+        # Size comes first: a Pod that is too small does not help the Run by becoming available.
+        if pod.unavailable is None or (no_room is not None and no_room.reason == POD_TOO_SMALL):
+            return no_room
+        return _UNAVAILABLE[pod.unavailable]

@@ -80,20 +80,19 @@ async def test_what_is_beyond_the_queue_is_dropped_and_counted(site: Site, way: 
 
 
 def test_no_more_runs_are_watched_than_can_be_told_of() -> None:
-    conditions = PendingConditions(SECOND, SECOND, most=3)
-    noted = [conditions.observe(("a", str(number)), "r", ConditionKind.WAITING, 0) for number in range(5)]
+    conditions = PendingConditions(SECOND, SECOND, lambda now: (), most=3)
+    noted = [conditions.observe(("a", str(number)), "r", ConditionKind.BROKEN, 0) for number in range(5)]
     assert noted == [True, True, True, False, False]
     conditions.end(("a", "1"))
-    assert conditions.observe(("a", "9"), "r", ConditionKind.WAITING, 0)
+    assert conditions.observe(("a", "9"), "r", ConditionKind.BROKEN, 0)
 
 
 def test_runs_that_came_and_went_leave_nothing() -> None:
-    conditions = PendingConditions(60 * SECOND, SECOND)
+    conditions = PendingConditions(60 * SECOND, SECOND, lambda now: ())
     for number in range(CROWD):
-        conditions.observe(("a", str(number)), "r", ConditionKind.WAITING, 0)
+        conditions.observe(("a", str(number)), "r", ConditionKind.BROKEN, 0)
         conditions.end(("a", str(number)))
     assert len(conditions) == 0
-    assert conditions.next_at(0) is None
 
 
 def test_events_that_were_written_longest_ago_are_forgotten_first() -> None:

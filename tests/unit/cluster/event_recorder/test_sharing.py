@@ -25,7 +25,7 @@ from kruntimes_core.cluster.event_recorder.pending_conditions import (
     PendingConditions,
 )
 from kruntimes_core.cluster.event_recorder.recorder import EventQueue
-from kruntimes_core.cluster.event_recorder.sources import NEVER, OUTAGE, HeldBack
+from kruntimes_core.cluster.event_recorder.sources import HeldBack
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.objects import affinity_object, term_object
@@ -36,6 +36,7 @@ from tests.unit.cluster.played import event_scene
 STALE_AFTER = 15.0
 """Seconds: the limit of a heartbeat's age."""
 WAITING = 'waiting for available runtime pods for runtime "{}"'
+NO_PODS = WAITING + ": there are none"
 
 
 def told(way: EventWay) -> list[tuple[str, str, str]]:
@@ -65,14 +66,14 @@ async def test_a_thousand_waiting_runs_of_five_causes_make_five_events(site: Sit
             site.run(f"{runtime}-{number:03}", runtime=runtime, **needs.get(runtime, {}))
     await site.passes(AFTER + 2)
     said = told(way)
-    assert {reason for _, reason, _ in said[:2]} == {"NeverFits", "HeartbeatStale"}
+    assert [reason for _, reason, _ in said[:2]] == ["HeartbeatStale", "NeverFits"]
     affinity = "waiting for a runtime pod that satisfies required run affinity"
     assert sorted(said) == [
-        ("absent-000", "FailedScheduling", WAITING.format("absent") + more(199)),
+        ("absent-000", "FailedScheduling", NO_PODS.format("absent") + more(199)),
         ("cohort-000", "FailedScheduling", affinity + more(59)),
         ("full-000", "FailedScheduling", WAITING.format("full") + more(399)),
-        ("large-000", "NeverFits", f"{WAITING.format('large')}: {NEVER}{more(39)}"),
-        ("stale-000", "HeartbeatStale", f"{WAITING.format('stale')}: {OUTAGE}{more(299)}"),
+        ("large-000", "NeverFits", f"{WAITING.format('large')}: larger than any of them{more(39)}"),
+        ("stale-000", "HeartbeatStale", f"{WAITING.format('stale')}: no fresh heartbeat{more(299)}"),
     ]
     await site.passes(REPEAT + 1)
     assert Counter(call.method for _, call in way.calls) == {"POST": 5, "PATCH": 5}
@@ -85,7 +86,7 @@ async def test_an_event_regards_the_oldest_run_that_still_waits(site: Site, way:
         site.run(name)
         await site.passes(0.1)
     await site.passes(AFTER + 1)
-    note = WAITING.format("py")
+    note = NO_PODS.format("py")
     assert told(way) == [("r0", "FailedScheduling", note + more(2))]
     site.delete("r0")
     await site.passes(REPEAT + 1)
@@ -104,9 +105,9 @@ async def test_runs_that_join_are_counted_when_the_event_is_due_again(site: Site
     for number in range(1, 10):
         site.run(f"r{number}")
     await site.passes(REPEAT - 2)
-    assert told(way) == [("r0", "FailedScheduling", WAITING.format("py"))]
+    assert told(way) == [("r0", "FailedScheduling", NO_PODS.format("py"))]
     await site.passes(2)
-    assert told(way)[1:] == [("r0", "FailedScheduling", WAITING.format("py") + more(9))]
+    assert told(way)[1:] == [("r0", "FailedScheduling", NO_PODS.format("py") + more(9))]
 
 
 @event_scene()
@@ -120,7 +121,7 @@ async def test_runs_that_have_not_waited_for_long_are_counted_and_make_no_event_
         site.run(f"r{number}")
     site.run("other", runtime="go")
     await site.passes(3)
-    assert told(way) == [("r0", "FailedScheduling", WAITING.format("py") + more(9))]
+    assert told(way) == [("r0", "FailedScheduling", NO_PODS.format("py") + more(9))]
 
 
 @event_scene()
@@ -154,7 +155,7 @@ async def test_an_outage_is_told_of_at_once_whatever_the_runs_waited_for_before(
     await site.passes(STALE_AFTER + AFTER + 1)
     one_more = " (the same holds back 1 more run of this runtime)"
     assert told(way)[before:] == [
-        ("full", "HeartbeatStale", f"{WAITING.format('py')}: {OUTAGE}{one_more}"),
+        ("full", "HeartbeatStale", f"{WAITING.format('py')}: no fresh heartbeat{one_more}"),
     ]
     site.beat("py-0")
     site.pod("py-2", runs=1, beating=False)
@@ -175,7 +176,7 @@ async def test_runs_that_waited_for_this_and_that_share_an_event_when_no_pod_is_
     site.ready("py-0", ready=False)
     await site.passes(AFTER)
     one_more = " (the same holds back 1 more run of this runtime)"
-    assert told(way) == [("a-full", "FailedScheduling", WAITING.format("py") + one_more)]
+    assert told(way) == [("a-full", "FailedScheduling", WAITING.format("py") + ": none is ready" + one_more)]
 
 
 @pytest.mark.parametrize("beats", ["one of two", "none is ready"])
@@ -191,6 +192,20 @@ async def test_no_outage_is_told_of_while_a_pod_beats_or_where_none_is_ready(
     site.run("r1")
     await site.passes(AFTER + 1)
     assert [reason for _, reason, _ in told(way)] == ["FailedScheduling"]
+
+
+@event_scene()
+async def test_a_cause_that_comes_and_goes_is_not_recorded_each_time(site: Site, way: EventWay) -> None:
+    site.pod("py-0")
+    site.start()
+    site.run("r", affinity=affinity_object(required=[term_object({"app": "db"})]))
+    await site.passes(AFTER)
+    for number in range(4):
+        site.run(f"fills-{number}")
+        await site.passes(2)
+        site.end(f"fills-{number}")
+        await site.passes(2)
+    assert [call.method for _, call in way.calls] == ["POST", "POST"]
 
 
 def test_what_fails_in_a_plugin_is_one_event_too(announced: Play) -> None:
@@ -257,7 +272,7 @@ def queue_of(
 ) -> tuple[EventQueue, Counter[str]]:
     looked: Counter[str] = Counter()
 
-    def look(condition: PendingCondition, now: Now) -> HeldBack | EventContent | NoEvent:
+    def look(condition: PendingCondition) -> HeldBack | EventContent | NoEvent:
         looked[condition.name] += 1
         return causes[condition.name]
 
@@ -275,11 +290,11 @@ def looked_through(queue: EventQueue, at: int) -> None:
 
 def observe(conditions: PendingConditions, *names: str, at: int = 0) -> None:
     for name in names:
-        conditions.observe(("a", name), name, ConditionKind.WAITING, at)
+        conditions.observe(("a", name), name, ConditionKind.BROKEN, at)
 
 
 def test_each_is_looked_at_once_in_a_while_and_before_any_event_is_sent() -> None:
-    conditions = PendingConditions(60 * SECOND, 1_800 * SECOND)
+    conditions = PendingConditions(60 * SECOND, 1_800 * SECOND, lambda now: ())
     names = [f"r{number}" for number in range(1_000)]
     causes = {name: held(EventReason.FAILED_SCHEDULING, -place) for place, name in enumerate(names)}
     queue, looked = queue_of(conditions, dict(causes))
@@ -305,7 +320,7 @@ def test_each_is_looked_at_once_in_a_while_and_before_any_event_is_sent() -> Non
 
 
 def test_rounds_come_when_a_cause_is_due_and_never_too_close_together() -> None:
-    conditions = PendingConditions(60 * SECOND, 1_800 * SECOND)
+    conditions = PendingConditions(60 * SECOND, 1_800 * SECOND, lambda now: ())
     queue, _ = queue_of(
         conditions, {"r": held(EventReason.FAILED_SCHEDULING), "s": held(EventReason.NEVER_FITS)}
     )
@@ -319,7 +334,7 @@ def test_rounds_come_when_a_cause_is_due_and_never_too_close_together() -> None:
 
 
 def test_an_event_that_could_not_be_written_is_due_again_after_a_while() -> None:
-    conditions = PendingConditions(60 * SECOND, 1_800 * SECOND)
+    conditions = PendingConditions(60 * SECOND, 1_800 * SECOND, lambda now: ())
     queue, _ = queue_of(conditions, {"r": held(EventReason.FAILED_SCHEDULING)})
     observe(conditions, "r")
     looked_through(queue, 60 * SECOND)
@@ -333,7 +348,7 @@ def test_an_event_that_could_not_be_written_is_due_again_after_a_while() -> None
 
 
 def test_what_was_not_sent_in_time_is_queued_anew_behind_what_is_urgent() -> None:
-    conditions = PendingConditions(60 * SECOND, 1_800 * SECOND)
+    conditions = PendingConditions(60 * SECOND, 1_800 * SECOND, lambda now: ())
     causes: dict[str, HeldBack | EventContent | NoEvent] = {
         name: held(EventReason.FAILED_SCHEDULING, runtime=name) for name in ("r0", "r1", "r2")
     }
@@ -346,7 +361,7 @@ def test_what_was_not_sent_in_time_is_queued_anew_behind_what_is_urgent() -> Non
 
 
 def test_a_cause_that_is_over_before_its_event_is_sent_makes_none() -> None:
-    conditions = PendingConditions(60 * SECOND, 1_800 * SECOND)
+    conditions = PendingConditions(60 * SECOND, 1_800 * SECOND, lambda now: ())
     causes: dict[str, HeldBack | EventContent | NoEvent] = {
         name: held(EventReason.FAILED_SCHEDULING, runtime=name) for name in ("gone", "over", "early", "other")
     }
@@ -362,7 +377,7 @@ def test_a_cause_that_is_over_before_its_event_is_sent_makes_none() -> None:
 
 
 def test_urgent_ones_come_first_and_take_turns_with_those_that_are_sent_at_once() -> None:
-    conditions = PendingConditions(SECOND, SECOND)
+    conditions = PendingConditions(SECOND, SECOND, lambda now: ())
     causes: dict[str, HeldBack | EventContent | NoEvent] = {}
     for number in range(2):
         causes[f"waits-{number}"] = held(EventReason.FAILED_SCHEDULING, runtime=f"w{number}")
@@ -398,7 +413,7 @@ async def test_runs_that_are_placed_leave_no_cause(site: Site, way: EventWay) ->
     assert len(way.events) == 3
     for number in range(3):
         site.pod(f"py-{number}", runtime=f"rt-{number}", runs=10)
-    await site.passes(2)
+    await site.passes(2 * AFTER)
     recorder = recorder_of(site)
     assert recorder.lengths[Lane.LASTING] == 0
     assert recorder._conditions._causes == {}

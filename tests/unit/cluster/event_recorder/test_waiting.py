@@ -6,7 +6,6 @@ import pytest
 from virtual.site import Site
 
 from kruntimes_core.cluster.event_recorder.event import CONTROLLER, Lane
-from kruntimes_core.cluster.event_recorder.sources import NEVER
 from kruntimes_core.testing.objects import affinity_object, term_object
 from tests.unit.cluster.event_recorder.scene import AFTER, REPEAT, EventWay, recorder_of
 from tests.unit.cluster.played import event_scene
@@ -117,7 +116,7 @@ async def test_one_that_waits_again_for_the_same_goes_on_with_its_event(site: Si
     await site.passes(1)
     site.change("r1", status={"phase": "Pending", "assignedPod": None, "assignedPodUID": None})
     site.delete("py-0", kind="Pod")
-    await site.passes(AFTER + 2)
+    await site.passes(REPEAT)
     assert way.said() == [("r1", "FailedScheduling", 2)]
 
 
@@ -141,7 +140,7 @@ async def test_one_that_no_pod_could_ever_hold_says_so(site: Site, way: EventWay
     await site.passes(AFTER + 2)
     (event,) = way.of("r1")
     assert event["reason"] == "NeverFits"
-    assert event["note"] == f"{site.status('r1')['message']}: {NEVER}"
+    assert event["note"] == site.status("r1")["message"]
     # A Pod that is large enough, though it is not ready: from now on waiting may help.
     site.pod("py-1", runs=9, ready=False)
     await site.passes(REPEAT)

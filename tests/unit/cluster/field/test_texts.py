@@ -14,7 +14,7 @@ from kruntimes_core.testing import affinity_object, condition_object, term_objec
 from kruntimes_core.testing.builders import NOW
 from tests.unit.cluster.played import scheduler_scene
 
-PODS = 'waiting for available runtime pods for runtime "py"'
+PODS = 'waiting for available runtime pods for runtime "py": there are none'
 ANTI = "waiting for a runtime pod without the runs that required run anti-affinity excludes"
 AWAY_FROM_A = affinity_object(required_anti=[term_object({"app": "a"})])
 

@@ -232,16 +232,16 @@ def test_what_a_plugin_raises_is_no_label() -> None:
 
     async def scene(site: Site) -> None:
         site.pod("py-0", runs=50)
+        site.start()
+        await site.passes(1)
+        before = series(site.host.metrics)
         for number in range(20):
             site.run(f"r{number}")
-        before = series(site.host.metrics)
-        site.start()
         await site.passes(5)
         text = site.host.metrics.exposition().decode()
         assert "never the same" not in text
         assert 'plugin_errors_total{hook="score",plugin="Fickle"}' in text
-        # The watches and nothing else have become visible.
-        assert series(site.host.metrics) == before + 3
+        assert series(site.host.metrics) == before
 
     play(profiles, scene)
 

@@ -1,0 +1,140 @@
+"""What holds for the Pending Runs now, in groups: the one view of gauges, log, Events, `queue` and the page.
+
+A Run's text changes only in its own cycles. A group has the latest answer for the Run's equivalence class
+(semantics, Writes).
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Hashable, Iterable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from functools import cache
+
+from kruntimes_core.engine.cache import Cache
+from kruntimes_core.engine.clock import EngineClock, Now
+from kruntimes_core.engine.decisions import Tier, never_fits
+from kruntimes_core.engine.runs import RunEntry
+from kruntimes_core.engine.scheduling_queue import Bucket, PendingIndex, PendingState
+from kruntimes_core.model.pod import Capacity, Unavailability
+from kruntimes_core.model.run import Run
+
+__all__ = ["PendingGroup", "PendingRuns", "PendingState"]
+
+_URGENCY = {Tier.ERROR: 0, Tier.NEVER: 1, Tier.NOW: 2, None: 3}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PendingGroup:
+    """Pending Runs of one Runtime with the same request, required affinity, workspace and cause."""
+
+    namespace: str
+    runtime: str
+    state: PendingState
+    tier: Tier | None
+    """None if nothing is amiss: the Runs are queued, being bound, or in their retry delay."""
+    plugin: str | None
+    """The plugin that gives the reason, or `HOST`; None for Runs that are queued or being bound."""
+    reason: str
+    message: str
+    """For the tiers `now` and `never`, the text that a Run of the group would get if it were tried now."""
+    outage: bool
+    """The Runs wait for a Pod, their Runtime has ready Pods, and none of these has a fresh heartbeat."""
+    count: int
+    oldest: Run
+    since: datetime
+    """Since when the oldest Run is Pending (see `runs.pending_since`)."""
+    arrival: int
+    """The place of the oldest Run in the order of arrival, which tells Runs of the same second apart."""
+    held_since: int
+    """Since when this scheduler finds the oldest Run held back, in ticks."""
+    next_try: datetime | None
+    """When a timer has the oldest Run tried again; None if there is no such timer."""
+    runs: tuple[str, ...] = ()
+    """On request, the names of the first Runs in the order in which they will be tried."""
+
+    def age_seconds(self, now: datetime) -> float:
+        """For how long the oldest Run is Pending; never negative."""
+        return max((now - self.since).total_seconds(), 0.0)
+
+
+@dataclass(frozen=True, slots=True)
+class _RuntimePods:
+    capacities: frozenset[Capacity]
+    outage: bool
+
+
+class PendingRuns:
+    """Makes the groups. Call it between the engine's calls; any thread may read what it returns."""
+
+    def __init__(self, index: PendingIndex, cache: Cache) -> None:
+        self._index = index
+        self._cache = cache
+
+    def groups(self, now: Now, runs: int = 0, namespace: str | None = None) -> list[PendingGroup]:
+        """The groups: outages first, then the tiers `error`, `never` and `now`; the larger first.
+
+        It costs a look at each class, and at each Pod of the Runtimes for which Runs wait.
+
+        runs: how many names each group is to have; any but 0 costs a look at each Run. namespace: None: all.
+        """
+        inside = (one for one in self._index.buckets() if namespace in (None, one.key.namespace))
+        return sorted(self._groups(inside, now, runs), key=_urgency)
+
+    def of(self, entry: RunEntry, now: Now) -> PendingGroup | None:
+        """The group of a Run; None unless the Run is Pending."""
+        bucket = self._index.bucket_of(entry)
+        if bucket is None:
+            return None
+        key = _group_key(bucket)
+        return self._groups((one for one in self._index.buckets() if _group_key(one) == key), now, 0)[0]
+
+    def _groups(self, buckets: Iterable[Bucket], now: Now, runs: int) -> list[PendingGroup]:
+        alike: dict[Hashable, list[Bucket]] = {}
+        for bucket in buckets:
+            alike.setdefault(_group_key(bucket), []).append(bucket)
+        pods_of = cache(self._pods)
+        return [self._group(each, pods_of(*each[0].key[:2]), now, runs) for each in alike.values()]
+
+    def _pods(self, namespace: str, runtime: str) -> _RuntimePods:
+        pods = list(self._cache.pods_of(namespace, runtime).values())
+        states = {pod.unavailable for pod in pods}
+        outage = Unavailability.HEARTBEAT_STALE in states and None not in states
+        return _RuntimePods(frozenset([pod.capacity for pod in pods]), outage)
+
+    def _group(self, buckets: Sequence[Bucket], pods: _RuntimePods, now: Now, runs: int) -> PendingGroup:
+        oldest = min([bucket.heap[0] for bucket in buckets])
+        run, cause, at = oldest.entry.run, oldest.bucket.cause, oldest.bucket.next_try
+        never = cause.tier is Tier.NOW and never_fits(pods.capacities, run.request)
+        return PendingGroup(
+            namespace=run.namespace,
+            runtime=run.runtime,
+            state=oldest.bucket.key.state,
+            tier=Tier.NEVER if never else cause.tier,
+            plugin=cause.plugin,
+            reason=cause.reason,
+            message=cause.message,
+            outage=pods.outage and cause.tier is Tier.NOW and not never,
+            count=sum([bucket.size for bucket in buckets]),
+            oldest=run,
+            since=oldest.since,
+            arrival=oldest.arrival,
+            held_since=oldest.held_since,
+            next_try=EngineClock(now).wall_at(at) if at is not None and at > now.ticks else None,
+            runs=self._first(buckets, runs) if runs else (),
+        )
+
+    def _first(self, buckets: Sequence[Bucket], most: int) -> tuple[str, ...]:
+        members = (member for bucket in buckets for member in self._index.members(bucket))
+        first = heapq.nsmallest(most, members, key=lambda member: (member.until or 0, member.entry.order))
+        return tuple(member.entry.run.name for member in first)
+
+
+def _group_key(bucket: Bucket) -> Hashable:
+    """Classes that differ only in what no row shows, such as preferences, make one group."""
+    return (bucket.key[:-1], bucket.cause)
+
+
+def _urgency(group: PendingGroup) -> tuple[bool, int, int, datetime, int]:
+    return (not group.outage, _URGENCY[group.tier], -group.count, group.since, group.arrival)

@@ -1,0 +1,93 @@
+"""The queue document (`kruntimes.io/queue/v1`): the groups of Pending Runs, for `queue` and the page."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Any
+
+from kruntimes_core.engine.decisions import Tier
+from kruntimes_core.engine.pending_runs import PendingGroup, PendingState
+from kruntimes_core.model.messages import counted
+from kruntimes_core.model.run import Run
+from kruntimes_core.model.selectors import LabelSelector
+from kruntimes_core.model.times import format_time
+
+QUEUE_API_VERSION = "kruntimes.io/queue/v1"
+_NAMED_OUTAGES = 3
+# In bytes. A selector may have a megabyte, which no row can show.
+_LONGEST_SELECTOR = 512
+_TIER_WORDS = {Tier.ERROR: "held back by an error", Tier.NEVER: "too large for any Pod", Tier.NOW: "waiting"}
+
+
+def queue_document(groups: Sequence[PendingGroup], now: datetime, source: str = "host") -> dict[str, Any]:
+    """The document of these groups. source: `host`, or `live` for a plan on live objects."""
+    return {
+        "apiVersion": QUEUE_API_VERSION,
+        "now": format_time(now),
+        "basis": {"source": source, "notes": []},
+        "summary": "; ".join(filter(None, [outage_text(groups), _counts_text(groups)])),
+        "states": {state.value: sum(g.count for g in groups if g.state is state) for state in PendingState},
+        "tiers": {tier.value: sum(g.count for g in groups if g.tier is tier) for tier in Tier},
+        "groups": [group_document(group, now) for group in groups],
+    }
+
+
+def group_document(group: PendingGroup, now: datetime) -> dict[str, Any]:
+    """One group of the document."""
+    return {
+        "namespace": group.namespace,
+        "runtime": group.runtime,
+        "count": group.count,
+        "state": group.state.value,
+        "tier": group.tier.value if group.tier is not None else None,
+        "plugin": group.plugin,
+        "reason": group.reason or None,
+        "message": group.message,
+        "outage": group.outage,
+        "oldest": group.oldest.name,
+        "since": format_time(group.since),
+        "ageSeconds": int(group.age_seconds(now)),
+        "nextTry": format_time(group.next_try) if group.next_try is not None else None,
+        "request": dict(group.oldest.request),
+        "needs": needs_text(group.oldest),
+        "runs": list(group.runs),
+    }
+
+
+def outage_text(groups: Sequence[PendingGroup]) -> str:
+    """Names the Runtimes whose Runs wait because all heartbeats are stale; empty if there is none."""
+    runtimes = list(dict.fromkeys(f"{one.namespace}/{one.runtime}" for one in groups if one.outage))
+    if not runtimes:
+        return ""
+    more = f" and {len(runtimes) - _NAMED_OUTAGES} more" if len(runtimes) > _NAMED_OUTAGES else ""
+    return f"outage: no Runtime Pod of {', '.join(runtimes[:_NAMED_OUTAGES])}{more} has a fresh heartbeat"
+
+
+def _counts_text(groups: Sequence[PendingGroup]) -> str:
+    counts: Counter[str] = Counter()
+    for group in groups:
+        state = "in a retry delay" if group.state is PendingState.BACKOFF else group.state.value
+        counts[_TIER_WORDS[group.tier] if group.tier is not None else state] += group.count
+    listed = ", ".join(f"{count} {word}" for word, count in counts.items())
+    return f"{counted(counts.total(), 'pending Run')}: {listed}" if counts else "no pending Runs"
+
+
+def needs_text(run: Run) -> str:
+    """What a Run requires, as in `cpu=2, with app=db, workspace w`. `runs=1` is named only by itself."""
+    needs = [
+        f"{name}={amount}" for name, amount in sorted(run.request.items()) if (name, amount) != ("runs", 1)
+    ]
+    needs += [f"with {_selector_text(term.selector)}" for term in run.affinity.required]
+    needs += [f"not with {_selector_text(term.selector)}" for term in run.affinity.required_anti]
+    if run.workspace is not None:
+        needs.append(f"workspace {run.workspace}")
+    return ", ".join(needs) or "runs=1"
+
+
+def _selector_text(selector: LabelSelector) -> str:
+    """A selector as `kubectl --selector` takes it."""
+    if len(selector) > _LONGEST_SELECTOR:
+        return f"<a selector of {len(selector)} bytes>"
+    return str(selector)

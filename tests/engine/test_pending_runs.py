@@ -1,0 +1,124 @@
+"""The groups of Pending Runs say what holds now, and cost no look at each Run."""
+
+from __future__ import annotations
+
+import cProfile
+from datetime import timedelta
+from typing import Any
+
+from engine_scenes import BASE_TEXT, STALE_TEXT, full
+
+from kruntimes_core import Reject, Run
+from kruntimes_core.engine.pending_runs import PendingGroup
+from kruntimes_core.engine.queue_document import needs_text, queue_document
+from kruntimes_core.testing.builders import NAMESPACE, NOW
+from kruntimes_core.testing.harness import Host
+from kruntimes_core.testing.objects import affinity_object, term_object, time_text
+from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+
+
+def groups(host: Host, **arguments: Any) -> list[PendingGroup]:
+    return host.engine.pending.groups(host.now, **arguments)
+
+
+def rows(host: Host) -> list[tuple[str, str | None, str, int]]:
+    return [(group.state, group.tier, group.reason, group.count) for group in groups(host)]
+
+
+def test_runs_are_queued_then_binding_or_waiting_and_then_gone(contested: Host) -> None:
+    assert rows(contested) == [("queued", None, "", 2)]
+    contested.work()
+    assert rows(contested) == [("waiting", "now", "InsufficientCapacity", 1), ("binding", None, "", 1)]
+    contested.delete("r2")
+    contested.settle()
+    assert queue_document(groups(contested), NOW)["summary"] == "no pending Runs"
+
+
+def test_a_group_follows_the_pods_while_its_runs_keep_their_texts(host: Host) -> None:
+    full(host)
+    host.run("second")
+    host.silence("py-0")
+    host.advance(16)
+    (group,) = groups(host)
+    assert (group.count, group.message, group.outage) == (2, STALE_TEXT, True)
+    assert host.texts("second") == [BASE_TEXT]
+    host.delete("py-0", kind="Pod")
+    host.settle()
+    assert rows(host) == [("waiting", "now", "NoRuntimePods", 2)]
+
+
+def test_a_large_pod_that_is_stale_beside_a_small_one_is_neither_never_nor_an_outage(host: Host) -> None:
+    host.pod("small")
+    host.run("r", requests={"runs": 2})
+    host.settle()
+    assert rows(host) == [("waiting", "never", "PodTooSmall", 1)]
+    host.pod("large", runs=2, beating=False)
+    host.run("x", pod="large")
+    host.relist("Run")
+    host.advance(16)
+    assert rows(host) == [("waiting", "now", "HeartbeatStale", 1)]
+    assert not groups(host)[0].outage
+
+
+def test_a_run_counts_as_waiting_while_the_sweep_tries_it(host: Host) -> None:
+    host.run("r")
+    host.settle()
+    host.pass_time(31)
+    host.take()
+    assert rows(host) == [("waiting", "now", "NoRuntimePods", 1)]
+
+
+def test_the_oldest_is_by_creation_and_the_order_by_queue_key() -> None:
+    host = Host(profiles_of(fake_plugin(queue_key=lambda run: run.name)))
+    for name, hours in (("b", 2), ("c", 3), ("a", 1)):
+        host.run(name, metadata={"creationTimestamp": time_text(NOW - timedelta(hours=hours))})
+    host.settle()
+    (group,) = groups(host, runs=2)
+    assert (group.oldest.name, group.age_seconds(NOW), group.runs) == ("c", 3 * 3600, ("a", "b"))
+    host.delete("c")
+    host.settle()
+    assert groups(host)[0].oldest.name == "b"
+
+
+def test_runs_with_a_class_each_are_one_group_if_they_need_the_same() -> None:
+    opens = NOW + timedelta(hours=1)
+
+    def closed(run: Run) -> Reject:
+        return Reject("Closed", retry_at=opens)
+
+    host = Host(profiles_of(fake_plugin(reasons=["Closed"], filter=closed)))
+    host.pod()
+    for name, runs in (("a", 1), ("b", 1), ("c", 2)):
+        host.run(name, requests={"runs": runs})
+    host.settle()
+    assert rows(host) == [("waiting", "never", "Closed", 1), ("waiting", "now", "Closed", 2)]
+    entry = host.engine.find(NAMESPACE, "b")
+    assert entry is not None
+    assert host.engine.pending.of(entry, host.now) == groups(host)[1]
+    assert groups(host)[1].next_try == opens
+    assert groups(host, namespace="another") == []
+
+
+def test_a_look_at_many_runs_costs_as_many_calls_as_one_at_few(host: Host) -> None:
+    def calls(runs: int) -> int:
+        for number in range(runs):
+            host.run(f"r{runs}-{number}", requests={"cpu": 1 + number % 3})
+        host.settle()
+        with cProfile.Profile() as profile:
+            assert len(groups(host)) == 3
+        return sum(entry.callcount for entry in profile.getstats())
+
+    assert calls(3) >= calls(300)
+
+
+def test_needs_are_request_required_affinity_and_workspace(host: Host) -> None:
+    affinity = affinity_object(required=[term_object({"app": "db"})], required_anti=[term_object({"a": "b"})])
+    host.run("r", requests={"gpu": 2, "memory": "4"}, affinity=affinity, workspace="ws")
+    host.settle()
+    assert needs_text(groups(host)[0].oldest) == "gpu=2, memory=4, with app=db, not with a=b, workspace ws"
+
+
+def test_a_large_selector_is_not_written_out(host: Host) -> None:
+    host.run("r", affinity=affinity_object(required=[term_object({f"key-{n:02}": "v" for n in range(50)})]))
+    host.settle()
+    assert needs_text(groups(host)[0].oldest) == "with <a selector of 650 bytes>"
