@@ -55,6 +55,7 @@ nav:
           - reference/cli/dev.md
           - reference/cli/plan.md
           - reference/cli/plugins.md
+          - reference/cli/queue.md
           - reference/cli/scheduler.md
       - reference/plan-document.md
       - reference/bench-document.md

@@ -63,10 +63,12 @@ def queue_page(host: Scheduler, clock: Clock) -> Page:
     """The queue document. `?namespace=` for one namespace; `?runs=N` names the first N Runs of each group."""
 
     async def page(query: Mapping[str, str]) -> tuple[str, str]:
-        runs, now = query.get("runs", "0"), clock.now().wall
+        namespace, runs, now = query.get("namespace") or None, query.get("runs", "0"), clock.now().wall
         if not re.fullmatch(r"[0-9]{1,9}", runs):
             raise PageError(400, f"runs={quoted(runs)} is not a number of Runs: write one such as 100")
-        groups = host.pending_groups(int(runs), query.get("namespace") or None)
+        if namespace and host.namespaces and namespace not in host.namespaces:
+            raise PageError(404, f"this scheduler does not watch the namespace {quoted(namespace)}")
+        groups = host.pending_groups(int(runs), namespace)
         if groups is None:
             raise PageError(503, "this scheduler does not decide now: ask the leader")
         return await asyncio.to_thread(lambda: json_page(queue_document(groups, now)))

@@ -38,6 +38,7 @@ _TLS_KEYS = "SSLKEYLOGFILE"
         "dev": "kruntimes_core.cli.dev:dev",
         "plan": "kruntimes_core.cli.plan:plan",
         "plugins": "kruntimes_core.cli.plugins:plugins",
+        "queue": "kruntimes_core.cli.queue:queue",
         "scheduler": "kruntimes_core.cli.scheduler.command:scheduler",
     },
     context_settings={"help_option_names": ["-h", "--help"]},

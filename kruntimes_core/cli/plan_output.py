@@ -254,7 +254,7 @@ def summary(decisions: Sequence[DecisionDocument], namespace: str | None) -> str
 def what_waits(decisions: Sequence[DecisionDocument], states: PodStates | None) -> Iterator[str]:
     """A table of the waiting Runs by Runtime and reason, and the Pods by state; nothing where no Run waits.
 
-    What can never be placed comes first, then the most Runs.
+    Stale heartbeats come first, then what can never be placed, then the most Runs.
     """
     waiting = Counter(
         (made["namespace"], made["runtime"], made["reason"], made["never"])
@@ -263,7 +263,10 @@ def what_waits(decisions: Sequence[DecisionDocument], states: PodStates | None) 
     )
     if not waiting:
         return
-    rows = sorted(waiting.items(), key=lambda row: (not row[0][3], -row[1], row[0]))
+    rows = sorted(
+        waiting.items(),
+        key=lambda row: (row[0][2] != Unavailability.HEARTBEAT_STALE, not row[0][3], -row[1], row[0]),
+    )
     # As in the table of the Runs, one namespace is not named.
     start = 0 if len({made["namespace"] for made in decisions}) > 1 else 1
     shown = [(*map(_value, cause[start:]), runs) for cause, runs in rows[:_SHOWN_CAUSES]]

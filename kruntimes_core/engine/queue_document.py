@@ -15,13 +15,14 @@ from kruntimes_core.model.selectors import LabelSelector
 from kruntimes_core.model.times import format_time
 
 QUEUE_API_VERSION = "kruntimes.io/queue/v1"
+QueueDocument = dict[str, Any]
 _NAMED_OUTAGES = 3
 # In bytes. A selector may have a megabyte, which no row can show.
 _LONGEST_SELECTOR = 512
 _TIER_WORDS = {Tier.ERROR: "held back by an error", Tier.NEVER: "too large for any Pod", Tier.NOW: "waiting"}
 
 
-def queue_document(groups: Sequence[PendingGroup], now: datetime, source: str = "host") -> dict[str, Any]:
+def queue_document(groups: Sequence[PendingGroup], now: datetime, source: str = "host") -> QueueDocument:
     """The document of these groups. source: `host`, or `live` for a plan on live objects."""
     return {
         "apiVersion": QUEUE_API_VERSION,

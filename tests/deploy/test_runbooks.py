@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -97,14 +98,16 @@ def spoil(work: Workload, client: Client) -> None:
 ANSWERS = {
     "nobody-decides": ["scheduler-0_1", "scheduler-0 "],
     "two-decide": ["scheduler-0_1", "elsewhere-0_2", "--leader-elect"],
-    "runs-wait-too-long": ["waiting for room", "FailedScheduling"],
+    "runs-wait-too-long": ["PodTooSmall", "waiting for room", "FailedScheduling"],
     "runs-never-fit": [
+        "1 too large for any Pod",
+        "runs=9",
         "is-large",
         "note of is-large",
         "runs:9",
         "kruntimes.io/capacity.runs:3",
     ],
-    "heartbeats-stale": ["silent-0", "T"],
+    "heartbeats-stale": ["NEXT TRY", "silent-0", "T"],
     "plugin-errors": ["breaks-a-plugin", "note of breaks-a-plugin"],
     "writes-in-doubt": ["[+]etcd ok", "FailedUpdateStatus"],
     "conflicts": ["waits", "Pending"],
@@ -118,9 +121,9 @@ ANSWERS = {
 
 @pytest.fixture
 def shell(site: Site, kubectl: str, tmp_path: Path) -> Callable[[str], str]:
-    """Type something into a shell that has kubectl."""
+    """Type something into a shell that has kubectl and kruntimes."""
     (tmp_path / "kubectl").symlink_to(kubectl)
-    path = f"{tmp_path}:{os.environ['PATH']}"
+    path = f"{tmp_path}:{Path(sys.executable).parent}:{os.environ['PATH']}"
     environment = {
         **os.environ,
         "PATH": path,

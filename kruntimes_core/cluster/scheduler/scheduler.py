@@ -86,6 +86,7 @@ class Scheduler:
         self.transport = PermissionTransport(transport, self._permissions)
         self.engine = Engine(profiles, settings, clock.now())
         self.metrics = Metrics(self.engine.counters, profiles, runtime_label=runtime_label)
+        self.namespaces = namespaces
         decoder = Decoder()
 
         self._reflectors = [

@@ -7,7 +7,7 @@ is what the scheduler would decide at one moment, wakeups included, until nothin
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any
 
@@ -22,7 +22,9 @@ from kruntimes_core.engine.decisions import (
     plugin_document,
 )
 from kruntimes_core.engine.engine import Engine, Settings
+from kruntimes_core.engine.pending_runs import PendingState
 from kruntimes_core.engine.plugin_work import Runners, Work, WorkResult, plugins_of
+from kruntimes_core.engine.queue_document import QueueDocument, queue_document
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import CurrentCall, PluginError
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, PodStates, pod_states
@@ -70,6 +72,7 @@ class Planner:
         self._settings = Settings.of(configuration)
         self._namespace = namespace
         self._runners = Runners()
+        self._engine: Engine | None = None
         self._current = current or CurrentCall()
         self._decisions: dict[tuple[str, str], Decision] = {}
         self.plugin_errors: list[PluginError] = []
@@ -79,7 +82,7 @@ class Planner:
         """Run the plan. Yields the number of Runs with a decision after each step."""
         if (now := self._now) is None:
             return
-        engine = Engine(self._profiles, self._settings, now)
+        self._engine = engine = Engine(self._profiles, self._settings, now)
         engine.journal.listeners.append(self._collect)
         self._observe(engine, now)
         engine.lead(now)
@@ -97,6 +100,17 @@ class Planner:
         if self._now is None or not self._decisions:
             return None
         return pod_states(self._pods(), self._now, self._settings.heartbeat_staleness)
+
+    def queue(self, runs: int) -> QueueDocument:
+        """The queue document, after `decisions` at a known time. runs: see `PendingRuns.groups`."""
+        if self._engine is None or self._now is None:
+            raise RuntimeError("nothing was planned")
+        # A plan binds nothing: the Runs that it placed still wait for a scheduler.
+        groups = [
+            replace(group, state=PendingState.QUEUED) if group.state is PendingState.BINDING else group
+            for group in self._engine.pending.groups(self._now, runs)
+        ]
+        return queue_document(groups, self._now.wall, "live")
 
     def head(self) -> dict[str, Any]:
         """The plan document without its decisions."""

@@ -72,6 +72,7 @@ def test_help_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
         "dev",
         "plan",
         "plugins",
+        "queue",
         "scheduler",
         "version",
     ]

@@ -1,0 +1,86 @@
+"""The queue of a cluster: from the page `/queue` of its leader, or by a plan on live objects."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from time import sleep
+
+from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError
+from kruntimes_core.cli.live_planner import LivePlanner
+from kruntimes_core.cli.output.screen import has_no_reader, own_output, print_note
+from kruntimes_core.engine.pending_runs import PendingState
+from kruntimes_core.engine.queue_document import QUEUE_API_VERSION, QueueDocument
+from kruntimes_core.model.messages import InputError
+
+_SECONDS_AFTER_ANSWER = 2.0
+# A plan lists all Runs and Pods, which costs the API server much.
+_SECONDS_AFTER_PLAN = 15.0
+_FOLLOW_THE_CLOCK = ("ageSeconds", "nextTry", "since")
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterQueue:
+    """Reads the queue of a namespace (None: of all), with at most `runs` names in each group."""
+
+    access: ClusterAccess
+    planner: LivePlanner
+    namespace: str | None
+    runs: int
+
+    def by_scheduler(self) -> QueueDocument:
+        """The leader's queue; a plan's if the leader cannot be asked. Raises `InputError` if both fail."""
+        try:
+            document = self.access.get("/queue", {"namespace": self.namespace or "", "runs": str(self.runs)})
+        except (SchedulerUnreachableError, PageError) as error:
+            self.access.disconnect()  # another scheduler may lead by the next time
+            return self._instead(f"the scheduler gave no queue: {error}")
+        if not isinstance(document, dict) or document.get("apiVersion") != QUEUE_API_VERSION:
+            return self._instead(f"the scheduler's answer is not {QUEUE_API_VERSION}")
+        return document
+
+    def by_plan(self) -> QueueDocument:
+        """The queue as the plugins and the configuration here make it. Raises `InputError`."""
+        planner = self.planner.planned(self.access.read(self.namespace).world, self.namespace)
+        document = planner.queue(self.runs)
+        notes = document["basis"]["notes"]
+        notes.append("planned on live objects: the scheduler may have other plugins or settings")
+        if document["states"][PendingState.QUEUED]:
+            notes.append("nothing holds the queued Runs back: if they stay, no scheduler may be deciding")
+        notes.extend(error.with_place for error in planner.plugin_errors)
+        return document
+
+    def _instead(self, problem: str) -> QueueDocument:
+        try:
+            document = self.by_plan()
+        except InputError as error:
+            raise InputError(f"{error}; {problem}") from error
+        document["basis"]["notes"].insert(0, problem)
+        return document
+
+
+def changes(read: Callable[[], QueueDocument]) -> Iterator[QueueDocument]:
+    """The queue now and after each change, while the output has a reader.
+
+    Only the first read raises `InputError`. A later failure is a note: the watch must outlast an outage.
+    """
+    document, problem = read(), ""
+    yield document
+    while not has_no_reader(own_output()):
+        answered = document["basis"]["source"] == "host" and not problem
+        sleep(_SECONDS_AFTER_ANSWER if answered else _SECONDS_AFTER_PLAN)
+        try:
+            before, document = document, read()
+        except InputError as error:
+            if str(error) != problem:
+                print_note(f"warning: {error}; trying again")
+            problem = str(error)
+            continue
+        if problem or _timeless(document) != _timeless(before):
+            problem = ""
+            yield document
+
+
+def _timeless(document: QueueDocument) -> object:
+    groups = [group | dict.fromkeys(_FOLLOW_THE_CLOCK) for group in document["groups"]]
+    return document["basis"]["source"], groups

@@ -1,0 +1,92 @@
+"""`kruntimes queue`: what waits, in groups: from the leader, or by a plan on live objects."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from kruntimes_core.cli.commands import Exit
+from kruntimes_core.cli.options import (
+    CONFIG,
+    NAMESPACE,
+    PLUGIN,
+    ClusterOptions,
+    Count,
+    cluster_options,
+    output_option,
+)
+from kruntimes_core.cli.plugin_output import PluginCommand
+
+if TYPE_CHECKING:
+    from kruntimes_core.framework.plugin_registry import PluginFile
+
+_EXAMPLES = """\b
+Examples:
+  kruntimes queue -A
+  kruntimes queue -n team-a -o wide
+  kruntimes queue --watch"""
+
+
+@click.command(cls=PluginCommand, epilog=_EXAMPLES)
+@click.option(
+    "-n", "--namespace", type=NAMESPACE, metavar="NAME", help="Show this namespace. Default: the context's."
+)
+@click.option("-A", "--all-namespaces", is_flag=True, help="Show all namespaces. Not together with -n.")
+@click.option("-w", "--watch", is_flag=True, help="Show the queue again whenever it changes, until Ctrl-C.")
+@output_option(
+    ("table", "wide", "json", "yaml"), "How to show the queue. All but table list the Runs of each group."
+)
+@click.option(
+    "--max-runs",
+    type=Count(0),
+    default=1000,
+    metavar="N",
+    help="List at most N Runs of each group. Default: 1000.",
+)
+@click.option(
+    "--live",
+    is_flag=True,
+    help="Plan on live objects with the plugins that are installed here, instead of asking the scheduler."
+    " --config and --plugin imply it.",
+)
+@CONFIG
+@PLUGIN
+@cluster_options
+def queue(
+    *,
+    namespace: str | None,
+    all_namespaces: bool,
+    watch: bool,
+    form: str,
+    max_runs: int,
+    live: bool,
+    config: str | None,
+    plugin_files: tuple[PluginFile, ...],
+    cluster: ClusterOptions,
+) -> Exit:
+    """Show which Runs wait, and for what.
+
+    A row stands for the Runs that need the same and wait for the same; what needs an operator comes first.
+    The command asks the leading scheduler through a port-forward. If it cannot, it plans on live objects. It
+    never writes to the cluster.
+
+    Exit codes: 0 the queue was shown, whether Runs wait or not, 2 bad input, or the cluster cannot be read.
+    """
+    if all_namespaces and namespace is not None:
+        raise click.UsageError("-n and -A exclude each other: choose one")
+    # Only here: help needs neither the API client nor the engine.
+    from kruntimes_core.cli.cluster_access import ClusterAccess
+    from kruntimes_core.cli.cluster_queue import ClusterQueue, changes
+    from kruntimes_core.cli.live_planner import LivePlanner
+    from kruntimes_core.cli.queue_output import show_queue
+
+    with ClusterAccess(cluster) as access:
+        namespace = None if all_namespaces else namespace or access.namespace
+        source = ClusterQueue(
+            access, LivePlanner(config, plugin_files), namespace, 0 if form == "table" else max_runs
+        )
+        read = source.by_plan if live or config or plugin_files else source.by_scheduler
+        for document in changes(read) if watch else [read()]:
+            show_queue(document, form, namespace, watching=watch)
+    return Exit.DONE

@@ -1,0 +1,84 @@
+"""What `kruntimes queue` prints: a summary, a row for each group, and on request the Runs of each group."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from datetime import datetime
+from typing import Any
+
+from kruntimes_core.cli.output.documents import write_json, write_yaml
+from kruntimes_core.cli.output.screen import Screen, print_lines, print_notes, standard_output, write_output
+from kruntimes_core.cli.output.table import table
+from kruntimes_core.cli.output.text import printable, wrapped
+from kruntimes_core.engine.queue_document import QueueDocument
+from kruntimes_core.model.times import format_duration
+
+_Group = Mapping[str, Any]
+_HEADINGS = ("RUNTIME", "RUNS", "TIER", "REASON", "AGE", "NEXT TRY", "OLDEST", "NEEDS")
+_COLOURS = {"TIER": {"now": "yellow", "never": "red", "error": "magenta"}}
+_WITHOUT_TIMER = {"waiting": "on change", "queued": "now", "backoff": "now"}
+
+
+def show_queue(document: QueueDocument, form: str, namespace: str | None, *, watching: bool) -> None:
+    """Write a queue document. namespace: the only one in it, or None. watching: more documents follow."""
+    if form == "json":
+        write_json(document)
+    elif form == "yaml":
+        if watching:
+            write_output("---")
+        write_yaml(document)
+    else:
+        screen = standard_output()
+        lines = queue_lines(document, screen, namespace, wide=form == "wide")
+        print_lines([document["now"], *lines, ""] if watching else lines, screen)
+    print_notes(document["basis"]["notes"])
+    held_back = next((group for group in document["groups"] if group["tier"]), None)
+    if held_back and form == "table" and not watching:
+        print_notes([f"see what would help: kruntimes why {held_back['namespace']}/{held_back['oldest']}"])
+
+
+def queue_lines(
+    document: QueueDocument, screen: Screen, namespace: str | None, *, wide: bool
+) -> Iterator[str]:
+    """The summary and the table. wide: then the Runs of each group, in the order in which they are tried."""
+    groups, now = document["groups"], datetime.fromisoformat(document["now"])
+    where = f" in the namespace {namespace}: -A shows all" if namespace and not groups else ""
+    for part in (document["summary"] + where).split("; "):
+        yield from _fitted(part, screen)
+    if groups:
+        yield from table(
+            _HEADINGS, [_row(group, namespace, now) for group in groups], screen, colours=_COLOURS
+        )
+    for group in groups if wide else ():
+        yield ""
+        yield from _runs(group, screen)
+
+
+def _row(group: _Group, namespace: str | None, now: datetime) -> tuple[object, ...]:
+    runtime = group["runtime"] if namespace else f"{group['namespace']}/{group['runtime']}"
+    times = format_duration(group["ageSeconds"]), _next_try(group, now)
+    return runtime, group["count"], group["tier"], _reason(group), *times, group["oldest"], group["needs"]
+
+
+def _reason(group: _Group) -> str:
+    return str(group["reason"] or group["state"].capitalize())
+
+
+def _next_try(group: _Group, now: datetime) -> str | None:
+    if group["nextTry"] is None:
+        return _WITHOUT_TIMER.get(group["state"])
+    return f"in {format_duration((datetime.fromisoformat(group['nextTry']) - now).total_seconds())}"
+
+
+def _runs(group: _Group, screen: Screen) -> Iterator[str]:
+    said = f" ({group['plugin']}): {group['message']}" if group["plugin"] else ""
+    yield from _fitted(
+        f"{group['namespace']}/{group['runtime']}, {group['needs']}: {_reason(group)}{said}", screen
+    )
+    yield from (f"{place:>5}  {printable(name)}" for place, name in enumerate(group["runs"], 1))
+    if more := group["count"] - len(group["runs"]):
+        yield f"       and {more} more: raise --max-runs"
+
+
+def _fitted(text: str, screen: Screen) -> list[str]:
+    return wrapped(printable(text), screen.columns) if screen.columns else [printable(text)]

@@ -1,0 +1,118 @@
+"""`kruntimes queue` and `/queue`: from a scheduler, by a plan on live objects, and as a watch."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from urllib.error import HTTPError
+
+import pytest
+import yaml
+from engine_scenes import NO_PODS_TEXT
+from virtual.site import Site
+
+from embedded.bodies import run_body
+from kruntimes_core.cli import cluster_queue
+from kruntimes_core.cli.main import main
+from kruntimes_core.cli.output.screen import Screen
+from kruntimes_core.cli.queue_output import queue_lines
+from tests.docs.pages import first_column, page
+from tests.unit.cli.test_cluster_access import Workstation, here
+from tests.unit.cluster.played import scheduler_scene
+from tests.unit.cluster.waiting.terminal import Terminal
+
+__all__ = ["here"]
+Capture = pytest.CaptureFixture[str]
+
+
+@scheduler_scene()
+async def test_the_forms_of_a_namespace(site: Site, capsys: Capture) -> None:
+    terminal = Terminal(site, capsys)
+    site.start()
+    site.run("elsewhere", namespace="team-b")
+    for name in "cab":
+        await site.passes(1)
+        site.run(name)
+    await site.passes(1)
+    _, shown, _ = await terminal.kruntimes("queue -n team-a -o wide --max-runs 2")
+    assert shown.splitlines() == [
+        "3 pending Runs: 3 waiting",
+        "RUNTIME   RUNS   TIER   REASON          AGE   NEXT TRY    OLDEST   NEEDS",
+        "py        3      now    NoRuntimePods   4s    on change   c        runs=1",
+        "",
+        f"team-a/py, runs=1: NoRuntimePods (host): {NO_PODS_TEXT}",
+        "    1  c",
+        "    2  a",
+        "       and 1 more: raise --max-runs",
+    ]
+    assert await terminal.kruntimes("queue -n x") == (
+        0,
+        "no pending Runs in the namespace x: -A shows all\n",
+        "",
+    )
+
+    document, reference = await terminal.document("queue -A"), page("docs/reference/cli/queue.md")
+    assert yaml.safe_load((await terminal.kruntimes("queue -A -o yaml"))[1]) == document
+    assert list(document) == first_column(reference.section("The document"))
+    assert list(document["groups"][0]) == first_column(reference.section("A group"))
+    narrow = list(queue_lines(document, Screen(80), None, wide=True))
+    assert max(map(len, narrow)) <= 80
+
+
+async def status_of(terminal: Terminal, path: str) -> int:
+    with pytest.raises(HTTPError) as refused:
+        await terminal.page(path)
+    with refused.value as response:
+        return int(response.code)
+
+
+@scheduler_scene(namespaces=["team-a"])
+async def test_a_scheduler_does_not_call_empty_what_it_does_not_know(site: Site, capsys: Capture) -> None:
+    terminal = Terminal(site, capsys)
+    site.run("r")
+    site.start()
+    await site.passes(1)
+    assert await status_of(terminal, "/queue?runs=-1") == 400
+    assert await status_of(terminal, "/queue?namespace=team-b") == 404
+    await site.end_host()
+    assert await status_of(terminal, "/queue") == 503
+    metrics = site.host.metrics.exposition().decode()
+    assert [name for name in ("pending_runs", "waiting_runs", "oldest_waiting") if name in metrics] == []
+
+
+def test_rights_in_one_namespace_are_enough_for_a_plan(here: Workstation, capsys: Capture) -> None:
+    here.allow("list", "runs pods", "team-a")
+    here.runtime_pod()
+    for name in "abc":
+        here.create("runs", "team-a", run_body(name))
+    assert main(["queue", "-o", "json"]) == 0
+    out, notes = capsys.readouterr()
+    groups = [(one["state"], one["reason"], one["runs"]) for one in json.loads(out)["groups"]]
+    assert groups == [("waiting", "InsufficientCapacity", ["c"]), ("queued", None, ["a", "b"])]
+    assert notes.startswith("the scheduler gave no queue: ")
+    assert "no scheduler may be deciding" in notes
+
+    assert main(["queue", "-A"]) == 2
+    (line,) = capsys.readouterr().err.splitlines()
+    assert "list runs" in line
+
+
+def test_a_watch_prints_changes_and_outlasts_failures(
+    here: Workstation, capsys: Capture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def interrupt() -> None:
+        raise KeyboardInterrupt
+
+    steps: list[Callable[[], None]] = [
+        lambda: here.create("runs", "team-a", run_body("a")),
+        lambda: None,
+        lambda: here.allow("get", "pods"),
+        lambda: None,
+        lambda: here.allow("list", "*"),
+        interrupt,
+    ]
+    monkeypatch.setattr(cluster_queue, "sleep", lambda _: steps.pop(0)())
+    assert main(["queue", "--live", "--watch", "-o", "yaml"]) == 130
+    out, notes = capsys.readouterr()
+    assert [document["tiers"]["now"] for document in yaml.safe_load_all(out)] == [0, 1, 1]
+    assert notes.count("trying again") == 1
