@@ -25,6 +25,11 @@ nav:
       - how-to/try-a-plugin-file.md
       - how-to/write-a-filter.md
       - how-to/write-a-scorer.md
+      - how-to/take-arguments.md
+      - how-to/use-targets.md
+      - how-to/order-the-queue.md
+      - how-to/port-from-kube-scheduler.md
+      - how-to/debug-a-plugin.md
       - how-to/keep-state.md
       - how-to/log-from-a-plugin.md
       - how-to/what-a-plugin-costs.md

@@ -4,10 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
+from concurrent.futures import Future
+from threading import Thread
+from typing import TypeVar
 
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.plugin_registry import LoadError, PluginFile, PluginRegistry
 from kruntimes_core.model.messages import InputError
+
+T = TypeVar("T")
 
 POLL_SECONDS = 0.2
 
@@ -67,7 +72,7 @@ class PluginFileWatcher:
     async def _reload(self, files: tuple[PluginFile, ...], use: Callable[[Profiles], None]) -> str | None:
         """Place Runs by these files from now on; or return why not."""
         try:
-            _, _, profiles = self.in_force = await asyncio.to_thread(self._built, files)
+            _, _, profiles = self.in_force = await _on_daemon_thread(lambda: self._built(files))
         except InputError as error:
             return f"{error.origin}: {error.cause}" if isinstance(error, LoadError) else str(error)
         use(profiles)
@@ -75,3 +80,18 @@ class PluginFileWatcher:
         self._files = files
         self._tell("reloaded " + ", ".join(f"{one.name} ({one.file} {one.version})" for one in saved), False)
         return None
+
+
+def _on_daemon_thread(action: Callable[[], T]) -> asyncio.Future[T]:
+    """Not `asyncio.to_thread`: Ctrl-C would wait for an import that hangs, or stands at a breakpoint."""
+    outcome: Future[T] = Future()
+    outcome.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            outcome.set_result(action())
+        except BaseException as error:  # noqa: BLE001 - raised again where it is awaited
+            outcome.set_exception(error)
+
+    Thread(target=run, name="kruntimes-reloading", daemon=True).start()
+    return asyncio.wrap_future(outcome)

@@ -65,6 +65,9 @@ class Display:
         """Show one. Raises: `BrokenPipeError` when the output has lost its reader."""
         raise NotImplementedError
 
+    def erase(self) -> None:
+        """Take what is redrawn off the terminal, until the next `show`."""
+
     def announce(self, line: str, failed: bool) -> None:
         """Say what became of a saved plugin."""
         click.echo(printable(line), file=self.notices)
@@ -124,10 +127,6 @@ class LivePicture(Display):
         console = Console(file=out, highlight=False)
         self._live = Live(console=console, auto_refresh=False, vertical_overflow="crop")
 
-    def __enter__(self) -> Self:
-        self._live.start()
-        return self
-
     def __exit__(self, *_: object) -> None:
         if not has_no_reader(self._out):
             self._live.stop()
@@ -141,7 +140,14 @@ class LivePicture(Display):
         wanted = (overview, notices, self._announced)
         if wanted != self._shown:
             self._shown = wanted
+            self._live.start()
             self._live.update(Picture(overview, notices, self._zone, self._announced), refresh=True)
+
+    def erase(self) -> None:
+        """See `Display`."""
+        self._shown = None
+        self._live.update("")
+        self._live.stop()
 
     def announce(self, line: str, failed: bool) -> None:
         """See `Display`. The line stays until the next one; notices of the former version go."""

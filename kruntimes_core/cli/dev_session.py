@@ -22,7 +22,14 @@ from kruntimes_core.cli.dev_reload import PluginFileWatcher
 from kruntimes_core.cli.dev_screen import Display, Lines, LivePicture, can_be_redrawn
 from kruntimes_core.cli.options import DurationRange
 from kruntimes_core.cli.output.documents import write_json
-from kruntimes_core.cli.output.screen import own_errors, own_output, print_note, standard_output, write_output
+from kruntimes_core.cli.output.screen import (
+    own_errors,
+    own_output,
+    own_terminal,
+    print_note,
+    standard_output,
+    write_output,
+)
 from kruntimes_core.cli.output.text import wrapped
 from kruntimes_core.cli.plugin_output import notes_to, plugin_output
 from kruntimes_core.cluster.clock import Clock, SystemClock
@@ -158,13 +165,20 @@ async def _show_until_done(
 ) -> None:
     """Let the cluster work and show it. Where the display loses its reader, the cluster stops, too."""
     running = asyncio.create_task(work, name="cluster")
+    terminal = own_terminal()
+
+    def show() -> None:
+        terminal.draw(lambda: display.show(observer.overview()), display.erase)
+        if terminal.lent:  # Runs that wait for a debugger have not stalled
+            cluster.counts.note_progress()
+
     try:
         with display:
             while not running.done():
-                display.show(observer.overview())
+                show()
                 await asyncio.wait({running}, timeout=display.seconds)
             if display.redraws:
-                display.show(observer.overview())
+                show()
     finally:
         cluster.stop()
         await running

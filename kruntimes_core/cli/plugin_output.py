@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import io
 import logging
+import os
 import sys
 import traceback
 from collections.abc import Callable, Iterator
@@ -16,7 +17,7 @@ from typing import Any, TextIO
 
 import click
 
-from kruntimes_core.cli.output.screen import OWN_ERRORS, OWN_OUTPUT, own_errors
+from kruntimes_core.cli.output.screen import OWN_ERRORS, OWN_OUTPUT, Terminal, own_errors, own_terminal
 from kruntimes_core.cli.output.text import printable
 from kruntimes_core.cli.plugin_owners import PluginOwners, function_of
 from kruntimes_core.cli.process_end import ProcessEnd
@@ -82,11 +83,29 @@ class PluginCommand(click.Command):
         ctx.meta[OWN_OUTPUT], ctx.meta[OWN_ERRORS] = sys.stdout, sys.stderr
         output = ctx.meta[_PLUGIN_OUTPUT] = PluginOutput(notes_to(sys.stderr))
         undo = output.install()
+        # An IDE has a hook of its own.
+        if sys.breakpointhook is sys.__breakpointhook__ and os.environ.get("PYTHONBREAKPOINT") != "0":
+            sys.breakpointhook = _breakpoint_hook(own_terminal())
+            undo.callback(setattr, sys, "breakpointhook", sys.__breakpointhook__)
         # Where the process ends with the command, threads of plugins may print until its last moment.
         if ctx.find_object(ProcessEnd) is None:
             ctx.call_on_close(undo.close)
         ctx.call_on_close(output.reset_streams)
         return super().invoke(ctx)
+
+
+def _breakpoint_hook(terminal: Terminal) -> Callable[..., None]:
+    breakpoints = None
+
+    def hook(*_: object, **__: object) -> None:
+        nonlocal breakpoints
+        # Only here: importing pdb takes as long as a small plan.
+        from kruntimes_core.cli.debugger import Breakpoints
+
+        breakpoints = breakpoints or Breakpoints(terminal)
+        breakpoints.stop(sys._getframe(1))
+
+    return hook
 
 
 def plugin_output() -> PluginOutput:

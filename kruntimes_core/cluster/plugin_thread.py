@@ -13,7 +13,7 @@ import traceback
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from queue import Empty, SimpleQueue
-from threading import Thread
+from threading import Thread, current_thread
 from types import CodeType, FrameType
 from typing import Any, NoReturn, TypeVar
 
@@ -34,6 +34,18 @@ Culprit = tuple[ActivePlugin, str]
 """A plugin and its hook that was called."""
 
 
+class _JobThread(Thread):
+    debugged = False
+    """Whether a debugger has stopped the job under way."""
+
+
+def lift_time_limit() -> None:
+    """Give the caller's job unlimited time: after a stop in a debugger, its limit may be nearly spent."""
+    thread = current_thread()
+    if isinstance(thread, _JobThread):
+        thread.debugged = True
+
+
 class PluginThread:
     """Executes one job after another until it is retired or an exception escapes.
 
@@ -49,7 +61,7 @@ class PluginThread:
         self._ended = ended
         self._jobs: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
         self._retired = False
-        self._thread = Thread(target=self._main, name=name, daemon=True)
+        self._thread = _JobThread(target=self._main, name=name, daemon=True)
         self._thread.start()
 
     def execute(self, job: Callable[[], None]) -> None:
@@ -75,7 +87,9 @@ class PluginThread:
 
     @property
     def in_debugger(self) -> bool:
-        """Whether the job is stopped in a debugger, on a terminal."""
+        """Whether the job is stopped in a debugger on a terminal, or has called `lift_time_limit`."""
+        if self._thread.debugged:
+            return True
         innermost = self.frame
         if innermost is None or sys.stdin is None or sys.stdin.closed or not sys.stdin.isatty():
             return False
@@ -93,6 +107,7 @@ class PluginThread:
 
     def _work(self) -> None:
         while not self._retired and (job := self._jobs.get()) is not None:
+            self._thread.debugged = False
             job()
             del job
 

@@ -90,6 +90,10 @@ class PluginWorker(Protocol):
         """Whether the worker takes work now."""
 
     @property
+    def in_debugger(self) -> bool:
+        """Whether a debugger holds the current call, so that a stop need not wait for it."""
+
+    @property
     def stuck(self) -> Mapping[str, int]:
         """Plugins with calls that do not return, and the number of these calls."""
 
@@ -154,6 +158,11 @@ class ThreadPluginWorker:
     def free(self) -> bool:
         """Whether the worker takes work now."""
         return self._call is None and not self._deferred.due
+
+    @property
+    def in_debugger(self) -> bool:
+        """See `PluginWorker`."""
+        return self._call is not None and self._call.thread.thread.in_debugger
 
     @property
     def stuck(self) -> Mapping[str, int]:
@@ -290,7 +299,7 @@ class ThreadPluginWorker:
         call, loop = self._call, asyncio.get_running_loop()
         if call is None:
             return
-        if call.thread.thread.in_debugger:
+        if self.in_debugger:
             call.limit(loop.call_later(self._limit, self._overdue))
             return
         call.interrupt()

@@ -6,7 +6,7 @@ import errno
 import os
 import select
 import sys
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from threading import Lock, Timer
 from typing import IO, TYPE_CHECKING, TextIO
@@ -122,6 +122,39 @@ def lost_its_reader(error: OSError, streams: Iterable[IO[str]]) -> bool:
     return error.errno in _CAN_MEAN_NO_READER and any(has_no_reader(stream) for stream in streams)
 
 
+class Terminal:
+    """Keeps what a command draws off the terminal while a debugger, on a plugin's thread, has it."""
+
+    def __init__(self) -> None:
+        self.lent = False
+        self._erase: Callable[[], None] = lambda: None
+        self._lock = Lock()
+
+    def draw(self, paint: Callable[[], None], erase: Callable[[], None]) -> None:
+        """Paint, unless the terminal is lent. erase: removes what was painted; may be called many times."""
+        with self._lock:
+            if not self.lent:
+                self._erase = erase
+                paint()
+
+    def lend(self) -> None:
+        """Erase what is drawn, and draw nothing until `take_back`."""
+        with self._lock:
+            self.lent = True
+            self._erase()
+
+    def take_back(self) -> None:
+        """Let the command draw again."""
+        self.lent = False
+
+
+def own_terminal() -> Terminal:
+    """The one of the command that is running."""
+    context = click.get_current_context(silent=True)
+    kept: dict[str, Terminal] = context.meta if context is not None else {}
+    return kept.setdefault("kruntimes.terminal", Terminal())
+
+
 def follow(counts: Iterable[int], description: str, total: int | None = None) -> None:
     """Exhaust `counts`, the running number of what is done; after a second, show a bar on a terminal.
 
@@ -133,7 +166,7 @@ def follow(counts: Iterable[int], description: str, total: int | None = None) ->
         return
     bar = LateBar(description, total)
     # A timer, because one step (the parsing of a large file) may take long by itself.
-    timer = Timer(_SECONDS_WITHOUT_BAR, bar.draw)
+    timer = Timer(_SECONDS_WITHOUT_BAR, own_terminal().draw, (bar.draw, bar.erase))
     timer.daemon = True
     timer.start()
     try:
@@ -181,6 +214,6 @@ class LateBar:
     def erase(self) -> None:
         """Take the bar away for good."""
         with self._lock:
-            self._erased = True
-            if self._drawn:
+            if self._drawn and not self._erased:
                 self._drawn.stop()
+            self._erased = True

@@ -99,7 +99,7 @@ class SchedulingLoop:
             if self._tick(now) or self._plan(now) or self._background_work():
                 await asyncio.sleep(0)  # the Lease is renewed meanwhile, and a stop has a limit
                 continue
-            if self._plugin_worker.free:
+            if self._plugin_worker.free or self._plugin_worker.in_debugger:
                 return
             await self._rest(now)
 

@@ -59,6 +59,10 @@ class RunCounts:
         """Since the beginning."""
         return (self._clock.now().ticks - self.began) / SECOND
 
+    def note_progress(self) -> None:
+        """Count `stalled_seconds` from now."""
+        self._moved = self._clock.now().ticks
+
     def stalled_seconds(self) -> float:
         """For how long no Run has moved and all that have not ended wait; 0 while one is on a Pod."""
         if self.alive[Phase.PENDING] != self.unfinished:
@@ -83,7 +87,7 @@ class RunCounts:
         was, now = _phase(before), _phase(after)
         if was == now:
             return
-        self._moved = self._clock.now().ticks
+        self.note_progress()
         if was is None:
             self.created += 1
         elif was not in TERMINAL_PHASES:

@@ -96,6 +96,7 @@ class InlinePlanner:
     """Executes work in the call that brings it: no thread lives in virtual time."""
 
     free = True
+    in_debugger = False
     worked_at = 0.0
 
     def __init__(self) -> None:

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from engine_scenes import executed, planning, work_of
 
-from kruntimes_core.cluster.plugin_thread import AttendedCalls
+from kruntimes_core.cluster.plugin_thread import AttendedCalls, lift_time_limit
 from kruntimes_core.cluster.plugin_worker import ThreadPluginWorker
 from kruntimes_core.framework.plugin_registry import HangingPluginError
 from kruntimes_core.framework.profile import CurrentCall
@@ -92,3 +92,18 @@ def test_a_process_without_standard_input_has_no_debugger(monkeypatch: pytest.Mo
 
     with pytest.raises(HangingPluginError, match="Slow"):
         AttendedCalls(current, limit_seconds=LIMIT).call(build)
+
+
+def test_a_lifted_limit_lasts_for_one_job() -> None:
+    current = CurrentCall()
+
+    def build(debugged: bool) -> None:
+        if debugged:
+            lift_time_limit()
+        with current.load("Slow", "acme 1.0", "constructor"):
+            time.sleep(20 * LIMIT)
+
+    calls = AttendedCalls(current, limit_seconds=LIMIT)
+    calls.call(lambda: build(True))
+    with pytest.raises(HangingPluginError, match="Slow"):
+        calls.call(lambda: build(False))
