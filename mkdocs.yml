@@ -6,6 +6,17 @@ validation:
     anchors: warn
     absolute_links: warn
     unrecognized_links: warn
+# Draws the mermaid blocks, in the reader's browser.
+extra_javascript:
+  - https://cdn.jsdelivr.net/npm/mermaid@11.17.2/dist/mermaid.min.js
+markdown_extensions:
+  - pymdownx.highlight:
+      use_pygments: false
+  - pymdownx.superfences:
+      custom_fences:
+        - name: mermaid
+          class: mermaid
+          format: !!python/name:pymdownx.superfences.fence_div_format
 not_in_nav: |
   /examples/
 nav:
@@ -36,7 +47,10 @@ nav:
       - how-to/measure.md
       - how-to/size-an-installation.md
       - how-to/package-and-test.md
+      - how-to/publish-a-plugin.md
+      - how-to/upgrade.md
       - how-to/run-the-tests-on-a-real-api-server.md
+  - troubleshooting.md
   - Runbooks:
       - runbooks/nobody-decides.md
       - runbooks/two-decide.md
@@ -76,6 +90,9 @@ nav:
       - reference/chart.md
       - reference/rights.md
       - reference/cluster-access.md
+      - reference/objects.md
+      - reference/compatibility.md
+      - reference/glossary.md
   - Explanation:
       - explanation/ideas.md
       - explanation/cycle.md

@@ -3,6 +3,7 @@
 import ast
 import inspect
 import re
+import tomllib
 from dataclasses import fields
 from enum import EnumType
 
@@ -10,11 +11,12 @@ import pytest
 import yaml
 
 import kruntimes_core
-from kruntimes_core.framework.configuration import SUPPLIED, build_profiles, load_configuration
+from kruntimes_core.framework.configuration import SUPPLIED, Configuration, build_profiles, load_configuration
 from kruntimes_core.framework.hookspecs import SchedulerHooks, argument_names, hook_names
 from kruntimes_core.framework.plugin_registry import HOST_API, PluginRegistry
 from kruntimes_core.framework.plugin_registry import checks as declared
-from tests.docs.pages import first_column, page, rows
+from kruntimes_core.testing import run_object
+from tests.docs.pages import ROOT, first_column, page, rows
 
 HOOKS = page("docs/reference/hooks.md")
 NAMES = page("docs/reference/names.md")
@@ -113,6 +115,18 @@ def test_the_defaults_of_attributes_are_those_of_a_plugin_that_says_nothing() ->
 def test_the_host_api_is_the_one_that_is_named() -> None:
     (row,) = [row for row in rows(ATTRIBUTES.text) if row[0] == "host_api"]
     assert row[3].endswith(f"this host has {HOST_API}")
+
+
+def test_the_versions_of_this_release() -> None:
+    assert [row[1] for row in rows(page("docs/reference/compatibility.md").section("This release"))] == [
+        kruntimes_core.__version__,
+        HOST_API,
+        tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["requires-python"],
+        yaml.safe_load((ROOT / "deploy/chart/Chart.yaml").read_text())["kubeVersion"],
+        *re.findall(r"k8s.io/kubernetes (v\S+)", (ROOT / "tests/cluster/go.mod").read_text()),
+        run_object("a")["apiVersion"],
+        Configuration().api_version,
+    ]
 
 
 def test_the_supplied_plugins_stand_in_their_order() -> None:
