@@ -76,6 +76,8 @@ nav:
           - reference/cli/plugins.md
           - reference/cli/queue.md
           - reference/cli/scheduler.md
+          - reference/cli/why.md
+      - reference/answer-document.md
       - reference/plan-document.md
       - reference/bench-document.md
       - reference/configuration.md

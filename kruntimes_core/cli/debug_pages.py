@@ -12,6 +12,7 @@ from kruntimes_core.cli.output.documents import write_json
 from kruntimes_core.cli.output.screen import Screen, print_lines, standard_output
 from kruntimes_core.cli.output.table import table
 from kruntimes_core.cli.output.text import printable
+from kruntimes_core.cli.question_options import QuestionOptions
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.dry_run.comparer import DryRunComparer
 from kruntimes_core.cluster.dry_run.report import report_document
@@ -52,6 +53,7 @@ def debug_pages(host: Scheduler, clock: Clock, in_force: InForce) -> dict[str, P
     """The debug pages by path, for `kruntimes scheduler` and `kruntimes dev`."""
     pages: dict[str, Page] = {
         "/queue": queue_page(host, clock),
+        "/answer": answer_page(host),
         **decider_pages(in_force),
     }
     if host.comparer is not None:
@@ -72,6 +74,25 @@ def queue_page(host: Scheduler, clock: Clock) -> Page:
         if groups is None:
             raise PageError(503, "this scheduler does not decide now: ask the leader")
         return await asyncio.to_thread(lambda: json_page(queue_document(groups, now)))
+
+    return page
+
+
+def answer_page(host: Scheduler) -> Page:
+    """The answer document for the Run `?namespace=&run=`, with the options of `kruntimes why`."""
+
+    async def page(query: Mapping[str, str]) -> tuple[str, str]:
+        namespace, name = query.get("namespace"), query.get("run")
+        if not namespace or not name:
+            raise PageError(400, "name a Run: /answer?namespace=NAME&run=NAME")
+        if not host.deciding:
+            raise PageError(503, "the scheduler that was asked does not decide now: it starts, or stands by")
+        answer = await host.answers.answer(namespace, name, QuestionOptions.of_query(query).parsed())
+        if answer is None:
+            raise PageError(
+                404, f"the scheduler knows no Run {quoted(name)} in the namespace {quoted(namespace)}"
+            )
+        return await asyncio.to_thread(json_page, answer)
 
     return page
 

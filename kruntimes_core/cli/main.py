@@ -40,6 +40,7 @@ _TLS_KEYS = "SSLKEYLOGFILE"
         "plugins": "kruntimes_core.cli.plugins:plugins",
         "queue": "kruntimes_core.cli.queue:queue",
         "scheduler": "kruntimes_core.cli.scheduler.command:scheduler",
+        "why": "kruntimes_core.cli.why:why",
     },
     context_settings={"help_option_names": ["-h", "--help"]},
 )

@@ -6,6 +6,7 @@ import gc
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
 from shlex import quote
@@ -25,36 +26,25 @@ from kruntimes_core.cli.options import (
 )
 from kruntimes_core.cli.output.screen import follow, note_waiting, print_note, print_notes, standard_output
 from kruntimes_core.cli.plugin_output import PluginCommand
+from kruntimes_core.cli.question_options import QuestionOptions, question_options, run_reference
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.times import parse_time
 
 if TYPE_CHECKING:
     from kruntimes_core.cluster.plugin_thread import AttendedCalls
+    from kruntimes_core.engine.answers import AnswerDocument, AnswerOptions, WhatIf
     from kruntimes_core.framework.plugin_registry import PluginFile
     from kruntimes_core.lab.offline_plan.manifest_reader import Reader, Reading
     from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
 
 _NO = frozenset({"Waiting", "Failed"})
 _SHOWN_NAMESPACES = 10
+_Named = Sequence[tuple[str | None, str]]
+"""Runs by namespace, if one is given, and name."""
 
 
-class FilesByOption(PluginCommand):
-    """A command whose files are named by `-f` alone, as kubectl's are: it reminds those who forget it."""
-
-    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Read the options. Raises: `click.UsageError` for a file without one."""
-        given = list(args)
-        try:
-            return super().parse_args(ctx, args)
-        except click.UsageError as error:
-            _, unexpected, _ = self.make_parser(ctx).parse_args(given)
-            if not unexpected:
-                raise
-            problem = f"unexpected argument {unexpected[0]!r}: did you mean -f {quote(unexpected[0])}?"
-            raise click.UsageError(problem, ctx) from error
-
-
-@click.command(cls=FilesByOption, options_metavar="-f FILE [OPTIONS]")
+@click.command(cls=PluginCommand, options_metavar="-f FILE [OPTIONS]")
+@click.argument("runs", nargs=-1, metavar="[--explain RUN...]")
 @click.option(
     "-f",
     "--filename",
@@ -94,9 +84,10 @@ class FilesByOption(PluginCommand):
 @click.option(
     "--explain",
     is_flag=True,
-    help="Say why each Pod was chosen or not; Pods of which the same is said share a line.",
+    help="Say why each Pod was chosen or not; Pods of which the same is said share a line."
+    " With names of Runs: the whole answer for these alone, as kruntimes why gives it.",
 )
-@click.option("--all-pods", is_flag=True, help="With --explain: a line for each Pod.")
+@question_options
 @CONFIG
 @PLUGIN
 @output_option(
@@ -113,7 +104,8 @@ def plan(
     all_namespaces: bool,
     now: str | None,
     explain: bool,
-    all_pods: bool,
+    runs: tuple[str, ...],
+    question: QuestionOptions,
     config: str | None,
     plugin_files: tuple[PluginFile, ...],
     form: str,
@@ -123,27 +115,39 @@ def plan(
     FILE is what "kubectl get runs,pods,persistentworkspaces -A -o yaml" prints. With --live the command
     lists these objects itself. It never writes to a cluster.
 
+    --if changes the Runs that --explain names, or else every Pending Run.
+
     Exit codes: 0 every pending Run got an answer, 1 a Run waits or fails, 2 bad input or a broken plugin.
     """
+    if runs and not (explain and (filenames or live)):
+        raise click.UsageError(f"unexpected argument {runs[0]!r}: did you mean -f {quote(runs[0])}?")
     _check_source(filenames, live, cluster)
     if all_namespaces and namespace is not None:
         raise click.UsageError("-n and -A exclude each other: choose one")
     if explain and form == "name":
         raise click.UsageError("--explain does not work with -o name: leave one of them out")
-    if all_pods and not explain:
+    if question.pod and not runs:
+        raise click.UsageError("--pod is about one Run: give --explain RUN too")
+    if question.all_pods and not explain:
         raise click.UsageError("--all-pods says how to explain: give --explain too")
     # Only here, as below: help needs neither YAML nor the engine.
     from kruntimes_core.cli import plan_output
 
+    options = question.parsed()
+    named = [run_reference(run, namespace) for run in dict.fromkeys(runs)]
     with _without_garbage_collection():
         read = partial(_read_live, cluster, all_namespaces) if live else partial(_read, filenames)
-        reading, planner, calls = _planned(read, namespace, now, config, plugin_files)
+        reading, planner, calls = _planned(read, namespace, now, config, plugin_files, options.what_if, named)
         decisions = list(planner.decision_documents(explain=False))
     states = planner.pod_states
     stale = list(plan_output.stale(states))
     outage = states is not None and states.outage
     print_notes(stale if outage else ())
     print_notes(() if live else plan_output.absent(reading.world, namespace))
+    if named:
+        answers = calls.call(lambda: _answers(planner, reading.world, named, options, live))
+        plan_output.show_answers(planner.head(), answers, standard_output(), form, question)
+        return _exit(answers, print_notes(plan_output.broken_plugins(planner.plugin_errors)))
     print_notes(plan_output.skipped(reading.skipped))
     plan_output.show(
         planner.head(),
@@ -153,7 +157,7 @@ def plan(
         form=form,
         namespace=namespace,
         all_namespaces=all_namespaces,
-        all_pods=all_pods,
+        all_pods=question.all_pods,
     )
     print_notes(() if outage else stale)
     print_notes(plan_output.guessed_usage(reading.unreadable, namespace))
@@ -162,6 +166,20 @@ def plan(
     if form in ("table", "wide"):
         print_note(plan_output.summary(decisions, namespace))
         print_notes(plan_output.what_waits(decisions, states))
+    return _exit(decisions, bad)
+
+
+def _answers(
+    planner: Planner, world: PlanInput, named: _Named, options: AnswerOptions, live: bool
+) -> list[AnswerDocument]:
+    """The answers for the named Runs. The plan was made with the what-if, so they do not apply it again."""
+    from kruntimes_core.engine.answers import BasisSource, WhatIf
+
+    source, plain = BasisSource.LIVE if live else BasisSource.FILE, replace(options, what_if=WhatIf())
+    return [planner.answer(world.find(*run), plain, source, options.what_if) for run in named]
+
+
+def _exit(decisions: Sequence[AnswerDocument], bad: int) -> Exit:
     if bad:
         return Exit.BAD_INPUT
     return Exit.ANSWER_IS_NO if any(made["outcome"] in _NO for made in decisions) else Exit.DONE
@@ -182,6 +200,8 @@ def _planned(
     now: str | None,
     config: str | None,
     plugin_files: Sequence[PluginFile],
+    what_if: WhatIf,
+    named: _Named,
 ) -> tuple[Reading, Planner, AttendedCalls | UnlimitedCalls]:
     """What was read, the planner that has planned it, and how its plugins are called.
 
@@ -191,6 +211,7 @@ def _planned(
     from kruntimes_core.engine.engine import Settings
     from kruntimes_core.framework.configuration import build_profiles, configuration_from
     from kruntimes_core.framework.plugin_registry import PluginRegistry
+    from kruntimes_core.lab.offline_plan.changed_input import changed_objects, changed_profiles
     from kruntimes_core.lab.offline_plan.planner import Planner
 
     given = _given_time(now)
@@ -205,7 +226,13 @@ def _planned(
     at = given or _observed_time(reading.world, pending, limit)
     if pending and given is None:
         print_notes(plan_output.outlived(reading.world.time, limit))
-    planner = Planner(reading.world, profiles, configuration, at, namespace, registry.current)
+    world, runs = reading.world, [reading.world.find(*run) for run in named]
+    if what_if.changes:
+        what_if.check(
+            profiles.all, {seen.pod.name for seen in world.pods if namespace in (None, seen.pod.namespace)}
+        )
+        world, profiles = changed_objects(world, what_if, runs, at), changed_profiles(profiles, what_if)
+    planner = Planner(world, profiles, configuration, at, namespace, registry.current)
     follow(calls.values(planner.decisions()), "planning", pending)
     return reading, planner, calls
 

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
-from fractions import Fraction
 from typing import Any
 
+from kruntimes_core.cli.answer_output import OUTCOME_COLOURS, answer_lines, candidate_table
 from kruntimes_core.cli.output.documents import stream_json, stream_yaml
 from kruntimes_core.cli.output.screen import Screen, print_lines
 from kruntimes_core.cli.output.table import table
 from kruntimes_core.cli.output.text import printable
+from kruntimes_core.cli.question_options import QuestionOptions
+from kruntimes_core.engine.answers import alike, group_of
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, PodStates
@@ -24,30 +25,15 @@ from kruntimes_core.model.pod import Unavailability
 
 DecisionDocument = Mapping[str, Any]
 """A decision of the plan document."""
-_Candidate = Mapping[str, Any]
 
 # The kind of the decided Runs as kubectl names it.
 _RESOURCE = "run.kruntimes.io"
-_OUTCOMES = {
-    "Scheduled": "green",
-    "Waiting": "yellow",
-    "Backoff": "yellow",
-    "Failed": "red",
-    "Cancelled": "bright_black",
-    "Ignored": "bright_black",
-}
 _COLUMNS = ("run", "runtime", "outcome", "pod", "reason")
 _WIDE_COLUMNS = ("until", "never", "uid")
 _CAUSE_HEADINGS = ("NAMESPACE", "RUNTIME", "REASON", "NEVER", "RUNS")
 _SHOWN_CAUSES = 20
 _AVAILABLE = "Available"
-_CANDIDATE_HEADINGS = ("POD", "VERDICT", "TOTAL", "WHY")
-_COLOURS = {"OUTCOME": _OUTCOMES, "VERDICT": {"chosen": "green", "rejected": "red"}}
 _INDENT = "  "
-# Who rejected a Pod where no plugin did: the host's own check of free capacity.
-_HOST = "host"
-# A figure in a detail. Bounded: a plugin may write any text.
-_NUMBER = re.compile(r"[0-9]{1,40}(?:\.[0-9]{1,40})?")
 _INVALID_RESOURCES = "InvalidResources"
 
 
@@ -82,6 +68,22 @@ def show(
         print_lines(_explanation(explained or (), screen, all_pods=all_pods), screen)
 
 
+def show_answers(
+    head: Mapping[str, Any],
+    answers: Sequence[DecisionDocument],
+    screen: Screen,
+    form: str,
+    asked: QuestionOptions,
+) -> None:
+    """Write the whole answers for some Runs. In a document they are the decisions, whose fields they have."""
+    if form in ("json", "yaml"):
+        show(head, answers, None, screen, form=form)
+        return
+    for place, answer in enumerate(answers):
+        print_lines(["", "---", ""] if place else [], screen)
+        print_lines(answer_lines(answer, screen, asked), screen)
+
+
 def _name(decision: DecisionDocument, namespace: str | None) -> str:
     """A Run as arguments of kubectl, for `xargs -L 1 kubectl get`."""
     name = f"{_RESOURCE}/{decision['run']}"
@@ -97,7 +99,7 @@ def _table(
     several = namespaces or len({decision["namespace"] for decision in decisions}) > 1
     keys = (*(["namespace"] if several else []), *_COLUMNS, *(_WIDE_COLUMNS if wide else ()), "message")
     rows = ([_value(decision[key]) for key in keys] for decision in decisions)
-    yield from table([key.upper() for key in keys], rows, screen, colours=_COLOURS)
+    yield from table([key.upper() for key in keys], rows, screen, colours={"OUTCOME": OUTCOME_COLOURS})
 
 
 def _value(value: object) -> object:
@@ -115,9 +117,8 @@ def _explanation(decisions: Iterable[DecisionDocument], screen: Screen, *, all_p
         yield _heading(decision)
         candidates = decision["candidates"]
         if candidates:
-            groups = [[candidate] for candidate in candidates] if all_pods else _alike(candidates)
-            rows = [_row(group, len(candidates)) for group in groups]
-            yield from table(_CANDIDATE_HEADINGS, rows, screen, _INDENT, whole=True, colours=_COLOURS)
+            groups = [[candidate] for candidate in candidates] if all_pods else alike(candidates)
+            yield from candidate_table(map(group_of, groups), len(candidates), screen)
         else:
             yield f"{_INDENT}no candidates"
 
@@ -127,44 +128,6 @@ def _heading(decision: DecisionDocument) -> str:
     outcome, reason = decision["outcome"], decision["reason"]
     more = f" on {decision['pod']}" if decision["pod"] else f", {reason}" if reason != outcome else ""
     return printable(f"{run}: {outcome}{more}")
-
-
-def _alike(candidates: Iterable[_Candidate]) -> list[list[_Candidate]]:
-    """Pods of which the same was said. Rejections are the same when they differ in figures alone."""
-    groups: dict[object, list[_Candidate]] = {}
-    for candidate in candidates:
-        said = candidate["plugin"], candidate["reason"], tuple(_NUMBER.split(candidate["detail"] or ""))
-        key = said if candidate["reason"] else (candidate["verdict"], candidate["total"], _why([candidate]))
-        groups.setdefault(key, []).append(candidate)
-    return list(groups.values())
-
-
-def _row(group: Sequence[_Candidate], all_of_them: int) -> tuple[object, ...]:
-    """The line of one Pod, or of several, as in `12 of 15`."""
-    first = group[0]
-    pods = first["pod"] if len(group) == 1 else f"{len(group)} of {all_of_them}"
-    return pods, first["verdict"], first["total"], _why(group)
-
-
-def _why(group: Sequence[_Candidate]) -> str:
-    first = group[0]
-    if not first["reason"]:
-        return "; ".join(_score(plugin, score) for plugin, score in (first["scores"] or {}).items())
-    detail = _with_ranges([candidate["detail"] for candidate in group]) if first["detail"] else ""
-    return f"{first['plugin'] or _HOST}: {first['reason']}" + (f" ({detail})" if detail else "")
-
-
-def _with_ranges(details: Sequence[str]) -> str:
-    """Details that differ in their figures alone as one: `least..most` for a figure that differs."""
-    figures = zip(*(_NUMBER.findall(detail) for detail in details), strict=True)
-    ranges = (sorted(set(each), key=Fraction) for each in figures)
-    return _NUMBER.sub(lambda _: "..".join(dict.fromkeys((each := next(ranges))[:1] + each[-1:])), details[0])
-
-
-def _score(plugin: str, score: Mapping[str, Any]) -> str:
-    """`plugin normalized*weight (raw)`, without the raw score where it is the same."""
-    normalized, raw = str(score["normalized"]), score["raw"]
-    return f"{plugin} {normalized}*{score['weight']}" + (f" ({raw})" if raw != normalized else "")
 
 
 # Standard error
@@ -246,7 +209,7 @@ def summary(decisions: Sequence[DecisionDocument], namespace: str | None) -> str
     if not decisions:
         return f"no pending Runs in the namespace {namespace}" if namespace else "no pending Runs"
     outcomes = Counter(decision["outcome"] for decision in decisions)
-    order = [*_OUTCOMES, *sorted(outcomes.keys() - _OUTCOMES.keys())]
+    order = [*OUTCOME_COLOURS, *sorted(outcomes.keys() - OUTCOME_COLOURS.keys())]
     listed = ", ".join(f"{outcomes[outcome]} {outcome}" for outcome in order if outcome in outcomes)
     return f"{counted(len(decisions), 'Run')}: {listed}"
 

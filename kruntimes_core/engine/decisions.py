@@ -46,6 +46,8 @@ class Tier(StrEnum):
 HOST = "host"
 """Stands in the place of a plugin's name where the host gives the reason."""
 PLUGIN_ERROR = "PluginError"
+# The host's own reason when its capacity check rejects a chosen Pod.
+INSUFFICIENT_CAPACITY = "InsufficientCapacity"
 
 
 class Cause(NamedTuple):
@@ -73,14 +75,14 @@ WRITE_FAILED = Cause(Tier.ERROR, HOST, "FailedUpdateStatus", "what was decided c
 
 
 @dataclass(frozen=True, slots=True)
-class ReserveRejection:
-    """A reservation that was refused: by the host (plugin None) or by a plugin's `reserve`."""
+class PodRejection:
+    """A Pod's rejection by a plugin, or by the host's own check of room (plugin None)."""
 
     plugin: str | None
     reject: Reject
 
 
-NONE_TURNED_DOWN: FrozenMap[str, ReserveRejection] = FrozenMap()
+NONE_TURNED_DOWN: FrozenMap[str, PodRejection] = FrozenMap()
 """One for all: nearly no Run is ever turned down."""
 
 
@@ -101,7 +103,7 @@ class Decision:
     until: datetime | None = None
     profile: Profile | None = None
     snapshot: Snapshot | None = None
-    turned_down: Mapping[str, ReserveRejection] = NONE_TURNED_DOWN
+    turned_down: Mapping[str, PodRejection] = NONE_TURNED_DOWN
     """Pods that refused the reservation in this cycle, by name."""
     verdicts: Mapping[str, Verdict] | None = None
     """Where a plugin is stateful: its answers, which cannot be had again."""
@@ -261,28 +263,20 @@ def candidates_document(decision: Decision, runner_of: Callable[[Profile], Runne
             return []
     verdicts = decision.verdicts if decision.verdicts is not None else verdicts
     chosen = decision.pod.name if decision.pod is not None else None
+    filters = profile.implementing("filter")
+    filtered = {pod: PodRejection(filters[no[0]].name, no[1]) for pod, no in verdicts.items() if no}
+    rejected = {**decision.turned_down, **filtered}
     return [
-        _candidate(name, chosen, verdicts[name], scored.get(name), decision, profile)
-        for name in sorted(verdicts)
+        candidate_document(pod, chosen, rejected.get(pod), scored.get(pod), profile)
+        for pod in sorted(verdicts)
     ]
 
 
-def _candidate(
-    name: str,
-    chosen: str | None,
-    verdict: Verdict,
-    scored: PodScores | None,
-    decision: Decision,
-    profile: Profile,
+def candidate_document(
+    name: str, chosen: str | None, rejection: PodRejection | None, scored: PodScores | None, profile: Profile
 ) -> dict[str, Any]:
-    plugin: str | None = None
-    reject = None
-    if verdict is not None:
-        place, reject = verdict
-        plugin = profile.implementing("filter")[place].name
-    elif name in decision.turned_down:
-        refused = decision.turned_down[name]
-        plugin, reject = refused.plugin, refused.reject
+    """One Pod. chosen: the name of the Pod that the Run got. profile: whose scorers gave `scored`."""
+    plugin, reject = (rejection.plugin, rejection.reject) if rejection is not None else (None, None)
     word = "rejected" if reject is not None else "chosen" if name == chosen else "feasible"
     return {
         "pod": name,

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from kruntimes_core.engine import events
+from kruntimes_core.engine.answers import Questions
 from kruntimes_core.engine.api_calls import (
     CallPriority,
     CallQueue,
@@ -73,7 +74,7 @@ class Settings:
 class Engine:
     """Places Pending Runs on Runtime Pods. Called by one thread at a time; most calls pass the time, `now`.
 
-    A driver may read `cache`, `pending`, `journal` and `counters` between its calls.
+    A driver may read `cache`, `pending`, `questions`, `journal` and `counters` between its calls.
     """
 
     def __init__(self, profiles: Profiles, settings: Settings, now: Now) -> None:
@@ -89,6 +90,7 @@ class Engine:
         self._queue = queue = SchedulingQueue(current, backoff, clock, timers, counters)
         self.cache = cache = Cache(queue.unschedulable, settings.heartbeat_staleness)
         self.pending = PendingRuns(queue.index, cache)
+        self.questions = Questions(runs, cache, journal, current, self.pending)
         self._assumed = assumed = AssumedRuns(cache)
         self._calls = calls = CallQueue(runs, timers)
 

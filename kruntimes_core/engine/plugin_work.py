@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, TypeVar
 
-from kruntimes_core.engine.decisions import NONE_TURNED_DOWN, Decision, ReserveRejection
+from kruntimes_core.engine.decisions import NONE_TURNED_DOWN, Decision, PodRejection
 from kruntimes_core.engine.runs import Assumption, RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue import EquivalenceClass, check_key
 from kruntimes_core.framework.hookspecs import Reject
@@ -102,7 +102,7 @@ class Cycle:
     """The class whose first Run this is, if it was taken from one."""
     before: PreFilterState | None = None
     """What the prefilters made of a Run that waits, when it was planned last."""
-    turned_down: Mapping[str, ReserveRejection] = NONE_TURNED_DOWN
+    turned_down: Mapping[str, PodRejection] = NONE_TURNED_DOWN
     """Pods that refused the reservation in this cycle, by name."""
     steps: Generator[PlanWork | CheckWork | ReserveWork, Any, None] | None = None
     """How the cycle goes on with the result of its last work; None until it has begun."""
@@ -131,7 +131,7 @@ class Cycle:
 
     def turn_down(self, plugin: str | None, rejects: Mapping[str, Reject]) -> None:
         """Leave these Pods out from here on. plugin: the one that rejects the reservation; None: the host."""
-        refused = {pod: ReserveRejection(plugin, reject) for pod, reject in rejects.items()}
+        refused = {pod: PodRejection(plugin, reject) for pod, reject in rejects.items()}
         self.turned_down = {**self.turned_down, **refused}
 
     def decision(self, **what: Any) -> Decision:
@@ -377,8 +377,21 @@ def _evaluate(profile: Profile, given: EvaluationInput) -> Evaluation:
     )
 
 
-PluginWork = Work | EvaluateWork
-"""What runs the code of plugins: a step of a cycle, or an evaluation."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AnswerWork:
+    """Work for a driver: the next slice of an answer (`engine.answers`). It changes nothing in an engine."""
+
+    profile: Profile
+    advance: Callable[[Profile], object]
+    """Called with the worker's instances of the profile's plugins."""
+
+    def execute(self, runners: Runners) -> object:
+        """What `advance` returns, or `PluginFailure`."""
+        return _or_failure(lambda: self.advance(runners.of(self.profile).profile))
+
+
+PluginWork = Work | EvaluateWork | AnswerWork
+"""What runs the code of plugins: a step of a cycle, an evaluation, or a slice of an answer."""
 
 
 def profile_of(work: PluginWork) -> Profile:

@@ -80,14 +80,14 @@ def needs_text(run: Run) -> str:
     needs = [
         f"{name}={amount}" for name, amount in sorted(run.request.items()) if (name, amount) != ("runs", 1)
     ]
-    needs += [f"with {_selector_text(term.selector)}" for term in run.affinity.required]
-    needs += [f"not with {_selector_text(term.selector)}" for term in run.affinity.required_anti]
+    needs += [f"with {selector_text(term.selector)}" for term in run.affinity.required]
+    needs += [f"not with {selector_text(term.selector)}" for term in run.affinity.required_anti]
     if run.workspace is not None:
         needs.append(f"workspace {run.workspace}")
     return ", ".join(needs) or "runs=1"
 
 
-def _selector_text(selector: LabelSelector) -> str:
+def selector_text(selector: LabelSelector) -> str:
     """A selector as `kubectl --selector` takes it."""
     if len(selector) > _LONGEST_SELECTOR:
         return f"<a selector of {len(selector)} bytes>"

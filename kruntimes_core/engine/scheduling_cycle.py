@@ -17,7 +17,7 @@ from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.counters import ConflictStage, Counters
 from kruntimes_core.engine.current_profiles import CurrentProfiles
-from kruntimes_core.engine.decisions import Journal, Outcome
+from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY, Journal, Outcome
 from kruntimes_core.engine.failure_handling import FailureHandler
 from kruntimes_core.engine.plugin_work import CheckWork, Cycle, PlanWork, ReserveAnswer, ReserveWork
 from kruntimes_core.engine.reserve import AssumedRuns
@@ -36,9 +36,6 @@ from kruntimes_core.model.pod import RuntimePod, shortage
 from kruntimes_core.model.run import Phase
 from kruntimes_core.model.snapshot import named_workspace
 from kruntimes_core.model.status_patches import is_waiting_text
-
-# The host's own reason when its capacity check rejects a chosen Pod.
-INSUFFICIENT_CAPACITY = "InsufficientCapacity"
 
 CycleWork = PlanWork | CheckWork | ReserveWork
 Steps = Generator[CycleWork, Any, None]

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 
 _LONGEST_QUOTE = 120  # a message quotes up to four pieces, and no more than 512 characters in all
+_COMPARED_NAMES = 200
 _LONGEST_NUMBER = 128  # in bits
 
 
@@ -69,6 +70,12 @@ def did_you_mean(word: str, known: Iterable[str]) -> str:
     if similar:
         return f": did you mean {plain[similar[0]]}?"
     return f": known are {', '.join(names)}" if names else ""
+
+
+def object_hint(name: str, known: Collection[str]) -> str:
+    """Like `did_you_mean`, for objects of a cluster: these may be too many to list, or to compare."""
+    hint = did_you_mean(name, known) if len(known) <= _COMPARED_NAMES else ""
+    return hint if 0 < len(hint) <= _LONGEST_QUOTE else ": check the name and the namespace"
 
 
 def _plain(name: str) -> str:

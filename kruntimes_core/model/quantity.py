@@ -101,6 +101,14 @@ def capacity_amount(value: object) -> int | Fraction | None:
     return min(amount, MAX_AMOUNT) if amount > 0 else None
 
 
+def format_amount(amount: int) -> str:
+    """An amount as a quantity, exactly: with the largest binary suffix from `Mi` on that keeps it whole."""
+    for suffix, bits in reversed(_BINARY.items()):
+        if amount and bits >= _BINARY["Mi"] and amount % (1 << bits) == 0:
+            return f"{amount >> bits}{suffix}"
+    return str(amount)
+
+
 def _read_text(text: str) -> int | Fraction:
     match = _GRAMMAR.fullmatch(text) if len(text) <= _MAX_LENGTH else None
     if match is None:

@@ -59,6 +59,8 @@ class Phase(StrEnum):
 
 ACTIVE_PHASES = frozenset({Phase.SCHEDULED, Phase.RUNNING, Phase.READY})
 TERMINAL_PHASES = frozenset({Phase.SUCCEEDED, Phase.FAILED, Phase.TIMEOUT, Phase.CANCELLED})
+DISCARDED_AFFINITY = Affinity()
+"""By its identity, an affinity that is not kept (see `RunObservation.without_affinity`)."""
 
 
 class Request(FrozenMap[str, int]):
@@ -196,7 +198,7 @@ class RunObservation:
 
         The next version of the Run is decoded completely, so the affinity comes back.
         """
-        return replace(self, run=replace(self.run, affinity=Affinity()), generation=None)
+        return replace(self, run=replace(self.run, affinity=DISCARDED_AFFINITY), generation=None)
 
     @property
     def active(self) -> bool:

@@ -59,6 +59,12 @@ class Pods(Mapping[str, RuntimePod]):
         changed.mark = ChangeMark(log, length + 1)
         return changed
 
+    def detached(self) -> Pods:
+        """The same Pods with a log of their own, so that changes to them reach no reader of this log."""
+        copy = Pods.__new__(Pods)
+        copy._by_name, copy.mark = self._by_name, ChangeMark([], 0)
+        return copy
+
     def changed_since(self, mark: ChangeMark) -> list[str] | None:
         """The names of the Pods that changed after `mark`; None if the log does not go back to `mark`."""
         log, length = self.mark

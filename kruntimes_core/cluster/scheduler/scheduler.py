@@ -23,6 +23,7 @@ from kruntimes_core.cluster.observability.log import Level, Log, PluginErrorLog,
 from kruntimes_core.cluster.observability.metrics import Metrics
 from kruntimes_core.cluster.permissions import MissingPermissions, PermissionTransport
 from kruntimes_core.cluster.plugin_worker import PluginWorker
+from kruntimes_core.cluster.scheduler.answer_requests import AnswerRequests
 from kruntimes_core.cluster.scheduler.health_checks import HealthChecks
 from kruntimes_core.cluster.scheduler.leader_callbacks import SchedulerLeadership
 from kruntimes_core.cluster.scheduler.oversold_pods import OversoldPods
@@ -136,8 +137,10 @@ class Scheduler:
             log=self._log,
             wake=self._wakeup.set,
         )
+        self.answers = AnswerRequests(self.engine, plugin_worker, clock, self._wakeup.set)
         self._loop = SchedulingLoop(
             engine=self.engine,
+            answers=self.answers,
             plugin_worker=plugin_worker,
             dispatcher=self.dispatcher,
             clock=clock,

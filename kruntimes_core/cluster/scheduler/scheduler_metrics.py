@@ -24,9 +24,8 @@ from kruntimes_core.engine.api_calls import (
 )
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.engine.counters import OTHER
-from kruntimes_core.engine.decisions import HOST, PLUGIN_ERROR, WRITE_FAILED, Tier
+from kruntimes_core.engine.decisions import HOST, INSUFFICIENT_CAPACITY, PLUGIN_ERROR, WRITE_FAILED, Tier
 from kruntimes_core.engine.pending_runs import PendingGroup, PendingState
-from kruntimes_core.engine.scheduling_cycle import INSUFFICIENT_CAPACITY
 from kruntimes_core.framework.runtime import NO_RUNTIME_PODS
 
 _READ_OUTCOMES = (Found, NotFound, OutcomeUnknown)

@@ -12,6 +12,7 @@ from kruntimes_core.cluster.clock import SLICE_TICKS, Clock
 from kruntimes_core.cluster.observability.log import Log, RareWarning
 from kruntimes_core.cluster.observability.metrics import Metrics
 from kruntimes_core.cluster.plugin_worker import PluginWorker
+from kruntimes_core.cluster.scheduler.answer_requests import AnswerRequests
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.counters import Counters
 from kruntimes_core.engine.engine import Engine
@@ -57,6 +58,7 @@ class SchedulingLoop:
         self,
         *,
         engine: Engine,
+        answers: AnswerRequests,
         plugin_worker: PluginWorker,
         dispatcher: ApiDispatcher,
         clock: Clock,
@@ -71,6 +73,7 @@ class SchedulingLoop:
         and returns False if there is none.
         """
         self._engine = engine
+        self._answers = answers
         self._plugin_worker = plugin_worker
         self._dispatcher = dispatcher
         self._clock = clock
@@ -107,11 +110,13 @@ class SchedulingLoop:
         """Do one thing that is due. False if nothing is due until the loop is woken."""
         if self._tick(now):
             return True
-        planned = self._plan(now)
+        answers = self._answers
+        planned = (answers.overdue(now) and answers.submit_next(now)) or self._plan(now)
         return (
             self._dispatcher.send_next(now)
             or (planned and self._plugin_worker.free)
             or self._background_work()
+            or answers.submit_next(now)
         )
 
     def _tick(self, now: Now) -> bool:

@@ -110,6 +110,10 @@ class Cache:
         """How many Runs hold room on a Pod."""
         return len(self._allocations)
 
+    def allocation(self, run: RunKey) -> Allocation | None:
+        """What a Run holds, as observed or as assumed."""
+        return self._allocations.of(run)
+
     def all_allocations(self) -> tuple[Allocation, ...]:
         """What each Run holds, in all namespaces."""
         return self._allocations.all()

@@ -48,6 +48,10 @@ class Allocation:
             return (self.namespace, "uid", self.pod_uid)
         return (self.namespace, "name", self.pod_name)
 
+    def is_on(self, pod: RuntimePod) -> bool:
+        """Whether it counts on this Pod."""
+        return self.place in ((pod.namespace, "uid", pod.uid), (pod.namespace, "name", pod.name))
+
 
 @dataclass(slots=True)
 class PodAllocations:
@@ -104,6 +108,10 @@ class Allocations:
         by_uid = self._sums.get((namespace, "uid", uid), self._none)
         by_name = self._sums.get((namespace, "name", name))
         return by_uid if by_name is None else by_uid + by_name
+
+    def of(self, run: RunKey) -> Allocation | None:
+        """What one Run holds."""
+        return self._by_run.get(run)
 
     def all(self) -> tuple[Allocation, ...]:
         """A copy, which any thread may read."""

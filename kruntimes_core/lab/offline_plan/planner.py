@@ -12,6 +12,14 @@ from datetime import datetime
 from typing import Any
 
 from kruntimes_core.engine import events
+from kruntimes_core.engine.answers import (
+    Answer,
+    AnswerDocument,
+    AnswerOptions,
+    BasisSource,
+    NoSuchRunError,
+    WhatIf,
+)
 from kruntimes_core.engine.api_calls import Applied, Found, Write
 from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.decisions import (
@@ -28,8 +36,9 @@ from kruntimes_core.engine.queue_document import QueueDocument, queue_document
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import CurrentCall, PluginError
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, PodStates, pod_states
+from kruntimes_core.model.messages import InputError, object_hint, quoted
 from kruntimes_core.model.pod import PodObservation
-from kruntimes_core.model.run import RunObservation
+from kruntimes_core.model.run import Phase, Run, RunObservation
 from kruntimes_core.model.times import format_time
 from kruntimes_core.model.workspace import WorkspaceObservation
 
@@ -44,6 +53,21 @@ class PlanInput:
     time: DumpTime = field(default_factory=DumpTime)
     invented_uids: frozenset[str] = frozenset()
     """UIDs that replace a missing `metadata.uid`, as in files written by hand. They must never be shown."""
+
+    def find(self, namespace: str | None, name: str) -> Run:
+        """The Run of this name. namespace: None for any. Raises `InputError` unless there is exactly one."""
+        inside = [seen.run for seen in self.runs if namespace in (None, seen.run.namespace)]
+        found = [run for run in inside if run.name == name]
+        if len(found) > 1:
+            raise InputError(
+                f"several namespaces have a Run {quoted(name)}: write {found[0].namespace}/{name}"
+            )
+        if not found:
+            where = f" in the namespace {namespace}" if namespace else ""
+            raise NoSuchRunError(
+                f"there is no Run {quoted(name)}{where}{object_hint(name, {run.name for run in inside})}"
+            )
+        return found[0]
 
 
 PLAN_API_VERSION = "kruntimes.io/plan/v1"
@@ -131,6 +155,27 @@ class Planner:
             if explain:
                 document["candidates"] = self._candidates(decision)
             yield document
+
+    def answer(
+        self, run: Run, options: AnswerOptions, source: BasisSource, assumed: WhatIf | None = None
+    ) -> AnswerDocument:
+        """The whole answer for a Run of the input, after `decisions`. Raises `InputError`.
+
+        assumed: the changes with which this plan was made.
+        """
+        engine, now = self._engine, self._now
+        question = engine.questions.about(run.namespace, run.name, now, source) if engine and now else None
+        if question is None:
+            raise InputError(
+                "the input has no time (no lastProbeTime, no creationTimestamp): give --now TIME"
+            )
+        if assumed and assumed.changes and question.seen.phase is not Phase.PENDING:
+            raise InputError(f"the Run {run.name} is not Pending, so no what-if of a plan concerns it")
+        answer, profile = Answer(question, options, self._uid, assumed), question.profile
+        document = None
+        while document is None:  # each step has the time limit of one call
+            document = self._current.call(profile.plugins, lambda: answer.advance(profile, lambda: True))
+        return document
 
     def _candidates(self, decision: Decision) -> list[dict[str, Any]]:
         plugins = decision.profile.plugins if decision.profile is not None else ()

@@ -35,6 +35,7 @@ def test_others_have_their_turns_while_the_last_work_is_finished(profiles: Profi
         beside = asyncio.create_task(others())
         pump = SchedulingLoop(
             engine=site.host.engine,
+            answers=site.host.answers,
             plugin_worker=InlinePlanner(),
             dispatcher=site.host.dispatcher,
             clock=site.clock,

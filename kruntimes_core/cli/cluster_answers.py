@@ -1,0 +1,135 @@
+"""Answers about the Runs of a cluster: from the page `/answer` of its leader, or by a live plan."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from http import HTTPStatus
+from typing import Any
+
+from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError
+from kruntimes_core.cli.commands import with_time_limit
+from kruntimes_core.cli.question_options import QuestionOptions
+from kruntimes_core.engine.answers import ANSWER_API_VERSION, AnswerDocument, BasisSource, NoSuchRunError
+from kruntimes_core.engine.engine import Settings
+from kruntimes_core.framework.configuration import (
+    build_profiles,
+    configuration_from,
+    describe_plugins,
+    effective_document,
+    plugins_document,
+)
+from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
+from kruntimes_core.lab.offline_plan.planner import Planner
+from kruntimes_core.model.messages import InputError
+
+_Setup = tuple[Mapping[str, Any], Mapping[str, Any]]
+"""The documents of the plugins and of the configuration."""
+# The fields of a configuration that can change an answer.
+_DECIDING = ("heartbeatStalenessSeconds", "plugins", "profiles")
+
+
+class ClusterAnswers:
+    """Answers one question. Each method raises `InputError`, also if there is no such Run."""
+
+    def __init__(
+        self,
+        access: ClusterAccess,
+        question: QuestionOptions,
+        config: str | None,
+        files: Sequence[PluginFile],
+    ) -> None:
+        """config, files: the configuration and the plugin files for a plan."""
+        self._access = access
+        self._question = question
+        self._options = question.parsed()
+        self._configuration = configuration_from(config)
+        self._registry = PluginRegistry(files=files)
+        self._calls = with_time_limit(self._registry.current)
+
+    def by_scheduler(self, namespace: str, name: str) -> AnswerDocument:
+        """The leader's answer; a plan's if the leader cannot be asked, or does not know the Run."""
+        try:
+            answer = self._access.get(
+                "/answer", {"namespace": namespace, "run": name, **self._question.query()}
+            )
+        except SchedulerUnreachableError as error:
+            return self._instead(namespace, name, f"the scheduler was not asked: {error}")
+        except PageError as error:
+            if error.status == HTTPStatus.BAD_REQUEST:
+                raise
+            problem = str(error)
+            if error.status == HTTPStatus.NOT_FOUND:
+                problem = f"the scheduler knows no Run {namespace}/{name}: it may not watch this namespace"
+            return self._instead(namespace, name, problem)
+        if not isinstance(answer, dict) or answer.get("apiVersion") != ANSWER_API_VERSION:
+            return self._instead(namespace, name, f"the scheduler's answer is not {ANSWER_API_VERSION}")
+        return self._compared(answer, self._theirs())
+
+    def by_plan(self, namespace: str, name: str) -> AnswerDocument:
+        """The answer of a plan on live objects, with the plugins and the configuration that are here."""
+        theirs = self._theirs()
+        return self._compared(self._planned(namespace, name), theirs)
+
+    def _instead(self, namespace: str, name: str, problem: str) -> AnswerDocument:
+        try:
+            answer = self._planned(namespace, name)
+        except NoSuchRunError:
+            raise
+        except InputError as error:
+            raise InputError(f"{error}; {problem}") from error
+        answer["basis"]["notes"].append(problem)
+        return self._compared(answer, None)
+
+    def _planned(self, namespace: str, name: str) -> AnswerDocument:
+        # Plugins may change the working directory and more: the cluster is read before there are any.
+        world, configuration = self._access.read(namespace).world, self._configuration
+        run = world.find(namespace, name)
+        profiles = self._calls.call(lambda: build_profiles(configuration, self._registry))
+        now = world.time.at(Settings.of(configuration).heartbeat_staleness)
+        planner = Planner(world, profiles, configuration, now, namespace, self._registry.current)
+        self._calls.call(lambda: list(planner.decisions()))
+        return self._calls.call(lambda: planner.answer(run, self._options, BasisSource.LIVE))
+
+    def _theirs(self) -> _Setup | None:
+        try:
+            return self._access.get("/plugins"), self._access.get("/configuration")
+        except (SchedulerUnreachableError, PageError):
+            return None
+
+    def _ours(self) -> _Setup:
+        here = self._configuration, self._registry
+        return plugins_document(describe_plugins(*here)), effective_document(*here)
+
+    def _compared(self, answer: AnswerDocument, theirs: _Setup | None) -> AnswerDocument:
+        """The answer, with a note if what decides here is not what decides in the scheduler."""
+        notes = answer["basis"]["notes"]
+        if theirs is None:
+            if answer["basis"]["source"] != BasisSource.HOST:
+                notes.append("the scheduler may have other plugins or another configuration than this plan")
+            return answer
+        try:
+            differences = "; ".join(_differences(self._calls.call(self._ours), theirs))
+        except InputError as error:  # a plugin that is broken here must not hide the scheduler's answer
+            differences = str(error)
+        if differences:
+            notes.append(f"this installation differs from the scheduler's: {differences}")
+        return answer
+
+
+def _differences(ours: _Setup, theirs: _Setup) -> Iterator[str]:
+    here, there = _versions(ours[0]), _versions(theirs[0])
+    for name in sorted(here.keys() | there.keys()):
+        if name not in here or name not in there:
+            yield f"{name} is active only {'here' if name in here else 'there'}"
+        elif here[name] != there[name]:
+            yield f"{name} is {here[name]} here and {there[name]} there"
+    fields = [name for name in _DECIDING if ours[1][name] != theirs[1].get(name)]
+    if here.keys() != there.keys() and "plugins" in fields:
+        fields.remove("plugins")
+    if fields:
+        yield f"the configuration differs in {', '.join(fields)}"
+
+
+def _versions(plugins: Mapping[str, Any]) -> dict[str, str]:
+    active = (one for one in plugins["plugins"] if one["state"] == "active")
+    return {one["name"]: f"{one['distribution']} {one['version']}" for one in active}

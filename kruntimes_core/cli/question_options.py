@@ -1,0 +1,92 @@
+"""The options of a question about a Run, as `why` and `plan` take them and as the page `/answer` does."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from functools import wraps
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import click
+
+from kruntimes_core.cli.options import NAMESPACE
+
+if TYPE_CHECKING:
+    from kruntimes_core.engine.answers import AnswerOptions
+
+_LISTS = ("if", "without", "addPod")
+# How `kubectl get -o name` and `plan -o name` begin the name of a Run.
+_KIND = "run.kruntimes.io/"
+
+
+class QuestionOptions(NamedTuple):
+    """The options as the user wrote them."""
+
+    pod: str | None = None
+    all_pods: bool = False
+    ifs: tuple[str, ...] = ()
+    without: tuple[str, ...] = ()
+    added_pods: tuple[str, ...] = ()
+
+    @classmethod
+    def of_query(cls, query: Mapping[str, str]) -> QuestionOptions:
+        """The options in the query of a URL, where `;` separates the values of one option."""
+        lists = (tuple(filter(None, query.get(name, "").split(";"))) for name in _LISTS)
+        return cls(query.get("pod") or None, query.get("allPods") == "true", *lists)
+
+    def query(self) -> dict[str, str]:
+        """What `of_query` reads."""
+        lists = dict(zip(_LISTS, map(";".join, (self.ifs, self.without, self.added_pods)), strict=True))
+        return {"pod": self.pod or "", "allPods": str(self.all_pods).lower(), **lists}
+
+    def parsed(self) -> AnswerOptions:
+        """The options for an answer. Raises `InputError`."""
+        # Only here: help does not need the engine.
+        from kruntimes_core.engine.answers import AnswerOptions, WhatIf
+
+        what_if = WhatIf.parse(self.ifs, self.without, self.added_pods)
+        return AnswerOptions(pod=self.pod or None, all_pods=self.all_pods, what_if=what_if)
+
+
+def question_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    """The options, as the argument `question: QuestionOptions` of a command."""
+
+    @click.option("--pod", metavar="POD", help="Say why not this Pod: every filter and every score for it.")
+    @click.option("--all-pods", is_flag=True, help="Explain each Pod in a line of its own.")
+    @click.option(
+        "--if",
+        "ifs",
+        metavar="FIELD=VALUE",
+        multiple=True,
+        help="What if the Run had request.RESOURCE=AMOUNT, label.KEY=VALUE or workspace=[NAME]?"
+        " May be given many times, like the next two.",
+    )
+    @click.option("--without", metavar="PLUGIN", multiple=True, help="What if this plugin were disabled?")
+    @click.option(
+        "--add-pod",
+        "added_pods",
+        metavar="like=POD",
+        multiple=True,
+        help="What if there were one more Pod like this one, idle and ready? like=POD,gpu=2 gives it"
+        " another capacity.",
+    )
+    @wraps(command)
+    def with_question(**options: Any) -> Any:
+        question = QuestionOptions(*(options.pop(name) for name in QuestionOptions._fields))
+        if question.pod and question.all_pods:
+            raise click.UsageError("--pod and --all-pods exclude each other: choose one")
+        return command(question=question, **options)
+
+    return with_question
+
+
+def run_reference(text: str, namespace: str | None) -> tuple[str | None, str]:
+    """Namespace and name of `NAME`, `NAMESPACE/NAME` or `run/NAME`. Raises `click.UsageError`.
+
+    namespace: that of `-n`; the result where the text names none.
+    """
+    named, slash, name = text.removeprefix(_KIND).removeprefix("run/").rpartition("/")
+    if not name:
+        raise click.UsageError(f"{text!r} does not name a Run: write NAME or NAMESPACE/NAME")
+    if slash and namespace not in (None, named):
+        raise click.UsageError(f"{text!r} is not in the namespace {namespace}: leave -n out")
+    return NAMESPACE.convert(named, None, None) if slash else namespace, name

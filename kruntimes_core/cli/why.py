@@ -1,0 +1,88 @@
+"""`kruntimes why`: asks the scheduler about one Run, or plans on live objects if it cannot be asked."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from kruntimes_core.cli.commands import Exit
+from kruntimes_core.cli.options import (
+    CONFIG,
+    NAMESPACE,
+    PLUGIN,
+    ClusterOptions,
+    cluster_options,
+    output_option,
+)
+from kruntimes_core.cli.output.screen import print_lines, standard_output
+from kruntimes_core.cli.plugin_output import PluginCommand
+from kruntimes_core.cli.question_options import QuestionOptions, question_options, run_reference
+
+if TYPE_CHECKING:
+    from kruntimes_core.framework.plugin_registry import PluginFile
+
+_EXAMPLES = """\b
+Examples:
+  kruntimes why train-1 -n team-a
+  kruntimes why train-1 --pod py-0
+  kruntimes why train-1 --if request.gpu=1
+  kruntimes why train-1 --add-pod like=py-0,gpu=2
+  kruntimes why train-1 --plugin my_rule.py"""
+
+
+@click.command(cls=PluginCommand, epilog=_EXAMPLES)
+@click.argument("run")
+@click.option(
+    "-n",
+    "--namespace",
+    type=NAMESPACE,
+    metavar="NAME",
+    help="The namespace of the Run. Default: the context's.",
+)
+@question_options
+@click.option(
+    "--live",
+    is_flag=True,
+    help="Plan on live objects with the plugins that are installed here, instead of asking the scheduler."
+    " --config and --plugin imply it.",
+)
+@CONFIG
+@PLUGIN
+@cluster_options
+@output_option(("table", "json", "yaml"), "How to show the answer.")
+def why(
+    *,
+    run: str,
+    namespace: str | None,
+    question: QuestionOptions,
+    live: bool,
+    config: str | None,
+    plugin_files: tuple[PluginFile, ...],
+    cluster: ClusterOptions,
+    form: str,
+) -> Exit:
+    """Say why a Run is on its Pod or waits, and what would help.
+
+    RUN is NAME or NAMESPACE/NAME. The command asks the leader through a port-forward. If it cannot,
+    it plans on the live objects of the namespace. It never writes to the cluster.
+
+    Exit codes: 0 the Run is placed (or would be), 1 it waits or has failed, 2 no such Run, or bad input.
+    """
+    # Only here: help needs neither the API client nor the engine.
+    from kruntimes_core.cli.answer_output import answer_lines
+    from kruntimes_core.cli.cluster_access import ClusterAccess
+    from kruntimes_core.cli.cluster_answers import ClusterAnswers
+    from kruntimes_core.cli.output.documents import write_json, write_yaml
+
+    namespace, name = run_reference(run, namespace)
+    with ClusterAccess(cluster) as access:
+        answers = ClusterAnswers(access, question, config, plugin_files)
+        ask = answers.by_plan if live or config or plugin_files else answers.by_scheduler
+        answer = ask(namespace or access.namespace, name)
+    if form == "table":
+        screen = standard_output()
+        print_lines(answer_lines(answer, screen, question), screen)
+    else:
+        (write_json if form == "json" else write_yaml)(answer)
+    return Exit.DONE if answer["outcome"] == "Scheduled" else Exit.ANSWER_IS_NO

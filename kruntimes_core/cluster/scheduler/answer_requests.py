@@ -1,0 +1,92 @@
+"""Requests for answers: each is computed on the plugin worker in short slices, between the plans of Runs."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+
+from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.plugin_worker import PluginWorker
+from kruntimes_core.engine.answers import Answer, AnswerDocument, AnswerOptions, BasisSource
+from kruntimes_core.engine.clock import SECOND, Now
+from kruntimes_core.engine.engine import Engine
+from kruntimes_core.engine.plugin_work import AnswerWork, WorkResult
+from kruntimes_core.framework.profile import Profile
+from kruntimes_core.framework.runtime import PluginFailure
+
+_SLICE = SECOND // 1000
+_PLANS_PER_SLICE = 9
+"""While Runs are queued, plans get so many times as long as the last slice took: answers get a tenth."""
+_AT_A_TIME = 4
+LIMIT_SECONDS = 30.0
+"""After so long, an answer has only what the engine knows."""
+
+
+class AnswerRequests:
+    """Answers questions about Runs. All methods belong to the loop's thread."""
+
+    def __init__(self, engine: Engine, worker: PluginWorker, clock: Clock, wake: Callable[[], None]) -> None:
+        """wake: wakes the scheduling loop, which calls `submit_next`."""
+        self._engine = engine
+        self._worker = worker
+        self._clock = clock
+        self._wake = wake
+        self._turns = asyncio.Semaphore(_AT_A_TIME)
+        self._due: deque[tuple[AnswerWork, asyncio.Future[WorkResult]]] = deque()
+        self._overdue_at = 0
+
+    async def answer(self, namespace: str, name: str, options: AnswerOptions) -> AnswerDocument | None:
+        """The answer for a Run; None if there is no such Run. Raises `InputError` for bad options."""
+        async with self._turns:
+            while question := self._engine.questions.about(
+                namespace, name, self._clock.now(), BasisSource.HOST
+            ):
+                if document := await self._computed(Answer(question, options), question.profile):
+                    return document
+        return None
+
+    async def _computed(self, answer: Answer, profile: Profile) -> AnswerDocument | None:
+        """None if a reload replaced the profile meanwhile."""
+        done: asyncio.Future[WorkResult] = asyncio.get_running_loop().create_future()
+        self._due.append((AnswerWork(profile=profile, advance=partial(self._slice, answer)), done))
+        self._wake()
+        try:
+            async with asyncio.timeout(LIMIT_SECONDS):
+                result: AnswerDocument | PluginFailure | None = await done
+        except TimeoutError:
+            return answer.without_plugins(f"they need more than {LIMIT_SECONDS:g} s for all Pods")
+        return answer.without_plugins(str(result.error)) if isinstance(result, PluginFailure) else result
+
+    def _slice(self, answer: Answer, instances: Profile) -> AnswerDocument | None:
+        """Called on the profile's thread."""
+        end = self._clock.now().ticks + _SLICE
+        return answer.advance(instances, lambda: self._clock.now().ticks >= end)
+
+    def overdue(self, now: Now) -> bool:
+        """Whether the next slice comes before the next plan: a queue may never become empty."""
+        return bool(self._due) and now.ticks >= self._overdue_at
+
+    def submit_next(self, now: Now) -> bool:
+        """Hand the next slice to the plugin worker. False if no slice is due, or the worker is busy."""
+        while self._due and self._worker.free:
+            work, done = self._due.popleft()
+            if done.cancelled():
+                continue
+            if work.profile in self._engine.profiles.all:
+                self._worker.submit(work, partial(self._finished, work, done, now.ticks))
+                return True
+            done.set_result(None)
+        return False
+
+    def _finished(
+        self, work: AnswerWork, done: asyncio.Future[WorkResult], began: int, result: WorkResult
+    ) -> None:
+        ended = self._clock.now().ticks
+        self._overdue_at = ended + _PLANS_PER_SLICE * (ended - began)
+        if result is None:
+            self._due.append((work, done))
+        elif not done.cancelled():
+            done.set_result(result)
+        self._wake()

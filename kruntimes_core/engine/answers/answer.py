@@ -1,0 +1,272 @@
+"""The answer to a question: asks the plugins, searches for help, and writes the document."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field, replace
+from itertools import zip_longest
+from typing import Any
+
+from kruntimes_core.engine.answers.candidates import candidate_groups, surveyed_candidates
+from kruntimes_core.engine.answers.changes import Change, Situation, WaitUntil, WithoutPlugin
+from kruntimes_core.engine.answers.question import QUEUED, BasisSource, Question
+from kruntimes_core.engine.answers.suggestions import HelpSearch, Suggestion
+from kruntimes_core.engine.answers.summary import help_notes, summary
+from kruntimes_core.engine.answers.survey import Pausing, Survey, Surveyor, in_time
+from kruntimes_core.engine.answers.what_if import WhatIf, check_known
+from kruntimes_core.engine.decisions import (
+    HOST,
+    INSUFFICIENT_CAPACITY,
+    PLUGIN_ERROR,
+    WRITE_FAILED,
+    Decision,
+    Outcome,
+    Tier,
+    Uid,
+    decision_document,
+    plugin_document,
+    tier_of,
+)
+from kruntimes_core.framework.plugin_registry import CAPACITY
+from kruntimes_core.framework.profile import PluginError, Profile
+from kruntimes_core.framework.runtime import BASE_COMPLETION, waiting_text
+from kruntimes_core.model.run import DISCARDED_AFFINITY, Phase
+from kruntimes_core.model.times import format_time
+
+ANSWER_API_VERSION = "kruntimes.io/answer/v1"
+MOST_CANDIDATES = 50
+
+AnswerDocument = dict[str, Any]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AnswerOptions:
+    """pod: list only this Pod as a candidate. all_pods: list every Pod, and not only the best."""
+
+    pod: str | None = None
+    all_pods: bool = False
+    what_if: WhatIf = field(default_factory=WhatIf)
+
+
+@dataclass(slots=True)
+class _Findings:
+    decision: Decision
+    situation: Situation
+    survey: Survey = field(default_factory=Survey)
+    candidates: list[dict[str, Any]] = field(default_factory=list)
+    groups: list[dict[str, Any]] = field(default_factory=list)
+    suggestions: list[Suggestion] = field(default_factory=list)
+    complete: bool = True
+
+
+class Answer:
+    """The computation of one answer. It calls no stateful plugin, and none that failed for the Run."""
+
+    def __init__(
+        self, question: Question, options: AnswerOptions, uid: Uid = str, assumed: WhatIf | None = None
+    ) -> None:
+        """Raises `InputError` for a Pod or plugin in `options` that the Run's Runtime does not have.
+
+        assumed: changes that are part of the question already, because a whole plan was made with them.
+        """
+        self._question, self._options, self._uid = question, options, uid
+        self._changes = options.what_if.changes
+        self._assumed = (*(assumed.changes if assumed else ()), *self._changes)
+        options.what_if.check([question.profile], question.situation.snapshot.pods)
+        changed = question.situation.after(*self._changes)
+        if options.pod is not None:
+            check_known(options.pod, changed.snapshot.pods, f"the Runtime {changed.run.runtime} has no Pod")
+        self._stateful = [
+            plugin.name
+            for plugin in question.profile.plugins
+            if plugin.stateful and plugin.hooks.keys() - {"queue_key"} and plugin.name not in changed.without
+        ]
+        self._situation = changed.after(*map(WithoutPlugin, self._stateful))
+        self._begun: tuple[Profile, Pausing[AnswerDocument]] | None = None
+
+    def advance(self, instances: Profile, pause: Callable[[], bool]) -> AnswerDocument | None:
+        """Go on until `pause` says so; the document once it is complete. Call it where plans run.
+
+        instances: the question's profile as this thread built it; with other instances than the last time,
+        the computation begins again. Raises `PluginError` for a call that was interrupted.
+        """
+        if self._begun is None or self._begun[0] is not instances:
+            self._begun = instances, self._compute(Surveyor(instances))
+        try:
+            while True:
+                next(self._begun[1])
+                if pause():
+                    return None
+        except StopIteration as end:
+            document: AnswerDocument = end.value
+            return document
+
+    def without_plugins(self, problem: str) -> AnswerDocument:
+        """The document with what the engine knows alone. problem: why the plugins could not be asked."""
+        plain = Answer(self._question, AnswerOptions(), self._uid)
+        document = plain._document(_Findings(self._question.decision, plain._situation, complete=False))
+        document["help"]["notes"] = [f"the plugins could not be asked: {problem}"]
+        return document
+
+    # Asking the plugins
+
+    def _compute(self, surveyor: Surveyor) -> Pausing[AnswerDocument]:
+        found = _Findings(self._question.decision, self._situation)
+        if self._asks_plugins:
+            errors = yield from self._survey(surveyor, found)
+            found.decision = self._decide(found.survey, errors)
+            if found.decision.outcome in (Outcome.WAITING, Outcome.BACKOFF):
+                yield from self._search(surveyor, found, errors)
+            chosen = found.decision.pod.name if found.decision.pod is not None else None
+            found.candidates = yield from surveyed_candidates(found.survey, chosen)
+            found.groups = yield from candidate_groups(found.candidates)
+        return self._document(found)
+
+    @property
+    def _asks_plugins(self) -> bool:
+        seen, made = self._question.seen, self._question.decision
+        if seen.invalid is not None or self._situation.run.affinity is DISCARDED_AFFINITY:
+            return False
+        if self._changes or self._options.pod:
+            return True
+        if made.outcome is Outcome.SCHEDULED:
+            return seen.active or made.snapshot is not None
+        return made.outcome not in (Outcome.CANCELLED, Outcome.IGNORED)
+
+    def _survey(self, surveyor: Surveyor, found: _Findings) -> Pausing[list[PluginError]]:
+        """Survey the Pods without the plugins that fail, and return the errors of these."""
+        error = found.decision.error
+        errors = [error] if error and error.plugin not in self._options.what_if.without else []
+        recorded = {} if self._changes else self._question.recorded
+        for _ in range(len(surveyor.profile.plugins) + 1):
+            found.situation = self._situation.after(*(WithoutPlugin(one.plugin) for one in errors))
+            try:
+                found.survey = yield from surveyor.survey(found.situation, recorded)
+                break
+            except PluginError as failure:
+                errors.append(in_time(failure))
+        return errors
+
+    def _decide(self, survey: Survey, errors: list[PluginError]) -> Decision:
+        """The decision that stands; for a waiting Run or a what-if, the one that a cycle makes now."""
+        made, run, snapshot = self._question.decision, self._situation.run, self._situation.snapshot
+        open_now = bool(self._changes) or made.outcome is Outcome.WAITING
+        new = Decision(run=run, snapshot=snapshot, outcome=Outcome.WAITING, reason=QUEUED)
+        if (no := survey.invalid) and (open_now or made.outcome is Outcome.FAILED):
+            return replace(
+                new, outcome=Outcome.FAILED, reason=no.reason, message=no.message, plugin=no.plugin
+            )
+        if not open_now:
+            return made
+        if errors:
+            first = errors[0]
+            return replace(
+                new, outcome=Outcome.BACKOFF, reason=PLUGIN_ERROR, error=first, plugin=first.plugin
+            )
+        if message := survey.waiting_message(run.runtime):
+            return replace(new, reason=message.reason, message=message.text, plugin=message.plugin)
+        if not self._changes and (self._stateful or made.turned_down):
+            return made
+        if survey.best is None:
+            return replace(
+                new, reason=INSUFFICIENT_CAPACITY, message=waiting_text(BASE_COMPLETION, run.runtime)
+            )
+        chosen = snapshot.pods[survey.best]
+        return (
+            replace(new, outcome=Outcome.SCHEDULED, reason="Assigned", pod=chosen) if self._changes else new
+        )
+
+    def _search(self, surveyor: Surveyor, found: _Findings, errors: list[PluginError]) -> Pausing[None]:
+        made, plugins = found.decision, surveyor.profile.plugins
+        dispensable = {plugin.name for plugin in plugins if CAPACITY not in plugin.provides}
+        if made.reason == WRITE_FAILED.reason or any(error.plugin not in dispensable for error in errors):
+            return
+        first: list[Change] = [WithoutPlugin(error.plugin) for error in errors]
+        if made.until is not None and made.error is None:
+            first.append(WaitUntil(made.until))
+        search = HelpSearch(surveyor, found.situation.after(*first), found.survey, self._question.allocations)
+        suggestions = yield from search.suggestions()
+        whole = (replace(one, changes=(*first, *one.changes)) for one in suggestions)
+        found.suggestions, found.complete = [one for one in whole if one.changes], search.complete
+
+    # The document
+
+    def _document(self, found: _Findings) -> AnswerDocument:
+        question, made = self._question, found.decision
+        tier = {QUEUED: None, WRITE_FAILED.reason: Tier.ERROR}.get(made.reason, tier_of(made))
+        document: AnswerDocument = {
+            "apiVersion": ANSWER_API_VERSION,
+            "now": format_time(question.now),
+            "summary": "",
+            **decision_document(made, lambda uid: self._uid(uid) or None, tier is Tier.NEVER),
+            "phase": question.seen.phase.name.title(),
+            "tier": tier.value if tier else None,
+            "plugin": made.plugin or (HOST if tier else None),
+            "error": made.error.with_place if made.error else None,
+            "since": format_time(question.since) if question.since else None,
+            "ahead": None if self._changes else question.ahead,
+            "request": dict(sorted(found.situation.run.request.items())),
+            "whatIf": [change.document() for change in self._assumed],
+            "help": self._help(found),
+            "pods": len(found.situation.snapshot.pods),
+            "funnel": list(found.survey.funnel()),
+            "groups": found.groups,
+            "candidates": self._listed(found.candidates),
+            "history": list(self._history()),
+            "basis": self._basis(found),
+        }
+        document["summary"] = summary(document)
+        document["help"]["notes"] = list(help_notes(document))
+        return document
+
+    def _help(self, found: _Findings) -> dict[str, Any]:
+        reserving = {plugin.name for plugin in self._question.profile.implementing("reserve")}
+        return {
+            "suggestions": [one.document() for one in found.suggestions],
+            "leftOut": sorted({*self._stateful, *reserving} - set(self._options.what_if.without)),
+            "complete": found.complete,
+        }
+
+    def _listed(self, candidates: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        if self._options.pod is not None:
+            return [one for one in candidates if one["pod"] == self._options.pod]
+        return candidates if self._options.all_pods else candidates[:MOST_CANDIDATES]
+
+    def _history(self) -> Iterator[dict[str, Any]]:
+        history, seen = self._question.history, self._question.seen
+        last_until = self._question.now if seen.active or seen.phase is Phase.PENDING else None
+        for (at, outcome, reason, pod, woken_by), later in zip_longest(history, history[1:]):
+            until = later[0] if later else last_until
+            yield {
+                "at": format_time(at),
+                "outcome": outcome.value,
+                "reason": reason,
+                "pod": pod,
+                "wokenBy": woken_by and str(woken_by),
+                "seconds": max(round((until - at).total_seconds(), 3), 0.0) if until else None,
+            }
+
+    def _basis(self, found: _Findings) -> dict[str, Any]:
+        question = self._question
+        return {
+            "source": question.source.value,
+            "at": format_time(found.situation.snapshot.now),
+            "profile": question.profile.name,
+            "plugins": [plugin_document(plugin) for plugin in question.profile.plugins],
+            "notes": list(self._basis_notes(found)),
+        }
+
+    def _basis_notes(self, found: _Findings) -> Iterator[str]:
+        question, made = self._question, self._question.decision
+        if made.outcome is Outcome.SCHEDULED and made.snapshot is None:
+            why = "its record is no longer kept" if question.tried else "placed before this scheduler began"
+            shown = ": the Pods are shown as they are now, without this Run" if found.candidates else ""
+            yield (why if question.source is BasisSource.HOST else "placed before this plan") + shown
+        elif made.outcome is Outcome.SCHEDULED and made.profile is not question.profile:
+            yield "placed before the configuration was reloaded: filters and scores are the present ones"
+        if made.outcome is Outcome.SCHEDULED and (
+            failing := found.situation.without - self._situation.without
+        ):
+            yield f"not shown, because of an error in this answer: {', '.join(sorted(failing))}"
+        if self._situation.run.affinity is DISCARDED_AFFINITY:
+            yield "no plugin was asked: so large an affinity is kept only while the Run is Pending"

@@ -1,0 +1,104 @@
+"""The candidates of a Run: what was said of each Pod, and groups of Pods of which the same was said."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from fractions import Fraction
+from typing import Any
+
+from kruntimes_core.engine.answers.survey import Pausing, Survey
+from kruntimes_core.engine.decisions import HOST, PLUGIN_ERROR, candidate_document
+from kruntimes_core.framework.profile import PluginError
+
+CandidateDocument = Mapping[str, Any]
+MOST_GROUPS = 20
+_NAMED_PODS = 5
+# A figure in a detail. Bounded: a plugin may write any text.
+_NUMBER = re.compile(r"[0-9]{1,40}(?:\.[0-9]{1,40})?")
+
+
+def surveyed_candidates(survey: Survey, chosen: str | None) -> Pausing[list[dict[str, Any]]]:
+    """All Pods with every filter's answer: the chosen one, then by total, then by how far they got."""
+    candidates = []
+    for pod in survey.answers:
+        made = candidate_document(
+            pod, chosen, survey.rejected.get(pod), survey.scores.get(pod), survey.scoring
+        )
+        candidates.append(made | {"filters": [_filter(survey, pod, one.name) for one in survey.filters]})
+        yield
+    places = {plugin.name: place for place, plugin in enumerate(survey.filters)}
+
+    def rank(one: CandidateDocument) -> tuple[int, ...]:
+        return (
+            one["pod"] != chosen,
+            bool(one["reason"]),
+            -(one["total"] or 0),
+            -places.get(one["plugin"], len(places)),
+        )
+
+    return sorted(candidates, key=rank)
+
+
+def _filter(survey: Survey, pod: str, plugin: str) -> dict[str, Any]:
+    answer = survey.answers[pod].get(plugin)
+    if isinstance(answer, PluginError):
+        return {"plugin": plugin, "verdict": "failed", "reason": PLUGIN_ERROR, "detail": answer.problem}
+    if answer is not None:
+        return {"plugin": plugin, "verdict": "rejected", "reason": answer.reason, "detail": answer.detail}
+    verdict = "not asked" if plugin in survey.without else "passed"
+    return {"plugin": plugin, "verdict": verdict, "reason": None, "detail": None}
+
+
+def candidate_groups(candidates: Iterable[CandidateDocument]) -> Pausing[list[dict[str, Any]]]:
+    """The first groups of Pods of which the same was said. Many different scores crowd out no rejection."""
+    groups = alike(candidates)
+    passed = [group for group in groups if not group[0]["reason"]]
+    hidden = {id(group) for group in passed[MOST_GROUPS // 2 :]}
+    documents = []
+    for group in [group for group in groups if id(group) not in hidden][:MOST_GROUPS]:
+        yield
+        documents.append(group_of(group))
+    return documents
+
+
+def alike(candidates: Iterable[CandidateDocument]) -> list[list[CandidateDocument]]:
+    """Pods of which the same was said. Rejections are the same when they differ in figures alone."""
+    groups: dict[object, list[CandidateDocument]] = {}
+    for candidate in candidates:
+        said = candidate["plugin"], candidate["reason"], tuple(_NUMBER.split(candidate["detail"] or ""))
+        key = said if candidate["reason"] else (candidate["verdict"], candidate["total"], _why([candidate]))
+        groups.setdefault(key, []).append(candidate)
+    return list(groups.values())
+
+
+def group_of(group: Sequence[CandidateDocument]) -> dict[str, Any]:
+    """The document of one or more Pods that are `alike`."""
+    return {
+        "count": len(group),
+        "pods": [candidate["pod"] for candidate in group[:_NAMED_PODS]],
+        "verdict": group[0]["verdict"],
+        "total": group[0]["total"],
+        "text": _why(group),
+    }
+
+
+def _why(group: Sequence[CandidateDocument]) -> str:
+    first = group[0]
+    if not first["reason"]:
+        return "; ".join(_score(plugin, score) for plugin, score in (first["scores"] or {}).items())
+    detail = _with_ranges([candidate["detail"] for candidate in group]) if first["detail"] else ""
+    return f"{first['plugin'] or HOST}: {first['reason']}" + (f" ({detail})" if detail else "")
+
+
+def _with_ranges(details: Sequence[str]) -> str:
+    """Details that differ in their figures alone as one: `least..most` for a figure that differs."""
+    figures = zip(*(_NUMBER.findall(detail) for detail in details), strict=True)
+    ranges = (sorted(set(each), key=Fraction) for each in figures)
+    return _NUMBER.sub(lambda _: "..".join(dict.fromkeys((each := next(ranges))[:1] + each[-1:])), details[0])
+
+
+def _score(plugin: str, score: Mapping[str, Any]) -> str:
+    """`plugin normalized*weight (raw)`, without the raw score where it is the same."""
+    normalized, raw = str(score["normalized"]), score["raw"]
+    return f"{plugin} {normalized}*{score['weight']}" + (f" ({raw})" if raw != normalized else "")

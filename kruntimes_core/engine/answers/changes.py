@@ -1,0 +1,330 @@
+"""Changes to a Run, its Pods or its plugins, made on copies: what `help` suggests and a what-if assumes."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Container, Mapping
+from dataclasses import asdict, dataclass, field, replace
+from datetime import datetime
+from enum import StrEnum
+from itertools import count
+from typing import Any, ClassVar
+
+from kruntimes_core.engine.cache import Allocation, PodAllocations, carrying
+from kruntimes_core.model.pod import RUNTIME_LABEL, Capacity, RuntimePod, Unavailability
+from kruntimes_core.model.quantity import format_amount
+from kruntimes_core.model.run import Request, Run
+from kruntimes_core.model.selectors import LabelSet
+from kruntimes_core.model.snapshot import Snapshot
+from kruntimes_core.model.times import format_time
+from kruntimes_core.model.workspace import Workspace, WorkspacePhase
+
+
+class Job(StrEnum):
+    """Whose job a change is; the least effort comes first."""
+
+    WAIT = "wait"
+    RUN = "change the Run"
+    FLEET = "the fleet"
+    OPERATOR = "an operator"
+
+
+@dataclass(frozen=True, slots=True)
+class Situation:
+    """What plugins are asked about: a Run and a snapshot, as they are or after changes."""
+
+    run: Run
+    snapshot: Snapshot
+    without: frozenset[str] = frozenset()
+    """The plugins that are not called."""
+
+    def after(self, *changes: Change) -> Situation:
+        """The situation with these changes, applied in order."""
+        situation = self
+        for change in changes:
+            situation = change.apply(situation)
+        return situation
+
+    def with_pod(self, pod: RuntimePod) -> Situation:
+        """The situation with a new or changed Pod. The targets of the namespace follow those of the Pod."""
+        pods, targets = self.snapshot.pods, self.snapshot.targets
+        for labels, number in pods[pod.name].targets.items() if pod.name in pods else ():
+            targets = targets.changed_by(labels, pod.targets.get(labels, 0) - number)
+        pods = pods.detached().replacing(pod.name, pod)
+        return replace(self, snapshot=replace(self.snapshot, pods=pods, targets=targets))
+
+
+@dataclass(frozen=True)
+class Change(ABC):
+    """One change. The name of its class is its `kind` in a document."""
+
+    job: ClassVar[Job]
+
+    @abstractmethod
+    def apply(self, situation: Situation) -> Situation:
+        """The situation after the change."""
+
+    @property
+    @abstractmethod
+    def text(self) -> str:
+        """The change as a clause that can follow "if"."""
+
+    def document(self) -> dict[str, Any]:
+        """The change in an answer document."""
+        return {"kind": type(self).__name__, "job": self.job.value, "text": self.text, **self._fields()}
+
+    def _fields(self) -> dict[str, Any]:
+        return asdict(self)
+
+
+# Waiting
+
+
+@dataclass(frozen=True)
+class IdlePod(Change):
+    """The Runs on a Pod end, except those to `keep`, which the waiting Run's affinity needs."""
+
+    job = Job.WAIT
+    pod: str
+    keep: tuple[Allocation, ...] = ()
+
+    def apply(self, situation: Situation) -> Situation:
+        """See `Change`."""
+        kept = PodAllocations()
+        for allocation in self.keep:
+            kept = kept.changed_by(allocation, 1)
+        return situation.with_pod(carrying(situation.snapshot.pods[self.pod], kept))
+
+    @property
+    def text(self) -> str:
+        """See `Change`."""
+        kept = ", ".join(one.run_name for one in self.keep)
+        return f"the Runs on {self.pod}{f' other than {kept}' if kept else ''} end"
+
+    def _fields(self) -> dict[str, Any]:
+        return {"pod": self.pod, "keep": [one.run_name for one in self.keep]}
+
+
+@dataclass(frozen=True)
+class WaitUntil(Change):
+    """Time passes, until a retry delay ends or until the time that a plugin named."""
+
+    job = Job.WAIT
+    time: datetime
+
+    def apply(self, situation: Situation) -> Situation:
+        """See `Change`."""
+        snapshot = situation.snapshot
+        return replace(situation, snapshot=replace(snapshot, now=max(snapshot.now, self.time)))
+
+    @property
+    def text(self) -> str:
+        """See `Change`."""
+        return f"it waits until {format_time(self.time)}"
+
+    def _fields(self) -> dict[str, Any]:
+        return {"time": format_time(self.time)}
+
+
+# The Run
+
+
+@dataclass(frozen=True)
+class RunChange(Change):
+    """A change of the Run alone."""
+
+    job = Job.RUN
+
+    @abstractmethod
+    def of(self, run: Run) -> Run:
+        """The Run after the change."""
+
+    def apply(self, situation: Situation) -> Situation:
+        """See `Change`."""
+        return replace(situation, run=self.of(situation.run))
+
+
+def least_amount(resource: str) -> int:
+    """The least that a Run can request: each takes at least one of `runs` (API contract, Resources)."""
+    return 1 if resource == "runs" else 0
+
+
+@dataclass(frozen=True)
+class SetRequest(RunChange):
+    """The Run requests another amount of a resource. before: what it requests now, for the text."""
+
+    resource: str
+    amount: int
+    before: int | None = None
+
+    def of(self, run: Run) -> Run:
+        """See `RunChange`."""
+        amounts = {**run.request, self.resource: max(self.amount, least_amount(self.resource))}
+        return replace(run, request=Request({name: amount for name, amount in amounts.items() if amount}))
+
+    @property
+    def text(self) -> str:
+        """See `Change`."""
+        if not self.amount:
+            return f"it requests no {self.resource}"
+        before = f" instead of {format_amount(self.before)}" if self.before else ""
+        return f"it requests {self.resource}={format_amount(self.amount)}{before}"
+
+
+@dataclass(frozen=True)
+class SetLabel(RunChange):
+    """The Run has a label with this value."""
+
+    key: str
+    value: str
+
+    def of(self, run: Run) -> Run:
+        """See `RunChange`."""
+        return replace(run, labels=LabelSet({**run.labels, self.key: self.value}))
+
+    @property
+    def text(self) -> str:
+        """See `Change`."""
+        return f"it has the label {self.key}={self.value}"
+
+
+@dataclass(frozen=True)
+class SetWorkspace(RunChange):
+    """The Run names another workspace, or none."""
+
+    workspace: str | None
+
+    def of(self, run: Run) -> Run:
+        """See `RunChange`."""
+        return replace(run, workspace=self.workspace)
+
+    @property
+    def text(self) -> str:
+        """See `Change`."""
+        return f"it names the workspace {self.workspace}" if self.workspace else "it names no workspace"
+
+
+@dataclass(frozen=True)
+class WithoutTerm(RunChange):
+    """The Run does without one required term. Of several, apply the one with the highest index first.
+
+    half: `runAffinity` or `runAntiAffinity`. selector: that of the term, for the text.
+    """
+
+    half: str
+    index: int
+    selector: str
+
+    def of(self, run: Run) -> Run:
+        """See `RunChange`."""
+        name = "required" if self.half == "runAffinity" else "required_anti"
+        terms = getattr(run.affinity, name)
+        left = terms[: self.index] + terms[self.index + 1 :]
+        return replace(run, affinity=replace(run.affinity, **{name: left}))
+
+    @property
+    def text(self) -> str:
+        """See `Change`."""
+        return f"it drops the required {self.half} term {self.selector}"
+
+
+# The fleet
+
+
+@dataclass(frozen=True)
+class AddPod(Change):
+    """One more Pod, idle and available. like: the Pod that it copies, if any. capacity: what differs."""
+
+    job = Job.FLEET
+    like: str | None
+    capacity: Mapping[str, int] = field(default_factory=dict)
+
+    def copy_of(self, model: RuntimePod, taken: Container[str]) -> RuntimePod:
+        """The new Pod, under a name that is not `taken`."""
+        name = new_pod_name(model.runtime, taken)
+        amounts = {**model.capacity, **self.capacity}
+        capacity = Capacity({resource: amount for resource, amount in amounts.items() if amount})
+        idle = carrying(model, PodAllocations())
+        return replace(idle, name=name, uid=name, capacity=capacity, unavailable=None)
+
+    def apply(self, situation: Situation) -> Situation:
+        """See `Change`."""
+        pods, run = situation.snapshot.pods, situation.run
+        labels = LabelSet({RUNTIME_LABEL: run.runtime})
+        bare = RuntimePod(namespace=run.namespace, name="", uid="", runtime=run.runtime, labels=labels)
+        return situation.with_pod(self.copy_of(pods[self.like] if self.like else bare, pods))
+
+    @property
+    def text(self) -> str:
+        """See `Change`."""
+        pod = f"one more Pod like {self.like}" if self.like else "a Pod of its Runtime"
+        amounts = ", ".join(f"{name}={format_amount(amount)}" for name, amount in self.capacity.items())
+        return f"{pod} starts" + (f" with {amounts}" if amounts else "")
+
+
+def new_pod_name(runtime: str, taken: Container[str]) -> str:
+    """The name of the next Pod that `AddPod` makes."""
+    return next(name for number in count(1) if (name := f"{runtime}-new-{number}") not in taken)
+
+
+# An operator
+
+
+@dataclass(frozen=True)
+class RepairPod(Change):
+    """A Pod becomes available. reason: why it is not."""
+
+    job = Job.OPERATOR
+    pod: str
+    reason: str
+
+    def apply(self, situation: Situation) -> Situation:
+        """See `Change`."""
+        return situation.with_pod(replace(situation.snapshot.pods[self.pod], unavailable=None))
+
+    @property
+    def text(self) -> str:
+        """See `Change`."""
+        if self.reason == Unavailability.HEARTBEAT_STALE:
+            return f"the runtimed of {self.pod} sends heartbeats again"
+        return f"{self.pod} becomes ready"
+
+
+@dataclass(frozen=True)
+class BindWorkspace(Change):
+    """The workspace that the Run names exists, and is bound to a Pod."""
+
+    job = Job.OPERATOR
+    workspace: str
+    pod: str
+
+    def apply(self, situation: Situation) -> Situation:
+        """See `Change`."""
+        snapshot = situation.snapshot
+        new = Workspace(namespace=snapshot.namespace, name=self.workspace, runtime=snapshot.runtime)
+        known = snapshot.workspaces.get(self.workspace, new)
+        bound = replace(known, phase=WorkspacePhase.BOUND, bound_pod=self.pod)
+        workspaces = {**snapshot.workspaces, self.workspace: bound}
+        return replace(situation, snapshot=replace(snapshot, workspaces=workspaces))
+
+    @property
+    def text(self) -> str:
+        """See `Change`."""
+        return f"a workspace {self.workspace} is bound to {self.pod}"
+
+
+@dataclass(frozen=True)
+class WithoutPlugin(Change):
+    """A plugin is disabled."""
+
+    job = Job.OPERATOR
+    plugin: str
+
+    def apply(self, situation: Situation) -> Situation:
+        """See `Change`."""
+        return replace(situation, without=situation.without | {self.plugin})
+
+    @property
+    def text(self) -> str:
+        """See `Change`."""
+        return f"the plugin {self.plugin} is disabled"

@@ -1,0 +1,167 @@
+"""A question: all that an engine knows about one Run at one moment, as values that any thread may read."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from datetime import datetime
+from enum import StrEnum
+
+from kruntimes_core.engine.answers.changes import Situation
+from kruntimes_core.engine.cache import Allocation, Cache, PodAllocations, carrying
+from kruntimes_core.engine.clock import Now
+from kruntimes_core.engine.current_profiles import CurrentProfiles
+from kruntimes_core.engine.decisions import WRITE_FAILED, Decision, History, Journal, Outcome, PodRejection
+from kruntimes_core.engine.pending_runs import PendingRuns
+from kruntimes_core.engine.runs import RunEntry, Runs, Stage, pending_since
+from kruntimes_core.engine.scheduling_queue import EquivalenceClass
+from kruntimes_core.framework.profile import Profile
+from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.run import Phase, RunObservation
+from kruntimes_core.model.snapshot import Snapshot
+
+QUEUED = "Queued"
+"""The reason of a Run that only waits for its turn."""
+
+
+class NoSuchRunError(InputError):
+    """A user asks about a Run that does not exist."""
+
+
+class BasisSource(StrEnum):
+    """What an answer is made from: a scheduler's own state, or a plan on live objects or on files."""
+
+    HOST = "host"
+    LIVE = "live"
+    FILE = "file"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Question:
+    """One Run, where it stands, and the Pods about which the plugins are to be asked."""
+
+    source: BasisSource
+    now: datetime
+    seen: RunObservation
+    decision: Decision
+    """The decision that stands. Where the engine has none, one that says what the Run's status says."""
+    profile: Profile
+    situation: Situation
+    """That of the decision for a placement whose record is kept; else the present one."""
+    history: History
+    tried: bool
+    """Whether this engine tried to place the Run."""
+    since: datetime | None
+    ahead: int | None
+    """How many Runs of its equivalence class are tried before a waiting Run."""
+    allocations: tuple[Allocation, ...]
+    """What all Runs hold; only for a Run with required affinity."""
+
+    @property
+    def recorded(self) -> dict[str, PodRejection]:
+        """By Pod, the rejections by `reserve` and by stateful filters, which an answer must not call."""
+        made = self.decision
+        if made.profile is not self.profile:
+            return {}
+        filters = self.profile.implementing("filter")
+        verdicts = ((pod, filters[no[0]], no[1]) for pod, no in (made.verdicts or {}).items() if no)
+        stateful = {pod: PodRejection(by.name, reject) for pod, by, reject in verdicts if by.stateful}
+        return stateful | {pod: no for pod, no in made.turned_down.items() if no.plugin is not None}
+
+
+@dataclass(slots=True, eq=False)
+class Questions:
+    """Makes questions. Call it between the engine's calls; it changes nothing."""
+
+    _runs: Runs
+    _cache: Cache
+    _journal: Journal
+    _profiles: CurrentProfiles
+    _pending: PendingRuns
+
+    def about(self, namespace: str, name: str, now: Now, source: BasisSource) -> Question | None:
+        """The question about the Run that has this name now; None if there is none."""
+        entry = self._runs.named(namespace, name)
+        if entry is None:
+            return None
+        seen = entry.observation
+        pending = seen.phase is Phase.PENDING
+        last, kept = (None, ()) if pending else self._journal.last_of(seen.run)
+        history = entry.history or kept
+        decision = self._of_pending(entry, now) if pending else _of_others(seen, entry.decision or last)
+        decided_at = history[-1][0] if history and history[-1][1] is decision.outcome else None
+        return Question(
+            source=source,
+            now=now.wall,
+            seen=seen,
+            decision=decision,
+            profile=self._profiles.of(seen.run),
+            situation=self._situation(entry, decision, now),
+            history=history if source is BasisSource.HOST else (),
+            tried=entry.attempts > 0,
+            since=pending_since(entry, now) if pending else decided_at,
+            ahead=_ahead(entry),
+            allocations=self._cache.all_allocations() if seen.run.affinity.required else (),
+        )
+
+    def _of_pending(self, entry: RunEntry, now: Now) -> Decision:
+        made, run, invalid = entry.decision, entry.run, entry.observation.invalid
+        group = self._pending.of(entry, now) if entry.stage is not Stage.UNSCHEDULABLE else None
+        if group is not None and group.reason == WRITE_FAILED.reason:
+            return Decision(run=run, outcome=Outcome.BACKOFF, reason=group.reason, message=group.message)
+        if made is not None and _stands(made, entry):
+            return made
+        if invalid is not None:
+            return Decision(run=run, outcome=Outcome.FAILED, reason=invalid.reason, message=invalid.message)
+        return Decision(run=run, outcome=Outcome.WAITING, reason=QUEUED)
+
+    def _situation(self, entry: RunEntry, decision: Decision, now: Now) -> Situation:
+        run = entry.run
+        if decision.outcome is Outcome.SCHEDULED and decision.snapshot is not None:
+            return Situation(decision.run, decision.snapshot)
+        snapshot = self._cache.snapshot(run.namespace, run.runtime, now.wall)
+        own = self._cache.allocation(entry.key)
+        return Situation(run, snapshot if own is None else _without(snapshot, own))
+
+
+def _stands(decision: Decision, entry: RunEntry) -> bool:
+    """Whether the last decision for a Pending Run still says where the Run is."""
+    if decision.outcome is Outcome.SCHEDULED:
+        return entry.assumption is not None
+    if decision.outcome is Outcome.BACKOFF:
+        return entry.stage is Stage.BACKOFF or decision.error is not None
+    return True
+
+
+def _of_others(seen: RunObservation, last: Decision | None) -> Decision:
+    """The decision for a Run that is not Pending: `last`, if the status of the Run agrees with it."""
+    run = seen.run
+    if seen.assigned_pod is not None:
+        if last and last.pod and (last.pod.name, last.run.attempt) == (seen.assigned_pod, run.attempt):
+            return replace(last, message=seen.message)
+        uid = seen.assigned_pod_uid or ""
+        pod = RuntimePod(namespace=run.namespace, name=seen.assigned_pod, uid=uid, runtime=run.runtime)
+        return Decision(run=run, outcome=Outcome.SCHEDULED, reason="Assigned", message=seen.message, pod=pod)
+    outcome = {Phase.FAILED: Outcome.FAILED, Phase.CANCELLED: Outcome.CANCELLED}.get(
+        seen.phase, Outcome.IGNORED
+    )
+    if last is not None and last.outcome is outcome:
+        return last
+    reason = seen.invalid.reason if seen.invalid and outcome is Outcome.FAILED else seen.phase.name.title()
+    return Decision(run=run, outcome=outcome, reason=reason, message=seen.message)
+
+
+def _without(snapshot: Snapshot, own: Allocation) -> Snapshot:
+    """A plugin never sees what the Run itself holds (semantics, What a plugin may name)."""
+    pods = snapshot.pods
+    if (pod := pods.get(own.pod_name)) is not None and own.is_on(pod):
+        others = PodAllocations(pod.usage, pod.targets).changed_by(own, -1)
+        pods = pods.detached().replacing(pod.name, carrying(pod, others))
+    return replace(snapshot, pods=pods, targets=snapshot.targets.changed_by(own.labels, -1))
+
+
+def _ahead(entry: RunEntry) -> int | None:
+    waiting = entry.equivalence_class
+    if not isinstance(waiting, EquivalenceClass):
+        return None
+    return sum([other.order < entry.order for other in waiting.members()])

@@ -1,0 +1,314 @@
+"""What would help: the search for the smallest sets of changes after which the plugins place a Run.
+
+The search tries single changes, then pairs, and so on, each on the Pods that come nearest. It knows no rule
+of any plugin: a set of changes counts only if a whole survey of the changed situation chooses a Pod.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import cache
+from itertools import chain, combinations
+from typing import Any
+
+from kruntimes_core.engine.answers.changes import (
+    AddPod,
+    BindWorkspace,
+    Change,
+    IdlePod,
+    Job,
+    RepairPod,
+    SetRequest,
+    SetWorkspace,
+    Situation,
+    WaitUntil,
+    WithoutPlugin,
+    WithoutTerm,
+    least_amount,
+    new_pod_name,
+)
+from kruntimes_core.engine.answers.survey import Pausing, Survey, Surveyor, in_time
+from kruntimes_core.engine.cache import Allocation
+from kruntimes_core.engine.queue_document import selector_text
+from kruntimes_core.framework.hookspecs import Reject
+from kruntimes_core.framework.plugin_registry import CAPACITY
+from kruntimes_core.framework.profile import PluginError
+from kruntimes_core.framework.runtime import InvalidRunResult
+from kruntimes_core.model.pod import RuntimePod, Unavailability
+from kruntimes_core.model.workspace import WorkspacePhase
+
+MOST_PODS = 24
+"""On so many Pods the changes are tried."""
+MOST_TRIALS = 5_000
+"""After so many trials of a set of changes on a Pod, the search ends."""
+MOST_SUGGESTIONS = 8
+_FURTHER_CHANGES = 2
+"""By so many changes a suggestion may be larger than the smallest."""
+
+Changes = tuple[Change, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Suggestion:
+    """Changes that together place the Run, and the Pod that the plugins choose then."""
+
+    changes: Changes
+    pod: str
+
+    @property
+    def rank(self) -> tuple[int, ...]:
+        """The fewest changes first; then waiting, repairs, the least effort. To disable a plugin is last."""
+        kinds = set(map(type, self.changes))
+        efforts = [list(Job).index(change.job) for change in self.changes]
+        repairs = bool(kinds & {RepairPod, BindWorkspace})
+        # A Run that requests a resource can seldom do without it.
+        drastic = any(isinstance(change, SetRequest) and not change.amount for change in self.changes)
+        return WithoutPlugin in kinds, len(efforts), drastic, any(efforts), not repairs, max(efforts)
+
+    def document(self) -> dict[str, Any]:
+        """The suggestion in an answer document."""
+        return {
+            "jobs": list(dict.fromkeys(change.job.value for change in self.changes)),
+            "text": " and ".join(change.text for change in self.changes),
+            "pod": self.pod,
+            "changes": [change.document() for change in self.changes],
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class _Move:
+    """A kind of change. on: the change for a Pod of that name; None where it would change nothing."""
+
+    kind: type[Change]
+    on: Callable[[str], Change | None]
+
+    @classmethod
+    def always(cls, change: Change) -> _Move:
+        return cls(type(change), lambda _: change)
+
+
+class HelpSearch:
+    """One search. `complete` says afterwards that no limit of Pods or trials cut it short."""
+
+    def __init__(
+        self, surveyor: Surveyor, situation: Situation, survey: Survey, allocations: Sequence[Allocation]
+    ) -> None:
+        """survey: of the situation as it is. allocations: what the Runs of the cluster hold."""
+        self._surveyor = surveyor
+        self._situation = situation
+        self._survey = survey
+        self._run, self._pods = situation.run, situation.snapshot.pods
+        self._new_pod = new_pod_name(self._run.runtime, self._pods)
+        self._nearest = self._nearest_pods()
+        nearest = set(self._nearest)
+        self._allocations = [one for one in allocations if one.pod_name in nearest]
+        self._trials = 0
+        self.complete = len(self._pods) <= MOST_PODS
+
+    def suggestions(self) -> Pausing[list[Suggestion]]:
+        """What helps, best first; one suggestion without changes if the plugins place the Run as it is."""
+        if unchanged := (yield from self._try(())):
+            self.complete = True
+            return [unchanged]
+        moves = [*self._pod_moves(), *map(_Move.always, self._other_changes())]
+        found: list[Suggestion] = []
+        for chosen in chain.from_iterable(combinations(moves, size + 1) for size in range(len(moves))):
+            self._trials += 1
+            if found and len(chosen) > len(found[0].changes) + _FURTHER_CHANGES:
+                break
+            if self._trials > MOST_TRIALS:
+                self.complete = False
+                break
+            if not any(_outdoes(one, chosen) for one in found) and (new := (yield from self._try(chosen))):
+                found.append(new)
+        # Of the two ways to make room on a Pod, the later one ends fewer Runs.
+        distinct = {str([c.job if isinstance(c, IdlePod) else c for c in one.changes]): one for one in found}
+        return sorted(distinct.values(), key=lambda one: one.rank)[:MOST_SUGGESTIONS]
+
+    # Trials
+
+    def _try(self, moves: Sequence[_Move]) -> Pausing[Suggestion | None]:
+        """The suggestion that these moves make on the best Pod, if they help on any."""
+        passing = []
+        for name in self._nearest or [""]:
+            pod, changes = self._changes(moves, name)
+            if len(changes) == len(moves) and (yield from self._passes(changes, pod)):
+                passing.append((yield from self._with_largest_requests(changes, pod)))
+        for changes in sorted(passing, key=_given_up):
+            if suggestion := (yield from self._confirmed(changes)):
+                return suggestion
+            if self._trials > MOST_TRIALS:
+                self.complete = False
+                break
+        return None
+
+    def _changes(self, moves: Sequence[_Move], pod: str) -> tuple[str, Changes]:
+        """The Pod that is to take the Run, and the changes. After `AddPod`, moves concern the new Pod."""
+        changes = []
+        for move in moves:
+            if (change := move.on(pod)) is not None:
+                changes.append(change)
+            if isinstance(change, AddPod):
+                pod = self._new_pod
+        return pod, tuple(changes)
+
+    def _passes(self, changes: Changes, name: str) -> Pausing[bool]:
+        self._trials += 1
+        yield
+        situation = self._situation.after(*changes)
+        try:
+            state = self._surveyor.prefilter(situation)
+        except PluginError as error:
+            in_time(error)
+            return False
+        if not name or isinstance(state, InvalidRunResult):
+            return False
+        # When its last target ends on one Pod, a Run may seed its affinity on another.
+        elsewhere = state.reads and situation.snapshot.targets is not self._situation.snapshot.targets
+        for other in self._nearest if elsewhere else [name]:
+            passes = self._surveyor.passes(situation, state, situation.snapshot.pods[other])
+            yield
+            if passes:
+                return True
+        return False
+
+    def _with_largest_requests(self, changes: Changes, pod: str) -> Pausing[Changes]:
+        """Raise each lowered request as far as the Pod still passes, by bisection from its free room."""
+        known = self._situation.after(*changes).snapshot.pods[pod]
+        for place, change in enumerate(changes):
+            if not isinstance(change, SetRequest):
+                continue
+            free = int(known.capacity.get(change.resource, 0)) - known.usage.get(change.resource, 0)
+            low, high = change.amount, min(free, self._run.request[change.resource] - 1)
+            amount = high
+            while low < high:
+                tried = (*changes[:place], replace(change, amount=amount), *changes[place + 1 :])
+                if (yield from self._passes(tried, pod)):
+                    low, changes = amount, tried
+                else:
+                    high = amount - 1
+                amount = (low + high + 1) // 2
+        return changes
+
+    def _confirmed(self, changes: Changes) -> Pausing[Suggestion | None]:
+        """A plugin may still fail on another Pod, or in `score`."""
+        try:
+            survey = yield from self._surveyor.survey(self._situation.after(*changes))
+        except PluginError as error:
+            in_time(error)
+            self._trials += len(self._pods)
+            return None
+        return Suggestion(changes, survey.best) if survey.best else None
+
+    # What is tried
+
+    def _nearest_pods(self) -> list[str]:
+        """Of each set of Pods rejected alike the one that lacks least, then the second, and so on."""
+        lacks = {name: self._lacks(self._pods[name]) for name in self._survey.answers}
+        seen: Counter[object] = Counter()
+        ranks = {}
+        for name in sorted(lacks, key=lambda name: sum(lacks[name].values())):
+            reasons = [no.reason for no in self._survey.answers[name].values() if isinstance(no, Reject)]
+            alike = (self._pods[name].capacity, self._pods[name].unavailable, *reasons, *lacks[name])
+            seen[alike] += 1
+            ranks[name] = (seen[alike], len(reasons))
+        return sorted(ranks, key=ranks.__getitem__)[:MOST_PODS]
+
+    def _lacks(self, pod: RuntimePod) -> dict[str, float]:
+        """The share of each requested resource for which a Pod has no room."""
+        return {
+            name: float(lack / asked)
+            for name, asked in self._run.request.items()
+            if (lack := pod.usage.get(name, 0) + asked - pod.capacity.get(name, 0)) > 0
+        }
+
+    def _pod_moves(self) -> Iterator[_Move]:
+        yield _Move(AddPod, self._add)
+        for move in (
+            _Move(IdlePod, self._idle),
+            _Move(IdlePod, cache(self._idle_but_for_targets)),
+            _Move(RepairPod, self._repair),
+            _Move(BindWorkspace, self._bind),
+            _Move(WaitUntil, self._wait),
+        ):
+            if any(map(move.on, [*self._nearest, self._new_pod])):
+                yield move
+
+    def _other_changes(self) -> Iterator[Change]:
+        run = self._run
+        for resource, amount in sorted(run.request.items()):
+            if amount > least_amount(resource):
+                yield SetRequest(resource, least_amount(resource), amount)
+        halves = {"runAffinity": run.affinity.required, "runAntiAffinity": run.affinity.required_anti}
+        for half, terms in halves.items():
+            for index in reversed(range(len(terms))):
+                yield WithoutTerm(half, index, selector_text(terms[index].selector))
+        if run.workspace is not None:
+            yield SetWorkspace(None)
+        for plugin in self._survey.filters:
+            # A scheduler refuses to start without a filter that knows capacity.
+            if CAPACITY not in plugin.provides and plugin.name not in self._situation.without:
+                yield WithoutPlugin(plugin.name)
+
+    def _add(self, like: str) -> Change:
+        has = self._pods[like].capacity if like else {"runs": 1}
+        more = {name: asked for name, asked in sorted(self._run.request.items()) if asked > has.get(name, 0)}
+        return AddPod(like or None, more)
+
+    def _idle(self, name: str) -> Change | None:
+        return IdlePod(name) if name in self._pods and self._pods[name].usage else None
+
+    def _idle_but_for_targets(self, name: str) -> Change | None:
+        """An idle Pod meets no affinity: keep the smallest Run that each required term selects there."""
+        if (pod := self._pods.get(name)) is None:
+            return None
+        held = [one for one in self._allocations if one.is_on(pod)]
+        held.sort(
+            key=lambda one: (
+                sum(one.request.get(r, 0) / n for r, n in self._run.request.items()),
+                one.run_name,
+            )
+        )
+        keep: list[Allocation] = []
+        for term in self._run.affinity.required:
+            if not any(one.labels.satisfies(term.selector) for one in keep):
+                keep += [one for one in held if one.labels.satisfies(term.selector)][:1]
+        return IdlePod(name, tuple(keep)) if 0 < len(keep) < len(held) else None
+
+    def _repair(self, name: str) -> Change | None:
+        why = self._pods[name].unavailable if name in self._pods else None
+        return RepairPod(name, why.value) if why and why is not Unavailability.TERMINATING else None
+
+    def _bind(self, name: str) -> Change | None:
+        """A workspace that is bound to a Pod has its data there: it is never suggested to move."""
+        if self._run.workspace is None:
+            return None
+        known = self._situation.snapshot.workspaces.get(self._run.workspace)
+        bound = known is not None and known.phase is WorkspacePhase.BOUND and known.bound_pod in self._pods
+        return None if bound else BindWorkspace(self._run.workspace, name)
+
+    def _wait(self, name: str) -> Change | None:
+        answers = self._survey.answers.get(name, {}).values()
+        times = [no.retry_at for no in answers if isinstance(no, Reject) and no.retry_at]
+        return WaitUntil(max(times)) if times else None
+
+
+def _outdoes(known: Suggestion, moves: Sequence[_Move]) -> bool:
+    """Whether a known suggestion makes these moves needless: the same people can help with fewer changes.
+
+    To disable a plugin concerns all Runs: any smaller suggestion is better, and it hides no other way.
+    """
+    if len(known.changes) >= len(moves):
+        return False
+    if any(move.kind is WithoutPlugin for move in moves):
+        return True
+    jobs = {move.kind.job for move in moves}
+    return all(change.job in jobs and not isinstance(change, WithoutPlugin) for change in known.changes)
+
+
+def _given_up(changes: Changes) -> float:
+    """How much the changes ask for: the shares by which requests shrink, and resources to add to a Pod."""
+    less = [1 - one.amount / one.before for one in changes if isinstance(one, SetRequest) and one.before]
+    return sum(less) + sum(len(one.capacity) for one in changes if isinstance(one, AddPod))

@@ -1,0 +1,106 @@
+"""The sentences of an answer for people. The command and the page show them as they are."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from datetime import datetime
+from typing import Any
+
+from kruntimes_core.engine.answers.changes import Job
+from kruntimes_core.engine.answers.question import QUEUED, BasisSource
+from kruntimes_core.engine.decisions import WRITE_FAILED, Outcome, Tier
+from kruntimes_core.model.messages import counted
+from kruntimes_core.model.run import Phase
+from kruntimes_core.model.times import format_duration
+
+_Document = Mapping[str, Any]
+
+
+def summary(answer: _Document) -> str:
+    """Where the Run is or what it waits for, since when, what would help, and whose job that is."""
+    assumed = " and ".join(change["text"] for change in answer["whatIf"])
+    state = f"{answer['namespace']}/{answer['run']} {_state(answer)}".removesuffix(".")
+    sentences = [f"If {assumed}, {state}" if assumed else state, *_remedy(answer)]
+    return " ".join(f"{sentence}." for sentence in sentences)
+
+
+def help_notes(answer: _Document) -> Iterator[str]:
+    """What limits the suggestions."""
+    found = answer["help"]
+    if ahead := answer["ahead"]:
+        yield f"the queue has {counted(ahead, 'Run')} with the same needs before this one"
+    if found["leftOut"] and answer["funnel"]:
+        yield f"not asked, because a question could change the plugin's state: {', '.join(found['leftOut'])}"
+    if not found["complete"]:
+        yield "the search was limited to the nearest Pods and the fewest changes"
+
+
+def _state(answer: _Document) -> str:
+    reason, message = answer["reason"], answer["message"]
+    match answer["outcome"]:
+        case Outcome.SCHEDULED:
+            return _placed(answer)
+        case Outcome.FAILED if reason != Phase.FAILED:
+            return f"is invalid ({reason}): {message}"
+        case Outcome.WAITING | Outcome.BACKOFF if answer["whatIf"] or not answer["since"]:
+            return f"would be {_held(answer)}"
+        case Outcome.WAITING | Outcome.BACKOFF:
+            return f"has been Pending for {_age(answer)}, {_held(answer)}"
+        case Outcome.CANCELLED:
+            return "was cancelled before it had a Pod"
+        case Outcome.IGNORED if answer["phase"] == Phase.PENDING:
+            return "is being deleted, and gets no Pod"
+    return f"has no Pod, and its phase is {answer['phase']}" + (f": {message}" if message else "")
+
+
+def _placed(answer: _Document) -> str:
+    pod, pending = answer["pod"], answer["phase"] == Phase.PENDING
+    if answer["whatIf"]:
+        unasked = ", ".join(answer["help"]["leftOut"])
+        return f"would be placed on {pod}" + (f" ({unasked} was not asked)" if unasked else "")
+    if pending and answer["basis"]["source"] == BasisSource.HOST:
+        return f"is being bound to {pod}"
+    if pending:
+        return f"is Pending, and a scheduler would place it on {pod}"
+    ago = f" {_age(answer)} ago" if answer["since"] else ""
+    return f"was placed on {pod}{ago}; its phase is {answer['phase']}"
+
+
+def _held(answer: _Document) -> str:
+    if answer["tier"] == Tier.ERROR:
+        return f"held back by an error: {answer['error'] or answer['message']}"
+    if answer["outcome"] == Outcome.BACKOFF:
+        return "waiting for its retry delay to end"
+    return "waiting for its turn in the queue" if answer["reason"] == QUEUED else str(answer["message"])
+
+
+def _remedy(answer: _Document) -> Iterator[str]:
+    found = answer["help"]
+    if answer["tier"] == Tier.NEVER:
+        yield "Waiting alone does not help"
+    if answer["error"]:
+        yield f"Correct or upgrade the plugin ({Job.OPERATOR})"
+    elif answer["reason"] == WRITE_FAILED.reason:
+        yield f"The scheduler's log says why the API server refuses the write ({Job.OPERATOR})"
+    elif found["suggestions"]:
+        best = found["suggestions"][0]
+        yield f"It fits if {best['text']} ({', '.join(best['jobs'])})"
+    elif answer["outcome"] == Outcome.FAILED and answer["reason"] != Phase.FAILED:
+        yield f"Correct that, and create the Run again ({Job.RUN})"
+    elif answer["plugin"] in found["leftOut"]:
+        yield f"The plugin {answer['plugin']} holds it back by a state of its own ({Job.WAIT})"
+    elif answer["tier"] and answer["funnel"]:
+        yield f"No change that was tried helps: see what {answer['plugin']} requires ({Job.OPERATOR})"
+    elif _only_planned(answer):
+        yield f"If it stays Pending, see whether a scheduler runs ({Job.OPERATOR})"
+
+
+def _only_planned(answer: _Document) -> bool:
+    """Whether a Run of a cluster is Pending, although a plan finds a Pod for it."""
+    live = answer["basis"]["source"] == BasisSource.LIVE and not answer["whatIf"]
+    return bool(live and answer["pod"] and answer["phase"] == Phase.PENDING)
+
+
+def _age(answer: _Document) -> str:
+    age = datetime.fromisoformat(answer["now"]) - datetime.fromisoformat(answer["since"])
+    return format_duration(max(age.total_seconds(), 0))

@@ -1,0 +1,50 @@
+"""A what-if for a whole plan: its objects and profiles change before any Run is decided."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
+from datetime import datetime
+
+from kruntimes_core.engine.answers import WhatIf
+from kruntimes_core.framework.profile import Profile, Profiles
+from kruntimes_core.lab.offline_plan.planner import PlanInput
+from kruntimes_core.model.pod import PodObservation
+from kruntimes_core.model.run import Phase, Run, RunObservation
+
+
+def changed_objects(
+    world: PlanInput, what_if: WhatIf, runs: Collection[Run], now: datetime | None
+) -> PlanInput:
+    """The objects after the changes. A Pod is added in each namespace that has its model.
+
+    runs: the Runs to change; none for all Pending Runs. now: the time of the plan, for new Pods' heartbeats.
+    """
+
+    def changed(seen: RunObservation) -> RunObservation:
+        if seen.phase is Phase.PENDING and (not runs or seen.run in runs):
+            for change in what_if.of_run:
+                seen = replace(seen, run=change.of(seen.run))
+        return seen
+
+    added: list[PodObservation] = []
+    for change in what_if.pods:
+        for model in (seen.pod for seen in world.pods if seen.pod.name == change.like):
+            taken = {seen.pod.name for seen in (*world.pods, *added) if seen.pod.namespace == model.namespace}
+            added.append(PodObservation(pod=change.copy_of(model, taken), probed_at=now))
+    return replace(
+        world,
+        runs=tuple(map(changed, world.runs)),
+        pods=(*world.pods, *added),
+        invented_uids=world.invented_uids | {seen.pod.uid for seen in added},
+    )
+
+
+def changed_profiles(profiles: Profiles, what_if: WhatIf) -> Profiles:
+    """The profiles without the plugins that are disabled."""
+
+    def changed(profile: Profile) -> Profile:
+        left = tuple(plugin for plugin in profile.plugins if plugin.name not in what_if.without)
+        return replace(profile, plugins=left, build=None)
+
+    return Profiles(tuple(map(changed, profiles.all)))

@@ -1,0 +1,23 @@
+"""Answers of a host in virtual time."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from kruntimes_core.engine.answers import Answer, AnswerDocument, AnswerOptions, BasisSource, WhatIf
+from kruntimes_core.testing.builders import NAMESPACE
+from kruntimes_core.testing.harness import Host
+
+
+def ask(host: Host, name: str = "r", *, pod: str | None = None, **what_if: Any) -> AnswerDocument:
+    """what_if: arguments of `WhatIf.parse`."""
+    question = host.engine.questions.about(NAMESPACE, name, host.now, BasisSource.HOST)
+    assert question is not None
+    answer = Answer(question, AnswerOptions(pod=pod, what_if=WhatIf.parse(**what_if)))
+    document = answer.advance(question.profile, lambda: False)
+    assert document is not None
+    return document
+
+
+def helps(answer: AnswerDocument) -> list[str]:
+    return [f"{', '.join(one['jobs'])}: {one['text']}" for one in answer["help"]["suggestions"]]

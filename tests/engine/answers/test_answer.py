@@ -1,0 +1,256 @@
+"""What an answer says about a Run, and what it leaves alone."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from kruntimes_core import InvalidRun, Reject
+from kruntimes_core.engine.answers.answer import MOST_CANDIDATES
+from kruntimes_core.engine.decisions import HISTORY_LENGTH
+from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.model.messages import InputError
+from kruntimes_core.testing import affinity_object, term_object
+from kruntimes_core.testing.builders import NAMESPACE, NOW
+from kruntimes_core.testing.harness import Host, refuse
+from kruntimes_core.testing.plugins import fake_plugin, profiles_of, watched
+from tests.engine.answers.asking import ask, helps
+
+NO = Reject("No")
+NEAR_DB = affinity_object(required=[term_object({"app": "db"})])
+
+
+def with_rule(profiles: Profiles, run: dict[str, Any] | None = None, **rule: Any) -> Host:
+    """A host with one more plugin, which has tried the Run `r` on one Pod."""
+    host = Host(profiles_of(*profiles.all[0].plugins, fake_plugin("Rule", reasons=["No"], **rule)))
+    host.pod(runs=2, capacity={"cpu": "1000"})
+    host.run("r", **run or {})
+    host.settle()
+    return host
+
+
+def test_a_waiting_run_has_funnel_help_and_one_line(host: Host) -> None:
+    host.pod("py-0", runs=2)
+    host.pod("py-1")
+    host.pod("py-2", ready=False)
+    host.run("db", pod="py-0", labels={"app": "db"})
+    host.run("other", pod="py-0")
+    for name in ("first", "r"):
+        host.run(name, affinity=NEAR_DB)
+    host.advance(150)
+    answer = ask(host)
+    assert answer["summary"] == (
+        f"{NAMESPACE}/r has been Pending for 2m30s, waiting for a runtime pod that satisfies required run"
+        " affinity. It fits if the Runs on py-0 other than db end (wait)."
+    )
+    assert [tuple(step.values()) for step in answer["funnel"]] == [
+        ("RuntimePodAvailability", 1, 1, {"InsufficientCapacity": 1, "PodNotReady": 1}),
+        ("RunAffinity", 1, 0, {"AffinityNotSatisfied": 2}),
+        ("WorkspacePlacement", 3, 0, {}),
+    ]
+    assert helps(answer)[1:] == [
+        "change the Run: it drops the required runAffinity term app=db",
+        "an operator: the plugin RunAffinity is disabled",
+    ]
+    assert (answer["tier"], answer["plugin"], answer["ahead"]) == ("now", "RunAffinity", 1)
+    (candidate,) = ask(host, pod="py-2")["candidates"]
+    assert [one["verdict"] for one in candidate["filters"]] == ["rejected", "rejected", "passed"]
+
+
+def test_a_run_that_never_fits_learns_by_how_much(host: Host) -> None:
+    host.pod("py-0", capacity={"gpu": "1", "memory": "2Gi"})
+    host.pod("py-1", capacity={"gpu": "2", "memory": "4Gi"})
+    host.run("r", requests={"gpu": 4, "memory": "8Gi"})
+    host.settle()
+    answer = ask(host)
+    assert (answer["tier"], answer["never"]) == ("never", True)
+    assert helps(answer) == [
+        "the fleet: one more Pod like py-1 starts with gpu=4, memory=8Gi",
+        "change the Run: it requests gpu=2 instead of 4 and it requests memory=4Gi instead of 8Gi",
+    ]
+
+
+def test_the_answer_is_of_now_although_the_text_is_older(host: Host) -> None:
+    host.pod()
+    host.run("r", affinity=NEAR_DB)
+    host.settle()
+    host.silence("py-0")
+    host.advance(16)
+    assert "affinity" in host.status("r")["message"]
+    assert ask(host)["reason"] == "HeartbeatStale"
+
+
+def test_the_limit_of_a_foreign_filter_is_found_by_asking_it(profiles: Profiles) -> None:
+    run = {"requests": {"cpu": 900}}
+    host = with_rule(profiles, run, filter=lambda run: NO if run.request.get("cpu", 0) > 37 else None)
+    assert helps(ask(host))[0] == "change the Run: it requests cpu=37 instead of 900"
+
+
+def test_a_time_that_a_filter_names_is_tried(profiles: Profiles) -> None:
+    opens = NOW + timedelta(seconds=8)
+    host = with_rule(
+        profiles, filter=lambda snapshot: Reject("No", retry_at=opens) if snapshot.now < opens else None
+    )
+    assert helps(ask(host))[0] == f"wait: it waits until {opens:%FT%TZ}"
+
+
+@pytest.mark.parametrize(("hook", "stateful"), [("filter", True), ("reserve", True), ("reserve", False)])
+def test_a_plugin_with_state_is_named_and_not_called(profiles: Profiles, hook: str, stateful: bool) -> None:
+    calls: list[object] = []
+
+    def rule(pod: object) -> Reject:
+        calls.append(pod)
+        return NO
+
+    hooks: dict[str, Any] = {hook: rule}
+    host = with_rule(profiles, stateful=stateful, **hooks)
+    calls.clear()
+    answer = ask(host)
+    assert (answer["reason"], answer["help"]["leftOut"], helps(answer)) == ("No", ["Rule"], [])
+    assert answer["groups"][0]["text"] == "Rule: No"
+    assert "The plugin Rule holds it back" in answer["summary"]
+    assert "Rule was not asked" in ask(host, ifs=["label.a=b"])["summary"]
+    assert calls == []
+
+
+@pytest.mark.parametrize("hook", ["prefilter", "filter", "score", "reserve", "queue_key"])
+def test_a_broken_plugin_is_named_and_not_called_again(profiles: Profiles, hook: str) -> None:
+    calls: list[object] = []
+
+    def rule(run: object) -> None:
+        calls.append(run)
+        raise KeyError("zone")
+
+    hooks: dict[str, Any] = {hook: rule}
+    host = with_rule(profiles, **hooks)
+    answer = ask(host)
+    assert (answer["tier"], answer["plugin"], len(calls)) == ("error", "Rule", 1)
+    assert f"failed in {hook}: KeyError" in answer["summary"]
+    assert helps(answer) == ["an operator: the plugin Rule is disabled"]
+    assert ask(host, without=["Rule"])["pod"] == "py-0"
+
+
+def test_a_filter_may_rely_on_the_filters_before_it(profiles: Profiles) -> None:
+    host = with_rule(profiles, {"requests": {"gpu": 1}}, filter=lambda pod: pod.capacity["gpu"] and None)
+    answer = ask(host)
+    assert (answer["tier"], answer["candidates"][0]["filters"][-1]["verdict"]) == ("never", "failed")
+    assert "change the Run: it requests no gpu" not in helps(answer)
+
+
+def test_an_invalid_run_is_told_apart_also_after_a_failover(profiles: Profiles) -> None:
+    def rule(labels: object) -> None:
+        if not labels:
+            raise InvalidRun("NoTeam", "give the label team")
+
+    host = with_rule(profiles, prefilter=rule)
+    for asked in (host, Host(host.engine.profiles, server=host.server)):
+        assert "r is invalid (NoTeam): give the label team. Correct that" in ask(asked)["summary"]
+    assert ask(host, ifs=["label.team=a"])["pod"] == "py-0"
+
+
+def test_a_run_on_its_way_to_a_pod(contested: Host) -> None:
+    assert "waiting for its turn" in ask(contested, "r1")["summary"]
+    contested.work()
+    assert "is being bound to py-0" in ask(contested, "r1")["summary"]
+    contested.disturb("r1", refuse(403))
+    contested.settle()
+    answer = ask(contested, "r1")
+    assert (answer["tier"], answer["reason"], answer["pod"]) == ("error", "FailedUpdateStatus", None)
+
+
+def test_a_placed_run_has_its_history_and_the_pods_of_that_moment(host: Host) -> None:
+    host.run("r")
+    host.run("other", pod="py-0")
+    host.advance(3)
+    host.pod()
+    host.advance(70)
+    host.end("other")
+    host.advance(2)
+    host.pod("py-1")
+    host.settle()
+    answer = ask(host)
+    assert [(one["reason"], one["wokenBy"], one["seconds"]) for one in answer["history"]] == [
+        ("NoRuntimePods", None, 3),
+        ("InsufficientCapacity", "runtime_pod", 70),
+        ("Assigned", "capacity_released", 2),
+    ]
+    assert "was placed on py-0 2s ago" in answer["summary"]
+    assert (answer["pods"], answer["basis"]["notes"]) == (1, [])
+    host.end("r")
+    host.settle()
+    assert [one["seconds"] for one in ask(host)["history"]] == [3, 70, None]
+
+
+def test_a_placement_without_a_record_says_why(contested: Host) -> None:
+    contested.engine.journal.most = 1
+    contested.settle()
+    successor = Host(contested.engine.profiles, server=contested.server)
+    for host, why in (
+        (contested, "its record is no longer kept"),
+        (successor, "placed before this scheduler began"),
+    ):
+        answer = ask(host, "r1")
+        assert answer["basis"]["notes"][0].startswith(why)
+        assert answer["candidates"][0]["verdict"] == "chosen"  # the Run is not in its own way
+
+
+def test_history_is_bounded_and_an_ended_run_keeps_none(host: Host) -> None:
+    host.pod()
+    host.run("r", workspace="ws")
+    for phase in ["Pending", "Lost"] * HISTORY_LENGTH:
+        host.workspace(phase=phase)
+        host.settle()
+    assert [one["wokenBy"] for one in ask(host)["history"]] == ["workspace"] * HISTORY_LENGTH
+    host.end("r")
+    host.settle()
+    entry = host.engine.find(NAMESPACE, "r")
+    assert entry is not None
+    assert entry.history == ()
+
+
+def test_among_many_pods_the_one_that_helps_is_found_and_plans_lose_nothing(profiles: Profiles) -> None:
+    noting, calls = watched(profiles)
+    host = Host(noting)
+    for number in range(100):
+        host.pod(f"py-{number}", ready=False)
+    host.workspace(bound_pod="py-77")
+    host.run("r", workspace="ws")
+    host.settle()
+    answer = ask(host)
+    assert helps(answer)[0] == "an operator: py-77 becomes ready"
+    assert (len(answer["candidates"]), answer["help"]["complete"]) == (MOST_CANDIDATES, False)
+    before = host.pods()
+    calls.clear()
+    host.ready("py-77", True)
+    host.settle()
+    assert calls.count("filter") == 3
+    assert set(host.pods().changed_since(before.mark) or ()) == {"py-77"}
+
+
+def test_the_search_ends_although_there_are_billions_of_sets(host: Host) -> None:
+    host.pod()
+    host.run("r", affinity=affinity_object(required=[term_object({"app": f"a{n}"}) for n in range(32)]))
+    host.settle()
+    answer = ask(host)
+    assert helps(answer) == ["an operator: the plugin RunAffinity is disabled"]
+    assert not answer["help"]["complete"]
+
+
+@pytest.mark.parametrize(
+    ("options", "problem"),
+    [
+        ({"ifs": ["gpu=1"]}, "write request.RESOURCE=AMOUNT"),
+        ({"ifs": ["request.cpu=500m"]}, "not a whole number"),
+        ({"ifs": ["label.a b=c"]}, "not a change of a Run"),
+        ({"without": ["runaffinity"]}, "write RunAffinity"),
+        ({"without": ["RuntimePodAvailability"]}, "no other plugin would keep Runs off"),
+        ({"pods": ["py-0"]}, "write like=POD"),
+        ({"pods": ["like=py-9"]}, "did you mean py-0"),
+        ({"pod": "py-9"}, "the Runtime py has no Pod 'py-9'"),
+    ],
+)
+def test_a_bad_question_is_refused(contested: Host, options: dict[str, Any], problem: str) -> None:
+    with pytest.raises(InputError, match=problem):
+        ask(contested, "r1", **options)

@@ -1,0 +1,206 @@
+"""`help` is true and complete, and a plan on live objects answers as the host does.
+
+The oracle is a scheduler on the embedded API server: changes are made to objects, not by the code under test.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from itertools import combinations
+from random import Random
+from typing import Any
+
+from hypothesis import given, settings
+
+from kruntimes_core import Reject
+from kruntimes_core.engine.answers import AnswerDocument, AnswerOptions, BasisSource
+from kruntimes_core.framework.configuration import Configuration, Profiles
+from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
+from kruntimes_core.testing import affinity_object, term_object
+from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES, Host
+from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+from tests.engine.answers.asking import ask
+from tests.engine.properties.history import History
+from tests.engine.properties.steps import Step, histories
+
+Change = dict[str, Any]
+WORLDS = 60
+# A scheduler needs a plugin that provides capacity, so no change helps where this one says no.
+CORDON = replace(
+    fake_plugin(
+        "Cordon", reasons=["No"], filter=lambda pod: Reject("No") if "cordon" in pod.labels else None
+    ),
+    provides=frozenset({"capacity"}),
+)
+
+
+class World:
+    """A few random Pods with Runs on them, and the Pending Run `r`."""
+
+    def __init__(self, seed: int, profiles: Profiles) -> None:
+        self.seed, self.profiles, pick = seed, profiles, Random(seed).choice
+        self.plugins = [*profiles.all[0].plugins, CORDON]
+        self.pods: dict[str, dict[str, Any]] = {
+            f"py-{number}": {
+                "capacity": {"runs": pick([2, 3]), "cpu": pick([2, 4])},
+                "ready": pick([True, True, False]),
+                "labels": pick([{}] * 9 + [{"cordon": "yes"}]),
+            }
+            for number in range(pick([0, 1, 1, 2, 2, 2, 3, 3]))
+        }
+        self.active = {
+            f"{pod}-{n}": (pod, pick("ab")) for pod in self.pods for n in range(pick([0, 1, 2, 2]))
+        }
+        self.app, self.requests = pick("ab"), {"cpu": pick([1, 1, 3, 5]), "runs": pick([1, 1, 1, 2])}
+        self.terms = {
+            half: list(pick(["", "", "", "a", "b", "ab"])) for half in ("runAffinity", "runAntiAffinity")
+        }
+        self.workspace, self.bound = pick([None, None, "ws"]), pick([None, "py-0", "py-1"])
+
+    def after(self, *changes: Change) -> Host:
+        """A scheduler that has decided, on the objects after these changes."""
+        world = World(self.seed, self.profiles)
+        for change in changes:
+            world._carry_out(change)
+        host = Host(profiles_of(*world.plugins))
+        for name, fields in world.pods.items():
+            host.pod(name, **fields)
+        for name, (pod, app) in world.active.items():
+            host.run(name, pod=pod, labels={"app": app}, requests={"cpu": 1})
+        if world.bound:
+            host.workspace(bound_pod=world.bound)
+        near, away = ([term_object({"app": app}) for app in apps if app] for apps in world.terms.values())
+        affinity = affinity_object(required=near, required_anti=away) or None
+        host.run(
+            "r",
+            labels={"app": world.app},
+            requests=world.requests,
+            affinity=affinity,
+            workspace=world.workspace,
+        )
+        host.settle()
+        return host
+
+    def _carry_out(self, change: Change) -> None:
+        match change:
+            case {"kind": "IdlePod", "pod": pod, "keep": keep}:
+                self.active = {name: on for name, on in self.active.items() if on[0] != pod or name in keep}
+            case {"kind": "RepairPod", "pod": pod}:
+                self.pods[pod]["ready"] = True
+            case {"kind": "AddPod", "like": like, "capacity": more}:
+                model = self.pods.get(like, {"capacity": {}})
+                self.pods["py-new-1"] = model | {"ready": True, "capacity": model["capacity"] | more}
+            case {"kind": "SetRequest", "resource": resource, "amount": amount}:
+                self.requests[resource] = amount
+            case {"kind": "WithoutTerm", "half": half, "index": index}:
+                self.terms[half][index] = ""
+            case {"kind": "SetWorkspace", "workspace": name}:
+                self.workspace = name
+            case {"kind": "BindWorkspace", "pod": pod}:
+                self.bound = pod
+            case _:
+                self.plugins = [plugin for plugin in self.plugins if plugin.name != change["plugin"]]
+
+    def every_change(self) -> Iterator[Change]:
+        for pod in self.pods:
+            yield {"kind": "IdlePod", "pod": pod, "keep": []}
+            yield from [] if self.pods[pod]["ready"] else [{"kind": "RepairPod", "pod": pod}]
+        yield from ({"kind": "AddPod", "like": pod, "capacity": self.requests} for pod in self.pods or [""])
+        for resource, least in (("cpu", 0), ("runs", 1)):
+            yield from [{"kind": "SetRequest", "resource": resource, "amount": least}] * (
+                self.requests[resource] > least
+            )
+        for half, apps in self.terms.items():
+            yield from ({"kind": "WithoutTerm", "half": half, "index": index} for index in range(len(apps)))
+        if self.workspace:
+            yield {"kind": "SetWorkspace", "workspace": None}
+            yield {"kind": "WithoutPlugin", "plugin": "WorkspacePlacement"}
+            unbound = self.bound not in self.pods
+            yield from ({"kind": "BindWorkspace", "pod": pod} for pod in [*self.pods, "py-new-1"] if unbound)
+        yield {"kind": "WithoutPlugin", "plugin": "RunAffinity"}
+
+    def brute_force(self, size: int) -> list[Sequence[Change]]:
+        return [some for some in combinations(self.every_change(), size) if self.after(*some).pod_of("r")]
+
+
+def waiting_worlds(profiles: Profiles, seeds: Iterable[int]) -> Iterator[tuple[World, list[dict[str, Any]]]]:
+    for seed in seeds:
+        answer = ask((world := World(seed, profiles)).after())
+        if answer["outcome"] == "Waiting":
+            assert answer["help"]["complete"], seed
+            yield world, answer["help"]["suggestions"]
+
+
+def test_each_suggestion_places_the_run_and_asks_for_no_more_than_needed(profiles: Profiles) -> None:
+    kinds: Counter[str] = Counter()
+    for world, suggestions in waiting_worlds(profiles, range(WORLDS)):
+        for suggestion in suggestions:
+            changes, said = suggestion["changes"], (world.seed, suggestion["text"])
+            assert world.after(*changes).pod_of("r") == suggestion["pod"], said
+            for change in changes:
+                kinds[change["kind"] + "*" * bool(change.get("keep"))] += 1
+                if change["kind"] == "SetRequest":
+                    assert not world.after(*changes, change | {"amount": change["amount"] + 1}).pod_of("r"), (
+                        said
+                    )
+    assert len(kinds) == 9, kinds
+
+
+def test_brute_force_finds_nothing_smaller_and_nothing_where_help_has_nothing(profiles: Profiles) -> None:
+    sizes: Counter[int] = Counter()
+
+    def kind(change: Change) -> tuple[object, ...]:
+        return tuple(change.get(key) for key in ("kind", "resource", "half", "index", "plugin"))
+
+    # Where nothing helps, brute force tries every set of changes: take worlds that have few.
+    worlds = (World(seed, profiles) for seed in range(5 * WORLDS))
+    cordoned = [
+        one.seed
+        for one in worlds
+        if one.pods.get("py-0", {}).get("labels") and len(list(one.every_change())) <= 6
+    ]
+    for world, suggestions in waiting_worlds(profiles, [*range(WORLDS // 3), *cordoned]):
+        singles = {kind(one["changes"][0]) for one in suggestions if len(one["changes"]) == 1}
+        assert {kind(change) for (change,) in world.brute_force(1)} <= singles, world.seed
+        fewest = min((len(one["changes"]) for one in suggestions), default=0)
+        sizes[fewest] += 1
+        for size in range(2, fewest or len(list(world.every_change())) + 1):
+            assert world.brute_force(size) == [], world.seed
+    assert sizes.keys() >= {0, 1, 2, 3}
+
+
+def comparable(answer: AnswerDocument) -> AnswerDocument:
+    """Without what only a host knows: the past, and the order in which Runs of one second arrived."""
+    if answer["phase"] != "Pending":
+        return {key: answer[key] for key in ("outcome", "phase", "pod", "podUID", "reason", "message")}
+    return answer | {"history": None, "basis": None, "ahead": None, "help": answer["help"] | {"notes": None}}
+
+
+def test_a_plan_on_live_objects_answers_as_the_host_does(profiles: Profiles) -> None:
+    outcomes: Counter[str] = Counter()
+
+    @settings(max_examples=25, derandomize=True, database=None)
+    @given(histories())
+    def play(history: list[Step]) -> None:
+        played = History(host := Host(profiles))
+        for step in history:
+            played.play(step)
+            host.settle()
+        decoder, listed = host.server.decoder, host.server.all
+        world = PlanInput(
+            runs=tuple(map(decoder.run, listed(RUNS))),
+            pods=tuple(filter(None, map(decoder.pod, listed(PODS)))),
+            workspaces=tuple(map(decoder.workspace, listed(WORKSPACES))),
+        )
+        planner = Planner(world, profiles, Configuration(), host.now.wall)
+        list(planner.decisions())
+        for seen in world.runs:
+            planned = planner.answer(seen.run, AnswerOptions(), BasisSource.LIVE)
+            assert comparable(planned) == comparable(json.loads(json.dumps(ask(host, seen.run.name))))
+            outcomes[planned["outcome"]] += 1
+
+    play()
+    assert min(outcomes["Waiting"], outcomes["Scheduled"]) >= 20

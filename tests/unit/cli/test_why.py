@@ -1,0 +1,162 @@
+"""`kruntimes why` on a development cluster, and the same questions to `kruntimes plan`."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+from urllib.request import Request, urlopen
+
+import click
+import pytest
+import yaml
+
+from devcluster import running
+from kruntimes_core.cli.answer_output import answer_lines
+from kruntimes_core.cli.main import main
+from kruntimes_core.cli.output.screen import Screen
+from kruntimes_core.cli.question_options import QuestionOptions
+from kruntimes_core.testing import run_object
+from tests.docs.pages import ROOT, first_column, page
+
+Command = Callable[[str], tuple[int, str]]
+PLAN = f"plan -f {ROOT}/docs/examples/first-plan.yaml"
+NO_SCHEDULER = "--debug-address 127.0.0.1:1"
+
+
+@pytest.fixture(scope="module")
+def kubeconfig(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    """Of a cluster whose scheduler has placed `small`, and has found `large` too large."""
+    folder = tmp_path_factory.mktemp("why")
+    with running(folder, "--runtime=py", "--duration=1h", f"--kubeconfig-out={folder}/config") as dev:
+        runs = f"{dev.url()}/apis/kruntimes.io/v1alpha1/namespaces/default/runs"
+        for name, cpu, decided in (("large", 9, b"larger than"), ("small", 1, b"Running")):
+            body = json.dumps(run_object(requests={"cpu": cpu}) | {"metadata": {"name": name}}).encode()
+            urlopen(Request(runs, body, {"Content-Type": "application/json"})).close()  # noqa: S310
+            with urlopen(f"{runs}?watch=true", timeout=30) as events:  # noqa: S310
+                assert any(decided in event for event in events)
+        yield folder / "config"
+
+
+@pytest.fixture
+def command(kubeconfig: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Command:
+    """Gives the exit code, and standard output or else standard error."""
+    monkeypatch.setenv("KUBECONFIG", str(kubeconfig))
+
+    def run(line: str) -> tuple[int, str]:
+        code, printed = main(line.split()), capsys.readouterr()
+        return code, printed.out or printed.err
+
+    return run
+
+
+def document(command: Command, line: str) -> Any:
+    return json.loads(command(f"{line} -o json")[1])
+
+
+@pytest.mark.parametrize("basis", ["", "--live", NO_SCHEDULER])
+@pytest.mark.parametrize(
+    ("arguments", "code", "said"),
+    [
+        ("run/small", 0, "default/small was placed on py-0"),
+        (
+            "small --pod py-1",
+            0,
+            "py-1 is feasible, with the same total (100) as py-0, whose name comes first",
+        ),
+        ("default/large", 1, "It fits if it requests cpu=8 instead of 9 (change the Run)."),
+        ("large --all-pods", 1, "py-2   rejected"),
+        ("large --if request.cpu=8 --if label.a=b", 0, "label a=b, default/large would be placed on py-1."),
+        ("large --if request.cpu=1 --without LeastLoaded", 0, "would be placed on py-0."),
+        ("large --add-pod like=py-0", 1, "4 of 4"),
+        ("large --add-pod like=py-0,cpu=9", 0, "would be placed on py-new-1."),
+        ("lagre", 2, "error: there is no Run 'lagre' in the namespace default: did you mean large?\n"),
+        ("large --pod js", 2, "error: the Runtime py has no Pod 'js': known are py-0, py-1, py-2"),
+    ],
+)
+def test_why_answers_alike_on_each_basis(
+    command: Command, basis: str, arguments: str, code: int, said: str
+) -> None:
+    ended, printed = command(f"why {arguments} {basis}")
+    assert said in printed
+    assert ended == code
+
+
+def test_the_basis_says_who_answered_and_why(command: Command) -> None:
+    own = yaml.safe_load(command("why large -o yaml")[1])["basis"]
+    assert (own["source"], own["notes"]) == ("host", [])
+    planned = document(command, f"why large {NO_SCHEDULER}")["basis"]
+    assert planned["source"] == "live"
+    assert "connection refused" in planned["notes"][0]
+
+
+def test_one_line_says_what_differs_from_the_scheduler(command: Command, tmp_path: Path) -> None:
+    (config := tmp_path / "config.yaml").write_text(
+        "heartbeatStalenessSeconds: 60\nplugins: {disabled: [RunAffinity]}"
+    )
+    plugin = ROOT / "docs/examples/one-at-a-time/one_at_a_time.py"
+    answer = document(command, f"why large --config {config} --plugin {plugin}")
+    assert answer["funnel"][-1]["reasons"] == {"PodBusy": 1}
+    assert answer["basis"]["notes"] == [
+        "this installation differs from the scheduler's: OneAtATime is active only here; RunAffinity is"
+        " active only there; the configuration differs in heartbeatStalenessSeconds"
+    ]
+
+
+@pytest.mark.parametrize("columns", [80, 140])
+@pytest.mark.parametrize("asked", [QuestionOptions(), QuestionOptions(pod="py-1")])
+def test_a_screen_loses_no_word(command: Command, columns: int, asked: QuestionOptions) -> None:
+    for run in ("small", "large"):
+        answer = document(command, f"why {run}")
+        answer["summary"] += "\x1b[2J"
+        piped, plain, coloured = (
+            "\n".join(answer_lines(answer, screen, asked))
+            for screen in (Screen(), Screen(columns), Screen(columns, colour=True))
+        )
+        assert max(map(len, plain.splitlines())) <= columns
+        assert piped.split() == plain.split()
+        assert click.unstyle(coloured) == plain != coloured
+
+
+def test_the_reference_has_the_keys_of_the_document(command: Command) -> None:
+    answer, reference = document(command, "why large"), page("docs/reference/answer-document.md")
+    parts = {"answer": answer, "help": answer["help"], "basis": answer["basis"]}
+    parts |= {name: answer[name][0] for name in ("funnel", "groups", "history")}
+    for name, part in parts.items():
+        assert ", ".join(first_column(reference.section(name))) == ", ".join(part)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "waiting"),
+    [
+        ("--without RunAffinity", ["train"]),
+        ("--add-pod like=py-0,gpu=8,runs=8", ["report"]),
+        ("--if workspace=none", ["embed", "evaluate", "report", "train"]),
+        ("--if request.gpu=0 --explain train default/report", ["report"]),
+    ],
+)
+def test_a_plan_is_made_with_the_what_if(command: Command, arguments: str, waiting: list[str]) -> None:
+    decisions = document(command, f"{PLAN} {arguments}")["decisions"]
+    assert [one["run"] for one in decisions if one["outcome"] == "Waiting"] == waiting
+
+
+@pytest.mark.parametrize(
+    ("line", "code", "said"),
+    [
+        (f"{PLAN} --explain embed", 0, "a scheduler would place it on py-1"),
+        (f"{PLAN} --explain embed train", 1, "\n---\n\ndefault/train"),
+        ("plan --live --explain large", 1, "Basis: a plan on live objects"),
+        ("plan --live --explain small --if request.cpu=2", 2, "the Run small is not Pending"),
+        (f"{PLAN} --explain trian", 2, "did you mean train?"),
+        (f"{PLAN} --pod py-0", 2, "give --explain RUN too"),
+        (f"{PLAN} --without Nothing", 2, "there is no active plugin 'Nothing'"),
+        ("why a/r -n b", 2, "is not in the namespace b"),
+        ("why ../r", 2, "not a valid namespace name"),
+        ("why r --pod py-0 --all-pods", 2, "exclude each other"),
+    ],
+)
+def test_named_runs_and_bad_input(command: Command, line: str, code: int, said: str) -> None:
+    ended, printed = command(line)
+    assert said in printed
+    assert ended == code

@@ -1,0 +1,120 @@
+"""Answers in a running scheduler: between plans, under their time limit, and across a reload."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+import threading
+from collections.abc import Callable
+from itertools import groupby
+from typing import Any
+
+import pytest
+from virtual.site import Site, play
+
+from kruntimes_core import Run
+from kruntimes_core.cluster.clock import SystemClock
+from kruntimes_core.cluster.observability.log import Log
+from kruntimes_core.cluster.plugin_worker import ThreadPluginWorker
+from kruntimes_core.cluster.scheduler import answer_requests
+from kruntimes_core.engine.answers import AnswerOptions
+from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.testing.builders import NAMESPACE
+from kruntimes_core.testing.harness import Host
+from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+
+
+def with_filter(profiles: Profiles, rule: Callable[[Run], None]) -> Profiles:
+    return profiles_of(*profiles.all[0].plugins, fake_plugin("Rule", filter=rule))
+
+
+async def too_large(site: Site) -> None:
+    """No plan of the Run `r` gets as far as the last filter; only its answer does."""
+    for number in range(3):
+        site.pod(f"py-{number}", runs=100)
+    site.run("r", requests={"gpu": 1})
+    site.start()
+    await site.passes(1)
+
+
+def test_an_answer_and_a_long_queue_take_turns(profiles: Profiles) -> None:
+    for_answer: list[bool] = []
+    sites: list[Site] = []
+
+    def slow(run: Run) -> None:
+        sites[0].clock.sleep_through(0.002)
+        for_answer.append(run.name == "r")
+
+    async def scene(site: Site) -> None:
+        sites.append(site)
+        await too_large(site)
+        for number in range(100):
+            site.run(f"queued-{number}")
+        while not for_answer:
+            await asyncio.sleep(0)
+        assert await site.host.answers.answer(NAMESPACE, "r", AnswerOptions())
+        assert site.pod_of("queued-99") is None
+        assert sum(for_answer) < len(for_answer) / 8
+        assert max(len(list(calls)) for answering, calls in groupby(for_answer) if answering) == 1
+
+    play(with_filter(profiles, slow), scene)
+
+
+def test_an_answer_begins_again_after_a_reload_and_ends_with_its_request(profiles: Profiles) -> None:
+    calls: list[Run] = []
+
+    async def scene(site: Site) -> None:
+        await too_large(site)
+        for disturb in (asyncio.Task.cancel, lambda _: site.host.reload(profiles)):
+            asking = asyncio.create_task(site.host.answers.answer(NAMESPACE, "r", AnswerOptions()))
+            await asyncio.sleep(0)
+            disturb(asking)
+            await site.passes(1)
+        answer = await asking
+        assert answer is not None
+        assert (len(answer["funnel"]), calls) == (3, [])
+        assert await site.host.answers.answer(NAMESPACE, "other", AnswerOptions()) is None
+
+    play(with_filter(profiles, lambda run: calls.append(run)), scene)
+
+
+def test_an_answer_that_takes_too_long_says_what_the_engine_knows(profiles: Profiles) -> None:
+    async def scene(site: Site) -> None:
+        await too_large(site)
+        await site.end_host()
+        answer = await site.host.answers.answer(NAMESPACE, "r", AnswerOptions())
+        assert answer is not None
+        assert (answer["tier"], answer["funnel"]) == ("never", [])
+        assert "more than 30 s" in answer["help"]["notes"][0]
+
+    play(profiles, scene)
+
+
+@pytest.mark.parametrize("interruptible", [True, False])
+def test_a_call_that_hangs_is_named(profiles: Profiles, interruptible: bool) -> None:
+    released = threading.Event()
+
+    def hang(run: Run) -> None:
+        while not released.wait(0.01 if interruptible else None):
+            pass
+
+    host = Host(with_filter(profiles, hang))
+    host.pod()
+    host.run("r", requests={"gpu": 1})
+    host.settle()
+
+    async def ask() -> Any:
+        clock, loop = SystemClock(), asyncio.get_running_loop()
+        worker = ThreadPluginWorker(Log(io.StringIO(), clock), limit_seconds=0.5, grace_seconds=0.2)
+
+        def wake() -> None:
+            loop.call_soon(requests.submit_next, clock.now())
+
+        requests = answer_requests.AnswerRequests(host.engine, worker, clock, wake)
+        try:
+            return await requests.answer(NAMESPACE, "r", AnswerOptions())
+        finally:
+            released.set()
+            worker.close()
+
+    assert "plugin Rule (fake-rule 1.0) failed in filter" in asyncio.run(ask())["help"]["notes"][0]
