@@ -70,6 +70,7 @@ nav:
           - reference/cli.md
           - reference/cli/bench.md
           - reference/cli/bench-engine.md
+          - reference/cli/completion.md
           - reference/cli/config.md
           - reference/cli/dev.md
           - reference/cli/plan.md

@@ -153,7 +153,7 @@ def _basis(answer: _Document, screen: Screen) -> Iterator[str]:
 
 
 def _table(headings: Sequence[str], rows: Iterable[Sequence[object]], screen: Screen) -> Iterator[str]:
-    return table(headings, rows, screen, _INDENT, whole=True, colours=_COLOURS)
+    return table(headings, rows, screen, _INDENT, colours=_COLOURS)
 
 
 def _notes(notes: Iterable[str], screen: Screen) -> Iterator[str]:

@@ -20,6 +20,9 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
+PROGRAM = "kruntimes"
+COMPLETION = "_KRUNTIMES_COMPLETE"
+"""The variable by which the script of a shell asks for completions."""
 DEBUG = "KRUNTIMES_DEBUG"
 """The variable with which errors have a traceback, and calls of plugins no time limit. Any value sets it."""
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from kruntimes_core.cli.commands import Exit, LazyGroup, with_time_limit
-from kruntimes_core.cli.options import CONFIG, output_option
+from kruntimes_core.cli.options import CONFIG, examples, output_option
 from kruntimes_core.cli.output.screen import (
     Screen,
     note_waiting,
@@ -34,12 +34,12 @@ _SETTINGS = ("FIELD", "VALUE", "FROM")
 _PLUGINS = ("PROFILE", "RUNTIMES", "PLUGIN", "WEIGHT", "ARGUMENTS", "DISTRIBUTION", "VERSION", "FROM")
 
 
-@click.group(cls=LazyGroup)
+@click.group(cls=LazyGroup, epilog=examples("kruntimes config validate config.yaml", "kruntimes config show"))
 def config() -> None:
     """Check a configuration, and show what it means."""
 
 
-@config.command(cls=PluginCommand)
+@config.command(cls=PluginCommand, epilog=examples("kruntimes config validate config.yaml"))
 @click.argument("file", metavar="FILE")
 def validate(file: str) -> Exit:
     """Check the configuration in FILE, or - for standard input.
@@ -66,7 +66,7 @@ def validate(file: str) -> Exit:
     return Exit.DONE
 
 
-@config.command(cls=PluginCommand)
+@config.command(cls=PluginCommand, epilog=examples("kruntimes config schema > config.schema.json"))
 def schema() -> Exit:
     """Print the JSON Schema of the configuration.
 
@@ -84,7 +84,7 @@ def schema() -> Exit:
     return Exit.DONE
 
 
-@config.command(cls=PluginCommand)
+@config.command(cls=PluginCommand, epilog=examples("kruntimes config show --config config.yaml -o yaml"))
 @CONFIG
 @output_option(
     ("table", "yaml", "json"),
@@ -122,13 +122,11 @@ def show(config: str | None, form: str) -> Exit:
 
 
 def _tables(settings: Iterable[Setting], entries: Iterable[ActiveEntry], screen: Screen) -> Iterator[str]:
-    yield from table(
-        _SETTINGS, ((one.field, _json(one.value), one.origin) for one in settings), screen, whole=True
-    )
+    yield from table(_SETTINGS, ((one.field, _json(one.value), one.origin) for one in settings), screen)
     rows = [_row(one) for one in entries]
     if rows:
         yield ""
-        yield from table(_PLUGINS, rows, screen, whole=True)
+        yield from table(_PLUGINS, rows, screen)
 
 
 def _row(one: ActiveEntry) -> tuple[object, ...]:

@@ -16,6 +16,7 @@ from kruntimes_core.cli.options import (
     DurationType,
     FiniteRange,
     NameType,
+    examples,
     number_option,
     output_option,
 )
@@ -63,7 +64,14 @@ def _no_repetition(ctx: click.Context, param: click.Parameter, names: tuple[str,
     return names
 
 
-@click.command(cls=PluginCommand)
+@click.command(
+    cls=PluginCommand,
+    epilog=examples(
+        "kruntimes dev --demo",
+        "kruntimes dev --demo --plugin my_filter.py",
+        "kruntimes dev --runs 20 --duration 100ms --exit-when-done",
+    ),
+)
 @click.option(
     "--demo",
     is_flag=True,
@@ -88,9 +96,8 @@ def _no_repetition(ctx: click.Context, param: click.Parameter, names: tuple[str,
     "--capacity",
     type=CapacityType(),
     default="runs=4,cpu=8",
-    show_default=True,
     metavar="CAPACITY",
-    help="What each Pod offers.",
+    help="What each Pod offers. Default: runs=4,cpu=8.",
 )
 @click.option(
     "--duration",

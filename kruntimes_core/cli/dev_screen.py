@@ -16,7 +16,7 @@ from rich.table import Table
 from rich.text import Text
 
 from kruntimes_core.cli.output.screen import has_no_reader
-from kruntimes_core.cli.output.text import printable
+from kruntimes_core.cli.output.text import printable, shortened
 from kruntimes_core.lab.dev.overview import Overview, PastDecision, short_name
 from kruntimes_core.model.pod import RuntimePod
 
@@ -189,17 +189,18 @@ class Picture:
             lines = min(max(_DECISIONS, len(overview.pods)), room)
             pods = _pods(overview.pods, _PODS_BESIDE, lines, unicode=unicode)
             beside = Table.grid(padding=(0, 2 * _GAP, 0, 0))
-            decisions = _decisions(overview.decisions, self._zone, lines, unicode=unicode)
+            rest = width - console.measure(pods).maximum - 2 * _GAP
+            decisions = _decisions(overview.decisions, self._zone, rest, lines, unicode=unicode)
             beside.add_row(pods, Group(*decisions))
             yield beside
         else:
             lines = min(_DECISIONS, max(room - len(overview.pods), _FEWEST_LINES))
             yield _pods(overview.pods, width, room - lines, unicode=unicode)
             yield Text()
-            yield from _decisions(overview.decisions, self._zone, lines, unicode=unicode)
+            yield from _decisions(overview.decisions, self._zone, width, lines, unicode=unicode)
         yield from announced
         for notice in self._notices:
-            yield Text(printable(notice), "yellow", no_wrap=True, overflow="ellipsis")
+            yield Text(shortened(printable(notice), width), "yellow", no_wrap=True, overflow="ellipsis")
 
 
 def _counts(overview: Overview) -> Text:
@@ -222,9 +223,12 @@ def _pods(pods: Sequence[RuntimePod], width: int, room: int, *, unicode: bool) -
     longest = max([len("POD"), *map(len, names)])
     figures = max([3, *(len(_figure(pod, resource)) for pod in shown for resource in pod.capacity)])
     fixed = figures + 1 + _GAP
-    resources = resources[: max((width - longest) // (fixed + _SHORTEST_BAR), 1)]
+    fitting = max((width - longest) // (fixed + _SHORTEST_BAR), 1)
+    resources, hidden = resources[:fitting], resources[fitting:]
     bar = min(max((width - longest) // max(len(resources), 1) - fixed, _SHORTEST_BAR), _LONGEST_BAR)
     table = Table(box=None, padding=(0, _GAP, 0, 0), header_style="bold", show_edge=False, pad_edge=False)
+    if hidden:
+        table.caption, table.caption_justify = printable(f"no room for {', '.join(hidden)}"), "left"
     for heading in ("POD", *(resource.upper() for resource in resources)):
         table.add_column(heading, no_wrap=True, overflow="ellipsis")
     for name, pod in zip(names, shown, strict=True):
@@ -260,7 +264,7 @@ def _figure(pod: RuntimePod, resource: str) -> str:
 
 
 def _decisions(
-    decisions: Sequence[PastDecision], zone: tzinfo | None, room: int, *, unicode: bool
+    decisions: Sequence[PastDecision], zone: tzinfo | None, width: int, room: int, *, unicode: bool
 ) -> Iterator[Text]:
     """The latest, newest last; empty lines keep the height, so that nothing jumps."""
     latest = decisions[-room:]
@@ -274,6 +278,6 @@ def _decisions(
         if one.pod is not None:
             line.append("→ " if unicode else "-> ", "green").append(printable(one.pod), "default")
         else:
-            line.append(printable(one.text), "yellow")
+            line.append(shortened(printable(one.text), width - line.cell_len), "yellow")
         yield line
     yield from (Text() for _ in range(room - len(latest)))

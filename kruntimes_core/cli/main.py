@@ -14,18 +14,19 @@ from typing import TextIO
 import click
 
 from kruntimes_core import __version__
-from kruntimes_core.cli.commands import DEBUG, Exit, LazyGroup
+from kruntimes_core.cli.commands import DEBUG, PROGRAM, Exit, LazyGroup
+from kruntimes_core.cli.completion import answer_kubectl, answer_shell
+from kruntimes_core.cli.options import examples, output_option
 from kruntimes_core.cli.output.screen import lost_its_reader
 from kruntimes_core.cli.output.text import printable
 from kruntimes_core.cli.process_end import ProcessEnd
 from kruntimes_core.model.messages import InputError
 
-PROGRAM = "kruntimes"
 # The name by which kubectl finds the command, and the words with which its users call it.
 _KUBECTL_PLUGIN, _BY_KUBECTL = "kubectl-kruntimes", "kubectl kruntimes"
 _SCHEDULER = "kruntimes-scheduler"
 """Under this name the program is `kruntimes scheduler` alone, like the reference scheduler's binary."""
-_COMPLETION = "_KRUNTIMES_COMPLETE"
+_KUBECTL_COMPLETION = "kubectl_complete-kruntimes"
 _SHARED_METRICS = ("PROMETHEUS_MULTIPROC_DIR", "prometheus_multiproc_dir")
 _TLS_KEYS = "SSLKEYLOGFILE"
 
@@ -34,6 +35,7 @@ _TLS_KEYS = "SSLKEYLOGFILE"
     cls=LazyGroup,
     lazy={
         "bench": "kruntimes_core.cli.bench.command:bench",
+        "completion": "kruntimes_core.cli.completion:completion",
         "config": "kruntimes_core.cli.config:config",
         "dev": "kruntimes_core.cli.dev:dev",
         "plan": "kruntimes_core.cli.plan:plan",
@@ -43,6 +45,9 @@ _TLS_KEYS = "SSLKEYLOGFILE"
         "why": "kruntimes_core.cli.why:why",
     },
     context_settings={"help_option_names": ["-h", "--help"]},
+    epilog=examples(
+        "kruntimes dev --demo", "kruntimes plan -f dump.yaml --explain", "kruntimes scheduler --leader-elect"
+    ),
 )
 @click.version_option(__version__, prog_name=PROGRAM, message="%(prog)s %(version)s")
 def app() -> None:
@@ -52,10 +57,20 @@ def app() -> None:
     """
 
 
-@app.command()
-def version() -> Exit:
+@app.command(epilog=examples("kruntimes version -o json"))
+@output_option(("text", "json", "yaml"), "How to show the versions.")
+def version(form: str) -> Exit:
     """Show the versions of kruntimes and of its Python."""
-    click.echo(f"{PROGRAM} {__version__} (Python {sys.version.split()[0]})")
+    python = sys.version.split()[0]
+    if form == "text":
+        click.echo(f"{PROGRAM} {__version__} (Python {python})")
+        return Exit.DONE
+    # Only here: help needs neither YAML nor the framework.
+    from kruntimes_core.cli.output.documents import write_json, write_yaml
+    from kruntimes_core.framework.plugin_registry.errors import HOST_API
+
+    write = write_json if form == "json" else write_yaml
+    write({"version": __version__, "hostAPI": HOST_API, "python": python})
     return Exit.DONE
 
 
@@ -82,9 +97,11 @@ def main(arguments: Sequence[str] | None = None, end: ProcessEnd | None = None) 
 
 
 def _invoke(arguments: list[str], end: ProcessEnd | None) -> int:
-    instruction = os.environ.get(_COMPLETION, "")
-    if instruction.endswith("_source") or (instruction and "COMP_WORDS" in os.environ):
-        app.main(arguments, prog_name=PROGRAM, complete_var=_COMPLETION)
+    if Path(sys.argv[0]).stem == _KUBECTL_COMPLETION:
+        answer_kubectl(app, arguments)
+        return Exit.DONE
+    if answer_shell(app):
+        return Exit.DONE
     command = _scheduler_program() if _invoked_as() == _SCHEDULER else app
     try:
         with command.make_context(_invoked_as(), arguments, obj=end) as context:

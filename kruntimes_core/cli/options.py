@@ -49,16 +49,25 @@ FORMS = ("table", "wide", "json", "yaml", "name")
 TABLE_OR_DOCUMENT = ("table", "json")
 
 
+def examples(*commands: str) -> str:
+    """The `epilog` of a command's help, which click does not wrap."""
+    return "\n  ".join(("\b\nExamples:", *commands))
+
+
+def with_default(about: str, default: object) -> str:
+    """The help of an option, ending in its default if it has one."""
+    return about if default is None else f"{about} Default: {default}."
+
+
 def output_option(forms: Sequence[str], explained: str) -> Callable[[Command], Command]:
-    """`-o` with these forms, as the argument `form` of a command. explained: its help."""
+    """`-o` with these forms, as the argument `form` of a command. The first form is the default."""
     return click.option(
         "-o",
         "--output",
         "form",
         type=click.Choice(forms),
-        default="table",
-        show_default=True,
-        help=explained,
+        default=forms[0],
+        help=with_default(explained, forms[0]),
     )
 
 
@@ -93,9 +102,7 @@ def number_option(
     *names: str, kind: click.ParamType[Any], about: str, default: float | None = None, unit: str = "N"
 ) -> Callable[[Command], Command]:
     """An option with a number, whose default is shown if there is one. about: its help."""
-    return click.option(
-        *names, type=kind, metavar=unit, default=default, show_default=default is not None, help=about
-    )
+    return click.option(*names, type=kind, metavar=unit, default=default, help=with_default(about, default))
 
 
 class NameType(click.ParamType[str]):

@@ -54,6 +54,7 @@ _Named = Sequence[tuple[str | None, str]]
     help="YAML or JSON manifests: a file, a folder (its *.yaml, *.yml and *.json), or - for standard input."
     " May be given many times.",
 )
+@click.option("-R", "--recursive", is_flag=True, help="Also read the folders below a folder that -f names.")
 @click.option(
     "--live",
     is_flag=True,
@@ -98,6 +99,7 @@ _Named = Sequence[tuple[str | None, str]]
 def plan(
     *,
     filenames: tuple[str, ...],
+    recursive: bool,
     live: bool,
     cluster: ClusterOptions,
     namespace: str | None,
@@ -136,7 +138,7 @@ def plan(
     options = question.parsed()
     named = [run_reference(run, namespace) for run in dict.fromkeys(runs)]
     with _without_garbage_collection():
-        read = partial(_read_live, cluster, all_namespaces) if live else partial(_read, filenames)
+        read = partial(_read_live, cluster, all_namespaces) if live else partial(_read, filenames, recursive)
         reading, planner, calls = _planned(read, namespace, now, config, plugin_files, options.what_if, named)
         decisions = list(planner.decision_documents(explain=False))
     states = planner.pod_states
@@ -273,24 +275,24 @@ def _read_live(cluster: ClusterOptions, all_namespaces: bool, namespace: str | N
     return reading
 
 
-def _read(filenames: Sequence[str], namespace: str | None) -> Reading:
+def _read(filenames: Sequence[str], recursive: bool, namespace: str | None) -> Reading:
     from kruntimes_core.lab.offline_plan.manifest_reader import Reader
     from kruntimes_core.model.decode import Decoder
 
     reader = Reader(Decoder(), namespace or "default")
-    follow(_read_all(reader, filenames), "reading")
+    follow(_read_all(reader, filenames, recursive), "reading")
     reading = reader.reading()
     _check_not_foreign(reading)
     _check_namespace(namespace, reading.namespaces)
     return reading
 
 
-def _read_all(reader: Reader, filenames: Sequence[str]) -> Iterator[int]:
+def _read_all(reader: Reader, filenames: Sequence[str], recursive: bool) -> Iterator[int]:
     from kruntimes_core.lab.offline_plan.sources import STANDARD_INPUT, read_sources
 
     if STANDARD_INPUT in filenames:
         note_waiting("manifests")
-    for source in read_sources(filenames, sys.stdin.buffer):
+    for source in read_sources(filenames, sys.stdin.buffer, recursive=recursive):
         yield from reader.read(source)
 
 

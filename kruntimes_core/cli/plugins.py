@@ -108,7 +108,7 @@ def _table(states: Sequence[PluginState], screen: Screen, *, wide: bool) -> Iter
     """The lines of the table. It names the profile where there are several, and in the wide form."""
     first = 0 if wide or len({state.profile for state in states}) > 1 else 1
     rows = [_row(state)[first:] for state in states]
-    return table(_HEADINGS[first:], rows, screen, whole=True, colours={"STATE": _STATES})
+    return table(_HEADINGS[first:], rows, screen, colours={"STATE": _STATES})
 
 
 def _row(state: PluginState) -> tuple[object, ...]:

@@ -14,6 +14,7 @@ from kruntimes_core.cli.options import (
     Count,
     DurationType,
     FiniteRange,
+    examples,
     number_option,
     output_option,
 )
@@ -37,15 +38,20 @@ class StayType(DurationType):
 
 
 @click.group(
-    cls=LazyGroup, works_alone=True, lazy={"engine": "kruntimes_core.cli.bench.engine_command:engine"}
+    cls=LazyGroup,
+    works_alone=True,
+    lazy={"engine": "kruntimes_core.cli.bench.engine_command:engine"},
+    epilog=examples(
+        "kruntimes bench --mode drain --runs 1000",
+        "kruntimes bench --mode open --rate 40 --seconds 30 -o json",
+    ),
 )
 @click.option(
     "--mode",
     type=click.Choice(["drain", "burst", "open"]),
     default="drain",
-    show_default=True,
     help="drain: the Runs wait when the scheduler starts. burst: all are created at once. open: they arrive"
-    " at random moments (Poisson), whether or not earlier Runs have been placed.",
+    " at random moments (Poisson), whether or not earlier Runs have been placed. Default: drain.",
 )
 @number_option("--runs", kind=Count(1, None), about="drain, burst: how many Runs. Default: 1000.")
 @number_option("--rate", kind=_SECONDS, about="open: Runs a second. Default: 40.")

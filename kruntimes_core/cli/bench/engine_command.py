@@ -11,7 +11,15 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from kruntimes_core.cli.commands import Exit
-from kruntimes_core.cli.options import CONFIG, PLUGIN, TABLE_OR_DOCUMENT, Count, number_option, output_option
+from kruntimes_core.cli.options import (
+    CONFIG,
+    PLUGIN,
+    TABLE_OR_DOCUMENT,
+    Count,
+    examples,
+    number_option,
+    output_option,
+)
 from kruntimes_core.cli.plugin_output import PluginCommand
 from kruntimes_core.lab.bench.engine.shape import DIMENSIONS, Shape
 
@@ -40,7 +48,7 @@ def _size(dimension: str, about: str, least: int = 1) -> Callable[..., Any]:
     return number_option(f"--{dimension}", kind=Count(least), default=default, about=about)
 
 
-@click.command(cls=PluginCommand)
+@click.command(cls=PluginCommand, epilog=examples("kruntimes bench engine --workload placements --pods 5000"))
 @click.option(
     "--workload",
     "workloads",

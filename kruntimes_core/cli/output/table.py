@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from types import MappingProxyType
 
 from kruntimes_core.cli.output.screen import Screen
-from kruntimes_core.cli.output.text import printable, shortened, width, wrapped
+from kruntimes_core.cli.output.text import printable, width, wrapped
 
 NONE = "<none>"
 _GAP = "   "
-# A message cut to less than this says nothing.
+_BELOW = "  "
+# A text that wraps in less than this is hard to read.
 _LEAST_COLUMNS = 20
 
 
@@ -24,60 +27,72 @@ def table(
     screen: Screen,
     indent: str = "",
     *,
-    whole: bool = False,
     colours: Colours = _NO_COLOURS,
 ) -> Iterator[str]:
     """The lines of a table. rows: of values; None or an empty text where a value does not apply.
 
     colours: by heading, and by the values that have one.
 
-    The last column gets the rest of the screen, the others are never cut. A longer text in it is cut, or
-    (whole) goes on in further lines. Where next to nothing is left, the column is left out, or (whole) runs
-    over the edge.
+    Nothing is cut or left out. On a narrow screen the last column wraps between words. If that is not enough,
+    the widest columns move below their rows, as `heading: value`.
     """
     cells = [[_cell(value) for value in row] for row in rows]
-    *widths, _ = (max(map(width, below)) for below in zip(headings, *cells, strict=True))
-    room = _room(widths, screen, indent)
-    if room is not None and room < _LEAST_COLUMNS:
-        if not whole and len(headings) > 1:
-            endless = Screen(colour=screen.colour)
-            yield from table(headings[:-1], [row[:-1] for row in cells], endless, indent, colours=colours)
-            return
-        room = None
-    yield indent + _line(headings, headings, widths)
+    columns = [
+        _Column(index, texts[0], max(map(width, texts)), colours.get(texts[0], {}))
+        for index, texts in enumerate(zip(headings, *cells, strict=True))
+    ]
+    room = sys.maxsize if screen.columns is None else screen.columns - len(indent)
+    beside = _fitting(columns, [headings, *cells], room)
+    below = [column for column in columns if column not in beside]
+    yield from (indent + line for line in _side_by_side(headings, beside, room, screen))
     for row in cells:
-        palettes = [colours.get(heading, {}) for heading in headings]
-        *painted, _ = (
-            screen.painted(cell, palette.get(cell)) for cell, palette in zip(row, palettes, strict=True)
-        )
-        first, *more = _fitted(row[-1], room, whole=whole)
-        yield indent + _line(row, [*painted, screen.painted(first, palettes[-1].get(first))], widths)
-        for piece in more:
-            yield indent + _line([""] * len(row), [*[""] * len(widths), piece], widths)
+        lines = (*_side_by_side(row, beside, room, screen), *_below(row, below, room))
+        yield from (indent + line for line in lines)
+
+
+@dataclass(frozen=True, slots=True)
+class _Column:
+    index: int
+    heading: str
+    width: int
+    colours: Mapping[str, str]
 
 
 def _cell(value: object) -> str:
     return NONE if value is None or value == "" else printable(str(value))
 
 
-def _room(widths: Sequence[int], screen: Screen, indent: str) -> int | None:
-    """How many columns of the screen are left for the last cell of a line."""
-    if screen.columns is None:
-        return None
-    return screen.columns - len(indent) - sum(widths) - len(_GAP) * len(widths)
+def _fitting(columns: Sequence[_Column], rows: Sequence[Sequence[str]], room: int) -> list[_Column]:
+    """The columns that stay side by side. The first one names the row, and always stays."""
+    kept = list(columns)
+    while len(kept) > 1 and not _fits(kept[-1], rows, room - _start_of_last(kept)):
+        kept.remove(max(kept[1:], key=lambda column: column.width))
+    return kept
 
 
-def _fitted(cell: str, room: int | None, *, whole: bool) -> list[str]:
-    """The last cell of a row in lines that fit."""
-    if room is None:
-        return [cell]
-    return wrapped(cell, room) if whole else [shortened(cell, room)]
+def _fits(last: _Column, rows: Sequence[Sequence[str]], room: int) -> bool:
+    words = (word for row in rows for word in row[last.index].split(" "))
+    return last.width <= room or (room >= _LEAST_COLUMNS and all(width(word) <= room for word in words))
 
 
-def _line(cells: Sequence[str], painted: Sequence[str], widths: Sequence[int]) -> str:
-    """The cells side by side; colours take no room, so that widths are those of the plain cells."""
-    padded = [
-        colour + " " * (columns - width(cell))
-        for cell, colour, columns in zip(cells[:-1], painted[:-1], widths, strict=True)
-    ]
-    return _GAP.join([*padded, painted[-1]])
+def _start_of_last(columns: Sequence[_Column]) -> int:
+    return sum(column.width + len(_GAP) for column in columns[:-1])
+
+
+def _side_by_side(row: Sequence[str], columns: Sequence[_Column], room: int, screen: Screen) -> list[str]:
+    start = _start_of_last(columns)
+    *cells, last = (row[column.index] for column in columns)
+    first, *more = wrapped(last, room - start)
+    padded = (
+        screen.painted(cell, column.colours.get(cell)) + " " * (column.width - width(cell))
+        for cell, column in zip([*cells, first], columns, strict=True)
+    )
+    return [_GAP.join(padded).rstrip(" "), *(" " * start + line for line in more)]
+
+
+def _below(row: Sequence[str], columns: Sequence[_Column], room: int) -> Iterator[str]:
+    for column in columns:
+        if row[column.index] != NONE:
+            first, *more = wrapped(f"{column.heading.lower()}: {row[column.index]}", room - 2 * len(_BELOW))
+            yield _BELOW + first
+            yield from (2 * _BELOW + line for line in more)

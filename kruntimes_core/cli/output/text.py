@@ -23,18 +23,21 @@ def width(text: str) -> int:
 
 
 def shortened(text: str, columns: int) -> str:
-    """The start of `text` that fits in `columns`, marked with an ellipsis where something is left out."""
+    """The first words of `text` that fit in `columns`, with an ellipsis where something is left out."""
     if width(text) <= columns:
         return text
     used, end = 1, 0
     while end < len(text) and used + _columns(text[end]) <= columns:
         used += _columns(text[end])
         end += 1
-    return text[:end].rstrip() + "…"
+    words, _, _ = text[: end + 1].rpartition(" ")
+    return (words.rstrip() or text[:end]) + "…"
 
 
 def wrapped(text: str, columns: int) -> list[str]:
     """Printable text in lines of at most `columns`, broken at spaces; a longer word has its own line."""
+    if width(text) <= columns:
+        return [text]
     lines = [""]
     for word in text.split(" "):
         longer = f"{lines[-1]} {word}" if lines[-1] else word

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import click
 
 from kruntimes_core.cli.commands import Exit
-from kruntimes_core.cli.options import CONFIG, NAMESPACE, Command, Count
+from kruntimes_core.cli.options import CONFIG, NAMESPACE, Command, Count, examples, with_default
 from kruntimes_core.cli.plugin_output import PluginCommand
 from kruntimes_core.model.times import parse_duration
 
@@ -109,15 +109,22 @@ def _switch(name: str, about: str) -> Callable[[Command], Command]:
 
 def _duration(name: str, default: str, about: str) -> Callable[[Command], Command]:
     return click.option(
-        name, type=GoDuration(), metavar="DURATION", default=default, show_default=True, help=about
+        name, type=GoDuration(), metavar="DURATION", default=default, help=with_default(about, default)
     )
 
 
 def _address(name: str, default: str, about: str) -> Callable[[Command], Command]:
-    return click.option(name, metavar="ADDRESS", default=default, show_default=True, help=about)
+    return click.option(name, metavar="ADDRESS", default=default, help=with_default(about, default))
 
 
-@click.command(cls=GoCommand, context_settings={"help_option_names": ["-h", "--help"]})
+@click.command(
+    cls=GoCommand,
+    context_settings={"help_option_names": ["-h", "--help"]},
+    epilog=examples(
+        "kruntimes scheduler --leader-elect --config config.yaml",
+        "kruntimes scheduler --dry-run --namespaces team-a",
+    ),
+)
 @_switch("--leader-elect", "Elect the scheduler that decides among several, with a Lease.")
 @_duration(
     "--leader-elect-lease-duration",
@@ -176,15 +183,13 @@ def _address(name: str, default: str, about: str) -> Callable[[Command], Command
     metavar="LEVEL",
     type=Count(0),
     default=0,
-    show_default=True,
-    help="0: what an operator needs to know, 1: each decision, 2: each request.",
+    help="0: what an operator needs to know, 1: each decision, 2: each request. Default: 0.",
 )
 @click.option(
     "--log-format",
     type=click.Choice(["text", "json"]),
     default="text",
-    show_default=True,
-    help="Form of the log lines.",
+    help="Form of the log lines. Default: text.",
 )
 def scheduler(**options: object) -> Exit:
     """Place the Runs of a cluster, until SIGTERM or SIGINT.

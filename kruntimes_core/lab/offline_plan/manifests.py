@@ -43,8 +43,12 @@ def manifests_in(content: object, place: Place) -> Iterator[Manifest]:
     Raises: `InputError` with file and line for what is no Kubernetes object, and for another version
     of our API.
     """
-    for kind, item, where in _objects(content, place):
-        yield Manifest(kind, item, where, _other(kind, item["apiVersion"], where))
+    parts = [(content, place)]
+    if isinstance(content, list):  # as `jq .items` prints it
+        parts = [(item, place.at(position)) for position, item in enumerate(content)]
+    for part in parts:
+        for kind, item, where in _objects(*part):
+            yield Manifest(kind, item, where, _other(kind, item["apiVersion"], where))
 
 
 def _objects(

@@ -14,7 +14,7 @@ DUMP_COMMAND = "kubectl get runs,pods,persistentworkspaces -A -o yaml"
 """What prints all that a plan needs of a cluster."""
 STANDARD_INPUT = "-"
 _ITS_NAME = "<stdin>"
-# What a folder is searched for, as kubectl does: this folder alone, nothing below it.
+# What a folder is searched for, as kubectl does.
 MANIFEST_SUFFIXES = frozenset({".yaml", ".yml", ".json"})
 _WHAT_TO_NAME = "name a file, a folder, or - for standard input"
 
@@ -27,38 +27,45 @@ class Source:
     content: bytes = field(repr=False)
 
 
-def read_sources(filenames: Iterable[str], standard_input: BinaryIO) -> Iterator[Source]:
+def read_sources(
+    filenames: Iterable[str], standard_input: BinaryIO, *, recursive: bool = False
+) -> Iterator[Source]:
     """Read what `-f` names, in the given order.
 
     In: file names, folder names (their `*.yaml`, `*.yml` and `*.json`, by name) and `-`, which is
-    read once however often it is named. Raises: `InputError` for what is missing, unreadable or too large.
+    read once however often it is named. recursive: also the folders below, as with kubectl's `-R`.
+    Raises: `InputError` for what is missing, unreadable or too large.
     """
     unread = True
     for filename in filenames:
         if filename != STANDARD_INPUT:
-            yield from _files(filename)
+            yield from _files(filename, recursive)
         elif unread:
             unread = False
             yield Source(_ITS_NAME, read_stream(standard_input, _ITS_NAME, MANIFEST_BYTES))
 
 
-def _files(filename: str) -> Iterator[Source]:
+def _files(filename: str, recursive: bool) -> Iterator[Source]:
     if not filename:
         raise InputError(f"-f is empty: {_WHAT_TO_NAME}")
     path = Path(filename)
-    for file in _manifests_in(path) if path.is_dir() else [path]:
+    files = list(_manifests_in(path, recursive)) if path.is_dir() else [path]
+    if not files:
+        raise InputError(f"no *.yaml, *.yml or *.json file in the folder {path}: {_WHAT_TO_NAME}")
+    for file in files:
         yield Source(str(file), _content(file))
 
 
-def _manifests_in(folder: Path) -> list[Path]:
+def _manifests_in(folder: Path, recursive: bool) -> Iterator[Path]:
     try:
         entries = sorted(folder.iterdir())
     except OSError as error:
         raise InputError(f"cannot read the folder {folder}: {_reason(error)}: {_WHAT_TO_NAME}") from error
-    found = [entry for entry in entries if entry.suffix in MANIFEST_SUFFIXES and not entry.is_dir()]
-    if not found:
-        raise InputError(f"no *.yaml, *.yml or *.json file in the folder {folder}: {_WHAT_TO_NAME}")
-    return found
+    for entry in entries:
+        if entry.suffix in MANIFEST_SUFFIXES and not entry.is_dir():
+            yield entry
+        elif recursive and entry.is_dir() and not entry.is_symlink():  # a link may lead in a circle
+            yield from _manifests_in(entry, recursive)
 
 
 def _content(file: Path) -> bytes:

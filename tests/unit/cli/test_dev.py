@@ -101,6 +101,10 @@ def test_pods_beyond_the_room_are_counted() -> None:
     assert f"and {100 - len(shown)} more" in lines
 
 
+def test_resources_beyond_the_room_are_named() -> None:
+    assert "no room for cpu" in drawn(overview(), width=24)
+
+
 def test_a_pod_that_takes_no_runs_says_why() -> None:
     down = pod("py-0", {"runs": (1, 4)}, unavailable=Unavailability.HEARTBEAT_STALE)
     seen = Overview(phases=(), pods=(down,), decisions=(), placements=0, rate=0.0)

@@ -1,4 +1,6 @@
+import json
 import os
+import platform
 import shlex
 import subprocess
 import sys
@@ -10,6 +12,7 @@ import pytest
 from kruntimes_core import __version__
 from kruntimes_core.cli import main as entry
 from kruntimes_core.cli.main import main
+from kruntimes_core.framework.plugin_registry.errors import HOST_API
 from kruntimes_core.model.messages import InputError
 
 EXAMPLE = Path(__file__).parents[3] / "docs" / "examples" / "first-plan.yaml"
@@ -58,6 +61,12 @@ def test_kruntimes_scheduler_is_the_scheduler_alone(
     assert capsys.readouterr().err.endswith("write true or false (see kruntimes-scheduler --help)\n")
 
 
+def test_the_versions_as_a_document(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["version", "-o", "json"]) == 0
+    shown = json.loads(capsys.readouterr().out)
+    assert shown == {"version": __version__, "hostAPI": HOST_API, "python": platform.python_version()}
+
+
 def test_help_beside_a_file_without_its_option_is_an_answer(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["plan", "x.yaml", "--help"]) == 0
     assert capsys.readouterr().out.startswith("Usage: kruntimes plan")
@@ -65,9 +74,10 @@ def test_help_beside_a_file_without_its_option_is_an_answer(capsys: pytest.Captu
 
 def test_help_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
     main([])
-    listed = capsys.readouterr().out.partition("Commands:")[2]
+    listed = capsys.readouterr().out.partition("Commands:")[2].partition("Examples:")[0]
     assert [line.split()[0] for line in listed.strip().splitlines()] == [
         "bench",
+        "completion",
         "config",
         "dev",
         "plan",
@@ -84,7 +94,7 @@ def test_help_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
     [
         (["plann"], "no such command 'plann': did you mean plan? (see kruntimes --help)"),
         (["plugins", "lst"], "no such command 'lst': did you mean list? (see kruntimes plugins --help)"),
-        (["frob"], "no such command 'frob': known are bench, config, dev, plan, "),
+        (["frob"], "no such command 'frob': known are bench, completion, config, dev, plan, "),
         (["--frob"], "no such option '--frob' (see kruntimes --help)"),
         (["plan"], "nothing to plan: give -f FILE, or --live (see kruntimes plan --help)"),
         (["plan", "-f"], "option '-f' requires an argument (see kruntimes"),

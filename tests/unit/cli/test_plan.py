@@ -366,3 +366,14 @@ def test_a_reader_that_has_seen_enough_is_no_failure() -> None:
     assert running.stderr.read() == ""
     running.stderr.close()
     assert running.wait(50) == 141
+
+
+def test_folders_below_a_folder_and_arrays_of_objects_are_read(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (below := tmp_path / "a" / "b").mkdir(parents=True)
+    (below / "circle").symlink_to(tmp_path)
+    (below / "objects.json").write_text(json.dumps([pod_object(), run_object("r1")]))
+    assert main(["plan", "-f", str(tmp_path)]) == 2
+    assert main(["plan", "-R", "-f", str(tmp_path), "-o", "name"]) == 0
+    assert capsys.readouterr().out == "run.kruntimes.io/r1 -n team-a\n"

@@ -1,5 +1,11 @@
+from collections import Counter
+
+from hypothesis import given
+from hypothesis import strategies as st
+
 from kruntimes_core.cli.output.screen import Screen
 from kruntimes_core.cli.output.table import table
+from kruntimes_core.cli.output.text import width
 
 HEADINGS = ("RUN", "OUTCOME", "MESSAGE")
 COLOURS = {"OUTCOME": {"Failed": "red"}}
@@ -22,30 +28,35 @@ def test_a_table_without_rows_is_its_headings() -> None:
     assert lines(Screen(), rows=[], indent="  ") == ["  RUN   OUTCOME   MESSAGE"]
 
 
-def test_the_last_column_is_cut_at_the_edge_of_a_terminal() -> None:
-    narrow = lines(Screen(columns=50))
-    assert narrow[1] == "a-long-name   Failed    spec.resources is wrong:…"
-    assert all(len(line) <= 50 for line in narrow)
-
-
-def test_a_message_that_would_be_cut_to_nothing_is_left_out() -> None:
-    assert lines(Screen(columns=44))[1] == "a-long-name   Failed    spec.resources is w…"
-    assert lines(Screen(columns=43)) == [
-        "RUN           OUTCOME",
-        "a-long-name   Failed",
-        "b             <none>",
-    ]
-
-
-def test_a_last_column_that_must_be_whole_goes_on_in_further_lines() -> None:
-    assert list(table(HEADINGS, ROWS, Screen(columns=52), "  ", whole=True)) == [
+def test_the_last_column_wraps_at_the_edge_of_a_terminal() -> None:
+    assert lines(Screen(columns=52), indent="  ") == [
         "  RUN           OUTCOME   MESSAGE",
         "  a-long-name   Failed    spec.resources is wrong:",
         "                          write an integer",
         "  b             <none>    <none>",
     ]
-    assert list(table(HEADINGS, ROWS, Screen(columns=30), whole=True)) == lines(Screen())
-    assert list(table(HEADINGS, ROWS, Screen(), whole=True)) == lines(Screen())
+
+
+def test_the_widest_column_moves_below_its_row_where_there_is_no_room() -> None:
+    assert lines(Screen(columns=44))[0].endswith("MESSAGE")
+    assert lines(Screen(columns=43)) == [
+        "RUN           OUTCOME",
+        "a-long-name   Failed",
+        "  message: spec.resources is wrong: write",
+        "    an integer",
+        "b             <none>",
+    ]
+
+
+CELLS = st.lists(st.text("xy数", min_size=1, max_size=15), min_size=1, max_size=8).map(" ".join)
+
+
+@given(st.lists(st.tuples(CELLS, CELLS, CELLS), max_size=4), st.integers(34, 140))
+def test_every_word_is_shown_whole_within_the_screen(rows: list[tuple[object, ...]], columns: int) -> None:
+    shown = lines(Screen(columns), rows)
+    assert max(map(width, shown)) <= columns
+    words = Counter(word for row in rows for cell in row for word in str(cell).split())
+    assert words <= Counter(" ".join(shown).split())
 
 
 def test_colours_take_no_room() -> None:

@@ -35,6 +35,8 @@ def test_how_wide_a_text_is(text: str, columns: int) -> None:
         ("waiting", 7, "waiting"),
         ("waiting", 6, "waiti…"),
         ("waiting for", 9, "waiting…"),
+        ("waiting for pods", 15, "waiting for…"),
+        ("waiting for pods", 12, "waiting for…"),
         ("数据中心", 6, "数据…"),
         ("数据中心", 8, "数据中心"),
     ],

@@ -128,8 +128,8 @@ def test_a_run_of_another_version_of_the_api_is_refused() -> None:
     ("text", "message"),
     [
         (
-            "- 1\n",
-            "a.yaml:1: expected an object with apiVersion and kind, found a list: make it the items of a",
+            "- {apiVersion: v1, kind: Secret}\n- [1]\n",
+            "a.yaml:2: expected an object with apiVersion and kind, found a list: make it the items of a",
         ),
         (
             "No resources found",

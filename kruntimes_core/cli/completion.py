@@ -1,0 +1,60 @@
+"""`kruntimes completion`: the scripts of bash, zsh and fish, and the answers to them and to kubectl."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+
+import click
+from click.shell_completion import BashComplete, CompletionItem, FishComplete, ShellComplete, ZshComplete
+
+from kruntimes_core.cli.commands import COMPLETION, PROGRAM, Exit
+from kruntimes_core.cli.options import examples
+
+_SHELLS: dict[str, type[ShellComplete]] = {"bash": BashComplete, "zsh": ZshComplete, "fish": FishComplete}
+# The last line of an answer to kubectl: cobra's ShellCompDirectiveDefault and ShellCompDirectiveNoFileComp.
+_OFFER_FILES, _OFFER_NO_FILES = ":0", ":4"
+
+
+@click.command(
+    epilog=examples(
+        "source <(kruntimes completion bash)",
+        "source <(kruntimes completion zsh)",
+        "kruntimes completion fish | source",
+    )
+)
+@click.argument("shell", type=click.Choice(tuple(_SHELLS)))
+@click.pass_context
+def completion(context: click.Context, shell: str) -> Exit:
+    """Print the script that completes kruntimes in a shell.
+
+    To keep it, put one of the examples into ~/.bashrc, ~/.zshrc or ~/.config/fish/config.fish.
+    """
+    click.echo(_completer(context.find_root().command, shell).source())
+    return Exit.DONE
+
+
+def answer_shell(app: click.Command) -> bool:
+    """Print the completions that a shell's script asks for in the environment. False if none asks."""
+    shell = os.environ.get(COMPLETION, "").removesuffix("_complete")
+    if shell not in _SHELLS or not {"COMP_WORDS", "COMP_CWORD"} <= os.environ.keys():
+        return False
+    completer = _completer(app, shell)
+    words, incomplete = completer.get_completion_args()
+    for item in completer.get_completions(words, incomplete) or [CompletionItem(incomplete, "file")]:
+        click.echo(completer.format_completion(item))
+    return True
+
+
+def answer_kubectl(app: click.Command, arguments: Sequence[str]) -> None:
+    """Print the completions of the last argument, as kubectl expects them from `kubectl_complete-NAME`."""
+    *words, incomplete = arguments or [""]
+    found = _completer(app, "bash").get_completions(words, incomplete)
+    items = [item for item in found if item.type == "plain"]
+    for item in items:
+        click.echo(f"{item.value}\t{item.help}" if item.help else item.value)
+    click.echo(_OFFER_NO_FILES if items else _OFFER_FILES)
+
+
+def _completer(app: click.Command, shell: str) -> ShellComplete:
+    return _SHELLS[shell](app, {}, PROGRAM, COMPLETION)
