@@ -41,6 +41,7 @@ nav:
       - how-to/order-the-queue.md
       - how-to/port-from-kube-scheduler.md
       - how-to/debug-a-plugin.md
+      - how-to/test-a-plugin.md
       - how-to/keep-state.md
       - how-to/log-from-a-plugin.md
       - how-to/what-a-plugin-costs.md
@@ -87,6 +88,7 @@ nav:
       - reference/hooks.md
       - reference/names.md
       - reference/attributes.md
+      - reference/testing.md
       - reference/metrics.md
       - reference/dry-run.md
       - reference/events.md

@@ -39,7 +39,7 @@ _TLS_KEYS = "SSLKEYLOGFILE"
         "config": "kruntimes_core.cli.config:config",
         "dev": "kruntimes_core.cli.dev:dev",
         "plan": "kruntimes_core.cli.plan:plan",
-        "plugins": "kruntimes_core.cli.plugins:plugins",
+        "plugins": "kruntimes_core.cli.plugins.command:plugins",
         "queue": "kruntimes_core.cli.queue:queue",
         "scheduler": "kruntimes_core.cli.scheduler.command:scheduler",
         "why": "kruntimes_core.cli.why:why",

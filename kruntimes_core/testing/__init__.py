@@ -1,4 +1,4 @@
-"""The testing kit: a cluster in virtual time, and short ways to values and to API objects.
+"""The testing kit: a cluster in virtual time, the contract as tests, and builders of values and objects.
 
 Only `fixtures` needs pytest, and only `strategies` needs hypothesis.
 """
@@ -15,6 +15,7 @@ from kruntimes_core.testing.builders import (
     matching,
 )
 from kruntimes_core.testing.cluster import Cluster, Placement
+from kruntimes_core.testing.conformance import PluginContract
 from kruntimes_core.testing.objects import (
     affinity_object,
     condition_object,
@@ -23,14 +24,17 @@ from kruntimes_core.testing.objects import (
     term_object,
     workspace_object,
 )
+from kruntimes_core.testing.plugins import installed_plugins
 
 __all__ = [
     "Cluster",
     "InputError",
     "Placement",
+    "PluginContract",
     "PluginError",
     "affinity_object",
     "condition_object",
+    "installed_plugins",
     "make_affinity",
     "make_pod",
     "make_run",

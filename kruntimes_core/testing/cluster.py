@@ -17,6 +17,7 @@ from kruntimes_core.framework.runtime import Runner
 from kruntimes_core.model.messages import did_you_mean
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.selectors import Affinity, AffinityTerm
+from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.testing.builders import NAMESPACE, RUNTIME
 from kruntimes_core.testing.harness import PODS, RUNS, Host, apply
 from kruntimes_core.testing.objects import Object, affinity_object, term_object, time_text
@@ -232,10 +233,14 @@ class Cluster:
 
     def pod(self, name: str) -> RuntimePod:
         """A Pod as hooks see it now, with its usage and targets."""
-        self.settle()
         namespace = self._namespace(PODS, name)
         runtime = self._host.server.get(PODS, namespace, name)["metadata"]["labels"]["runtime"]
-        return self._host.pods(namespace, runtime)[name]
+        return self.snapshot(runtime, namespace).pods[name]
+
+    def snapshot(self, runtime: str = RUNTIME, namespace: str = NAMESPACE) -> Snapshot:
+        """All Pods of a Runtime, and the targets and workspaces, as hooks see them now."""
+        self.settle()
+        return self._host.engine.cache.snapshot(namespace, runtime, self.now)
 
     @property
     def placed(self) -> list[str]:

@@ -9,12 +9,23 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
 from typing import Any
 
-from kruntimes_core.framework.configuration import SUPPLIED, Configuration, Profiles, build_profiles
+from kruntimes_core.framework.configuration import (
+    SUPPLIED,
+    Configuration,
+    ConfigurationError,
+    Profiles,
+    build_profiles,
+)
 from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.framework.profile import ActivePlugin, Hook, Profile, wrap_hooks
 from kruntimes_core.model.pod import RuntimePod, Unavailability
 from kruntimes_core.model.run import Request
+
+
+def installed_plugins() -> tuple[str, ...]:
+    """The names that `kruntimes plugins list` shows: of all installed plugins, active or not."""
+    return PluginRegistry().names
 
 
 def find_plugin(plugin: object) -> tuple[PluginRegistry, str]:
@@ -38,7 +49,11 @@ def build_alone(
     """Build one plugin as a scheduler would. Raises `InputError` where a scheduler would refuse it."""
     entry = {"name": name, "weight": weight, "arguments": dict(arguments or {})}
     alone = {"plugins": {"disabled": ["*"], "enabled": [entry]}, "allowNoCapacityFilter": True}
-    return build_profiles(Configuration.model_validate(alone), registry).all[0].plugins[0]
+    try:
+        return build_profiles(Configuration.model_validate(alone), registry).all[0].plugins[0]
+    except ConfigurationError as error:
+        # The user never saw this configuration, so its path would mislead.
+        raise ConfigurationError(str(error).removeprefix("plugins.enabled[0]").lstrip(".: ")) from None
 
 
 def active_plugin(

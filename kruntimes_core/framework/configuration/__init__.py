@@ -10,6 +10,7 @@ from kruntimes_core.framework.configuration.active_plugins import (
     plugins_document,
     to_install,
 )
+from kruntimes_core.framework.configuration.arguments import describe_arguments
 from kruntimes_core.framework.configuration.effective import (
     ActiveEntry,
     Setting,
@@ -36,6 +37,7 @@ __all__ = [
     "build_profiles",
     "configuration_from",
     "configuration_schema",
+    "describe_arguments",
     "describe_plugins",
     "effective_document",
     "effective_settings",

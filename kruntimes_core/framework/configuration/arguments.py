@@ -8,12 +8,15 @@ from __future__ import annotations
 
 import dataclasses
 import math
+import types
 import typing
 from collections.abc import Iterator, Mapping, Sequence
+from enum import EnumType
 from typing import Any
 
 from pydantic import AliasChoices, AliasPath, BaseModel, RootModel, Secret, SecretBytes, SecretStr
 from pydantic.fields import FieldInfo
+from pydantic_core import to_jsonable_python
 
 MASK = "**********"
 """What is shown in the place of a secret, as pydantic shows it."""
@@ -22,6 +25,7 @@ _SECRETS = (Secret, SecretBytes, SecretStr)
 _SEQUENCES = (list, tuple, set, frozenset, Sequence)
 
 Path = tuple[str | int, ...]
+_EMPTY = (dict, list, set, frozenset, tuple)
 
 
 def unusual_value(value: object, path: Path = ()) -> tuple[Path, str] | None:
@@ -72,6 +76,52 @@ def known_arguments(model: Any, path: Path, value: object) -> list[str]:
     model = _unwrapped(model)
     fields = model.model_fields if _is_model(model) else {}
     return [_names(model, name, field)[0] for name, field in fields.items()]
+
+
+def describe_arguments(model: type[BaseModel], above: tuple[type, ...] = ()) -> list[dict[str, Any]]:
+    """Name, type, default (secrets masked) and description of each argument, as JSON has them.
+
+    The fields of a nested model follow their argument, as `limits.cpu` or `rules[].label`.
+    """
+    described = []
+    for name, field in model.model_fields.items():
+        key, kind = _names(model, name, field)[0], _unwrapped(field.annotation)
+        # A factory is code of the plugin, which may read a secret; only those of empty collections are run.
+        factory: Any = field.default_factory
+        default = field.default if factory is None else factory() if factory in _EMPTY else "(computed)"
+        plain = to_jsonable_python(
+            default, serialize_unknown=True, bytes_mode="base64", inf_nan_mode="strings"
+        )
+        described.append(
+            {
+                "name": key,
+                "type": _type_name(field.annotation),
+                "required": field.is_required(),
+                "default": None if field.is_required() else masked(model, {key: plain})[key],
+                "description": " ".join(field.description.split()) if field.description else None,
+            }
+        )
+        for inner in filter(_is_model, (kind, *typing.get_args(kind))):
+            if inner not in (*above, model) and not _hides(model):
+                prefix = f"{key}." if inner is kind else f"{key}[]."
+                described += [
+                    one | {"name": prefix + one["name"]} for one in describe_arguments(inner, (*above, model))
+                ]
+    return described
+
+
+def _type_name(annotation: Any) -> str:
+    origin, arguments = typing.get_origin(annotation), typing.get_args(annotation)
+    if origin is typing.Annotated:
+        return _type_name(arguments[0])
+    if origin is typing.Literal:
+        return " | ".join(map(str, arguments))
+    if isinstance(annotation, EnumType):
+        return " | ".join(map(str, to_jsonable_python(list(annotation), serialize_unknown=True)))
+    if origin in (typing.Union, types.UnionType):
+        return " | ".join(map(_type_name, arguments))
+    name = "null" if annotation is type(None) else getattr(annotation, "__name__", "...")
+    return f"{name}[{', '.join(map(_type_name, arguments))}]" if arguments else name
 
 
 def masked(model: Any, value: Any) -> Any:

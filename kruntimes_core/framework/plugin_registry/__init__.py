@@ -1,9 +1,10 @@
 """From entry points to plugins that this host can safely call: discovered, imported, checked and built."""
 
 from kruntimes_core.framework.plugin_registry.checks import CAPACITY
-from kruntimes_core.framework.plugin_registry.discovery import DiscoveredPlugin
+from kruntimes_core.framework.plugin_registry.discovery import ENTRY_POINT_GROUP, DiscoveredPlugin
 from kruntimes_core.framework.plugin_registry.errors import (
     HOST_API,
+    HOST_API_RANGE,
     HangingPluginError,
     InvalidPlugin,
     LoadError,
@@ -18,7 +19,9 @@ from kruntimes_core.framework.plugin_registry.registry import (
 
 __all__ = [
     "CAPACITY",
+    "ENTRY_POINT_GROUP",
     "HOST_API",
+    "HOST_API_RANGE",
     "DiscoveredPlugin",
     "HangingPluginError",
     "InvalidPlugin",

@@ -14,6 +14,8 @@ from kruntimes_core.model.messages import InputError
 
 HOST_API = "1.0"
 """The version of the hooks and value types. A plugin may restrict it: `host_api = ">=1,<2"`."""
+HOST_API_RANGE = ">=1,<2"
+"""What a plugin declares that is written for this version."""
 
 HOST = f"kruntimes-core {__version__}"
 """What this host is called in errors about plugins."""

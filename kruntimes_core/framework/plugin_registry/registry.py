@@ -180,11 +180,9 @@ class PluginRegistry:
         """Add a class, module or object that is imported already, as a test has it. Raises `LoadError`."""
         claim = DiscoveredPlugin(name, "module", getattr(value, "__module__", name))
         try:
-            declaration, hooks = check_plugin(value)
+            declaration, hooks = _checked(value)
         except InvalidPlugin as invalid:
             raise LoadError(name, claim.origin, str(invalid)) from invalid
-        if not inspect.isclass(value):
-            declaration = replace(declaration, arguments=None)
         self._discovered[name] = (claim,)
         self._loaded[name] = LoadedPlugin(
             name, claim.distribution, claim.version, claim.origin, value, declaration, hooks, None
@@ -291,14 +289,11 @@ def _load(
     value: object = None
     try:
         value = _import(first, installed) if file is None else file.load()
-        declaration, hooks = check_plugin(value)
+        declaration, hooks = _checked(value)
     except InvalidPlugin as invalid:
         if file is not None:
             return LoadError(first.name, file.place(invalid), str(invalid))
         return LoadError(first.name, first.origin, str(invalid), off_by_default=is_off_by_default(value))
-    if not inspect.isclass(value):
-        # Its Arguments are its class's: it is built already, and what is configured would be lost.
-        declaration = replace(declaration, arguments=None)
     module = first.entry_point.module if first.entry_point is not None else ""
     return LoadedPlugin(
         first.name,
@@ -311,6 +306,12 @@ def _load(
         module_changed_at(module),
         file,
     )
+
+
+def _checked(value: object) -> tuple[Declaration, dict[str, Hook]]:
+    declaration, hooks = check_plugin(value)
+    # The Arguments of an object are its class's: it is built already, and what is configured would be lost.
+    return declaration if inspect.isclass(value) else replace(declaration, arguments=None), hooks
 
 
 def _instance(loaded: LoadedPlugin, arguments: Mapping[str, Any] | None) -> object:

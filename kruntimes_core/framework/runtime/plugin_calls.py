@@ -18,7 +18,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from kruntimes_core.framework.hookspecs import Reject
+from kruntimes_core.framework.hookspecs import InvalidRun, Reject
 from kruntimes_core.framework.profile import ActivePlugin, Hook, InterruptedCallError, PluginError
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import Ratio
@@ -80,6 +80,19 @@ def _short_path(filename: str, module: str) -> str:
     path = PurePath(filename)
     depth = module.count(".") + (path.name == "__init__.py")
     return "/".join(path.parts[-depth - 1 :])
+
+
+def check_invalid_run(plugin: ActivePlugin, invalid: InvalidRun) -> tuple[str, str]:
+    """The reason and the message of what a prefilter raised, as plain texts."""
+    try:
+        reason, message = invalid.reason, invalid.message
+    except BaseException as error:  # noqa: BLE001 - a subclass may have left them out
+        raise plugin_error(plugin, "prefilter", error) from None
+    if not isinstance(reason, str) or not CAMEL_CASE.fullmatch(reason):
+        raise plugin.error("prefilter", f"InvalidRun with reason {safe_repr(reason)}; use a CamelCase name")
+    if not isinstance(message, str):
+        raise plugin.error("prefilter", f"InvalidRun with message {safe_repr(message)}; use a text")
+    return str.__str__(reason), str.__str__(message)
 
 
 def check_rejection(plugin: ActivePlugin, answer: Any, hook: str = "filter") -> Reject | None:

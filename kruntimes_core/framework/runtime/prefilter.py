@@ -267,27 +267,10 @@ class _PluginPreFilter:
             reads = noting.reads if "targets" in self._names else None
             return _Answer(state, StateKey(share_key(state), run_size(run)), reads)
         except InvalidRun as invalid:
-            return self._invalid(invalid, noting.reads, given["workspace"])
+            reason, message = plugin_calls.check_invalid_run(self._plugin, invalid)
+            return InvalidRunResult(self._plugin.name, reason, message, noting.reads, given["workspace"])
         except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
             raise plugin_calls.plugin_error(self._plugin, "prefilter", error) from None
-
-    def _invalid(
-        self, invalid: InvalidRun, reads: TargetReads, workspace: Workspace | None
-    ) -> InvalidRunResult:
-        try:
-            reason, message = invalid.reason, invalid.message
-        except BaseException as error:  # noqa: BLE001 - a subclass may have left them out
-            raise plugin_calls.plugin_error(self._plugin, "prefilter", error) from None
-        if not isinstance(reason, str) or not plugin_calls.CAMEL_CASE.fullmatch(reason):
-            shown = plugin_calls.safe_repr(reason)
-            raise self._plugin.error("prefilter", f"InvalidRun with reason {shown}; use a CamelCase name")
-        if not isinstance(message, str):
-            raise self._plugin.error(
-                "prefilter", f"InvalidRun with message {plugin_calls.safe_repr(message)}; use a text"
-            )
-        return InvalidRunResult(
-            self._plugin.name, str.__str__(reason), str.__str__(message), reads, workspace
-        )
 
 
 def _own_class(profile: Profile) -> bool:

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kruntimes_core.testing import Cluster, InputError, make_run
+from kruntimes_core.testing import Cluster, InputError, PluginContract, make_run
 from kruntimes_fair_queue import FairQueue
 
 
@@ -135,3 +135,9 @@ def test_the_bound_holds_in_every_stretch_of_any_history(history: list[tuple[str
 def test_bad_arguments_are_named(arguments: dict[str, Any]) -> None:
     with pytest.raises(InputError, match=next(iter(arguments))):
         full(**arguments)
+
+
+class TestContract(PluginContract):
+    plugin = "FairQueue"
+    host_api = "1.0"
+    strict = True

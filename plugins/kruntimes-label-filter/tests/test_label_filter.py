@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from kruntimes_core.testing import Cluster, InputError
+from kruntimes_core.testing import Cluster, InputError, PluginContract
 
 pytest_plugins = ["kruntimes_core.testing.fixtures"]
 
@@ -64,3 +64,10 @@ def test_new_labels_of_a_pod_or_of_the_run_end_the_wait(cluster: Cluster) -> Non
 def test_a_mistake_is_refused_at_the_start(cluster: Cluster, arguments: dict[str, Any], said: str) -> None:
     with pytest.raises(InputError, match=said):
         cluster.enable("LabelFilter", arguments=arguments)
+
+
+class TestContract(PluginContract):
+    plugin = "LabelFilter"
+    arguments = ARGUMENTS
+    host_api = "1.0"
+    strict = True

@@ -6,8 +6,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kruntimes_core import Request, RuntimePod
-from kruntimes_core.testing import make_pod
+from kruntimes_core.testing import Cluster, PluginContract, make_pod
 from kruntimes_least_loaded import LeastLoaded, Spare, by_place, spare
+
+pytest_plugins = ["kruntimes_core.testing.fixtures"]
 
 MOST = 2**63 - 1
 
@@ -159,3 +161,15 @@ def test_places_are_those_of_the_formula(feasible: list[RuntimePod]) -> None:
     normalized = by_place([spare(pod, request) for pod in feasible])
     assert normalized == expected
     assert [value == 100 for value in normalized] == [load == min(loads) for load in loads]
+
+
+def test_runs_spread_by_the_share_of_room_that_they_take(cluster: Cluster) -> None:
+    cluster.pods("py-0", runs=2)
+    cluster.pods("py-1", runs=5)
+    assert [cluster.place(name).pod for name in ("a", "b", "c")] == ["py-1", "py-1", "py-0"]
+
+
+class TestContract(PluginContract):
+    plugin = "LeastLoaded"
+    host_api = "1.0"
+    strict = True

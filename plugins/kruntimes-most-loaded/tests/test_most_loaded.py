@@ -2,7 +2,7 @@
 
 import pytest
 
-from kruntimes_core.testing import Cluster, InputError
+from kruntimes_core.testing import Cluster, InputError, PluginContract
 
 pytest_plugins = ["kruntimes_core.testing.fixtures"]
 
@@ -48,3 +48,9 @@ def test_a_capacity_need_not_be_whole(cluster: Cluster) -> None:
 def test_a_negative_weight_is_refused(cluster: Cluster) -> None:
     with pytest.raises(InputError, match=r"resources\.gpu"):
         pack(cluster, gpu=-1)
+
+
+class TestContract(PluginContract):
+    plugin = "MostLoaded"
+    host_api = "1.0"
+    strict = True

@@ -7,8 +7,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kruntimes_core import Affinity
-from kruntimes_core.testing import make_affinity, make_pod, matching
+from kruntimes_core.testing import Cluster, PluginContract, make_affinity, make_pod, matching
 from kruntimes_preferred_run_affinity import PreferredRunAffinity, share_of_highest
+
+pytest_plugins = ["kruntimes_core.testing.fixtures"]
 
 A, B = matching(app="a"), matching(app="b")
 
@@ -80,3 +82,17 @@ def test_percents_are_exact_and_the_best_stays_the_only_best(scores: list[int]) 
     assert normalized == [floor(Fraction(score, highest) * 100) for score in scores]
     assert [value == 100 for value in normalized] == [score == highest for score in scores]
     assert PreferredRunAffinity.normalize_keeps_best
+
+
+def test_a_run_prefers_the_pod_of_its_target_and_does_not_wait_for_it(cluster: Cluster) -> None:
+    cluster.disable("LeastLoaded")
+    cluster.pods("py-0", "py-1", runs=2)
+    cluster.running("db", on="py-1", labels={"app": "db"})
+    near = make_affinity(preferred=[(1, matching(app="db"))])
+    assert [cluster.place(name, affinity=near).pod for name in ("a", "b")] == ["py-1", "py-0"]
+
+
+class TestContract(PluginContract):
+    plugin = "PreferredRunAffinity"
+    host_api = "1.0"
+    strict = True

@@ -1,11 +1,14 @@
 from collections.abc import Mapping, Sequence
 
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kruntimes_core import Affinity, LabelSelector, LabelSet, Operator, Requirement
-from kruntimes_core.testing import make_affinity, make_pod, make_targets, matching
+from kruntimes_core.testing import Cluster, PluginContract, make_affinity, make_pod, make_targets, matching
+from kruntimes_core.testing.strategies import Step, affinities, histories, label_sets
 from kruntimes_run_affinity import RunAffinity
+
+pytest_plugins = ["kruntimes_core.testing.fixtures"]
 
 Labels = Mapping[str, str]
 Placement = Mapping[str, Sequence[Labels]]
@@ -145,12 +148,6 @@ def test_reasons_are_bounded_texts_without_names() -> None:
     assert all("{" not in text and "affinity" in text for text in RunAffinity.reasons.values())
 
 
-selectors = st.sampled_from([A, B, NEW, NOT_GOLD, requiring("svc", Operator.EXISTS)])
-label_sets = st.dictionaries(
-    st.sampled_from(["app", "svc", "tier"]), st.sampled_from(["a", "b", "new", "gold"])
-)
-
-
 def by_the_contract(
     placement: Placement, affinity: Affinity, labels: Labels, elsewhere: Sequence[Labels], pod: str
 ) -> str | None:
@@ -169,20 +166,39 @@ def by_the_contract(
 
 
 @given(
-    st.fixed_dictionaries({name: st.lists(label_sets, max_size=3) for name in ("py-0", "py-1")}),
-    st.lists(label_sets, max_size=2),
-    st.lists(selectors, max_size=3),
-    st.lists(selectors, max_size=3),
-    label_sets,
+    st.fixed_dictionaries({name: st.lists(label_sets(), max_size=3) for name in ("py-0", "py-1")}),
+    st.lists(label_sets(), max_size=2),
+    affinities(),
+    label_sets(),
 )
 def test_it_agrees_with_the_contract_read_literally(
     placement: Placement,
     elsewhere: Sequence[Labels],
-    required: list[LabelSelector],
-    required_anti: list[LabelSelector],
+    affinity: Affinity,
     labels: Labels,
 ) -> None:
-    affinity = make_affinity(required=required, required_anti=required_anti)
     assert verdicts(placement, affinity, labels, elsewhere) == {
         pod: by_the_contract(placement, affinity, labels, elsewhere, pod) for pod in placement
     }
+
+
+def test_a_run_waits_for_its_target_and_then_follows_it(cluster: Cluster) -> None:
+    cluster.pods("py-0", "py-1")
+    assert cluster.place("follower", affinity=make_affinity(required=[A])).reason == AFFINITY
+    cluster.running("target", on="py-1", labels={"app": "a"})
+    assert cluster.run("follower").pod == "py-1"
+
+
+@settings(max_examples=15, deadline=None)
+@given(histories(labels=st.just({"app": "a"}), affinity=st.just(make_affinity(required_anti=[A]))))
+def test_runs_that_exclude_each_other_never_share_a_pod(history: list[Step]) -> None:
+    cluster = Cluster()
+    for step in history:
+        step(cluster)
+    assert all(pod.targets.count(A) <= 1 for pod in cluster.snapshot().pods.values())
+
+
+class TestContract(PluginContract):
+    plugin = "RunAffinity"
+    host_api = "1.0"
+    strict = True

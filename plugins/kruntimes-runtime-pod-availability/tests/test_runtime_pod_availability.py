@@ -5,8 +5,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kruntimes_core import Request, Unavailability
-from kruntimes_core.testing import make_pod
+from kruntimes_core.testing import Cluster, PluginContract, make_pod
 from kruntimes_runtime_pod_availability import RuntimePodAvailability, fit
+
+pytest_plugins = ["kruntimes_core.testing.fixtures"]
 
 MOST = 2**63 - 1
 
@@ -123,3 +125,17 @@ def test_it_says_that_it_knows_capacity_and_declares_all_reasons(plugin: Runtime
     base = 'available runtime pods for runtime "{runtime}"'
     endings = ["", ": no fresh heartbeat", *[": none is ready"] * 4, ": larger than any of them"]
     assert list(plugin.reasons.values()) == [base + ending for ending in endings]
+
+
+def test_a_run_waits_until_another_ends(cluster: Cluster) -> None:
+    cluster.pods("py-0", runs=4, capacity={"gpu": 1})
+    assert cluster.place("a", request={"gpu": 1}).pod == "py-0"
+    assert cluster.place("b", request={"gpu": 1}).reason == "InsufficientCapacity"
+    cluster.end("a")
+    assert cluster.run("b").pod == "py-0"
+
+
+class TestContract(PluginContract):
+    plugin = "RuntimePodAvailability"
+    host_api = "1.0"
+    strict = True

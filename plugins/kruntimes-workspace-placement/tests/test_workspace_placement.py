@@ -1,8 +1,10 @@
 import pytest
 
 from kruntimes_core import Reject, Workspace, WorkspacePhase
-from kruntimes_core.testing import make_pod, make_workspace
+from kruntimes_core.testing import Cluster, PluginContract, make_pod, make_workspace
 from kruntimes_workspace_placement import WorkspacePlacement
+
+pytest_plugins = ["kruntimes_core.testing.fixtures"]
 
 
 def answer(workspace: Workspace | None, pod: str = "py-0", runtime: str = "py") -> Reject | None:
@@ -106,3 +108,16 @@ def test_unbound_place_frees_only_the_runs_of_a_workspace_that_was_never_bound(
     plugin = WorkspacePlacement(WorkspacePlacement.Arguments(unbound="place"))
     rejection = plugin.filter(make_pod("py-0"), plugin.prefilter(workspace))
     assert (reason(workspace), rejection.reason if rejection else None) == (waiting, placing)
+
+
+def test_a_run_waits_for_its_workspace_and_then_goes_to_its_pod(cluster: Cluster) -> None:
+    cluster.pods("py-0", "py-1")
+    assert cluster.place("a", workspace="data").reason == "WorkspaceMissing"
+    cluster.workspace("data", pod="py-1")
+    assert cluster.run("a").pod == "py-1"
+
+
+class TestContract(PluginContract):
+    plugin = "WorkspacePlacement"
+    host_api = "1.0"
+    strict = True

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kruntimes_core.cli import plugins
 from kruntimes_core.cli.main import main
 from kruntimes_core.cli.output.screen import Screen
+from kruntimes_core.cli.plugins import command as plugins
 from kruntimes_core.framework import plugin_registry
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 

@@ -2,7 +2,7 @@ import pytest
 from pydantic import ValidationError
 
 from kruntimes_core import LabelSet, RuntimePod, Snapshot
-from kruntimes_core.testing import make_pod, make_snapshot
+from kruntimes_core.testing import PluginContract, make_pod, make_snapshot
 from kruntimes_example_zone_spread import ZONE, ZoneSpread
 
 
@@ -52,3 +52,9 @@ def test_arguments_are_checked() -> None:
 
 def test_it_waits_to_be_named_in_a_configuration() -> None:
     assert ZoneSpread.on_by_default is False
+
+
+class TestContract(PluginContract):
+    plugin = "ZoneSpread"
+    host_api = "1.0"
+    strict = True

@@ -31,9 +31,12 @@ _HEADINGS = ("PROFILE", "NAME", "DISTRIBUTION", "VERSION", "STATE", "HOOKS", "WE
 _STATES = {"active": "green", "broken": "red", "duplicate": "red", "shadowed": "yellow", "unknown": "yellow"}
 
 
-@click.group(cls=LazyGroup)
+@click.group(
+    cls=LazyGroup,
+    lazy={name: f"kruntimes_core.cli.plugins.{name}:{name}" for name in ("check", "info", "new")},
+)
 def plugins() -> None:
-    """List the installed plugins."""
+    """List, describe, check and create plugins."""
 
 
 @plugins.command("list", cls=PluginCommand)

@@ -1,0 +1,1 @@
+"""`kruntimes plugins`: list, describe, check and create plugins."""

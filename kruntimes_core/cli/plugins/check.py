@@ -1,0 +1,123 @@
+"""`kruntimes plugins check` calls a plugin and watches it. The only command that imports the testing kit."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from kruntimes_core.cli.commands import Exit, with_time_limit
+from kruntimes_core.cli.options import CONFIG, TABLE_OR_DOCUMENT, output_option
+from kruntimes_core.cli.output.screen import Screen, print_lines, print_note, standard_output
+from kruntimes_core.cli.output.table import table
+from kruntimes_core.cli.output.text import printable, wrapped
+from kruntimes_core.cli.plugin_output import PluginCommand, plugin_output
+from kruntimes_core.model.messages import InputError, counted
+
+if TYPE_CHECKING:
+    from kruntimes_core.framework.configuration import Configuration
+    from kruntimes_core.framework.plugin_registry import PluginRegistry
+    from kruntimes_core.testing.conformance import ConformanceReport
+
+_DOCUMENT_VERSION = "kruntimes.io/plugin-check/v1"
+_COLOURS = {"RESULT": {"ok": "green", "warning": "yellow", "failed": "red"}}
+_CONTINUATION = " " * len("  help: ")
+
+
+@click.command(
+    cls=PluginCommand,
+    short_help="Check that a plugin keeps the contract of the hooks.",
+    epilog="\b\nExamples:\n  kruntimes plugins check my_rule.py\n  kruntimes plugins check . --strict\n"
+    "  kruntimes plugins check ZoneSpread --config scheduler.yaml",
+)
+@click.argument("wanted", metavar="[NAME | PATH]", required=False, type=click.Path(readable=False))
+@CONFIG
+@click.option("--strict", is_flag=True, help="Count a warning as a failure.")
+@output_option(TABLE_OR_DOCUMENT, "How to show the result.")
+def check(wanted: str | None, config: str | None, strict: bool, form: str) -> Exit:
+    """Check that a plugin keeps the contract of the hooks.
+
+    NAME is an installed plugin. PATH is FILE.py[:CLASS], or the folder of a package, which need not be
+    installed. Without either, all installed plugins are checked. A plugin gets its arguments from --config.
+
+    The command builds the plugin and calls its hooks, reserve included, with made-up Runs and Pods. It
+    watches for clocks, randomness, files, sockets and hidden state, and names file and line.
+
+    Exit codes: 0 no check failed, 1 a check failed, 2 the plugin was not found, its arguments are not valid,
+    or a call hangs.
+    """
+    from kruntimes_core.cli.output.documents import write_json
+    from kruntimes_core.cli.plugins.selection import select_plugins
+    from kruntimes_core.framework.configuration import configuration_from
+
+    configuration, screen = configuration_from(config), standard_output()
+    reports: list[ConformanceReport] = []
+    for report in _reports(*select_plugins(wanted), configuration):
+        if form == "table":
+            print_lines(_lines(report, screen, with_table=wanted is not None), screen)
+        reports.append(report)
+    if not reports:
+        raise InputError("no plugin was checked: install one, or name a Python file")
+    if form == "json":
+        write_json(
+            {"apiVersion": _DOCUMENT_VERSION, "plugins": [one.document(strict=strict) for one in reports]}
+        )
+    return Exit.DONE if all(one.passes(strict=strict) for one in reports) else Exit.ANSWER_IS_NO
+
+
+def _reports(
+    registry: PluginRegistry, names: Sequence[str], configuration: Configuration
+) -> Iterator[ConformanceReport]:
+    from kruntimes_core.framework.configuration import ConfigurationError
+    from kruntimes_core.testing.conformance import check_conformance
+
+    calls = with_time_limit(registry.current)
+    for name in names:
+        for arguments in _arguments(name, configuration):
+            try:
+                # A hook that prints a line would print thousands.
+                with plugin_output().redirected(lambda *_: None):
+                    report = calls.call(partial(check_conformance, registry, name, arguments))
+            except ConfigurationError as error:
+                problem = f"{name} is not checked: {error}" + (
+                    "" if arguments else ", and give --config FILE"
+                )
+                if arguments or len(names) == 1:
+                    raise InputError(problem) from None
+                print_note(problem)
+            else:
+                yield report
+
+
+def _arguments(name: str, configuration: Configuration) -> list[dict[str, Any]]:
+    """The different arguments that the profiles give a plugin; empty ones if no profile names it."""
+    sets = [configuration.plugins, *(profile.plugins for profile in configuration.profiles)]
+    given = [entry.arguments or {} for plugins in sets for entry in plugins.enabled if entry.name == name]
+    return [one for place, one in enumerate(given) if one not in given[:place]] or [{}]
+
+
+def _lines(report: ConformanceReport, screen: Screen, *, with_table: bool) -> Iterator[str]:
+    from kruntimes_core.testing.conformance import Check, CheckStatus
+
+    rows = [(one, *report.outcome(one)) for one in Check]
+    if with_table and report.passes(Check.LOAD):
+        yield from table(("CHECK", "RESULT", "DETAIL"), rows, screen, colours=_COLOURS)
+        yield ""
+    for finding in report.findings():
+        yield from (piece for line in finding.lines for piece in _wrapped(printable(line), screen))
+        yield ""
+    counts = Counter(status for _, status, _ in rows)
+    words = {status: f"{counts[status]} {status}" for status in CheckStatus if counts[status]}
+    if CheckStatus.WARNING in words:
+        words[CheckStatus.WARNING] = counted(counts[CheckStatus.WARNING], "warning")
+    yield printable(f"{report.plugin}: {', '.join(words.values())}")
+
+
+def _wrapped(line: str, screen: Screen) -> list[str]:
+    if screen.columns is None or len(line) <= screen.columns:
+        return [line]
+    first, *more = wrapped(line.lstrip(), screen.columns - len(_CONTINUATION))
+    return [line.removesuffix(line.lstrip()) + first, *(_CONTINUATION + piece for piece in more)]

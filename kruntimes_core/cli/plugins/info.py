@@ -1,0 +1,144 @@
+"""`kruntimes plugins info`: the hooks, reasons and arguments of one plugin, without building it."""
+
+from __future__ import annotations
+
+import inspect
+import json
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from kruntimes_core.cli.commands import Exit, with_time_limit
+from kruntimes_core.cli.options import output_option
+from kruntimes_core.cli.output.screen import Screen, print_lines, standard_output
+from kruntimes_core.cli.output.table import table
+from kruntimes_core.cli.output.text import printable, wrapped
+from kruntimes_core.cli.plugin_output import PluginCommand
+from kruntimes_core.model.messages import InputError
+
+if TYPE_CHECKING:
+    from kruntimes_core.framework.plugin_registry import LoadedPlugin
+
+_DOCUMENT_VERSION = "kruntimes.io/plugin-info/v1"
+_NEVER_REUSED = {
+    "queue_key": "for each attempt of a Run, and when its labels change",
+    "normalize": "in each cycle in which it can change the choice",
+    "reserve": "for each chosen Pod",
+    "unreserve": "once for each reserve",
+}
+
+
+@click.command(
+    cls=PluginCommand,
+    short_help="Show the hooks, reasons and arguments of a plugin.",
+    epilog="\b\nExamples:\n  kruntimes plugins info RunAffinity\n  kruntimes plugins info my_rule.py -o json",
+)
+@click.argument("wanted", metavar="NAME | PATH", type=click.Path(readable=False))
+@output_option(("table", "json", "yaml"), "How to show it.")
+def info(wanted: str, form: str) -> Exit:
+    """Show the hooks of a plugin and what each depends on, its reasons, and its arguments with defaults.
+
+    NAME is an installed plugin. PATH is FILE.py[:CLASS], or the folder of a package with one plugin.
+
+    Exit codes: 0 done, 2 the plugin was not found or cannot be loaded.
+    """
+    from kruntimes_core.cli.output.documents import write_json, write_yaml
+    from kruntimes_core.cli.plugins.selection import select_plugins
+
+    registry, names = select_plugins(wanted)
+    if len(names) > 1:
+        raise InputError(f"{wanted} has the plugins {', '.join(names)}: install it, and name one")
+    document = with_time_limit(registry.current).call(lambda: _document(registry.load(names[0])))
+    if form == "table":
+        screen = standard_output()
+        print_lines(_lines(document, screen), screen)
+    else:
+        (write_json if form == "json" else write_yaml)(document)
+    return Exit.DONE
+
+
+def _document(loaded: LoadedPlugin) -> dict[str, Any]:
+    from kruntimes_core.framework.configuration import describe_arguments
+    from kruntimes_core.framework.hookspecs import hook_names
+
+    declared = loaded.declaration
+    hooks = {hook: loaded.hooks[hook].names for hook in hook_names() if hook in loaded.hooks}
+    host_api = getattr(loaded.value, "host_api", None)
+    return {
+        "apiVersion": _DOCUMENT_VERSION,
+        "name": loaded.name,
+        "distribution": loaded.distribution,
+        "version": loaded.version,
+        "summary": _summary(loaded),
+        "hostAPI": host_api if isinstance(host_api, str) else None,
+        "onByDefault": declared.on_by_default,
+        "stateful": declared.stateful,
+        "normalizeKeepsBest": declared.normalize_keeps_best,
+        "provides": sorted(declared.provides),
+        "hooks": [
+            {"hook": hook, "dependsOn": list(names), "called": _called(hook, names, declared.stateful)}
+            for hook, names in hooks.items()
+        ],
+        "reasons": [
+            {"reason": str.__str__(key), "text": str(text)} for key, text in declared.reasons.items()
+        ],
+        "arguments": describe_arguments(declared.arguments) if declared.arguments else [],
+    }
+
+
+def _summary(loaded: LoadedPlugin) -> str | None:
+    """The first paragraph of the module's docstring if that is about this plugin, else of its own."""
+    of_module = inspect.getdoc(inspect.getmodule(loaded.value) or loaded.value) or ""
+    text = of_module if of_module.startswith(loaded.name) else inspect.getdoc(loaded.value) or of_module
+    return " ".join(text.partition("\n\n")[0].removeprefix(f"{loaded.name}:").split()) or None
+
+
+def _called(hook: str, names: tuple[str, ...], stateful: bool) -> str:
+    """When the host calls a hook, by the rules of docs/reference/hooks.md."""
+    if hook in _NEVER_REUSED:
+        return _NEVER_REUSED[hook]
+    each_pod = "" if hook == "prefilter" else ", for each Pod"
+    if stateful or "snapshot" in names:
+        return f"in each cycle{each_pod}"
+    return f"for each Run{each_pod}" if "run" in names else "when one of these is new"
+
+
+def _lines(document: Mapping[str, Any], screen: Screen) -> Iterator[str]:
+    yield from _facts(document, screen)
+    tables: dict[tuple[str, ...], list[tuple[object, ...]]] = {
+        ("HOOK", "DEPENDS ON", "CALLED"): [
+            (one["hook"], ", ".join(one["dependsOn"]), one["called"]) for one in document["hooks"]
+        ],
+        ("REASON", "WAITING FOR"): [tuple(one.values()) for one in document["reasons"]],
+        ("ARGUMENT", "TYPE", "DEFAULT", "MEANING"): [
+            (
+                one["name"],
+                one["type"],
+                "required" if one["required"] else json.dumps(one["default"]),
+                one["description"],
+            )
+            for one in document["arguments"]
+        ],
+    }
+    for headings, rows in tables.items():
+        if rows:
+            yield ""
+            yield from table(headings, rows, screen)
+
+
+def _facts(document: Mapping[str, Any], screen: Screen) -> Iterator[str]:
+    flags = {"stateful": document["stateful"], "normalize_keeps_best": document["normalizeKeepsBest"]}
+    declares = [*filter(flags.get, flags), *(f"provides {name}" for name in document["provides"])]
+    facts = {
+        "Name": document["name"],
+        "From": f"{document['distribution']} {document['version']}",
+        "Summary": document["summary"],
+        "Host API": document["hostAPI"] or "any",
+        "Active": "by default" if document["onByDefault"] else "only if a configuration names it",
+        "Declares": ", ".join(declares),
+    }
+    width = max(map(len, facts)) + len(":  ")
+    for key, text in ((key, printable(text)) for key, text in facts.items() if text):
+        for number, piece in enumerate(wrapped(text, screen.columns - width) if screen.columns else [text]):
+            yield ("" if number else f"{key}:").ljust(width) + piece

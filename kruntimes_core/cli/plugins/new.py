@@ -1,0 +1,114 @@
+"""`kruntimes plugins new` writes a package from the templates beside this file, with `string.Template`."""
+
+from __future__ import annotations
+
+import builtins
+import re
+import shutil
+from collections.abc import Mapping
+from contextlib import ExitStack
+from pathlib import Path
+from string import Template
+
+import click
+
+import kruntimes_core
+from kruntimes_core.cli.commands import Exit
+from kruntimes_core.cli.output.screen import write_output
+from kruntimes_core.model.messages import InputError
+
+HOOKS = ("filter", "score", "queue_key", "reserve")
+_NAME = re.compile(r"[A-Za-z][A-Za-z0-9]*([-_][A-Za-z0-9]+)*")
+_FILES = {
+    "README.md": ("README.md",),
+    "pyproject.toml": ("pyproject.toml",),
+    "src/$module/__init__.py": ("$hook.py",),
+    "src/$module/py.typed": (),
+    "tests/test_$stem.py": ("test.py", "test_$hook.py"),
+}
+"""Each file of the package, with the templates that it consists of."""
+_NEXT = """
+Next:
+  cd $distribution
+  pip install -e '.[test]'
+  python -m pytest
+  kruntimes plugins check ."""
+
+
+@click.command(
+    short_help="Create the package of a new plugin, with tests.",
+    epilog="\b\nExamples:\n  kruntimes plugins new SameZone\n  kruntimes plugins new gpu-last --hook score",
+)
+@click.argument("name")
+@click.option(
+    "--hook",
+    type=click.Choice(HOOKS),
+    default="filter",
+    help="What the plugin does: reject Pods, rank Pods, order the queue, or take something for a Run."
+    " Default: filter.",
+)
+def new(name: str, hook: str) -> Exit:
+    """Create the package of a new plugin, with a working example rule and its tests.
+
+    NAME is written as GpuLast or gpu-last. The package goes into a new folder, here kruntimes-gpu-last.
+
+    Exit codes: 0 done, 2 the name cannot be used, or the folder exists or cannot be written.
+    """
+    values = _values(name) | {"hook": hook}
+    folder = Path(values["distribution"])
+    files = {Template(path).substitute(values): _rendered(parts, values) for path, parts in _FILES.items()}
+    _write(folder, files)
+    write_output("\n  ".join([f"Created the plugin {values['name']} in {folder}:", *files]))
+    write_output(Template(_NEXT).substitute(values))
+    return Exit.DONE
+
+
+def _values(given: str) -> dict[str, str]:
+    """What the templates call the plugin and the host. Raises `InputError` for a name that would not work."""
+    from importlib.util import find_spec
+
+    from kruntimes_core.framework.plugin_registry import HOST_API, HOST_API_RANGE, PluginRegistry
+
+    if not _NAME.fullmatch(given):
+        raise InputError(f"{given!r} is not a valid plugin name: write it as GpuLast or gpu-last")
+    words = re.findall(r"[A-Z]+[0-9]*(?![a-z])|[A-Z]?[a-z0-9]+", re.sub(r"^kruntimes[-_](?=\D)", "", given))
+    name, stem = "".join(word[0].upper() + word[1:] for word in words), "_".join(words).lower()
+    if name in kruntimes_core.__all__ or hasattr(builtins, name):
+        raise InputError(f"{name} is a name of Python or of kruntimes_core: choose another")
+    if name in PluginRegistry().names or find_spec(f"kruntimes_{stem}") is not None:
+        raise InputError(f"a plugin {name} or a module kruntimes_{stem} is installed: choose another name")
+    major, minor, *_ = kruntimes_core.__version__.split(".")
+    return {
+        "name": name,
+        "stem": stem,
+        "module": f"kruntimes_{stem}",
+        "distribution": f"kruntimes-{stem.replace('_', '-')}",
+        "core_range": f">={major}.{minor},<{int(major) + 1}",
+        "host_api": HOST_API,
+        "host_api_range": HOST_API_RANGE,
+    }
+
+
+def _rendered(templates: tuple[str, ...], values: Mapping[str, str]) -> str:
+    from importlib.resources import files
+
+    names = [f"{Template(name).substitute(values)}.tmpl" for name in templates]
+    texts = [(files("kruntimes_core.cli.plugins") / "templates" / name).read_text("utf-8") for name in names]
+    return Template("\n\n".join(texts)).substitute(values)
+
+
+def _write(folder: Path, files: Mapping[str, str]) -> None:
+    """Write all files into a new folder, or none. Raises `InputError`."""
+    try:
+        folder.mkdir()
+        with ExitStack() as undo:
+            undo.callback(shutil.rmtree, folder, ignore_errors=True)
+            for name, text in files.items():
+                (folder / name).parent.mkdir(parents=True, exist_ok=True)
+                (folder / name).write_text(text, encoding="utf-8")
+            undo.pop_all()
+    except FileExistsError as error:
+        raise InputError(f"{folder} exists already: remove it, or choose another name") from error
+    except OSError as error:
+        advice = "choose another name or working directory"
+        raise InputError(f"cannot write {folder}: {str(error.strerror).lower()}: {advice}") from error

@@ -1,0 +1,213 @@
+"""The Runs and Pods with which a plugin is checked: ordinary ones, and odd ones that the API allows.
+
+A hook that reads the label `priority` shows its mistakes only if that label is there. So the objects carry
+the keys that the hooks were seen to look up, with odd values and with the texts of the plugin's own code.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import timedelta
+from fractions import Fraction
+from random import Random
+from typing import Any
+
+from kruntimes_core.model.frozen import FrozenMap
+from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
+from kruntimes_core.model.run import Request, Run
+from kruntimes_core.model.selectors import LabelSelector, LabelSet, Operator, Requirement
+from kruntimes_core.model.snapshot import Snapshot
+from kruntimes_core.model.workspace import WorkspacePhase
+from kruntimes_core.testing.builders import (
+    NOW,
+    make_affinity,
+    make_pod,
+    make_run,
+    make_snapshot,
+    make_workspace,
+    matching,
+)
+
+_LARGEST = 2**63 - 1
+_VALUE = re.compile(r"[A-Za-z0-9]([-\w.]{0,61}[A-Za-z0-9])?", re.ASCII)
+_KEY = re.compile(rf"([-a-z0-9.]+/)?{_VALUE.pattern}", re.ASCII)
+_ODD_VALUES = ("1", "0", "50", "high", "true", "", "1.5", "nan", "9" * 63)
+_MISSING = make_workspace("missing", uid="", runtime="", phase=WorkspacePhase.MISSING, bound_pod=None)
+_MOST_KEYS = 8
+_MOST_WORDS = 16
+_MIXTURES = 12
+_RANDOM_PODS = 3
+
+_Variant = tuple[str, dict[str, Any]]
+"""What is special about an object in words, and the arguments of its builder."""
+
+
+@dataclass(frozen=True, slots=True)
+class Vocabulary:
+    """The keys that a plugin looks up, and the texts that it may compare values with."""
+
+    labels: tuple[str, ...] = ()
+    annotations: tuple[str, ...] = ()
+    resources: tuple[str, ...] = ()
+    words: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, keys: Iterable[tuple[type, str]], texts: Iterable[str]) -> Vocabulary:
+        """keys: each with the type of the mapping in which it was looked up."""
+        legal = [(kind, key) for kind, key in keys if _KEY.fullmatch(key) and key not in ("runtime", "runs")]
+
+        def looked_up_in(*kinds: type) -> tuple[str, ...]:
+            return _first(_MOST_KEYS, (key for kind, key in legal if kind in kinds))
+
+        # Annotations and usage are both a plain FrozenMap, so its keys are tried as both.
+        resources = looked_up_in(Request, Capacity, FrozenMap)
+        words = _first(_MOST_WORDS, filter(_VALUE.fullmatch, texts))
+        return cls(looked_up_in(LabelSet), looked_up_in(FrozenMap), resources, words if legal else ())
+
+
+def _first(number: int, texts: Iterable[str]) -> tuple[str, ...]:
+    # Interned, a text is identical with the constant in a hook, and its copy is not: that exposes `is`.
+    return tuple(map(sys.intern, dict.fromkeys(texts)))[:number]
+
+
+@dataclass(frozen=True, slots=True)
+class Case:
+    """One Run with the Pods that it may choose from. about, about_pods: what is special about them."""
+
+    number: int
+    run: Run
+    pods: tuple[RuntimePod, ...]
+    snapshot: Snapshot
+    about: str
+    about_pods: Mapping[str, str]
+
+    @property
+    def arguments(self) -> dict[str, Any]:
+        """The arguments of hooks that follow from the Run and the snapshot."""
+        run, snapshot = self.run, self.snapshot
+        return {
+            "run": run,
+            "request": run.request,
+            "labels": run.labels,
+            "affinity": run.affinity,
+            "workspace": snapshot.workspaces.get(run.workspace, _MISSING) if run.workspace else None,
+            "targets": snapshot.targets,
+            "snapshot": snapshot,
+            "now": snapshot.now,
+        }
+
+    def example(self, pod: RuntimePod | None = None) -> str:
+        """The Run, and one of the Pods, in words."""
+        return f"a Run {self.about}" + (f"; a Pod {self.about_pods[pod.name]}" if pod else "")
+
+
+def make_cases(vocabulary: Vocabulary) -> list[Case]:
+    """The cases for a plugin, the plainest first. Equal vocabularies give equal cases."""
+    chance = Random(0)  # noqa: S311 - test data
+    marked = list(_marked(vocabulary, chance))
+    runs, pods = list(_runs(vocabulary)), _built(*_pods(vocabulary), *marked)
+    ladder = _built(*(_busy(number, 200) for number in (0, 1, 2, 3, 100, 101, 199)))
+    pairs = [(runs[0], pods[:1]), (runs[0], pods), (runs[0], ladder), (("whose Runtime has no Pods", {}), [])]
+    for about, fields in marked:
+        busy = {"capacity": {"runs": 8}, "usage": {"runs": 3}, "targets": [fields.get("labels", {})] * 3}
+        alike = _built((about, fields), (f"{about} and 3 such Runs", fields | busy))
+        pairs.append(((about, fields), [pods[0], *alike, *chance.sample(pods, _RANDOM_PODS)]))
+    pairs += [(run, [*pods[:4], *chance.sample(pods, _RANDOM_PODS)]) for run in runs[1:]]
+    return [_case(number, *pair) for number, pair in enumerate(pairs)]
+
+
+def _built(*variants: _Variant) -> list[tuple[str, RuntimePod]]:
+    return [(about, make_pod(**{"node": "node-1", **fields})) for about, fields in variants]
+
+
+def _case(number: int, run: _Variant, variants: Sequence[tuple[str, RuntimePod]]) -> Case:
+    # Names and UIDs repeat from case to case, as those of Pods that change do.
+    pods = [
+        replace(pod, name=pod.name.replace("py-0", f"py-{place}"), uid=f"uid-py-{place}")
+        for place, (_, pod) in enumerate(variants)
+    ]
+    phases = (WorkspacePhase.PENDING, WorkspacePhase.LOST, WorkspacePhase.UNKNOWN)
+    unbound = [make_workspace(phase.name.lower(), phase=phase, bound_pod=None) for phase in phases]
+    now = NOW + timedelta(hours=5 * number)
+    snapshot = make_snapshot(*pods, workspaces=[make_workspace("bound"), *unbound], now=now)
+    about_pods = {pod.name: about for pod, (about, _) in zip(pods, variants, strict=True)}
+    fields: dict[str, Any] = {"name": f"run-{number}", "created": now} | run[1]
+    return Case(number, make_run(**fields), tuple(pods), snapshot, run[0], about_pods)
+
+
+def _marked(vocabulary: Vocabulary, chance: Random) -> Iterator[_Variant]:
+    """Labels and annotations for both Runs and Pods: all keys with one value, each key alone, mixtures."""
+    keys = [("labels", key) for key in vocabulary.labels] + [
+        ("annotations", key) for key in vocabulary.annotations
+    ]
+    values = list(dict.fromkeys([*_ODD_VALUES, *vocabulary.words]))
+    if keys:
+        yield from (_with(dict.fromkeys(keys, value)) for value in values)
+    if len(keys) > 1:
+        yield from (_with({key: values[0]}) for key in keys)
+        yield from (_with({key: chance.choice(values) for key in keys}) for _ in range(_MIXTURES))
+    for key in vocabulary.annotations:
+        yield from (_with({("annotations", key): value}) for value in ("-1", "{ü\n"))
+
+
+def _with(values: Mapping[tuple[str, str], str]) -> _Variant:
+    fields: dict[str, Any] = {}
+    for (kind, key), value in sorted(values.items()):
+        fields.setdefault(kind, {})[key] = value
+    return "with " + " and ".join(f"the {kind} {given}" for kind, given in fields.items()), fields
+
+
+def _runs(vocabulary: Vocabulary) -> Iterator[_Variant]:
+    yield "without labels", {}
+    yield _with({("labels", "app"): "web", ("labels", "example.com/empty"): ""})
+    for resource in dict.fromkeys(("runs", "cpu", *vocabulary.resources)):
+        for amount in (2, _LARGEST):
+            yield f"that requests {resource}={amount}", {"request": {resource: amount}}
+    yield "that requests a resource that no Pod has", {"request": {"example.com/none": 1}}
+    yield "without a creation time", {"created": None}
+    yield "created by a clock that is ahead", {"created": NOW + timedelta(days=365)}
+    yield "created ten years ago", {"created": NOW - timedelta(days=3650)}
+    yield "in its attempt 100", {"attempt": 100}
+    yield "named 'x'", {"name": "x"}
+    yield "with a name of 253 characters", {"name": "r." * 126 + "r"}
+    for workspace in ("bound", "pending", "lost", "unknown", "missing"):
+        yield f"whose workspace is {workspace}", {"workspace": workspace}
+    web, no_app = matching(app="web"), LabelSelector([Requirement("app", Operator.DOES_NOT_EXIST)])
+    yield "with required affinity", {"affinity": make_affinity(required=[web])}
+    yield "with required anti-affinity", {"affinity": make_affinity(required_anti=[web, no_app])}
+    yield (
+        "with 33 preferred terms",
+        {"affinity": make_affinity(preferred=[(100, web)] * 32, preferred_anti=[(1, no_app)])},
+    )
+
+
+def _pods(vocabulary: Vocabulary) -> Iterator[_Variant]:
+    resources = list(dict.fromkeys(("runs", "cpu", *vocabulary.resources)))
+    yield "that is idle, with only the label runtime", {}
+    yield (
+        "with 1 of 8 of each resource in use",
+        {
+            "capacity": dict.fromkeys(resources, 8),
+            "usage": dict.fromkeys(resources, 1),
+            "targets": [{"app": "web"}],
+            "node": "node-2",
+        },
+    )
+    yield "with 2**63-1 of each resource", {"capacity": dict.fromkeys(resources, _LARGEST)}
+    yield "with 2.5 of each resource", {"capacity": dict.fromkeys(resources, Fraction(5, 2))}
+    yield from (_busy(*load) for load in ((0, 1), (1, 3), (2, 2), (3, 2), (150, 1000)))
+    yield (
+        "that uses a resource that it no longer advertises",
+        {"usage": {"runs": 1, "gone": 1}, "targets": [{}]},
+    )
+    yield "named 'py-7d9f8b-x2k4q'", {"name": "py-7d9f8b-x2k4q"}
+    yield from ((f"that is unavailable ({why})", {"unavailable": why}) for why in Unavailability)
+    yield "that has no node yet", {"node": None, "unavailable": Unavailability.NOT_RUNNING}
+
+
+def _busy(runs: int, room: int) -> _Variant:
+    fields = {"capacity": {"runs": room}, "usage": {"runs": runs} if runs else {}, "targets": [{}] * runs}
+    return f"with {runs} of {room} Runs", fields

@@ -1,0 +1,115 @@
+"""`PluginContract`: the checks of `kruntimes plugins check` as a test class, one test for each check."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import closing
+from functools import cache
+from typing import Any, ClassVar
+
+from packaging.specifiers import SpecifierSet
+
+from kruntimes_core.cluster.plugin_thread import AttendedCalls
+from kruntimes_core.framework.plugin_registry import HOST_API
+from kruntimes_core.model.messages import InputError
+from kruntimes_core.testing.conformance.report import Check, ConformanceReport
+from kruntimes_core.testing.conformance.suite import check_conformance
+from kruntimes_core.testing.plugins import find_plugin
+
+
+class PluginContract:
+    """Derive a class whose name begins with `Test`, and set `plugin`. The checks run once for each class."""
+
+    plugin: ClassVar[object]
+    """The name of an installed plugin; or a class, a module or an object with hooks."""
+    arguments: ClassVar[Mapping[str, Any] | None] = None
+    """As in a configuration."""
+    strict: ClassVar[bool] = False
+    """Whether a warning fails its test."""
+    host_api: ClassVar[str] = HOST_API
+    """The version of the contract. Set it, and a kit with an older or incompatible contract fails a test."""
+
+    def test_host_api(self) -> None:
+        """The installed kit has the contract of `host_api`, or a compatible later one."""
+        if not SpecifierSet(f"~={self.host_api}").contains(HOST_API):
+            raise AssertionError(
+                f"these tests are for host API {self.host_api}, but the installed kruntimes-core has"
+                f" {HOST_API}: install a matching version, or upgrade the plugin"
+            )
+
+    def test_load(self) -> None:
+        """The host loads and builds the plugin."""
+        self._expect(Check.LOAD)
+
+    def test_import(self) -> None:
+        """Its import is quick."""
+        self._expect(Check.IMPORT)
+
+    def test_objects(self) -> None:
+        """No hook raises for odd but legal objects."""
+        self._expect(Check.OBJECTS)
+
+    def test_answers(self) -> None:
+        """Answers have the right types, ranges and lengths, and only declared reasons."""
+        self._expect(Check.ANSWERS)
+
+    def test_scores(self) -> None:
+        """Scores have an order, and `normalize_keeps_best` is true."""
+        self._expect(Check.SCORES)
+
+    def test_purity(self) -> None:
+        """No hook uses a clock, randomness, a file or the network."""
+        self._expect(Check.PURITY)
+
+    def test_globals(self) -> None:
+        """No hook changes a global or a class attribute."""
+        self._expect(Check.GLOBALS)
+
+    def test_mutation(self) -> None:
+        """No hook changes its arguments."""
+        self._expect(Check.MUTATION)
+
+    def test_determinism(self) -> None:
+        """Equal arguments give equal answers."""
+        self._expect(Check.DETERMINISM)
+
+    def test_unreserve(self) -> None:
+        """`unreserve` gives back what `reserve` took, and is idempotent."""
+        self._expect(Check.UNRESERVE)
+
+    def test_threads(self) -> None:
+        """Two instances work side by side."""
+        self._expect(Check.THREADS)
+
+    def test_speed(self) -> None:
+        """A decision on 1,000 Pods is quick."""
+        self._expect(Check.SPEED)
+
+    def test_reuse(self) -> None:
+        """Nothing keeps the host from reusing answers without need."""
+        self._expect(Check.REUSE)
+
+    def test_template(self) -> None:
+        """Nothing is left of the template."""
+        self._expect(Check.TEMPLATE)
+
+    def _expect(self, check: Check) -> None:
+        __tracebackhide__ = True
+        report = self._report()
+        if isinstance(report, InputError):
+            raise report.with_traceback(None)
+        # A plugin that cannot be loaded has passed nothing.
+        checks = (check,) if report.passes(Check.LOAD) else (Check.LOAD,)
+        if not report.passes(*checks, strict=self.strict):
+            raise AssertionError("\n".join(line for one in report.findings(*checks) for line in one.lines))
+
+    @classmethod
+    @cache
+    def _report(cls) -> ConformanceReport | InputError:
+        """An error is remembered too: a hook that hangs takes its time limit only once."""
+        try:
+            registry, name = find_plugin(cls.plugin)
+            with closing(AttendedCalls(registry.current)) as calls:
+                return calls.call(lambda: check_conformance(registry, name, cls.arguments))
+        except InputError as error:
+            return error

@@ -1,0 +1,183 @@
+"""What a plugin costs on 1,000 Pods: its time in a first decision, and the calls that a second one saves."""
+
+from __future__ import annotations
+
+import dis
+import gc
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import Any
+
+from kruntimes_core.framework.profile import ActivePlugin, Hook, PluginError, wrap_hooks
+from kruntimes_core.framework.runtime import Runner
+from kruntimes_core.framework.runtime.state_equality import share_key
+from kruntimes_core.model.messages import counted
+from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.run import Run
+from kruntimes_core.model.snapshot import Snapshot
+from kruntimes_core.testing.builders import make_pod, make_snapshot
+from kruntimes_core.testing.conformance.own_code import code_of
+from kruntimes_core.testing.conformance.report import Check
+from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial
+from kruntimes_core.testing.plugins import profiles_of
+
+_PODS = 1_000
+_ROOM = 8
+_SLOW_SECONDS = 0.2
+"""Processor time of one decision: five decisions a second. Hooks that log for each Pod need less."""
+_TOO_SLOW_SECONDS = 2.5
+"""Half of the time after which the scheduler abandons a decision."""
+_REUSED = ("prefilter", "filter", "score")
+
+
+def check_cost(trial: Trial, played: Sequence[CaseAnswers]) -> None:
+    """Decide for one Run, and for an equal one after one Pod has changed, through the host's result cache."""
+    report = trial.report
+    if trial.plugin.hooks.keys().isdisjoint(_REUSED):
+        report.skip(Check.SPEED, "no hook is called for each Pod")
+        report.skip(Check.REUSE, "the host reuses none of its answers")
+        return
+    _check_unused_arguments(trial)
+    _check_states(trial, played)
+    # A Run without labels takes the early exit of most plugins.
+    typical = max(played, key=lambda one: (bool(one.feasible), bool(one.case.run.labels)))
+    run, like = typical.case.run, (typical.feasible or typical.case.pods)[0]
+    loads = [_pod(like, run, runs) for runs in range(_ROOM)]
+    fleet = [
+        replace(loads[at % _ROOM], name=f"py-{at}", uid=f"uid-py-{at}", node=f"node-{at // _ROOM}")
+        for at in range(_PODS)
+    ]
+    snapshot = make_snapshot(*fleet, now=typical.case.snapshot.now)
+    meter = _Meter(trial)
+    if not meter.decide(run, snapshot):
+        return
+    report.done(Check.SPEED, f"{meter.milliseconds} for the first Run on {_PODS:,} Pods")
+    changed = replace(loads[1], node="node-0")
+    pods, targets = snapshot.pods.replacing(changed.name, changed), snapshot.targets.changed_by(run.labels, 1)
+    if meter.decide(replace(run, name="next", uid="uid-next"), replace(snapshot, pods=pods, targets=targets)):
+        calls = counted(meter.calls, "call")
+        report.done(
+            Check.REUSE, f"{calls}, {meter.milliseconds} for the next Run{_why_not_reused(trial.plugin)}"
+        )
+
+
+def _pod(like: RuntimePod, run: Run, runs: int) -> RuntimePod:
+    return make_pod(
+        labels=like.labels,
+        annotations=like.annotations,
+        capacity={**like.capacity, "runs": _ROOM},
+        usage={"runs": runs} if runs else {},
+        targets=[run.labels] * runs,
+    )
+
+
+class _Meter:
+    """Counts the calls of one decision, and their processor time, which a busy machine does not lengthen."""
+
+    def __init__(self, trial: Trial) -> None:
+        self._trial = trial
+        self._runner = Runner(wrap_hooks(profiles_of(trial.plugin), self._timed).all[0])
+        self._nanoseconds: Counter[str] = Counter()
+        self.calls = 0
+
+    @property
+    def milliseconds(self) -> str:
+        return f"{self._seconds * 1e3:,.2f} ms"
+
+    @property
+    def _seconds(self) -> float:
+        return self._nanoseconds.total() / 1e9
+
+    def decide(self, run: Run, snapshot: Snapshot) -> bool:
+        """Plan, and report what is slow or fails. Returns whether the plan came to its end."""
+        trial = self._trial
+        self._nanoseconds.clear()
+        self.calls = 0
+        try:
+            with _no_garbage_collection():
+                self._runner.plan(run, snapshot)
+        except PluginError as error:
+            if self._seconds > _TOO_SLOW_SECONDS:
+                self._slow(trial.report.fail, "more than ")
+            else:
+                problem = f"{error.hook} fails: {error.problem}"
+                trial.report.fail(Check.OBJECTS, trial.place(error.hook), problem, example=f"{_PODS:,} Pods")
+            return False
+        if self._seconds > _SLOW_SECONDS:
+            self._slow(trial.report.warn)
+        return True
+
+    def _slow(self, add: Callable[[Check, str, str, str], None], bound: str = "") -> None:
+        ((hook, _),) = self._nanoseconds.most_common(1)
+        problem = f"a decision on {_PODS:,} Pods takes {bound}{self.milliseconds}, most of it in {hook}"
+        add(
+            Check.SPEED,
+            self._trial.place(hook),
+            problem,
+            "do what is the same for all Pods once, in prefilter",
+        )
+
+    def _timed(self, plugin: ActivePlugin, name: str, hook: Hook) -> Callable[..., Any]:
+        def timed(*arguments: Any) -> Any:
+            if self._seconds > _TOO_SLOW_SECONDS:
+                raise TimeoutError
+            self.calls += 1
+            began = time.thread_time_ns()
+            answer = hook.function(*arguments)
+            self._nanoseconds[name] += time.thread_time_ns() - began
+            return answer
+
+        return lambda *arguments: self._trial.current.call([plugin], lambda: timed(*arguments))
+
+
+@contextmanager
+def _no_garbage_collection() -> Iterator[None]:
+    """As `timeit` does: one full collection in a large test process would count as the plugin's time."""
+    enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if enabled:
+            gc.enable()
+
+
+def _costly_arguments(plugin: ActivePlugin) -> list[tuple[str, str]]:
+    hooks = [hook for hook in _REUSED if hook in plugin.hooks]
+    return [
+        (hook, name) for hook in hooks for name in ("run", "snapshot") if name in plugin.hooks[hook].names
+    ]
+
+
+def _why_not_reused(plugin: ActivePlugin) -> str:
+    named = ", ".join(f"{hook} names {name}" for hook, name in _costly_arguments(plugin))
+    return " (stateful)" if plugin.stateful else f" ({named})" if named else ""
+
+
+def _check_unused_arguments(trial: Trial) -> None:
+    for hook, name in _costly_arguments(trial.plugin):
+        code = code_of(trial.plugin.hooks[hook].function)
+        if code is None or name in code.co_cellvars:
+            continue
+        # Since Python 3.13 one instruction may load two variables.
+        used = [
+            step.argrepr.split(", ") for step in dis.get_instructions(code) if step.opcode in dis.haslocal
+        ]
+        if not any(name in names for names in used):
+            advice = "remove the argument: it keeps the host from reusing the answers for other Runs"
+            trial.report.warn(
+                Check.REUSE, trial.place(hook), f"{hook} names `{name}`, and never uses it", advice
+            )
+
+
+def _check_states(trial: Trial, played: Sequence[CaseAnswers]) -> None:
+    for state in (answers.state for answers in played if not trial.plugin.stateful):
+        if state is not NO_ANSWER and share_key(state) != share_key(state):
+            problem = (
+                f"Runs cannot share the {type(state).__name__} that prefilter returns, so each asks all Pods"
+            )
+            advice = "build the state of tuples, frozensets, FrozenMaps or frozen dataclasses"
+            trial.report.warn(Check.REUSE, trial.place("prefilter"), problem, advice)

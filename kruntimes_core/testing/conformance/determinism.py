@@ -1,0 +1,110 @@
+"""Equal arguments give equal answers: in another order, from another instance, and beside another thread."""
+
+from __future__ import annotations
+
+import pickle
+import sys
+import time
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import replace
+from functools import partial
+from types import FrameType
+from typing import Any
+
+from kruntimes_core.cluster.plugin_thread import AttendedCalls
+from kruntimes_core.framework.profile import CurrentCall
+from kruntimes_core.framework.runtime.state_equality import share_key
+from kruntimes_core.testing.conformance.own_code import OwnCode
+from kruntimes_core.testing.conformance.report import Check
+from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial, brief
+
+_FORCED_SWITCHES = 500
+_ADVICE = {
+    Check.DETERMINISM: "the host reuses answers: compute them from the arguments alone, pass data on as the"
+    " state of prefilter, and compare with == instead of `is`; or declare stateful = True",
+    Check.THREADS: "each profile calls its instance on its own thread: use local variables or `self`",
+}
+
+
+def _copy(value: Any) -> Any:
+    """An equal value that shares no object with this one. `copy.deepcopy` would keep texts and numbers."""
+    return pickle.loads(pickle.dumps(value))  # noqa: S301 - written in this line
+
+
+def check_determinism(trial: Trial, expected: Sequence[CaseAnswers]) -> None:
+    """Ask again with copies, backwards, and as the result cache does: Runs with equal states share one."""
+    # The Run is copied by itself, so that it shares no text with the Pods either.
+    cases = [replace(_copy(one.case), run=_copy(one.case.run)) for one in reversed(expected)]
+    states = [trial.call("prefilter", case) for case in cases]
+    shared: dict[Hashable, Any] = {}
+    again = [
+        trial.decide(case, shared.setdefault(share_key(state), state), reversed(case.pods))
+        for case, state in zip(cases, states, strict=True)
+    ]
+    _compare(trial, Check.DETERMINISM, expected, again[::-1])
+
+
+def check_threads(new_trial: Callable[[CurrentCall], Trial], expected: Sequence[CaseAnswers]) -> None:
+    """Build and call two instances at once, each on a thread of its own, as two profiles do."""
+    with ExitStack() as stack:
+        jobs = []
+        for order in (expected, expected[::-1]):
+            current = CurrentCall()
+            thread = stack.enter_context(closing(AttendedCalls(current)))
+            trial = replace(thread.call(partial(new_trial, current)), blamed=Check.THREADS)
+            jobs.append(partial(thread.call, partial(_play_beside_another, trial, order)))
+        pool = stack.enter_context(ThreadPoolExecutor(len(jobs)))
+        for ended in [pool.submit(job) for job in jobs]:
+            ended.result()
+
+
+def _play_beside_another(trial: Trial, expected: Sequence[CaseAnswers]) -> None:
+    with _switching_threads(trial.own):
+        again = trial.play(answers.case for answers in expected)
+    if not trial.plugin.stateful and trial.report.passes(Check.THREADS):
+        _compare(trial, Check.THREADS, expected, again)
+
+
+@contextmanager
+def _switching_threads(own: OwnCode) -> Iterator[None]:
+    """Let other threads run before each line of the plugin: Python alone switches only every 5 ms."""
+    left = _FORCED_SWITCHES
+
+    def trace(frame: FrameType, event: str, argument: object) -> Any:
+        nonlocal left
+        if not left or not own.has(frame.f_code):
+            return None
+        left -= 1
+        time.sleep(1e-5)
+        return trace
+
+    former = sys.gettrace()
+    sys.settrace(trace)
+    try:
+        yield
+    finally:
+        sys.settrace(former)
+
+
+def _compare(
+    trial: Trial, check: Check, expected: Sequence[CaseAnswers], again: Sequence[CaseAnswers]
+) -> None:
+    """Report the first difference. States are compared only by the answers that follow from them."""
+    for first, second in zip(expected, again, strict=True):
+        for hook, one, other, example in _pairs(first, second):
+            if one != other:
+                problem = f"{hook} answers {brief(one)}, then {brief(other)}, for equal arguments"
+                trial.report.fail(check, trial.place(hook), problem, _ADVICE[check], example)
+                return
+
+
+def _pairs(first: CaseAnswers, second: CaseAnswers) -> Iterator[tuple[str, object, object, str]]:
+    case = first.case
+    if (first.state is NO_ANSWER) != (second.state is NO_ANSWER):
+        yield "prefilter", first.state, second.state, case.example()
+    for pod in case.pods:
+        yield "filter", first.verdicts.get(pod.name), second.verdicts.get(pod.name), case.example(pod)
+        yield "score", first.scores.get(pod.name), second.scores.get(pod.name), case.example(pod)
+    yield "normalize", first.normalized, second.normalized, case.example()

@@ -1,0 +1,192 @@
+"""The rules of single hooks that take several calls to check: order of keys and scores, reservations."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator, Sequence
+from dataclasses import replace
+from itertools import pairwise
+from typing import Any
+
+from kruntimes_core.engine.scheduling_queue.queue_sort import greatest
+from kruntimes_core.framework.plugin_registry import CAPACITY
+from kruntimes_core.framework.runtime.plugin_calls import describe
+from kruntimes_core.model.messages import counted
+from kruntimes_core.testing.conformance.cases import Case
+from kruntimes_core.testing.conformance.report import Check
+from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial, brief
+
+_RESERVATIONS = 16
+"""How many are held at once at the most. A leak adds up over the cases, and so reaches a higher limit."""
+
+
+def check_queue_keys(trial: Trial, cases: Sequence[Case]) -> None:
+    """Each key can be compared with all others, before the first Run is placed and after it."""
+    keys: list[Any] = []
+    last = None
+    for case in cases if "queue_key" in trial.plugin.hooks else ():
+        # Two Runs that differ only in name: their keys tie in the first parts, so later parts are compared.
+        for one in (case, _another_run(case, "twin")):
+            key = trial.call("queue_key", one, last=last, last_of_runtime=last, others=keys)
+            if key is not NO_ANSWER:
+                keys.append(key)
+        last = greatest(last, keys[len(keys) // 2]) if keys else None
+
+
+def check_capacity(trial: Trial, answers: CaseAnswers) -> None:
+    """A filter that provides capacity rejects each Pod without room."""
+    case = answers.case
+    for pod in case.pods if CAPACITY in trial.plugin.provides and answers.verdicts else ():
+        if answers.verdicts[pod.name] is None and not pod.fits(case.run.request):
+            problem = "it provides capacity, but filter accepts a Pod without room"
+            advice = "reject unless pod.fits(request), or remove `provides`"
+            trial.report.fail(Check.ANSWERS, trial.place("filter"), problem, advice, case.example(pod))
+
+
+# Scores
+
+
+def check_scores(trial: Trial, answers: CaseAnswers) -> None:
+    """Raw scores have an order, `normalize` keeps it, and `normalize_keeps_best` is true."""
+    if "normalize" not in trial.plugin.hooks or not answers.scores:
+        return
+    try:
+        ranked = _ranked(list(answers.scores.values()))
+    except Exception as error:  # noqa: BLE001 - the comparison is the plugin's
+        problem, advice = f"scores cannot be ordered: {describe(error)}", "return numbers, or tuples of them"
+        trial.report.fail(Check.SCORES, trial.place("score"), problem, advice, answers.case.example())
+        return
+    for chosen in _selections(ranked):
+        ranks, scores = zip(*chosen, strict=True)
+        normalized = trial.call("normalize", answers.case, state=answers.state, scores=scores)
+        if normalized is not NO_ANSWER:
+            _check_order(trial, ranks, scores, normalized)
+
+
+def _ranked(scores: list[Any]) -> list[tuple[int, Any]]:
+    """The scores from the worst to the best, each with its rank; equal scores have one rank."""
+    ordered = sorted(scores)
+    ranked = [(0, ordered[0])]
+    for worse, better in pairwise(ordered):
+        if not (worse < better or worse == better):
+            raise ValueError(f"{brief(worse)} is neither less than {brief(better)} nor equal to it")
+        ranked.append((ranked[-1][0] + bool(worse < better), better))
+    return ranked
+
+
+def _selections(ranked: list[tuple[int, Any]]) -> Iterator[list[tuple[int, Any]]]:
+    """What other filters may leave: one Pod, two close ones, these with a distant one, and all."""
+    yield ranked[:1]
+    distinct = list(dict(ranked).items())
+    for worse, better in pairwise(distinct):
+        yield [better, worse]
+        yield [worse, distinct[0], better]
+    yield [ranked[-1], ranked[-1]]
+    yield ranked
+
+
+def _check_order(trial: Trial, ranks: Sequence[int], scores: Sequence[Any], normalized: list[int]) -> None:
+    pairs = sorted(zip(ranks, normalized, strict=True))
+    best_rank, best = max(ranks), max(normalized)
+    if trial.plugin.normalize_keeps_best and any((rank == best_rank) != (one == best) for rank, one in pairs):
+        add, problem = trial.report.fail, "normalize_keeps_best is not true"
+        advice = "give the highest result to the best raw scores and to no others, or remove the declaration"
+    elif any(a[1] > b[1] or (a[0] == b[0] and a[1] != b[1]) for a, b in pairwise(pairs)):
+        add, problem = trial.report.warn, "normalize does not keep the order of the scores"
+        advice = "answer in the order of `scores`; more is better, so return a cost negated from score"
+    else:
+        return
+    add(
+        Check.SCORES,
+        trial.place("normalize"),
+        problem,
+        advice,
+        f"{brief(list(scores))} gives {brief(normalized)}",
+    )
+
+
+# Reservations
+
+
+class Reservations:
+    """Reserves and unreserves Runs like that of one case, on its first feasible Pod."""
+
+    def __init__(self, trial: Trial, answers: CaseAnswers) -> None:
+        self._trial = trial
+        self._case, self._state, self._pod = answers.case, answers.state, answers.feasible[0]
+
+    def check(self) -> None:
+        """Release comes first: what a plugin never gives back would be used up by the other check."""
+        self._check_release()
+        self._check_idempotence()
+
+    def _check_idempotence(self) -> None:
+        """`unreserve` changes nothing for a Run that holds nothing."""
+        self._expect_no_change("unknown", "that was never reserved")
+        for bound in (False, True):
+            self._reserve("first")
+            self._expect_no_change("unknown", "that was never reserved")
+            self._reserve("second")
+            self._unreserve("second", bound)
+            self._expect_no_change("second", "that was unreserved before", bound)
+            self._unreserve("first", bound)
+
+    def _check_release(self) -> None:
+        """After reservations that ended without a bind, as many are possible as before."""
+        before, after = self._fill("early"), self._fill("late")
+        if after < before:
+            problem = f"reserve accepted {counted(before, 'Run')}, and after unreserve only {after}"
+            self._fail(problem, "give back in unreserve what reserve took, also if `bound` is False")
+
+    def _fill(self, prefix: str) -> int:
+        """Reserve until the plugin rejects, then unreserve all. Returns how many it accepted."""
+        before = self._reusable_answers()
+        accepted = 0
+        while self._reserve(f"{prefix}-{accepted}") and accepted < _RESERVATIONS:
+            accepted += 1
+        if self._reusable_answers() != before:
+            problem = "reserve changes what filter or score answer, but the host reuses their answers"
+            self._trial.report.fail(
+                Check.DETERMINISM, self._trial.place("reserve"), problem, "declare stateful = True"
+            )
+        for number in range(accepted + 1):
+            self._unreserve(f"{prefix}-{number}", bound=False)
+        return accepted
+
+    def _reusable_answers(self) -> object:
+        trial = self._trial
+        if trial.plugin.stateful or any("snapshot" in hook.names for hook in trial.plugin.hooks.values()):
+            return None
+        answers = trial.decide(self._case, trial.call("prefilter", self._case), [self._pod])
+        return answers.verdicts, trial.own.contents(answers.scores)
+
+    def _expect_no_change(self, name: str, which: str, bound: bool = False) -> None:
+        before = self._held()
+        self._unreserve(name, bound, which)
+        if self._held() != before:
+            advice = "keep a set of the UIDs of the Runs that hold something, and discard from it"
+            self._fail(f"unreserve changes the plugin's state for a Run {which}", advice)
+
+    def _held(self) -> Hashable:
+        own, instance = (
+            self._trial.own,
+            getattr(self._trial.plugin.hooks["reserve"].function, "__self__", None),
+        )
+        return own.contents(instance) if instance is not None else tuple(own.shared().items())
+
+    def _reserve(self, name: str) -> bool:
+        return (
+            self._trial.call("reserve", _another_run(self._case, name), self._pod, state=self._state) is None
+        )
+
+    def _unreserve(self, name: str, bound: bool, which: str = "") -> None:
+        case = replace(_another_run(self._case, name), about=which or self._case.about)
+        self._trial.call("unreserve", case, self._pod, state=self._state, bound=bound)
+
+    def _fail(self, problem: str, advice: str) -> None:
+        place = self._trial.place("unreserve" if "unreserve" in self._trial.plugin.hooks else "reserve")
+        self._trial.report.fail(Check.UNRESERVE, place, problem, advice)
+
+
+def _another_run(case: Case, suffix: str) -> Case:
+    name = f"run-{case.number}-{suffix}"
+    return replace(case, run=replace(case.run, name=name, uid=f"uid-{name}"))

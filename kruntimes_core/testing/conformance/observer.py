@@ -1,0 +1,190 @@
+"""Watches a call of a hook through Python's profiling and audit hooks (PEP 578).
+
+It sees clocks, randomness, files and sockets, also where a library or an alias hides them from the source.
+"""
+
+from __future__ import annotations
+
+import io
+import os
+import random
+import socket
+import sys
+import traceback
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import date
+from enum import Enum
+from functools import cache
+from types import CodeType, FrameType
+from typing import Any
+
+from kruntimes_core.model.frozen import FrozenMap
+from kruntimes_core.testing.conformance.own_code import OwnCode
+
+_BEFOREHAND = "do that once in the constructor, or let a controller put the answer into a label of the Pod"
+
+
+class Effect(Enum):
+    """What a hook does besides answering, and what to do instead."""
+
+    CLOCK = (
+        "reads the clock",
+        "name `snapshot` and use snapshot.now (in queue_key: `now`); give a Reject its retry_at",
+    )
+    RANDOM = (
+        "draws a random value",
+        "derive the value from the arguments, as in zlib.crc32(pod.uid.encode())",
+    )
+    HASH = ("takes a hash", "the hash of a text differs between replicas and restarts: use zlib.crc32")
+    FILE = ("uses a file", "read it once in the constructor, or take its values as Arguments")
+    NETWORK = ("uses the network", _BEFOREHAND)
+    PROCESS = ("starts a program", _BEFOREHAND)
+    THREAD = ("starts a thread", "compute the answer in the hook itself")
+    SLEEP = ("sleeps", "all Runs of the profile wait meanwhile: return Reject(reason, retry_at=...)")
+
+
+@dataclass(frozen=True, slots=True)
+class SideEffect:
+    """One observation. by: the function or audit event. place: the innermost line of the plugin."""
+
+    effect: Effect
+    by: str
+    place: str
+
+
+_FUNCTIONS = {
+    # Not `perf_counter` and `process_time`: they tell no time, and plugins log durations with them.
+    **{
+        f"time.{name}{unit}": Effect.CLOCK
+        for name in ("time", "monotonic", "clock_gettime")
+        for unit in ("", "_ns")
+    },
+    **dict.fromkeys(("posix.urandom", "posix.getrandom"), Effect.RANDOM),
+    **dict.fromkeys(("posix.stat", "posix.lstat", "posix.access", "posix.read"), Effect.FILE),
+    "time.sleep": Effect.SLEEP,
+}
+# These read the clock if they get so few arguments, and otherwise convert the time that they get.
+_NOW_BY_DEFAULT = {
+    "time.localtime": 0,
+    "time.gmtime": 0,
+    "time.ctime": 0,
+    "time.asctime": 0,
+    "time.strftime": 1,
+}
+_AUDITED = {
+    **dict.fromkeys(
+        ("open", "os.listdir", "os.scandir", "os.remove", "os.mkdir", "sqlite3.connect"), Effect.FILE
+    ),
+    **dict.fromkeys(("socket.__new__", "socket.getaddrinfo", "socket.gethostbyname"), Effect.NETWORK),
+    **dict.fromkeys(("subprocess.Popen", "os.system", "os.fork", "os.posix_spawn"), Effect.PROCESS),
+    **dict.fromkeys(("_thread.start_new_thread", "_thread.start_joinable_thread"), Effect.THREAD),
+}
+# What these packages do changes no answer: logs, metrics, debuggers, late imports, and the host itself.
+_HARMLESS = frozenset(
+    {"logging", "warnings", "_py_warnings", "traceback", "structlog", "loguru", "prometheus_client"}
+    | {"opentelemetry", "bdb", "pdb", "importlib", "_frozen_importlib", "zoneinfo", "kruntimes_core"}
+)
+_LOOKUPS = frozenset(one.__code__ for one in (FrozenMap.get, FrozenMap.__getitem__, FrozenMap.__contains__))
+
+
+class CallObserver:
+    """Calls functions of one plugin, on one thread, and notes what they do."""
+
+    def __init__(self, own: OwnCode) -> None:
+        _install_audit_hook()
+        self._own = own
+        self._seeded: set[int] = set()
+        """The generators that the current call seeded: they give the same numbers for the same arguments."""
+        self.effects: list[SideEffect] = []
+        """Of the last call."""
+        self.returned_at: tuple[str, int] | None = None
+        """File and line at which the last call left the plugin's code."""
+        self.keys: dict[tuple[type, str], None] = {}
+        """What all calls looked up in labels, annotations and resources, with the type of the mapping."""
+        self.executed: dict[CodeType, None] = {}
+        """The plugin's functions that all calls ran."""
+
+    def call(self, function: Callable[..., Any], arguments: Sequence[object]) -> Any:
+        """Return what `function` returns, and raise what it raises."""
+        self.effects, self.returned_at = [], None
+        self._seeded.clear()
+        former = sys.getprofile()
+        sys.setprofile(self)
+        try:
+            return function(*arguments)
+        finally:
+            # A profiler written in C, such as cProfile, cannot be put back from here.
+            sys.setprofile(former if callable(former) else None)
+
+    def __call__(self, frame: FrameType, event: str, argument: Any) -> None:
+        """Handle an event of `sys.setprofile`."""
+        if event == "call":
+            self._python_call(frame)
+        elif event == "c_call":
+            self._c_call(frame, argument)
+        elif event == "return" and self._own.has(frame.f_code):
+            self.returned_at = (frame.f_code.co_filename, frame.f_lineno)
+
+    def note(self, effect: Effect, by: str, innermost: FrameType) -> None:
+        """Note an effect, unless it happens inside a harmless package."""
+        own: tuple[str, int] | None = None
+        for frame, line in traceback.walk_stack(innermost):
+            if frame.f_code is CallObserver.call.__code__:
+                break
+            if str(frame.f_globals.get("__name__")).partition(".")[0] in _HARMLESS:
+                return
+            if own is None and self._own.has(frame.f_code):
+                own = (frame.f_code.co_filename, line)
+        self.effects.append(SideEffect(effect, by, self._own.place(*own) if own else ""))
+
+    def _python_call(self, frame: FrameType) -> None:
+        code = frame.f_code
+        if self._own.has(code):
+            self.executed[code] = None
+        elif code in _LOOKUPS and isinstance(frame.f_locals["key"], str):
+            self.keys[type(frame.f_locals["self"]), str.__str__(frame.f_locals["key"])] = None
+        elif code is random.Random.seed.__code__ and frame.f_locals["a"] is not None:
+            self._seeded.add(id(frame.f_locals["self"]))
+
+    def _c_call(self, frame: FrameType, function: Any) -> None:
+        owner, name = getattr(function, "__self__", None), function.__name__
+        module = getattr(function, "__module__", None)
+        effect = _of_function(f"{module}.{name}", frame) if module else self._of_method(owner, name)
+        if function is hash and self._own.has(frame.f_code) and frame.f_code.co_name != "__hash__":
+            effect = Effect.HASH
+        if effect is not None:
+            self.note(
+                effect, f"{module}.{name}".replace("posix", "os") if module else function.__qualname__, frame
+            )
+
+    def _of_method(self, owner: object, name: str) -> Effect | None:
+        if name in ("now", "utcnow", "today") and isinstance(owner, type) and issubclass(owner, date):
+            return Effect.CLOCK
+        if name in ("random", "getrandbits") and isinstance(owner, random.Random):
+            return None if id(owner) in self._seeded else Effect.RANDOM
+        if name.startswith("read") and isinstance(owner, io.TextIOWrapper | io.BufferedReader | io.FileIO):
+            return Effect.FILE
+        return Effect.NETWORK if isinstance(owner, socket.socket) else None
+
+
+def _of_function(name: str, caller: FrameType) -> Effect | None:
+    if name in _NOW_BY_DEFAULT:
+        # A profiler gets no arguments of a function in C, but the instruction CALL has their number.
+        return Effect.CLOCK if caller.f_code.co_code[caller.f_lasti + 1] == _NOW_BY_DEFAULT[name] else None
+    return _FUNCTIONS.get(name)
+
+
+@cache
+def _install_audit_hook() -> None:
+    """Once in a process, because an audit hook cannot be removed."""
+    sys.addaudithook(_audit)
+
+
+def _audit(event: str, arguments: tuple[Any, ...]) -> None:
+    if event in _AUDITED and isinstance(observer := sys.getprofile(), CallObserver):
+        if event == "open" and isinstance(arguments[0], int):
+            return  # a pipe or a socket, whose creation has its own event
+        named = arguments and isinstance(arguments[0], str | os.PathLike) and _AUDITED[event] is Effect.FILE
+        by = f"{event} {arguments[0]}" if named else event.removesuffix(".__new__")
+        observer.note(_AUDITED[event], by, sys._getframe(1))

@@ -1,0 +1,161 @@
+"""The code that belongs to a plugin: its files and lines, its globals, and what its objects hold."""
+
+from __future__ import annotations
+
+import dis
+import inspect
+import linecache
+import os
+import sys
+from collections import Counter, defaultdict, deque
+from collections.abc import Callable, Hashable, Iterable, Iterator
+from datetime import date, timedelta
+from functools import cached_property
+from itertools import count
+from numbers import Number
+from pathlib import Path
+from types import CodeType, MemberDescriptorType, ModuleType, SimpleNamespace
+from typing import Any
+
+from kruntimes_core.framework.plugin_registry import LoadedPlugin
+
+_DEEPEST = 30
+
+
+class OwnCode:
+    """The imported modules of the top-level packages that define a plugin and its hooks.
+
+    For a plugin in a file, the imported modules beside that file count too.
+    """
+
+    def __init__(self, loaded: LoadedPlugin) -> None:
+        self._loaded = loaded
+        definitions = [loaded.value, *(hook.function for hook in loaded.hooks.values())]
+        self._packages = {_package(getattr(one, "__module__", "")) for one in definitions}
+        folder = loaded.file and str(loaded.file.path.parent)
+        self._modules: dict[str, ModuleType] = {}
+        for name, module in list(sys.modules.items()):
+            # Not `getattr`, which would import a lazy module.
+            file = vars(module).get("__file__") if type(module) is ModuleType else None
+            if isinstance(file, str) and (
+                _package(name) in self._packages or os.path.dirname(file) == folder
+            ):
+                self._modules[file] = module
+                self._packages.add(_package(name))
+
+    # Files and lines
+
+    def has(self, code: CodeType) -> bool:
+        """Whether the code of a function stands in one of the plugin's files."""
+        return code.co_filename in self._modules
+
+    def lines(self) -> Iterator[tuple[str, int, str]]:
+        """File, number and text of each line."""
+        for file in self._modules:
+            linecache.checkcache(file)
+            yield from ((file, number, text) for number, text in enumerate(linecache.getlines(file), 1))
+
+    def place(self, file: str, line: int | None) -> str:
+        """`FILE:LINE`: from the working directory if the file is below it, unless it is an installed copy."""
+        path = Path(file.rpartition("/site-packages/")[2])
+        return f"{path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path}:{line}"
+
+    def place_of(self, function: Callable[..., Any]) -> str:
+        """Where a function is defined; empty for one that is not written in Python."""
+        code = code_of(function)
+        if code is None:
+            return ""
+        # The first line of a function is that of its first decorator.
+        below = enumerate(
+            linecache.getlines(code.co_filename)[code.co_firstlineno - 1 :], code.co_firstlineno
+        )
+        line = next((number for number, text in below if f"def {code.co_name}" in text), code.co_firstlineno)
+        return self.place(code.co_filename, line)
+
+    def place_of_use(self, name: str, codes: Iterable[CodeType]) -> str:
+        """The first line of these functions that uses a global or an attribute; empty if none does."""
+        for code in codes:
+            for step in dis.get_instructions(code):
+                if step.opcode in dis.hasname and step.argval == name and step.positions is not None:
+                    return self.place(code.co_filename, step.positions.lineno)
+        return ""
+
+    def texts(self, codes: Iterable[CodeType]) -> Iterator[str]:
+        """The texts in these functions, and in the globals and class attributes that they use."""
+        shared = self.shared()
+        for code in codes:
+            yield from texts_in(code.co_consts)
+            yield from texts_in([held for path, held in shared.items() if path[-1] in code.co_names])
+
+    # State
+
+    def shared(self) -> dict[tuple[str, ...], Hashable]:
+        """The contents of what all instances share, by (module, global) and (module, class, attribute)."""
+        found: dict[tuple[str, ...], Hashable] = {}
+        for module in self._modules.values():
+            for name, value in _attributes(module):
+                path = (module.__name__, name)
+                if isinstance(value, type) and value.__module__ == module.__name__:
+                    found |= {(*path, key): self.contents(part) for key, part in _attributes(value)}
+                elif value is not self._loaded.value:
+                    found[path] = self.contents(value)
+        return found
+
+    def contents(self, value: object, above: tuple[int, ...] = ()) -> Hashable:
+        """An immutable picture of a value, to compare it with the same value later.
+
+        Objects of libraries count by their type alone: loggers, locks and `functools.cache` change in use.
+        """
+        if value is None or isinstance(value, str | bytes | int):
+            return value
+        if isinstance(value, Number | date | timedelta | bytearray | count):
+            return (type(value), repr(value))
+        if id(value) in above or len(above) > _DEEPEST:
+            return (type(value),)
+        parts = [self.contents(part, (*above, id(value))) for part in self._parts(value)]
+        return frozenset(parts) if isinstance(value, dict | set | frozenset) else (type(value), *parts)
+
+    def _parts(self, value: object) -> list[object]:
+        if isinstance(value, dict):
+            # Reading a missing key of such a table adds an empty entry, which means the same as none.
+            sparse = isinstance(value, defaultdict | Counter)
+            return [item for item in list(value.items()) if not (sparse and _is_empty(item[1]))]
+        if isinstance(value, list | tuple | set | frozenset | deque):
+            return list(value)
+        if isinstance(value, SimpleNamespace) or _package(type(value).__module__) in self._packages:
+            return list(_attributes(value))
+        return []
+
+
+def code_of(function: Callable[..., Any]) -> CodeType | None:
+    """The code of a function below its decorators."""
+    return getattr(inspect.unwrap(function), "__code__", None)
+
+
+def texts_in(value: object) -> Iterator[str]:
+    """All texts in nested collections, in the same order in each process."""
+    if isinstance(value, str):
+        yield str.__str__(value)
+    elif isinstance(value, frozenset):
+        yield from sorted(texts_in(list(value)))
+    elif isinstance(value, dict | list | tuple):
+        for part in value.items() if isinstance(value, dict) else value:
+            yield from texts_in(part)
+
+
+def _package(module: object) -> str:
+    return str(module).partition(".")[0]
+
+
+def _is_empty(value: object) -> bool:
+    return isinstance(value, Number | dict | list | set | deque) and not value
+
+
+def _attributes(owner: object) -> Iterator[tuple[str, object]]:
+    """The attributes and slots of an object, without those that Python keeps (`__x__`, `_x_`) or caches."""
+    declared = {name: part for kind in reversed(type(owner).__mro__) for name, part in vars(kind).items()}
+    slots = [name for name, part in declared.items() if isinstance(part, MemberDescriptorType)]
+    held = {**getattr(owner, "__dict__", {}), **{name: getattr(owner, name, None) for name in slots}}
+    for name, value in held.items():
+        if not (name[0] == name[-1] == "_" or isinstance(declared.get(name), cached_property)):
+            yield name, value

@@ -1,0 +1,239 @@
+"""Runs all checks on one plugin: what `kruntimes plugins check` and `PluginContract` have in common."""
+
+from __future__ import annotations
+
+import inspect
+import re
+import sys
+import threading
+import time
+from collections.abc import Hashable, Mapping, Sequence
+from contextlib import suppress
+from typing import Any
+
+from kruntimes_core.framework.configuration.arguments import masked
+from kruntimes_core.framework.hookspecs import hook_names
+from kruntimes_core.framework.plugin_registry import (
+    HOST_API_RANGE,
+    LoadedPlugin,
+    LoadError,
+    PluginRegistry,
+    build_plugin,
+)
+from kruntimes_core.framework.profile import ActivePlugin, CurrentCall
+from kruntimes_core.model.messages import counted
+from kruntimes_core.testing.conformance import hook_rules
+from kruntimes_core.testing.conformance.cases import Case, Vocabulary, make_cases
+from kruntimes_core.testing.conformance.cost import check_cost
+from kruntimes_core.testing.conformance.determinism import check_determinism, check_threads
+from kruntimes_core.testing.conformance.observer import CallObserver
+from kruntimes_core.testing.conformance.own_code import OwnCode, texts_in
+from kruntimes_core.testing.conformance.report import Check, ConformanceReport
+from kruntimes_core.testing.conformance.trial import CaseAnswers, Trial, TrialAbortedError
+from kruntimes_core.testing.plugins import build_alone
+
+_TEMPLATE_MARK = "TODO(template)"
+_SLOW_IMPORT_SECONDS = 1.0
+_ROUNDS = 4
+"""Each round adds the keys that hooks look up only once the keys of the round before are there."""
+
+
+def check_conformance(
+    registry: PluginRegistry, name: str, arguments: Mapping[str, Any] | None = None
+) -> ConformanceReport:
+    """Check a plugin of the registry. It is really built and called; `registry.current` notes each call.
+
+    arguments: as in a configuration. Raises `ConfigurationError` for an unknown name or refused arguments.
+    """
+    claims = registry.discovered(name)
+    report = ConformanceReport(name, " and ".join(f"{one.distribution} {one.version}" for one in claims))
+    threads = set(threading.enumerate())
+    try:
+        if claims:
+            _check_import(registry, name, report)
+        plugin = build_alone(registry, name, arguments)
+    except LoadError as error:
+        report.fail(Check.LOAD, error.origin if name in registry.file_names else "", error.cause)
+        return report
+    for thread in set(threading.enumerate()) - threads:
+        if not thread.daemon:
+            advice = "make it a daemon: otherwise it holds up the end of each command"
+            report.warn(Check.THREADS, "", f"it starts the thread {thread.name!r}", advice)
+    with suppress(TrialAbortedError):
+        _Suite(registry.load(name), arguments, plugin, registry.current, report).run()
+    return report
+
+
+def _check_import(registry: PluginRegistry, name: str, report: ConformanceReport) -> None:
+    before, began = set(sys.modules), time.monotonic()
+    loaded = registry.load(name)
+    seconds, new = time.monotonic() - began, set(sys.modules) - before
+    cost = f"{seconds * 1e3:,.0f} ms, {counted(len(new), 'new module')}"
+    if not new and loaded.file is None:
+        report.skip(Check.IMPORT, "this process had imported it before")
+    elif seconds > _SLOW_IMPORT_SECONDS:
+        advice = "every command imports it, and gives up after 5 s: move the work into the constructor"
+        report.warn(Check.IMPORT, "", f"its import takes {cost}", advice)
+    else:
+        report.done(Check.IMPORT, cost)
+
+
+class _Suite:
+    """The checks of a plugin that could be built."""
+
+    def __init__(
+        self,
+        loaded: LoadedPlugin,
+        arguments: Mapping[str, Any] | None,
+        plugin: ActivePlugin,
+        current: CurrentCall,
+        report: ConformanceReport,
+    ) -> None:
+        self._loaded, self._arguments, self._plugin, self._report = loaded, arguments, plugin, report
+        self._own = OwnCode(loaded)
+        self._observer = CallObserver(self._own)
+        self._watched = Trial(plugin, self._own, report, current, self._observer)
+        self._unwatched = Trial(plugin, self._own, report, current)
+
+    def run(self) -> None:
+        self._check_source()
+        before = self._own.shared()
+        played = self._explore()
+        self._check_globals(before, played)
+        self._sum_up(played)
+        # A plugin that failed one of these would fail the rest for the same mistake.
+        if self._report.passes(Check.OBJECTS, Check.ANSWERS, Check.SCORES, Check.PURITY, Check.MUTATION):
+            self._check_other_instances(played)
+            check_cost(self._unwatched, played)
+
+    def _check_source(self) -> None:
+        report = self._report
+        report.done(Check.LOAD, ", ".join(hook for hook in hook_names() if hook in self._plugin.hooks))
+        if self._loaded.file is None and getattr(self._loaded.value, "host_api", None) is None:
+            advice = f'declare host_api = "{HOST_API_RANGE}", so that a host with other hooks refuses it'
+            report.warn(Check.LOAD, "", "it does not say which host API it works with", advice)
+        for file, number, text in self._own.lines():
+            if _TEMPLATE_MARK in text:
+                problem = text.partition(_TEMPLATE_MARK)[2].strip(':" \n')
+                report.warn(
+                    Check.TEMPLATE,
+                    self._own.place(file, number),
+                    problem,
+                    f"then remove the {_TEMPLATE_MARK}",
+                )
+        report.done(Check.TEMPLATE, "nothing is left of the template")
+
+    # Watched calls
+
+    def _explore(self) -> list[CaseAnswers]:
+        """Play cases until they have all keys that the hooks look up. Returns the answers to the last."""
+        vocabulary = Vocabulary()
+        for _ in range(_ROUNDS):
+            played = self._play(make_cases(vocabulary))
+            known, vocabulary = vocabulary, Vocabulary.of(self._observer.keys, self._texts())
+            if vocabulary == known:
+                break
+        return played
+
+    def _texts(self) -> list[str]:
+        """The texts of the arguments and of the code that ran. A finding may show them, so no secrets."""
+        model = self._loaded.declaration.arguments
+        defaults = {name: one.default for name, one in model.model_fields.items()} if model else {}
+        given = masked(model, defaults | dict(self._arguments or {}))
+        words = re.findall(r"[-\w.]+", " ".join(texts_in(list(given.values()))))
+        return [
+            *words,
+            *(one for one in self._own.texts(self._observer.executed) if one not in self._plugin.reasons),
+        ]
+
+    def _play(self, cases: Sequence[Case]) -> list[CaseAnswers]:
+        trial, originals = self._watched, [repr(case) for case in cases]
+        hook_rules.check_queue_keys(trial, cases)
+        played = trial.play(cases)
+        for answers, original in zip(played, originals, strict=True):
+            hook_rules.check_capacity(trial, answers)
+            hook_rules.check_scores(trial, answers)
+            if "reserve" in self._plugin.hooks and answers.feasible:
+                hook_rules.Reservations(trial, answers).check()
+            if repr(answers.case) != original:
+                self._report_forced_change(answers.case)
+        return played
+
+    def _report_forced_change(self, case: Case) -> None:
+        places = (self._own.place_of_use(way, self._observer.executed) for way in ("__setattr__", "_items"))
+        advice = "the host and all plugins share these objects: use dataclasses.replace, or dict(...)"
+        self._report.fail(
+            Check.MUTATION,
+            next(filter(None, places), ""),
+            "a hook changes a Run or a Pod",
+            advice,
+            case.example(),
+        )
+
+    def _check_globals(
+        self, before: Mapping[tuple[str, ...], Hashable], played: Sequence[CaseAnswers]
+    ) -> None:
+        keeps_state = self._plugin.stateful or not self._plugin.hooks.keys().isdisjoint(
+            ("queue_key", "reserve")
+        )
+        if keeps_state and inspect.ismodule(self._loaded.value):
+            self._report.skip(Check.GLOBALS, "a module keeps its state in globals")
+            return
+        after = self._own.shared()
+        self._unwatched.play([played[0].case])
+        for path, now in self._own.shared().items():
+            set_once = before.get(path) is None and after.get(path) == now
+            if not set_once and not before.get(path) == after.get(path) == now:
+                place = self._own.place_of_use(path[-1], self._observer.executed)
+                problem = f"a hook changes {'.'.join(path[1:])}, which all profiles and their threads share"
+                advice = (
+                    "remember results with functools.lru_cache; keep state in `self`, with stateful = True"
+                )
+                self._report.fail(Check.GLOBALS, place, problem, advice)
+        self._report.done(Check.GLOBALS, "globals and class attributes are unchanged")
+
+    def _sum_up(self, played: Sequence[CaseAnswers]) -> None:
+        report = self._report
+        report.done(Check.OBJECTS, "no exception for odd but legal Runs and Pods")
+        report.done(Check.ANSWERS, "types, ranges and reasons are valid")
+        report.done(Check.PURITY, "no clock, randomness, file or network")
+        report.done(Check.MUTATION, "arguments are unchanged")
+        if any(answers.scores for answers in played):
+            report.done(Check.SCORES, "they have an order, and keep it")
+        else:
+            report.skip(
+                Check.SCORES, "no Pod got a score" if "score" in self._plugin.hooks else "it has no score"
+            )
+        if "reserve" not in self._plugin.hooks:
+            report.skip(Check.UNRESERVE, "it has no reserve")
+        elif any(answers.feasible for answers in played):
+            report.done(Check.UNRESERVE, "gives back what reserve took, and only once")
+            report.done(Check.PURITY, "no clock; no I/O outside of reserve and unreserve")
+        else:
+            report.skip(Check.UNRESERVE, "no Pod passed its filter")
+
+    # Other instances
+
+    def _check_other_instances(self, played: Sequence[CaseAnswers]) -> None:
+        try:
+            self._check_determinism(played)
+            if not inspect.isclass(self._loaded.value):
+                self._report.skip(Check.THREADS, "only a class can serve two profiles")
+            elif self._report.passes(Check.DETERMINISM, Check.GLOBALS):
+                check_threads(self._new_trial, played)
+                self._report.done(Check.THREADS, "two instances work side by side")
+        except LoadError as error:
+            advice = "the host builds one for each profile and each reload, while the others still exist"
+            self._report.fail(Check.THREADS, "", f"a further instance fails: {error.cause}", advice)
+
+    def _check_determinism(self, played: Sequence[CaseAnswers]) -> None:
+        if self._plugin.stateful or self._plugin.hooks.keys().isdisjoint(("prefilter", "filter", "score")):
+            self._report.skip(Check.DETERMINISM, "the host reuses none of its answers")
+        else:
+            check_determinism(self._new_trial(self._watched.current), played)
+            self._report.done(Check.DETERMINISM, "equal arguments give equal answers")
+
+    def _new_trial(self, current: CurrentCall) -> Trial:
+        return Trial(
+            build_plugin(self._loaded, self._arguments, current=current), self._own, self._report, current
+        )

@@ -1,0 +1,199 @@
+"""One instance of a plugin under test: calls its hooks as the host would, and reports each bad call."""
+
+from __future__ import annotations
+
+import re
+import time
+import traceback
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from kruntimes_core.engine.scheduling_queue.queue_sort import check_key
+from kruntimes_core.framework.hookspecs import InvalidRun, Reject
+from kruntimes_core.framework.profile import ActivePlugin, CurrentCall, InterruptedCallError, PluginError
+from kruntimes_core.framework.runtime import plugin_calls
+from kruntimes_core.model.messages import counted
+from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.testing.conformance.cases import Case
+from kruntimes_core.testing.conformance.observer import CallObserver, Effect, SideEffect
+from kruntimes_core.testing.conformance.own_code import OwnCode
+from kruntimes_core.testing.conformance.report import Check, ConformanceReport
+
+NO_ANSWER: Any = object()
+"""In the place of an answer: the call failed, and the report says so; or the Run is invalid."""
+_PATIENCE_SECONDS = 20.0
+"""How long all calls of one instance may take together. The supplied plugins need a hundredth of that."""
+
+_LONGEST_VALUE = 100
+_BLOCKING = frozenset({Effect.NETWORK, Effect.PROCESS, Effect.SLEEP})
+_SECOND_CALL_IS_HARMLESS = ("prefilter", "filter", "score", "normalize")
+
+
+class TrialAbortedError(Exception):
+    """Thousands of further calls would take too long, or load a service. The report says why."""
+
+
+@dataclass(slots=True)
+class CaseAnswers:
+    """What a plugin answered in one case. verdicts, scores (raw): by the name of the Pod."""
+
+    case: Case
+    state: Any
+    verdicts: dict[str, Reject | None] = field(default_factory=dict)
+    scores: dict[str, Any] = field(default_factory=dict)
+    normalized: Any = None
+    feasible: list[RuntimePod] = field(default_factory=list)
+
+
+@dataclass(slots=True)
+class Trial:
+    """current: where calls are noted, for a time limit. observer: watches each call, if there is one."""
+
+    plugin: ActivePlugin
+    own: OwnCode
+    report: ConformanceReport
+    current: CurrentCall
+    observer: CallObserver | None = None
+    blamed: Check = Check.OBJECTS
+    """The check that an exception fails."""
+    _calls: int = 0
+    _seconds: float = 0.0
+
+    def place(self, hook: str) -> str:
+        """Where a hook is defined."""
+        return self.own.place_of(self.plugin.hooks[hook].function)
+
+    def play(self, cases: Iterable[Case]) -> list[CaseAnswers]:
+        """Call prefilter, filter, score and normalize for one case after the other."""
+        return [self.decide(case, self.call("prefilter", case), case.pods) for case in cases]
+
+    def decide(self, case: Case, state: Any, pods: Iterable[RuntimePod]) -> CaseAnswers:
+        """Filter and score these Pods. As in a cycle, only available Pods with room get a score."""
+        answers = CaseAnswers(case, state)
+        for pod in pods if state is not NO_ANSWER else ():
+            verdict = answers.verdicts[pod.name] = self.call("filter", case, pod, state=state)
+            if verdict is None and pod.available and pod.fits(case.run.request):
+                answers.feasible.append(pod)
+                score = self.call("score", case, pod, state=state)
+                if score is not NO_ANSWER and score is not None:
+                    answers.scores[pod.name] = score
+        if answers.scores:
+            scores = tuple(answers.scores[name] for name in sorted(answers.scores))
+            answers.normalized = self.call("normalize", case, state=state, scores=scores)
+        return answers
+
+    def call(self, hook: str, case: Case, pod: RuntimePod | None = None, **more: Any) -> Any:
+        """The valid answer of a hook, or `NO_ANSWER`; None if the plugin lacks the hook.
+
+        more: the arguments that the case does not have. Raises `TrialAbortedError`.
+        """
+        if hook not in self.plugin.hooks:
+            return None
+        given = case.arguments | {"pod": pod} | more
+        arguments = [given[name] for name in self.plugin.hooks[hook].names]
+        example = f"the scores {brief(list(more['scores']))}" if "scores" in more else case.example(pod)
+        before = self.own.contents(more.get("state")) if self.observer else None
+        answer = self._attempt(hook, arguments, more, example)
+        if self.observer is not None:
+            self._report_effects(
+                hook,
+                self._effects(self.observer, hook, lambda: self._attempt(hook, arguments, more, example)),
+                example,
+            )
+            if self.own.contents(more.get("state")) != before:
+                advice = "other Pods and Runs get the same object: change a copy"
+                self.report.fail(
+                    Check.MUTATION, self.place(hook), f"{hook} changes the state", advice, example
+                )
+        if self._seconds > _PATIENCE_SECONDS:
+            problem = f"{counted(self._calls, 'call')} of its hooks took {self._seconds:.0f} s"
+            self.report.fail(
+                Check.SPEED, self.place(hook), problem, "a decision may call a hook for each Pod: do less"
+            )
+            raise TrialAbortedError
+        return answer
+
+    def _attempt(self, hook: str, arguments: Sequence[object], more: dict[str, Any], example: str) -> Any:
+        began = time.monotonic()
+        self._calls += 1
+        try:
+            return self.current.call(
+                [self.plugin], lambda: self._valid(hook, self._answer(hook, arguments), more)
+            )
+        except (KeyboardInterrupt, InterruptedCallError):
+            raise
+        except PluginError as error:
+            returned_at = self.observer and self.observer.returned_at
+            if returned_at or self.report.passes(Check.ANSWERS):
+                place = self.own.place(*returned_at) if returned_at else self.place(hook)
+                problem, _, advice = error.problem.partition("; ")
+                self.report.fail(Check.ANSWERS, place, f"{hook} {problem}", advice, example)
+        except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
+            self._report_raised(hook, error, example)
+        finally:
+            self._seconds += time.monotonic() - began
+        return NO_ANSWER
+
+    def _answer(self, hook: str, arguments: Sequence[object]) -> Any:
+        function = self.plugin.hooks[hook].function
+        try:
+            return self.observer.call(function, arguments) if self.observer else function(*arguments)
+        except InvalidRun as invalid:
+            if hook != "prefilter":
+                raise
+            plugin_calls.check_invalid_run(self.plugin, invalid)
+            return NO_ANSWER
+
+    def _valid(self, hook: str, answer: Any, more: dict[str, Any]) -> Any:
+        """The answer after the host's own validation. Raises `PluginError`."""
+        if hook in ("filter", "reserve"):
+            return plugin_calls.check_rejection(self.plugin, answer, hook)
+        if hook == "score":
+            return plugin_calls.check_scores(self.plugin, [answer])[0]
+        if hook == "normalize":
+            return plugin_calls.check_normalized_scores(self.plugin, answer, len(more["scores"]))
+        if hook == "queue_key":
+            check_key(self.plugin, answer, *more["others"])
+        return answer
+
+    def _report_raised(self, hook: str, error: BaseException, example: str) -> None:
+        frames = traceback.walk_tb(error.__traceback__)
+        own = [(frame.f_code.co_filename, line) for frame, line in frames if self.own.has(frame.f_code)]
+        place = self.own.place(*own[-1]) if own else self.place(hook)
+        advice = "a hook needs an answer for this too: when it raises, the Run stays Pending"
+        if self.blamed is Check.THREADS:
+            advice = "each profile has its own thread: create what the hooks use in the constructor"
+        elif isinstance(error, InvalidRun):
+            advice = "only prefilter may raise InvalidRun"
+        self.report.fail(self.blamed, place, f"{hook} raises {plugin_calls.describe(error)}", advice, example)
+
+    def _effects(self, observer: CallObserver, hook: str, again: Callable[[], object]) -> list[SideEffect]:
+        """The effects of the last call, without files that it read once and remembers, as time zones are."""
+        only_files = {one.effect for one in observer.effects} == {Effect.FILE}
+        if only_files and hook in _SECOND_CALL_IS_HARMLESS:
+            again()
+        return sorted(observer.effects, key=lambda one: one.effect not in _BLOCKING)
+
+    def _report_effects(self, hook: str, effects: Sequence[SideEffect], example: str) -> None:
+        # The host never reuses these answers, and `reserve` exists to take what is outside of the process.
+        fresh = hook in ("reserve", "unreserve") or (self.plugin.stateful and hook != "queue_key")
+        for one in effects:
+            if hook in ("reserve", "unreserve") and one.effect in (
+                Effect.FILE,
+                Effect.NETWORK,
+                Effect.RANDOM,
+            ):
+                continue
+            does, advice = one.effect.value
+            add = self.report.warn if fresh or one.effect is Effect.HASH else self.report.fail
+            add(Check.PURITY, one.place or self.place(hook), f"{hook} {does} ({one.by})", advice, example)
+        if not fresh and any(one.effect in _BLOCKING for one in effects):
+            raise TrialAbortedError
+
+
+def brief(value: object) -> str:
+    """A value of a plugin, short enough for a finding."""
+    text = "nothing" if value is NO_ANSWER else plugin_calls.safe_repr(value)
+    text = re.sub(r"reason=|, (detail=None|retry_at=None|pinned_elsewhere=False)", "", text)
+    return text if len(text) <= _LONGEST_VALUE else text[: _LONGEST_VALUE - 1] + "…"

@@ -1,0 +1,249 @@
+"""Strategies of hypothesis for the objects that the API allows, and for histories of a `Cluster`.
+
+Keys and values come mostly from a few, so that selectors match and Runs compete for the same resources.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import timedelta
+from fractions import Fraction
+from itertools import count
+from typing import Any
+
+from hypothesis import strategies as st
+
+from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
+from kruntimes_core.model.run import Request, Run
+from kruntimes_core.model.selectors import Affinity, LabelSelector, LabelSet, Operator, Requirement
+from kruntimes_core.model.snapshot import Snapshot
+from kruntimes_core.model.workspace import Workspace, WorkspacePhase
+from kruntimes_core.testing.builders import (
+    NOW,
+    RUNTIME,
+    make_affinity,
+    make_pod,
+    make_run,
+    make_snapshot,
+    make_workspace,
+)
+from kruntimes_core.testing.cluster import Cluster
+
+__all__ = [
+    "Step",
+    "affinities",
+    "capacities",
+    "histories",
+    "label_sets",
+    "pods",
+    "requests",
+    "runs",
+    "selectors",
+    "snapshots",
+    "workspaces",
+]
+
+Labels = st.SearchStrategy[Mapping[str, str]]
+
+_KEYS = ("app", "tier")
+_VALUES = ("a", "b", "1", "")
+_RESOURCES = ("cpu", "gpu")
+_LARGEST = 2**63 - 1
+_YEAR_SECONDS = 365 * 86_400
+
+
+def label_sets(keys: Sequence[str] = _KEYS, values: Sequence[str] = _VALUES) -> st.SearchStrategy[LabelSet]:
+    """Labels with some of these keys, each with one of these values."""
+    return st.fixed_dictionaries({}, optional=dict.fromkeys(keys, st.sampled_from(values))).map(LabelSet)
+
+
+def selectors(
+    keys: Sequence[str] = _KEYS, values: Sequence[str] = _VALUES
+) -> st.SearchStrategy[LabelSelector]:
+    """Selectors of one or two requirements on such labels, with all four operators."""
+    key, some = st.sampled_from(keys), st.frozensets(st.sampled_from(values), min_size=1)
+    by_value = st.builds(Requirement, key, st.sampled_from([Operator.IN, Operator.NOT_IN]), some)
+    by_key = st.builds(Requirement, key, st.sampled_from([Operator.EXISTS, Operator.DOES_NOT_EXIST]))
+    return st.lists(by_value | by_key, min_size=1, max_size=2).map(LabelSelector)
+
+
+def affinities(keys: Sequence[str] = _KEYS, values: Sequence[str] = _VALUES) -> st.SearchStrategy[Affinity]:
+    """Up to two terms of each of the four kinds."""
+    terms = st.lists(selectors(keys, values), max_size=2)
+    weighted = st.lists(st.tuples(st.integers(1, 100), selectors(keys, values)), max_size=2)
+    return st.builds(
+        make_affinity, required=terms, required_anti=terms, preferred=weighted, preferred_anti=weighted
+    )
+
+
+def requests(resources: Iterable[str] = _RESOURCES) -> st.SearchStrategy[Request]:
+    """`runs` and some of these resources: mostly small amounts, sometimes 2**63 - 1."""
+    return _amounts(resources, 1, 1, 1, 2, 3, _LARGEST).map(Request)
+
+
+def capacities(resources: Iterable[str] = _RESOURCES) -> st.SearchStrategy[Capacity]:
+    """`runs` and some of these resources: mostly small amounts, sometimes a fraction or 2**63 - 1."""
+    return _amounts(resources, 2, 1, 3, 4, 8, Fraction(5, 2), _LARGEST).map(Capacity)
+
+
+def _amounts(resources: Iterable[str], *amounts: int | Fraction) -> st.SearchStrategy[Any]:
+    amount = st.sampled_from(amounts)
+    return st.fixed_dictionaries(
+        {"runs": amount}, optional={name: amount for name in resources if name != "runs"}
+    )
+
+
+def runs(**fields: st.SearchStrategy[Any]) -> st.SearchStrategy[Run]:
+    """Runs. fields: strategies for arguments of `make_run`, as in `labels=label_sets(["team"])`."""
+    defaults: dict[str, st.SearchStrategy[Any]] = {
+        "name": st.integers(0, 999).map("run-{}".format),
+        "labels": label_sets(),
+        "request": requests(),
+        "affinity": st.just(Affinity()) | affinities(),
+        "workspace": st.sampled_from([None, None, "ws"]),
+        "created": st.integers(-60, _YEAR_SECONDS).map(lambda age: NOW - timedelta(seconds=age)) | st.none(),
+        "attempt": st.integers(1, 100),
+    }
+    return st.builds(make_run, **defaults | fields)
+
+
+@st.composite
+def pods(draw: st.DrawFn, /, **fields: st.SearchStrategy[Any]) -> RuntimePod:
+    """Pods, also unavailable and overfull ones. fields: strategies for arguments of `make_pod`.
+
+    Unless `usage` is given, it is the sum of one request for each target.
+    """
+    defaults: dict[str, st.SearchStrategy[Any]] = {
+        "name": st.integers(0, 9).map("py-{}".format),
+        "node": st.sampled_from(["node-1", "node-2"]),
+        "labels": label_sets(),
+        "capacity": capacities(),
+        "targets": st.lists(label_sets(), max_size=3),
+        "unavailable": st.sampled_from([*[None] * 15, *Unavailability]),
+    }
+    drawn = {name: draw(strategy) for name, strategy in (defaults | fields).items()}
+    usage: Counter[str] = Counter()
+    for _ in drawn["targets"]:
+        usage.update(draw(_amounts(drawn["capacity"], 1, 1, 2)))
+    return make_pod(**{"usage": usage} | drawn)
+
+
+def workspaces() -> st.SearchStrategy[Workspace]:
+    """The workspace `ws` in each phase that the API has, of this Runtime or another."""
+    phases = [WorkspacePhase.BOUND, WorkspacePhase.PENDING, WorkspacePhase.LOST, WorkspacePhase.RELEASED]
+    return st.builds(
+        make_workspace,
+        phase=st.sampled_from(phases),
+        runtime=st.sampled_from([RUNTIME, RUNTIME, "other"]),
+        bound_pod=st.sampled_from(["py-0", "py-1", None]),
+    )
+
+
+@st.composite
+def snapshots(draw: st.DrawFn, /, *, max_pods: int = 5, **fields: st.SearchStrategy[Any]) -> Snapshot:
+    """Snapshots of the Pods `py-0` and so on, or of none. fields: of `pods`."""
+    names = [f"py-{number}" for number in range(draw(st.integers(0, max_pods)))]
+    return make_snapshot(
+        *(draw(pods(name=st.just(name), **fields)) for name in names),
+        elsewhere=draw(st.lists(label_sets(), max_size=2)),
+        workspaces=draw(st.lists(workspaces(), max_size=1)),
+    )
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Step:
+    """One call of a method of `Cluster`. Call the step with the cluster; it prints as the line of a test."""
+
+    method: str
+    arguments: tuple[Any, ...]
+    keywords: Mapping[str, Any] = field(default_factory=dict)
+
+    def __call__(self, cluster: Cluster) -> None:
+        """Make the call. Raises what the method raises."""
+        getattr(cluster, self.method)(*self.arguments, **self.keywords)
+
+    def __repr__(self) -> str:
+        given = [*map(repr, self.arguments), *(f"{key}={value!r}" for key, value in self.keywords.items())]
+        return f"cluster.{self.method}({', '.join(given)})"
+
+    def _repr_pretty_(self, printer: Any, cycle: bool) -> None:
+        # Without this, hypothesis prints a dataclass field by field.
+        printer.text(repr(self))
+
+
+@st.composite
+def histories(
+    draw: st.DrawFn,
+    *,
+    labels: Labels | None = None,
+    affinity: st.SearchStrategy[Affinity] | None = None,
+    resources: Sequence[str] = (),
+    max_steps: int = 30,
+) -> list[Step]:
+    """Steps for an empty cluster: Pods and Runs come and go, readiness changes, binds fail, time passes.
+
+    labels: of Pods and Runs. affinity: of Runs; none by default. resources: those besides `runs`.
+    """
+    new = {"labels": (label_sets() if labels is None else labels).map(dict)}
+    new_pod = st.fixed_dictionaries(new | {"capacity": _amounts(resources, 2, 1, 4)})
+    near = {} if affinity is None else {"affinity": affinity}
+    new_run = st.fixed_dictionaries({**new, **near, "request": _amounts(resources, 1, 1, 1, 2)})
+    methods = [
+        "place",
+        "place",
+        "submit",
+        "submit",
+        "pods",
+        "end",
+        "end",
+        "set_ready",
+        "delete_pod",
+        "refuse_bind",
+        "advance",
+    ]
+    history = _History()
+    history.add_pod(draw(new_pod))
+    # By a count, because hypothesis keeps lists so short that a Pod is seldom full.
+    for _ in range(draw(st.integers(0, max_steps - 1))):
+        method = draw(st.sampled_from(methods))
+        if method == "pods":
+            history.add_pod(draw(new_pod))
+        elif method in ("place", "submit"):
+            history.add_run(method, draw(new_run))
+        else:
+            history.change(method, draw)
+    return history.steps
+
+
+class _History:
+    """The steps so far, and the Pods and Runs that a next step may name."""
+
+    def __init__(self) -> None:
+        self.steps: list[Step] = []
+        self._pods: list[str] = []
+        self._runs: list[str] = []
+        self._submitted = 0
+
+    def add_pod(self, fields: Mapping[str, Any]) -> None:
+        # The first free name, so that a deleted Pod comes back under its name.
+        name = next(name for number in count() if (name := f"py-{number}") not in self._pods)
+        self._pods.append(name)
+        self.steps.append(Step("pods", (name,), fields))
+
+    def add_run(self, method: str, fields: Mapping[str, Any]) -> None:
+        self._runs.append(f"run-{self._submitted}")
+        self._submitted += 1
+        self.steps.append(Step(method, (self._runs[-1],), fields))
+
+    def change(self, method: str, draw: st.DrawFn) -> None:
+        names = self._runs if method == "end" else self._pods
+        if method == "advance":
+            self.steps.append(Step(method, (draw(st.sampled_from([1, 5, 61])),)))
+        elif method == "refuse_bind":
+            self.steps.append(Step(method, (f"run-{self._submitted}",)))
+        elif names and method == "set_ready":
+            self.steps.append(Step(method, (draw(st.sampled_from(names)), draw(st.booleans()))))
+        elif names:
+            self.steps.append(Step(method, (names.pop(draw(st.integers(0, len(names) - 1))),)))

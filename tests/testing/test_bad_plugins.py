@@ -1,0 +1,536 @@
+"""Plugins with one realistic mistake each, which `check` names with its line; and honest ones, which pass."""
+
+import sys
+import textwrap
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
+from kruntimes_core.testing.conformance import Check, CheckStatus, ConformanceReport, check_conformance
+
+HEAD = """\
+import collections, dataclasses, functools, logging, os, pathlib, random, re, signal, socket, sqlite3
+import subprocess, sys, threading, time, uuid, warnings, zoneinfo
+from datetime import UTC, datetime, timedelta
+from kruntimes_core import InvalidRun, Reject, hookimpl
+NO, SEEN, LAST, tick = Reject("No"), {}, None, time.time
+class Rule:
+    reasons = {"No": "something"}
+"""
+CONFORMANCE = "kruntimes_core.testing.conformance"
+HERE = "# here"
+
+# By mistake: the finding, and the body of the class. `hook` stands for `@hookimpl def`.
+BAD = {
+    "a misspelt hook": (
+        "failed (load): it implements 'fliter'",
+        "hook fliter(self, pod): return None",
+    ),
+    "a hook without its mark": (
+        "failed (load): filter is a function without a mark",
+        "def filter(self, pod): return None",
+    ),
+    "an argument of kube-scheduler": (
+        "failed (load): filter takes an argument 'node'",
+        "hook filter(self, node): return None",
+    ),
+    "a constructor that needs an argument": (
+        "failed (load): it cannot be built: TypeError",
+        """
+        def __init__(self, limit): pass
+        hook score(self): return 0
+        """,
+    ),
+    "a signal handler": (
+        "failed (load): it cannot be built: it handles signals",
+        """
+        def __init__(self): signal.signal(signal.SIGHUP, print)  # here
+        hook score(self): return 0
+        """,
+    ),
+    "another host API": (
+        "failed (load): it works with host API >=2",
+        """
+        host_api = ">=2"
+        hook score(self): return 0
+        """,
+    ),
+    "a label that is taken for granted": (
+        "failed (objects): filter raises KeyError: 'zone'",
+        'hook filter(self, pod): return NO if pod.labels["zone"] == "a" else None  # here',
+    ),
+    "a label that is taken for a number": (
+        "failed (objects): queue_key raises ValueError",
+        'hook queue_key(self, run): return -int(run.labels.get("priority", 0))  # here',
+    ),
+    "a mistake behind the value of a label": (
+        "failed (objects): filter raises KeyError: 'gpu'",
+        """
+        TEAMS = frozenset({"ml"})
+        hook prefilter(self, labels): return labels.get("team") in self.TEAMS
+        hook filter(self, pod, state):
+            return NO if state and pod.capacity["gpu"] < 2 else None  # here
+        """,
+    ),
+    "a Runtime without Pods": (
+        "failed (objects): prefilter raises ValueError",
+        "hook prefilter(self, snapshot): return min(snapshot.pods)  # here",
+    ),
+    "a division by the spread of equal scores": (
+        "failed (objects): normalize raises ZeroDivisionError",
+        """
+        hook score(self, pod): return pod.usage.get("runs", 0)
+        hook normalize(self, scores):
+            return [(one - min(scores)) * 100 // (max(scores) - min(scores)) for one in scores]  # here
+        """,
+    ),
+    "an exit": (
+        "failed (objects): filter raises SystemExit",
+        "hook filter(self, pod): return None if pod.node else sys.exit(1)  # here",
+    ),
+    "InvalidRun from a filter": (
+        "only prefilter may raise InvalidRun",
+        'hook filter(self): raise InvalidRun("Bad", "it is bad")  # here',
+    ),
+    "a truth value from a filter": (
+        "failed (answers): filter returned True",
+        "hook filter(self, pod): return pod.available  # here",
+    ),
+    "an undeclared reason": (
+        "failed (answers): filter gave reason 'Busy'",
+        """
+        hook filter(self, pod):
+            if pod.usage:
+                return Reject("Busy")  # here
+            return None
+        """,
+    ),
+    "a sentence as the reason of InvalidRun": (
+        "failed (answers): prefilter InvalidRun with reason 'no team'",
+        'hook prefilter(self): raise InvalidRun("no team", "add the label")  # here',
+    ),
+    "a time without a zone": (
+        "failed (answers): filter gave retry_at",
+        'hook filter(self): return Reject("No", retry_at=datetime(2030, 1, 1))  # here',
+    ),
+    "a score that leaves its range on a busy Pod": (
+        "failed (answers): score returned -50",
+        'hook score(self, pod): return 100 - pod.usage.get("runs", 0)  # here',
+    ),
+    "a fraction as a score": (
+        "failed (answers): score returned 0.0",
+        'hook score(self, pod): return pod.usage.get("runs", 0) / pod.capacity["runs"]  # here',
+    ),
+    "a normalize that drops equal scores": (
+        "failed (answers): normalize returned 1 value for",
+        """
+        hook score(self): return 1
+        hook normalize(self, scores): return [100 for _ in set(scores)]  # here
+        """,
+    ),
+    "queue keys of two types": (
+        "failed (answers): queue_key gave '1': TypeError",
+        'hook queue_key(self, run): return run.labels.get("priority", 0)  # here',
+    ),
+    "capacity that counts only Runs": (
+        "failed (answers): it provides capacity, but filter accepts a Pod without room",
+        """
+        provides = {"capacity"}
+        hook filter(self, pod):  # here
+            return NO if pod.usage.get("runs", 0) + 1 > pod.capacity["runs"] else None
+        """,
+    ),
+    "raw scores of two types": (
+        "failed (scores): scores cannot be ordered: TypeError",
+        """
+        hook score(self, pod): return pod.labels.get("tier", 0)  # here
+        hook normalize(self, scores): return [0] * len(scores)
+        """,
+    ),
+    "a normalize that merges the best with the next": (
+        "failed (scores): normalize_keeps_best is not true",
+        """
+        normalize_keeps_best = True
+        hook score(self, pod): return min(400, pod.usage.get("runs", 0))
+        hook normalize(self, scores): return [one // 4 for one in scores]  # here
+        """,
+    ),
+    "a normalize that sorts": (
+        "warning (scores): normalize does not keep the order",
+        """
+        hook score(self, pod): return min(100, pod.usage.get("runs", 0))
+        hook normalize(self, scores): return sorted(scores)  # here
+        """,
+    ),
+    "office hours by the wall clock": (
+        "failed (purity): filter reads the clock (datetime.now)",
+        "hook filter(self): return NO if datetime.now(UTC).hour < 8 else None  # here",
+    ),
+    "a clock under another name, in a helper": (
+        "failed (purity): queue_key reads the clock (time.time)",
+        """
+        def _arrival(self): return tick()  # here
+        hook queue_key(self): return self._arrival()
+        """,
+    ),
+    "a clock by default": (
+        "failed (purity): score reads the clock (time.localtime)",
+        "hook score(self): return time.localtime().tm_hour  # here",
+    ),
+    "ties broken at random": (
+        "failed (purity): score draws a random value",
+        "hook score(self): return random.randint(0, 100)  # here",
+    ),
+    "randomness in a library": (
+        "failed (purity): queue_key draws a random value (os.urandom)",
+        "hook queue_key(self): return uuid.uuid4().int  # here",
+    ),
+    "the hash of a name": (
+        "warning (purity): score takes a hash",
+        "hook score(self, pod): return hash(pod.name) % 100  # here",
+    ),
+    "settings read at each call": (
+        "failed (purity): filter uses a file (open ",
+        "hook filter(self, pod): return NO if pathlib.Path(__file__).read_text() else None  # here",
+    ),
+    "a file as a switch": (
+        "failed (purity): filter uses a file (os.stat)",
+        'hook filter(self): return NO if os.path.exists("/etc/drain") else None  # here',
+    ),
+    "a probe of the Pod": (
+        "failed (purity): filter uses the network",
+        """
+        hook filter(self):
+            try: socket.create_connection(("127.0.0.1", 1)).close()  # here
+            except OSError: return NO
+        """,
+    ),
+    "a call of a program": (
+        "failed (purity): filter starts a program",
+        'hook filter(self): return NO if subprocess.call(["true"]) else None  # here',
+    ),
+    "a wait for the Pod": (
+        "failed (purity): filter sleeps",
+        "hook filter(self): time.sleep(0.01)  # here",
+    ),
+    "a record in a global": (
+        "failed (globals): a hook changes SEEN",
+        "hook filter(self, pod): SEEN[pod.name] = pod.available  # here",
+    ),
+    "a global as a variable": (
+        "failed (globals): a hook changes LAST",
+        """
+        hook prefilter(self, run):
+            global LAST
+            LAST = run.name  # here
+        """,
+    ),
+    "state in a class attribute": (
+        "failed (globals): a hook changes Rule.turns",
+        """
+        turns = collections.Counter()
+        hook queue_key(self, run):
+            self.turns[run.namespace] += 1  # here
+            return self.turns[run.namespace]
+        """,
+    ),
+    "a filter that writes into the state": (
+        "failed (mutation): filter changes the state",
+        """
+        hook prefilter(self): return []
+        hook filter(self, pod, state): state.append(pod.name)  # here
+        """,
+    ),
+    "a frozen Pod changed by force": (
+        "failed (mutation): a hook changes a Run or a Pod",
+        'hook filter(self, pod): object.__setattr__(pod, "node", pod.node or "")  # here',
+    ),
+    "round robin without stateful": (
+        "failed (determinism): score answers",
+        """
+        turn = 0
+        hook score(self):  # here
+            self.turn += 1
+            return self.turn % 100
+        """,
+    ),
+    "a cache by the name of the Pod": (
+        "failed (determinism): filter answers",
+        """
+        def __init__(self): self.known = {}
+        hook filter(self, pod): return self.known.setdefault(pod.name, NO if pod.usage else None)  # here
+        """,
+    ),
+    "the Run kept in self": (
+        "failed (determinism): filter answers",
+        """
+        hook prefilter(self, labels): self.zone = labels.get("zone")
+        hook filter(self, pod): return None if pod.labels.get("zone") == self.zone else NO  # here
+        """,
+    ),
+    "texts compared with is": (
+        "failed (determinism): filter answers",
+        """
+        hook prefilter(self, labels): return labels.get("zone")
+        hook filter(self, pod, state): return None if pod.labels.get("zone") is state else NO  # here
+        """,
+    ),
+    "a state whose equality leaves a field out": (
+        "failed (determinism): filter answers",
+        """
+        @dataclasses.dataclass(frozen=True)
+        class Wish:
+            zone: str = dataclasses.field(compare=False)
+        hook prefilter(self, labels): return self.Wish(labels.get("zone"))
+        hook filter(self, state): return NO if state.zone else None  # here
+        """,
+    ),
+    "a filter that reads reservations without stateful": (
+        "failed (determinism): reserve changes what filter or score answer",
+        """
+        def __init__(self): self.held = set()
+        hook filter(self): return NO if len(self.held) > 3 else None
+        hook reserve(self, run): self.held.add(run.uid)  # here
+        hook unreserve(self, run): self.held.discard(run.uid)
+        """,
+    ),
+    "an unreserve that counts down": (
+        "failed (unreserve): unreserve changes the plugin's state",
+        """
+        held = 0
+        hook reserve(self): self.held += 1
+        hook unreserve(self): self.held = max(0, self.held - 1)  # here
+        """,
+    ),
+    "an unreserve that expects its reservation": (
+        "with: a Run that was never reserved",
+        """
+        def __init__(self): self.held = set()
+        hook reserve(self, run): self.held.add(run.uid)
+        hook unreserve(self, run): self.held.remove(run.uid)  # here
+        """,
+    ),
+    "a licence that a refused bind keeps": (
+        "failed (unreserve): reserve accepted 3 Runs, and after unreserve only 0",
+        """
+        def __init__(self): self.held = set()
+        hook reserve(self, run): return NO if len(self.held) == 3 else self.held.add(run.uid)
+        hook unreserve(self, run, bound): bound and self.held.discard(run.uid)  # here
+        """,
+    ),
+    "a scratch list that all instances share": (
+        "failed (threads): score answers",
+        """
+        scratch = []
+        hook score(self, pod):  # here
+            self.scratch.append(pod)
+            count = len(self.scratch)
+            self.scratch.clear()
+            return count
+        """,
+    ),
+    "a database that the import opens": (
+        "failed (threads): score raises ProgrammingError",
+        """
+        database = sqlite3.connect(":memory:")
+        hook score(self): return self.database.execute("select 1").fetchone()[0]  # here
+        """,
+    ),
+    "a metric that each instance registers": (
+        "failed (threads): a further instance fails",
+        """
+        import prometheus_client as client
+        registry = client.CollectorRegistry()
+        def __init__(self): self.client.Counter("calls", "Calls.", registry=self.registry)
+        hook score(self): return 0
+        """,
+    ),
+    "a look at all Pods for each Pod": (
+        "warning (speed): a decision on 1,000 Pods takes",
+        """
+        hook score(self, pod, snapshot):  # here
+            return min(100, sum(one.node == pod.node for one in snapshot.pods.values()))
+        """,
+    ),
+    "all arguments copied from the reference": (
+        "warning (reuse): filter names `run`, and never uses it",
+        "hook filter(self, pod, run): return NO if pod.usage else None  # here",
+    ),
+    "a dict as the state": (
+        "warning (reuse): Runs cannot share the dict",
+        "hook prefilter(self, labels): return dict(labels)  # here",
+    ),
+    "a relic of the template": (
+        "warning (template): write the rule",
+        "hook score(self): return 0  # here # TODO" + "(template): write the rule",
+    ),
+}
+
+HONEST = {
+    "it prints, logs and warns": """
+        log = logging.Logger("rule")
+        log.addHandler(logging.StreamHandler())
+        hook filter(self, pod):
+            began = time.perf_counter()
+            print(pod.name)
+            self.log.warning("took %s", time.perf_counter() - began)
+            with warnings.catch_warnings(record=True, action="default"): warnings.warn("old")
+        """,
+    "it remembers with functools": """
+        @staticmethod
+        @functools.cache
+        def _points(name): return len(re.sub("-", "", name))
+        @functools.cached_property
+        def _bonus(self): return len(pathlib.Path(__file__).read_text()) % 7
+        hook score(self, pod): return self._points(pod.name) + self._bonus
+        """,
+    "it remembers and counts in self": """
+        def __init__(self): self.known, self.calls = {}, 0
+        hook score(self, pod):
+            self.calls += 1
+            return self.known.setdefault(pod.labels, len(pod.labels))
+        """,
+    "it imports and sets a global at the first call, under a lock": """
+        lock = threading.Lock()
+        hook score(self):
+            global LAST
+            import colorsys
+            with self.lock:
+                LAST = LAST or colorsys.rgb_to_hls(1, 1, 1)
+            return len(LAST)
+        """,
+    "it converts the time of the snapshot": """
+        hook filter(self, snapshot):
+            hour = time.strftime("%H", time.gmtime(snapshot.now.timestamp()))
+            local = snapshot.now.astimezone(zoneinfo.ZoneInfo("Asia/Tokyo"))
+            return Reject("No", f"{local:%H}", local + timedelta(hours=1)) if hour < "08" else None
+        """,
+    "it seeds a generator": "hook score(self, pod): return random.Random(pod.uid).randint(0, 99)",
+    "it counts in a metric": """
+        import prometheus_client
+        calls = prometheus_client.Counter("calls", "Calls.", ["pod"], registry=None)
+        hook filter(self, pod): self.calls.labels(pod.name).inc()
+        """,
+    "its score relies on the filters": """
+        hook prefilter(self, request, labels):
+            if labels.get("team") == "": raise InvalidRun("NoTeam", "name a team")
+            return request
+        hook filter(self, pod): return None if "zone" in pod.labels else NO
+        hook score(self, pod, state):
+            return len(pod.labels["zone"]) + min(state[name] // pod.capacity[name] for name in state)
+        """,
+    "it says that it has state": """
+        stateful, turn = True, 0
+        hook score(self):
+            self.turn += 1
+            return self.turn % 100
+        """,
+    "it reserves in a table and a database of its own": """
+        def __init__(self): self.held = collections.defaultdict(set)
+        hook reserve(self, pod, run):
+            sqlite3.connect(":memory:").close()
+            return NO if self.held[pod.uid] else self.held[pod.uid].add(run.uid)
+        hook unreserve(self, pod, run): self.held[pod.uid].discard(run.uid)
+        """,
+}
+
+Checked = Callable[[str], ConformanceReport]
+
+
+def source(body: str) -> str:
+    return HEAD + textwrap.indent(textwrap.dedent(body).replace("hook ", "@hookimpl\ndef "), "    ")
+
+
+@pytest.fixture
+def checked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Checked:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    # The speed of the machine decides no test: those about a limit set it themselves.
+    for limit in ("suite._SLOW_IMPORT_SECONDS", "cost._SLOW_SECONDS", "cost._TOO_SLOW_SECONDS"):
+        monkeypatch.setattr(f"{CONFORMANCE}.{limit}", 30)
+
+    def check(body: str) -> ConformanceReport:
+        Path("rule.py").write_text(source(body))
+        registry = PluginRegistry((), [PluginFile.read("rule.py")])
+        # As in the command: not on the main thread.
+        with ThreadPoolExecutor(1) as thread:
+            return thread.submit(check_conformance, registry, "Rule").result()
+
+    return check
+
+
+@pytest.mark.parametrize(("expected", "body"), BAD.values(), ids=BAD)
+def test_a_mistake_is_named_once_with_its_line(
+    checked: Checked, expected: str, body: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if "(speed)" in expected:
+        monkeypatch.setattr(f"{CONFORMANCE}.cost._SLOW_SECONDS", 0.02)
+    report = checked(body)
+    (finding,) = report.findings()
+    assert expected in "\n".join(finding.lines)
+    if HERE in body:
+        line = source(body).partition(HERE)[0].count("\n") + 1
+        assert finding.place == f"rule.py:{line}"
+    assert report.passes() is expected.startswith("warning")
+    assert not report.passes(strict=True)
+
+
+@pytest.mark.parametrize("body", HONEST.values(), ids=HONEST)
+def test_an_honest_plugin_raises_no_alarm(checked: Checked, body: str) -> None:
+    report = checked(body)
+    assert report.findings() == []
+    assert report.outcome(Check.THREADS)[0] is CheckStatus.OK
+
+
+@pytest.mark.parametrize(
+    ("body", "calls", "why"),
+    [
+        ("hook score(self, pod): return len(pod.name)", "1 call,", "next Run"),
+        ("hook score(self, pod, run): return run.attempt", "1000 calls,", "(score names run)"),
+        (
+            "hook score(self, pod, snapshot): return snapshot.now.hour",
+            "1000 calls,",
+            "(score names snapshot)",
+        ),
+    ],
+)
+def test_the_cost_of_naming_run_or_snapshot_is_counted(
+    checked: Checked, body: str, calls: str, why: str
+) -> None:
+    _, detail = checked(body).outcome(Check.REUSE)
+    assert detail.startswith(calls)
+    assert detail.endswith(why)
+
+
+@pytest.mark.parametrize(
+    ("limit", "expected"),
+    [
+        ("suite._SLOW_IMPORT_SECONDS", "warning (import): its import takes"),
+        ("cost._TOO_SLOW_SECONDS", "failed (speed): a decision on 1,000 Pods takes more than"),
+        ("trial._PATIENCE_SECONDS", "failed (speed): 1 call of its hooks took"),
+    ],
+)
+def test_what_takes_longer_than_its_limit(
+    checked: Checked, limit: str, expected: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(f"{CONFORMANCE}.{limit}", 0)
+    (finding,) = checked("hook score(self, pod): return 0").findings()
+    assert expected in finding.lines[0]
+
+
+def test_a_thread_that_would_hold_up_the_end_is_named(checked: Checked) -> None:
+    body = """
+        stop = threading.Event()
+        threading.Thread(target=stop.wait, name="refresh").start()
+        hook score(self): return self.stop.set() or 0
+        """
+    assert [one.problem for one in checked(body).findings()] == ["it starts the thread 'refresh'"]
+
+
+def test_a_service_is_not_called_again_and_what_was_not_run_is_not_ok(checked: Checked) -> None:
+    report = checked("hook filter(self): SEEN[len(SEEN)] = socket.socket().close()")
+    assert len(sys.modules["plugin_Rule"].SEEN) == 1
+    assert report.outcome(Check.OBJECTS)[0] is CheckStatus.SKIPPED

@@ -1,0 +1,36 @@
+"""A plugin that was written for host API 1.0 still loads, conforms and decides as it did."""
+
+import hashlib
+from pathlib import Path
+
+from kruntimes_core.framework.configuration import SUPPLIED
+from kruntimes_core.testing import Cluster, PluginContract
+from tests.testing.host_api_1_0 import Veteran
+
+
+def test_the_plugin_was_not_adapted_to_the_host() -> None:
+    text = Path(__file__).with_name("host_api_1_0.py").read_bytes()
+    assert hashlib.sha256(text).hexdigest().startswith("f38ad23b0a6f8146")
+
+
+class TestContract(PluginContract):
+    plugin = Veteran
+    host_api = "1.0"
+
+
+def test_it_decides_alone() -> None:
+    cluster = Cluster()
+    for name in SUPPLIED:
+        cluster.disable(name)
+    cluster.enable(Veteran, arguments={"pause": 10})
+    cluster.pods("py-0", runs=8)
+    cluster.pods("py-1", runs=4)
+    cluster.workspace("ws", pod="py-0")
+    cluster.submit("a", "b", labels={"noisy": ""})
+    cluster.submit("urgent", labels={"urgent": ""}, workspace="ws")
+    assert cluster.run("b").reason == "Held"
+    assert cluster.place("late", labels={"pause": ""}).message == "waiting for its pause"
+    assert cluster.place("bad", annotations={"forbidden": ""}).phase == "Failed"
+    cluster.advance(10)
+    placed = [(name, cluster.run(name).pod) for name in cluster.placed]
+    assert placed == [("urgent", "py-0"), ("a", "py-0"), ("b", "py-1"), ("late", "py-1")]

@@ -1,0 +1,179 @@
+"""`kruntimes plugins check`, `info` and `new`."""
+
+import json
+import os
+import subprocess
+import sys
+import zipfile
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+from hatchling.builders.wheel import WheelBuilder
+
+from kruntimes_core.cli.main import main
+from kruntimes_core.cli.output.screen import Screen
+from kruntimes_core.cli.plugins.new import HOOKS
+
+RULE = '''\
+import time
+from pydantic import BaseModel, Field, SecretStr
+from kruntimes_core import hookimpl
+
+class Limit(BaseModel):
+    most: int | None = 3
+
+class Rule:
+    """Reads the clock if its arguments say so."""
+
+    class Arguments(BaseModel):
+        use_clock: bool = Field(alias="useClock", description="Whether to do it wrong.")
+        token: SecretStr = "hunter2"
+        limits: list[Limit] = Field(default_factory=list)
+
+    reasons = {"Late": "the morning"}
+
+    def __init__(self, arguments):
+        self.use_clock = arguments.use_clock
+
+    @hookimpl
+    def score(self, pod, run):
+        print("scoring", run.name)
+        return int(time.time()) % 100 if self.use_clock else 0
+'''
+Plugins = Callable[..., tuple[int, str, str]]
+
+
+@pytest.fixture
+def plugins(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Plugins:
+    """Runs a command in a folder with `rule.py`; gives its exit code, its output and its errors."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    Path("rule.py").write_text(RULE)
+    for value in ("true", "false"):
+        Path(f"{value}.yaml").write_text(
+            f"plugins: {{enabled: [{{name: Rule, arguments: {{useClock: {value}}}}}]}}"
+        )
+    return lambda *words: (main(["plugins", *words]), *capsys.readouterr())
+
+
+def test_check_takes_arguments_from_the_configuration_and_hides_prints(plugins: Plugins) -> None:
+    code, out, errors = plugins("check", "rule.py", "--config", "false.yaml")
+    assert (code, errors) == (0, "")
+    assert "scoring" not in out
+    code, out, _ = plugins("check", "rule.py:Rule", "--config", "true.yaml", "-o", "json")
+    (report,) = json.loads(out)["plugins"]
+    assert (code, report["passed"]) == (1, False)
+    assert [(one["check"], one["place"]) for one in report["findings"]] == [("purity", "rule.py:24")]
+
+
+def test_check_of_all_goes_on_after_a_broken_plugin_and_one_without_arguments(plugins: Plugins) -> None:
+    entries = 'Broken = "nowhere:X"\nNeedy = "needy_rule:Rule"\nWorks = "kruntimes_fair_queue:FairQueue"'
+    Path("rule.py").rename("needy_rule.py")
+    Path("pyproject.toml").write_text(f'[project.entry-points."kruntimes.plugins"]\n{entries}')
+    code, out, errors = plugins("check", ".", "-o", "json")
+    assert {one["name"]: one["passed"] for one in json.loads(out)["plugins"]} == {
+        "Broken": False,
+        "Works": True,
+    }
+    assert (code, errors.partition(":")[0]) == (1, "Needy is not checked")
+
+
+def test_check_needs_neither_pytest_nor_hypothesis() -> None:
+    program = (
+        "import sys; sys.modules.update(pytest=None, hypothesis=None, aiohttp=None, kubernetes=None);"
+        "from kruntimes_core.cli.start import start; start()"
+    )
+    out = subprocess.check_output(
+        [sys.executable, "-P", "-c", program, "plugins", "check", "RunAffinity"], text=True
+    )
+    assert "two instances work side by side" in out
+
+
+@pytest.mark.parametrize("words", ["check rule.py --config true.yaml", "info rule.py", "info RunAffinity"])
+def test_the_output_fits_80_columns(plugins: Plugins, words: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    module = f"kruntimes_core.cli.plugins.{words.split()[0]}"
+    monkeypatch.setattr(f"{module}.standard_output", lambda: Screen(columns=80))
+    assert max(map(len, plugins(*words.split())[1].splitlines())) <= 80
+
+
+def test_info_shows_hooks_reasons_and_arguments_but_no_secret(plugins: Plugins) -> None:
+    _, out, _ = plugins("info", "rule.py", "-o", "json")
+    document = json.loads(out)
+    assert document["summary"] == "Reads the clock if its arguments say so."
+    assert document["hooks"] == [
+        {"hook": "score", "dependsOn": ["pod", "run"], "called": "for each Run, for each Pod"}
+    ]
+    assert document["reasons"] == [{"reason": "Late", "text": "the morning"}]
+    assert [tuple(one.values()) for one in document["arguments"] if one["name"] != "token"] == [
+        ("useClock", "bool", True, None, "Whether to do it wrong."),
+        ("limits", "list[Limit]", False, [], None),
+        ("limits[].most", "int | null", False, 3, None),
+    ]
+    assert "hunter2" not in out
+
+
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        ("check LeastLoded", "did you mean LeastLoaded?"),
+        ("info least-loaded", "write LeastLoaded"),
+        ("check none.py", "none.py: no such file"),
+        ("check .", "pyproject.toml: no such file"),
+        ("check rule.py", "Rule is not checked: arguments.useClock: is required"),
+        ("info rule.py:Other", "the file defines no Other"),
+        ("new ../up", "not a valid plugin name"),
+        ("new 9lives", "not a valid plugin name"),
+        ("new reject", "Reject is a name of"),
+        ("new none", "None is a name of"),
+        ("new core", "kruntimes_core is installed"),
+        ("new LeastLoaded", "is installed"),
+        (f"new {'n' * 300}", "file name too long"),
+    ],
+    ids=lambda text: text[:30],
+)
+def test_bad_input_is_one_line(plugins: Plugins, words: str, said: str) -> None:
+    code, out, errors = plugins(*words.split())
+    assert (code, out, errors.count("\n")) == (2, "", 1)
+    assert said in errors
+
+
+@pytest.mark.parametrize(
+    ("given", "name"), [("gpu-last", "GpuLast"), ("GPULast", "GPULast"), ("kruntimes_gpu_last", "GpuLast")]
+)
+def test_new_takes_any_spelling_and_overwrites_nothing(plugins: Plugins, given: str, name: str) -> None:
+    assert f"Created the plugin {name} in kruntimes-gpu-last:" in plugins("new", given)[1]
+    assert "exists already" in plugins("new", "GpuLast", "--hook", "score")[2]
+    assert "def filter" in Path("kruntimes-gpu-last/src/kruntimes_gpu_last/__init__.py").read_text()
+
+
+@pytest.mark.parametrize("hook", HOOKS)
+def test_a_new_package_has_no_finding_but_its_mark(plugins: Plugins, hook: str) -> None:
+    plugins("new", f"marked-{hook}", "--hook", hook)
+    code, out, _ = plugins("check", *map(str, Path().glob("kruntimes-*")), "--strict", "-o", "json")
+    assert (code, [one["check"] for one in json.loads(out)["plugins"][0]["findings"]]) == (1, ["template"])
+
+
+def test_the_tests_of_new_packages_pass_inside_another_project(plugins: Plugins, tmp_path: Path) -> None:
+    Path("conftest.py").write_text("raise SystemExit('the conftest.py of the parent')")
+    Path("pyproject.toml").write_text("[tool.pytest.ini_options]\naddopts = '--of-the-parent'")
+    for hook in HOOKS:
+        plugins("new", f"my-{hook}", "--hook", hook)
+    first, *others = sorted(tmp_path.glob("kruntimes-*"))
+    for package in (first, *others):
+        (wheel,) = WheelBuilder(str(package)).build(directory=str(tmp_path / "dist"), versions=["standard"])
+        with zipfile.ZipFile(wheel) as archive:
+            archive.extractall("site")
+    # One start of pytest for all: the packages have the same settings.
+    for test in (test for package in others for test in package.glob("tests/*.py")):
+        test.rename(first / "tests" / test.name)
+    done = subprocess.run(
+        [sys.executable, "-m", "pytest", "-v", "-W", "error"],
+        cwd=first,
+        env={**os.environ, "PYTHONPATH": str(tmp_path / "site"), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert "= 72 passed in " in done.stdout, done.stdout + done.stderr
+    assert done.stdout.partition("::")[2].startswith("test_the_host_lists_it PASSED")
