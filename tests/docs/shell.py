@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -47,6 +48,16 @@ class Command:
 
     line: str
     shown: str
+
+    @property
+    def to_run(self) -> tuple[str, str]:
+        """Line and output. If that ends with `^C`, the reader waits for the line above and presses Ctrl-C."""
+        if not self.shown.endswith("\n^C\n"):
+            return self.line, self.shown
+        shown = self.shown.removesuffix("^C\n")
+        last = shlex.quote(shown.splitlines()[-1])
+        start = f"exec 3< <(exec timeout --foreground 60 {self.line.strip()} 2>&1 < /dev/null)"
+        return f"{start}; grep -Fx -m1 -B99 {last} <&3; kill -INT $!; cat <&3 > /dev/null", shown
 
 
 def commands(text: str) -> Iterator[Command]:

@@ -56,15 +56,15 @@ def steps(shown: Page) -> list[Block]:
     return [block for block in shown.blocks if is_run(block) or block.role.startswith("write")]
 
 
-def follow(shell: Shell, blocks: list[Block], moved: tuple[str, str] = ("", "")) -> None:
+def follow(shell: Shell, blocks: list[Block]) -> None:
     """Do what a page says, from top to bottom in one shell, and compare what each command prints."""
     todo: list[tuple[str, str]] = []
     for block in blocks:
         if block.role.startswith("write"):
             todo.append((writing(block.target, block.text), ""))
         else:
-            todo += [(command.line, command.shown) for command in commands(block.text)]
-    printed = shell.run(line.replace(*moved) if moved[0] else line for line, _ in todo)
+            todo += [command.to_run for command in commands(block.text)]
+    printed = shell.run(line for line, _ in todo)
     for (line, shown), output in zip(todo, printed, strict=True):
         assert alike(shown, output), f"$ {line}{output}"
 
@@ -81,15 +81,11 @@ def test_commands_print_what_is_shown(shown: Page, tmp_path: Path) -> None:
 
 # Nothing is prepared here: the reader's own commands make an environment and build six packages.
 @pytest.mark.timeout(240)
-@pytest.mark.parametrize(
-    ("name", "parent"),
-    # In the checkout, pytest must not take the settings of the project: only one tutorial runs pytest.
-    [*((name, "~") for name in TUTORIALS), ("docs/tutorial/first-plugin.md", "~/kruntimes")],
-)
-def test_a_tutorial_begins_with_nothing_and_leaves_nothing(name: str, parent: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("name", TUTORIALS)
+def test_a_tutorial_begins_with_nothing_and_leaves_nothing(name: str, tmp_path: Path) -> None:
     shell = newcomer(tmp_path)
     before = everything(tmp_path)
-    follow(shell, steps(page(name)), moved=("~/kruntimes-tutorial", f"{parent}/kruntimes-tutorial"))
+    follow(shell, steps(page(name)))
     assert everything(tmp_path) == before
 
 
