@@ -38,6 +38,7 @@ spec:
               type: object
             spec:
               type: object
+              x-kubernetes-preserve-unknown-fields: true
               required: [runtime]
               properties:
                 runtime:
@@ -60,6 +61,7 @@ spec:
                   minimum: 0
             status:
               type: object
+              x-kubernetes-preserve-unknown-fields: true
               properties:
                 phase:
                   type: string

@@ -98,6 +98,7 @@ spec:
                 mode:
                   description: How the Run executes, as a task that ends or as a function that is served.
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                   x-kubernetes-validations:
                     - rule: has(self.task) != has(self.function)
                       message: exactly one of task and function must be set
@@ -128,6 +129,7 @@ spec:
                 source:
                   description: Where the code comes from, this object or a repository.
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                   x-kubernetes-validations:
                     - rule: "!(has(self.inline) && has(self.repoURL))"
                       message: inline and repoURL exclude each other
@@ -422,6 +424,7 @@ spec:
             status:
               description: What became of the Run.
               type: object
+              x-kubernetes-preserve-unknown-fields: true
               required: [phase]
               properties:
                 phase:
@@ -453,6 +456,7 @@ spec:
                   maxItems: 32
                   items:
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                     required: [name, type, driver, location, sizeBytes, createdAt]
                     x-kubernetes-validations:
                       - rule: "has(self.location.filesystem) == (self.driver == 'filesystem') && has(self.location.s3) == (self.driver == 's3')"
@@ -464,15 +468,18 @@ spec:
                       driver: {type: string, enum: [filesystem, s3]}
                       location:
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                         properties:
                           filesystem:
                             type: object
+                            x-kubernetes-preserve-unknown-fields: true
                             required: [path]
                             properties:
                               path: {type: string, minLength: 1, maxLength: 4096}
                               volumeClaimName: {type: string, maxLength: 253}
                           s3:
                             type: object
+                            x-kubernetes-preserve-unknown-fields: true
                             required: [bucket, key]
                             properties:
                               bucket: {type: string, minLength: 1, maxLength: 255}
@@ -483,6 +490,7 @@ spec:
                       contentType: {type: string, maxLength: 255}
                 artifactStore:
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                   required: [driver]
                   x-kubernetes-validations:
                     - rule: "has(self.filesystem) == (self.driver == 'filesystem') && has(self.s3) == (self.driver == 's3')"
@@ -491,11 +499,13 @@ spec:
                     driver: {type: string, enum: [filesystem, s3]}
                     filesystem:
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
                       required: [volumeClaimName]
                       properties:
                         volumeClaimName: {type: string, minLength: 1}
                     s3:
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
                       required: [bucket]
                       properties:
                         bucket: {type: string, minLength: 1, pattern: "^[^/]+$"}
@@ -512,6 +522,7 @@ spec:
                           minimum: 5242880
                 endpoint:
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                   properties:
                     protocol: {type: string, enum: [HTTPS]}
                     url: {type: string, maxLength: 2048}

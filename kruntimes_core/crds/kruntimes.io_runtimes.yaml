@@ -61,6 +61,7 @@ spec:
                 capacity:
                   description: What each Pod advertises.
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                   properties:
                     resources:
                       description: Resource name to quantity.
@@ -76,6 +77,7 @@ spec:
                   maxProperties: 1
                 artifactStore:
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                   required: [driver]
                   x-kubernetes-validations:
                     - rule: "has(self.filesystem) == (self.driver == 'filesystem') && has(self.s3) == (self.driver == 's3')"
@@ -84,11 +86,13 @@ spec:
                     driver: {type: string, enum: [filesystem, s3]}
                     filesystem:
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
                       required: [volumeClaimName]
                       properties:
                         volumeClaimName: {type: string, minLength: 1}
                     s3:
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
                       required: [bucket]
                       properties:
                         bucket: {type: string, minLength: 1, pattern: "^[^/]+$"}

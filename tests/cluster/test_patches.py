@@ -119,7 +119,6 @@ def later_runs(cluster: Cluster) -> Resource:
     crd = next(crd for crd in crds() if crd["spec"]["names"]["kind"] == "Run")
     crd["metadata"]["name"], crd["spec"]["group"] = "runs.later.example.com", "later.example.com"
     schema = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["status"]
-    schema["x-kubernetes-preserve-unknown-fields"] = True
     schema["properties"]["conditions"]["items"]["x-kubernetes-preserve-unknown-fields"] = True
     install_crds(cluster, [crd])
     return Resource("later.example.com", "v1alpha1", "runs")

@@ -51,12 +51,12 @@ def test_patches(site: Site) -> None:
     site.made(RUNS, run_body())
     site.made(PODS, pod_body())
     for word in ("Strict", "Warn", "Ignore"):
-        site.patch(RUNS, "r1", {"spec": {"mode": {"surprise": 1}}}, fieldValidation=word)
-        site.patch(RUNS, "r1", {"status": {"surprise": 1}}, "status", fieldValidation=word)
+        site.patch(RUNS, "r1", {"surprise": 1}, fieldValidation=word)
+        site.patch(RUNS, "r1", {"surprise": 1, "status": {}}, "status", fieldValidation=word)
         site.patch(
             RUNS,
             "r1",
-            [{"op": "add", "path": "/spec/mode/odd", "value": 1}],
+            [{"op": "add", "path": "/odd", "value": 1}],
             kind="json",
             fieldValidation=word,
         )
@@ -66,7 +66,7 @@ def test_patches(site: Site) -> None:
 @contract
 def test_puts(site: Site) -> None:
     run = site.made(RUNS, run_body())
-    odd = {**run, "spec": {**run["spec"], "mode": {**run["spec"]["mode"], "surprise": 1}}}
+    odd = {**run, "surprise": 1}
     assert site.replace(RUNS, odd, fieldValidation="Strict").status == 400
     assert site.replace(RUNS, odd).status == 200
 

@@ -61,7 +61,7 @@ def test_unknown_fields_and_nulls_are_dropped(site: Site) -> None:
     }
     run = site.made(RUNS, {**run_body(spec=spec), "extra": 1})
     assert run["spec"]["surprise"] == {"a": 1}
-    assert run["spec"]["mode"] == {"task": {"entrypoint": "m.py"}}
+    assert (run["spec"]["mode"], run["spec"]["env"]) == (spec["mode"], [{"name": "A", "value": "1"}])
     assert "extra" not in run
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import base64
 import copy
+from typing import Any
 
 from contract import Site, contract
 from realcluster.client import RUNS, RUNTIMES, WORKSPACES, Object, Resource
@@ -292,3 +293,28 @@ def test_a_workspace(site: Site) -> None:
         {**bound, "conditions": [condition("Bound", reason="Bound")]},
     )
     changed(site, WORKSPACES, "notebooks", cleanupPolicy="DeleteAfterTTL", ttlSecondsAfterUnused=0)
+
+
+CLOSED = {"env", "conditions", "resources", "affinity", "workspace", "retryPolicy", "outputs", "template"}
+
+
+def grown(value: Any) -> Any:
+    """As a later release of the platform may write it: a new field in each of its own objects."""
+    if isinstance(value, list):
+        return [grown(one) for one in value]
+    if not isinstance(value, dict):
+        return value
+    return {key: one if key in CLOSED else grown(one) for key, one in value.items()} | {"later": {"a": [1]}}
+
+
+@contract
+def test_fields_of_a_later_platform_are_kept_at_any_depth(site: Site) -> None:
+    for resource, name, spec, status in (
+        (RUNS, "task", RUN_SPEC, FINISHED),
+        (RUNS, "function", FUNCTION_SPEC, SERVING),
+        (RUNTIMES, "python", RUNTIME_SPEC, {"readyReplicas": 1}),
+        (WORKSPACES, "notebooks", WORKSPACE_SPEC, {"phase": "Pending"}),
+    ):
+        stored(site, resource, name, grown(spec))
+        told(site, resource, name, grown(status))
+    changed(site, RUNS, "task", cancelRequested=True)

@@ -40,7 +40,7 @@ def test_a_status_is_patched_in_every_form(site: Site) -> None:
 @contract
 def test_defaults_and_pruning_of_a_status(site: Site) -> None:
     site.made(RUNS, run_body())
-    assert site.status_of("r1", {"surprise": 1}).body["status"] == {"phase": "Pending"}
+    assert site.status_of("r1", {"surprise": 1}).body["status"] == {"phase": "Pending", "surprise": 1}
     assert site.status_of("r1", {}).status == 200
     run = site.get(RUNS, "r1").body
     del run["status"]

@@ -56,7 +56,7 @@ OWN = [
     _taken("times", startTime=NOW, completionTime="2026-01-02T03:04:05.678+01:00"),
     _taken("no attempt yet", attempt=0),
     _taken("attempt of the largest number", attempt=2**31 - 1),
-    _taken("field that nobody knows", {"future": REMOVED}, future=1),
+    _taken("field that nobody knows", future=1),
     _refused("phase that nobody knows", "phase", phase="Paused"),
     _refused("empty phase", "phase", phase=""),
     _refused("message of 4,097 characters", "message", message="m" * 4097),

@@ -127,18 +127,18 @@ def test_a_patched_object_that_cannot_be_read_is_invalid(runs: Site) -> None:
 
 
 def test_a_strict_patch_with_an_unknown_field_is_invalid(runs: Site) -> None:
-    patch = Patch(MERGE, {"status": {"future": 1}})
+    patch = Patch(MERGE, {"status": {}, "future": 1})
     strict = WriteOptions("Strict")
     error = refusal(lambda: runs.api.patch(runs.resource, "team-a", "r1", patch, "status", strict))
     assert error.code == 422
     assert error.message.startswith(' "" is invalid: patch: Invalid value: ')
-    assert error.message.endswith('unknown field "status.future"')
+    assert error.message.endswith('unknown field "future"')
 
 
 def test_an_unknown_field_in_a_patch_is_dropped_with_a_warning(runs: Site) -> None:
-    patch = Patch(MERGE, {"status": {"future": 1}})
+    patch = Patch(MERGE, {"status": {}, "future": 1})
     answer = runs.api.patch(runs.resource, "team-a", "r1", patch, "status")
-    assert answer.warnings == ('unknown field "status.future"',)
+    assert answer.warnings == ('unknown field "future"',)
     assert answer.object["status"] == {"phase": "Pending"}
 
 

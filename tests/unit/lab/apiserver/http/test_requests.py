@@ -15,9 +15,9 @@ PATH = RUNS.path(NAMESPACE)
 def test_unknown_fields_are_told_in_a_header() -> None:
     with serving() as server:
         client = Client(server.url)
-        body = run_body(spec={"source": {"zone": 1}})
+        body = run_body(spec={"resources": {"zone": 1}})
         warned = client.create(RUNS, body, NAMESPACE)
-        assert warned.warnings == ('299 - "unknown field \\"spec.source.zone\\""',)
+        assert warned.warnings == ('299 - "unknown field \\"spec.resources.zone\\""',)
         strict = client.request("POST", f"{PATH}?fieldValidation=Strict", {**body, "metadata": {"name": "b"}})
         assert (strict.status, strict.reason) == (400, "BadRequest")
         silent = client.request("POST", f"{PATH}?fieldValidation=Ignore", {**body, "metadata": {"name": "c"}})
