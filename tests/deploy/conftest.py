@@ -1,5 +1,8 @@
 """Every set of values is a case of every test that asks for one; the cluster is a real one."""
 
+import os
+import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -9,8 +12,10 @@ from deployment.chart import DEPLOY, NAMESPACE, Rendered, render, value_sets
 from deployment.image import Image
 from deployment.scratch import Builder
 from deployment.site import Site
+from kruntimes_core.crds import crds
+from realcluster.access import install_crds
 from realcluster.fixtures import cluster, kubectl, namespace
-from realcluster.servers import Cluster
+from realcluster.servers import Cluster, running_cluster
 
 __all__ = ["cluster", "image", "kubectl", "namespace", "place", "rendered", "site"]
 
@@ -55,3 +60,26 @@ def place(site: Site, namespace: str) -> str:
     """A namespace of the test's own, for restricted Pods alone."""
     site.have_namespace(namespace, restricted=True)
     return namespace
+
+
+@pytest.fixture
+def untouched(tmp_path: Path) -> Iterator[Cluster]:
+    """A cluster for one page alone, with CRDs: the deletion of a namespace never ends here."""
+    folder = tmp_path / "cluster"
+    folder.mkdir()
+    with running_cluster(folder) as started:
+        install_crds(started, crds())
+        yield started
+
+
+@pytest.fixture
+def environment(kubectl: str, untouched: Cluster, tmp_path: Path) -> dict[str, str]:
+    """The environment of a reader who has `helm` and `kubectl`, and a cluster."""
+    programs = tmp_path / "bin"
+    programs.mkdir()
+    (programs / "kubectl").symlink_to(kubectl)
+    helm = programs / "helm"
+    helm.write_text(f'#!/bin/sh\nexec {sys.executable} -m deployment.helm "$@"\n')
+    helm.chmod(0o755)
+    path = f"{programs}:{os.environ['PATH']}"
+    return {**os.environ, "PATH": path, "KUBECONFIG": str(untouched.kubeconfig), "HOME": str(tmp_path)}

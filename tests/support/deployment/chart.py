@@ -140,9 +140,10 @@ def alert_rules() -> str:
 
 
 class Release:
-    """The release of our chart in one namespace. Nothing is waited for: no Pod runs on a test's cluster."""
+    """The release of a chart in one namespace. Nothing is waited for: no Pod runs on a test's cluster."""
 
-    def __init__(self, kubeconfig: Path, namespace: str, name: str = RELEASE) -> None:
+    def __init__(self, kubeconfig: Path, namespace: str, name: str = RELEASE, chart: Path = CHART) -> None:
+        self._chart = chart
         self._kubeconfig = kubeconfig
         self._namespace = namespace
         self._name = name
@@ -156,13 +157,15 @@ class Release:
     def install(self, values: Values, *, create_namespace: bool = False) -> str:
         """`helm install`; gives the manifest of what was installed."""
         with self._config() as helm:
-            made = helm.install(CHART, self._name, dict(values), create_namespace=create_namespace)
+            made = helm.install(self._chart, self._name, dict(values), create_namespace=create_namespace)
             return str(made["manifest"])
 
-    def upgrade(self, values: Values) -> str:
+    def upgrade(self, values: Values, *, reuse_values: bool = False) -> str:
         """`helm upgrade`; gives the manifest."""
         with self._config() as helm:
-            return str(helm.upgrade(CHART, self._name, dict(values))["manifest"])
+            return str(
+                helm.upgrade(self._chart, self._name, dict(values), reuse_values=reuse_values)["manifest"]
+            )
 
     def uninstall(self) -> None:
         """`helm uninstall`."""

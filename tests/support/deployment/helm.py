@@ -10,13 +10,13 @@ from pathlib import Path
 import helm_python
 import yaml
 
-from deployment.chart import Release
+from deployment.chart import CHART, Release
 
 
 def main(arguments: list[str]) -> None:
     """Carry out one command; the cluster is that of $KUBECONFIG."""
     asked = _parser().parse_args(arguments)
-    release = Release(Path(os.environ["KUBECONFIG"]), asked.namespace, asked.name)
+    release = Release(Path(os.environ["KUBECONFIG"]), asked.namespace, asked.name, asked.chart.resolve())
     if asked.command == "uninstall":
         release.uninstall()
         return
@@ -26,7 +26,7 @@ def main(arguments: list[str]) -> None:
     if asked.install and not release.exists:
         release.install(values, create_namespace=asked.create_namespace)
     else:
-        release.upgrade(values)
+        release.upgrade(values, reuse_values=asked.reuse_values)
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -37,7 +37,9 @@ def _parser() -> argparse.ArgumentParser:
     for command in (upgrade, uninstall):
         command.add_argument("name")
         command.add_argument("--namespace", required=True)
-    upgrade.add_argument("chart", choices=["deploy/chart"])
+    upgrade.add_argument("chart", type=Path)
+    uninstall.set_defaults(chart=CHART)
+    upgrade.add_argument("--reuse-values", action="store_true")
     upgrade.add_argument("--create-namespace", action="store_true")
     upgrade.add_argument("--values", type=Path)
     upgrade.add_argument("--set", action="append", default=[])

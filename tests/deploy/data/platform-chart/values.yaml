@@ -1,0 +1,3 @@
+scheduler:
+  replicas: 1
+  image: registry.example.com/go-scheduler:1

@@ -1,0 +1,33 @@
+"""A reader who types what a page says at a cluster."""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Iterable
+from pathlib import Path
+
+from tests.docs.pages import ROOT, Block, page
+
+ROLE = "on a cluster"
+GUIDE = page("docs/how-to/replace-the-go-scheduler.md")
+PLATFORM_CHART = Path(__file__).with_name("data") / "platform-chart"
+
+
+def follow(blocks: Iterable[Block], environment: dict[str, str], folder: Path) -> None:
+    """Write the files and run the commands of these blocks, in a checkout below `folder`."""
+    checkout = folder / "checkout"
+    if not checkout.exists():
+        checkout.mkdir()
+        (checkout / "deploy").symlink_to(ROOT / "deploy")
+        (checkout / PLATFORM_CHART.name).symlink_to(PLATFORM_CHART)
+    for block in blocks:
+        if block.role == "write":
+            target = checkout / block.target
+            target.parent.mkdir(exist_ok=True)
+            target.write_text(block.text)
+        if block.role == ROLE:
+            script = ["/bin/bash", "-euc", block.text]
+            done = subprocess.run(
+                script, cwd=checkout, env=environment, capture_output=True, text=True, check=False
+            )
+            assert done.returncode == 0, f"{block.text}{done.stdout}{done.stderr}"
