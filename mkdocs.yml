@@ -98,6 +98,7 @@ nav:
       - reference/objects.md
       - reference/compatibility.md
       - reference/glossary.md
+      - reference/state-dump.md
   - Explanation:
       - explanation/ideas.md
       - explanation/cycle.md

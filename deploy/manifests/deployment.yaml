@@ -86,10 +86,14 @@ spec:
               type: RuntimeDefault
           volumeMounts:
             - {name: configuration, mountPath: /etc/kruntimes, readOnly: true}
+            # For the dump that SIGUSR2 asks for.
+            - {name: temporary, mountPath: /tmp}
       volumes:
         - name: configuration
           configMap:
             name: kruntimes-scheduler-host
+        - name: temporary
+          emptyDir: {}
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1

@@ -8,11 +8,13 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
+from kruntimes_core.cli.cache_dumper import dump_chunks
 from kruntimes_core.cli.output.documents import write_json
 from kruntimes_core.cli.output.screen import Screen, print_lines, standard_output
 from kruntimes_core.cli.output.table import table
 from kruntimes_core.cli.output.text import printable
 from kruntimes_core.cli.question_options import QuestionOptions
+from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.dry_run.comparer import DryRunComparer
 from kruntimes_core.cluster.dry_run.report import report_document
@@ -55,6 +57,8 @@ def debug_pages(host: Scheduler, clock: Clock, in_force: InForce) -> dict[str, P
         "/queue": queue_page(host, clock),
         "/answer": answer_page(host),
         **decider_pages(in_force),
+        "/dump": lambda _: (dump_chunks(host, clock, *in_force()[:2]), "application/json"),
+        "/cache-comparison": lambda _: _cache_comparison(host),
     }
     if host.comparer is not None:
         pages[REPORT_PATH] = report_page(host.comparer, clock)
@@ -95,6 +99,13 @@ def answer_page(host: Scheduler) -> Page:
         return await asyncio.to_thread(json_page, answer)
 
     return page
+
+
+async def _cache_comparison(host: Scheduler) -> tuple[str, str]:
+    try:
+        return json_page(await host.cache_comparer.compare())
+    except ApiFailure as failure:
+        raise PageError(503, str(failure)) from failure
 
 
 # The report of a dry run

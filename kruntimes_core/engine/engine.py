@@ -38,6 +38,7 @@ from kruntimes_core.engine.runs import RunEntry, Runs, Stage
 from kruntimes_core.engine.schedule_one import ScheduleOne
 from kruntimes_core.engine.scheduling_cycle import SchedulingCycle
 from kruntimes_core.engine.scheduling_queue import RunBackoff, SchedulingQueue
+from kruntimes_core.engine.state_dump import StateDump
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import Profile
 
@@ -267,6 +268,10 @@ class Engine:
     def find(self, namespace: str, name: str) -> RunEntry | None:
         """The Run that has this name now, with its last decision."""
         return self._runs.named(namespace, name)
+
+    def dump(self, now: Now) -> StateDump:
+        """All Runs, Pods and workspaces as they are now; it costs a reference or a tuple for each."""
+        return StateDump.of(self._runs, self.cache, now)
 
     def knows(self, key: RunKey) -> bool:
         """Whether the engine has a Run of that namespace and UID."""

@@ -138,10 +138,10 @@ _HELD_TYPES = (FrozenMap, Targets)
 _MAPS = tuple(
     zip(("labels", "annotations", "capacity", "usage", "targets"), (*_MAP_TYPES, *_HELD_TYPES), strict=True)
 )
-_RUNTIMED_READY = "kruntimes.io/RuntimedReady"
-_CAPACITY_PREFIX = "kruntimes.io/capacity."
+RUNTIMED_READY = "kruntimes.io/RuntimedReady"
+CAPACITY_PREFIX = "kruntimes.io/capacity."
 _RUNS = "runs"
-_DEFAULT_RUNS = 2
+DEFAULT_RUNS = 2
 
 # The capacity annotations of a Pod: pairs of a resource name (slashes allowed) and an unparsed quantity.
 _Advertised = tuple[tuple[str, str], ...]
@@ -171,7 +171,7 @@ class PodDecoder:
         annotations = texts(metadata.get("annotations"))
         labels = self._metadata.labels(metadata.get("labels"))
         status = members(fields.get("status"))
-        runtimed = condition(status.get("conditions"), _RUNTIMED_READY)
+        runtimed = condition(status.get("conditions"), RUNTIMED_READY)
         probed_at = parse_time(runtimed.get("lastProbeTime"))
         trusted = _is_trusted(metadata, labels, annotations)
         pod = RuntimePod(
@@ -193,16 +193,16 @@ class PodDecoder:
         """Keep positive amounts only; `runs` is 2 if it is not among them (API contract, Resources)."""
         amounts = {resource: capacity_amount(quantity) for resource, quantity in advertised}
         capacity = {resource: amount for resource, amount in amounts.items() if amount is not None}
-        capacity.setdefault(_RUNS, _DEFAULT_RUNS)
+        capacity.setdefault(_RUNS, DEFAULT_RUNS)
         return self._maps.of(capacity)
 
 
 def _advertised(annotations: Mapping[str, str]) -> _Advertised:
-    length = len(_CAPACITY_PREFIX)
+    length = len(CAPACITY_PREFIX)
     return tuple(
         (key[length:], value)
         for key, value in annotations.items()
-        if key.startswith(_CAPACITY_PREFIX) and len(key) > length
+        if key.startswith(CAPACITY_PREFIX) and len(key) > length
     )
 
 

@@ -309,8 +309,8 @@ def affinity_size(affinity: Affinity) -> int:
     return sum([len(term.selector) + _TERM_BYTES for term in terms])
 
 
-_REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
-_PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
+REQUIRED_TERMS = "requiredDuringSchedulingIgnoredDuringExecution"
+PREFERRED_TERMS = "preferredDuringSchedulingIgnoredDuringExecution"
 _MAX_TERMS = 32
 _OPERATORS = {operator.value: operator for operator in Operator}
 _WITH_VALUES = frozenset({Operator.IN, Operator.NOT_IN})
@@ -323,10 +323,10 @@ def compile_affinity(value: object) -> Affinity:
     """
     affinity = optional_members(value, "spec.affinity")
     return Affinity(
-        required=_terms(affinity, "runAffinity", _REQUIRED, _term),
-        required_anti=_terms(affinity, "runAntiAffinity", _REQUIRED, _term),
-        preferred=_terms(affinity, "runAffinity", _PREFERRED, _weighted),
-        preferred_anti=_terms(affinity, "runAntiAffinity", _PREFERRED, _weighted),
+        required=_terms(affinity, "runAffinity", REQUIRED_TERMS, _term),
+        required_anti=_terms(affinity, "runAntiAffinity", REQUIRED_TERMS, _term),
+        preferred=_terms(affinity, "runAffinity", PREFERRED_TERMS, _weighted),
+        preferred_anti=_terms(affinity, "runAntiAffinity", PREFERRED_TERMS, _weighted),
     )
 
 

@@ -302,3 +302,9 @@ def test_large_numbers_arrive_as_numbers() -> None:
     assert rendered.pod["spec"]["terminationGracePeriodSeconds"] == 1_000_000
     configuration = load_configuration(rendered.files["config.yaml"], "config.yaml")
     assert configuration.plugins.enabled[0].arguments == {"limit": 10_000_000}
+
+
+@pytest.mark.parametrize("mounts", [[], [{"name": "mine", "mountPath": "/tmp"}]])  # noqa: S108
+def test_the_host_has_one_writable_folder_for_dumps(mounts: list[Object]) -> None:
+    found = host(render({"extraVolumeMounts": mounts}))["volumeMounts"]
+    assert [one["mountPath"] for one in found if not one.get("readOnly")] == ["/tmp"]  # noqa: S108

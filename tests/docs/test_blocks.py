@@ -39,6 +39,7 @@ NOT_RUN = {
     ("docs/how-to/install-in-a-cluster.md", "kubectl --namespace kruntimes-system rollout"): "needs nodes",
     ("docs/how-to/replace-the-go-scheduler.md", "kubectl --namespace kruntimes-system port-f"): "needs nodes",
     ("docs/how-to/add-plugins-in-a-cluster.md", "pip wheel "): "needs a plugin of the reader's",
+    ("docs/reference/state-dump.md", "kubectl "): "needs nodes; see tests/unit/cli/test_cache_dumper.py",
     ("docs/runbooks/plugin-errors.md", "kubectl --namespace kruntimes-system logs"): "needs nodes",
     ("docs/runbooks/plugin-stuck.md", "kubectl --namespace kruntimes-system logs"): "needs nodes",
 }

@@ -27,8 +27,6 @@
 {{- if .Values.plugins.requirements }}
 - name: plugins
   emptyDir: {}
-- name: temporary
-  emptyDir: {}
 {{- with .Values.plugins.wheelhouse }}
 - name: wheelhouse
   {{- toYaml . | nindent 2 }}
@@ -39,6 +37,8 @@
   {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
+- name: temporary
+  emptyDir: {}
 {{- with .Values.extraVolumes }}
 {{ toYaml . }}
 {{- end }}

@@ -118,6 +118,10 @@ spec:
           {{- end }}
           volumeMounts:
             - {name: configuration, mountPath: /etc/kruntimes, readOnly: true}
+            {{- if not (regexMatch `"mountPath":"/tmp/?"` (toJson .Values.extraVolumeMounts)) }}
+            # For the dump that SIGUSR2 asks for.
+            - {name: temporary, mountPath: /tmp}
+            {{- end }}
             {{- if or .Values.plugins.requirements .Values.plugins.volume }}
             - {name: plugins, mountPath: /plugins, readOnly: true}
             {{- end }}

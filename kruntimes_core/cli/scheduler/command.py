@@ -196,7 +196,7 @@ def scheduler(**options: object) -> Exit:
 
     After the signal the scheduler begins no new cycle, and waits until each request in flight has an answer
     or has reached its time limit. A second signal ends it at once. On SIGHUP it reads its configuration
-    again.
+    again. On SIGUSR2 it dumps its state to a file, and logs the path.
 
     Exit codes: 0 stopped by a signal, 2 it cannot start.
     """

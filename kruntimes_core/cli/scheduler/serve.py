@@ -13,6 +13,7 @@ from random import Random
 from typing import TextIO
 
 from kruntimes_core import __version__
+from kruntimes_core.cli.cache_dumper import DumpFiles, dump_chunks
 from kruntimes_core.cli.commands import Exit, require_descriptors, run_loop, stop_on_signals
 from kruntimes_core.cli.debug_pages import endpoints_of, print_report
 from kruntimes_core.cli.output.screen import own_errors
@@ -158,6 +159,9 @@ async def _serve(
         reloading = Reloading(
             host.reload, options.config, arguments.configuration, registry, arguments.profiles, build, log
         )
+        DumpFiles(
+            lambda: dump_chunks(host, clock, *reloading.in_force[:2]), arguments.environment, log
+        ).on_signal()
         host.metrics.register_process()
         endpoints = endpoints_of(host, clock, lambda: reloading.in_force, log)
         try:

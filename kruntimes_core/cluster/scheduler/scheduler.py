@@ -24,6 +24,7 @@ from kruntimes_core.cluster.observability.metrics import Metrics
 from kruntimes_core.cluster.permissions import MissingPermissions, PermissionTransport
 from kruntimes_core.cluster.plugin_worker import PluginWorker
 from kruntimes_core.cluster.scheduler.answer_requests import AnswerRequests
+from kruntimes_core.cluster.scheduler.cache_comparer import CacheComparer
 from kruntimes_core.cluster.scheduler.health_checks import HealthChecks
 from kruntimes_core.cluster.scheduler.leader_callbacks import SchedulerLeadership
 from kruntimes_core.cluster.scheduler.oversold_pods import OversoldPods
@@ -104,6 +105,8 @@ class Scheduler:
             )
         ]
         self._informers = Informers(self._reflectors)
+        followed = [one.handler for one in self._reflectors]
+        self.cache_comparer = CacheComparer(self.engine, self.transport, followed, clock)
         self.comparer = None
         if dry_run is not None:
             self.comparer = DryRunComparer(

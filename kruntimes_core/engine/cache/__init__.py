@@ -5,6 +5,7 @@ from kruntimes_core.engine.cache.heartbeats import next_heartbeat
 from kruntimes_core.engine.cache.pods import (
     Allocation,
     Allocations,
+    CachedPod,
     PodAllocations,
     PodCache,
     PodKey,
@@ -17,6 +18,7 @@ __all__ = [
     "Allocations",
     "Cache",
     "CacheEventHandler",
+    "CachedPod",
     "PodAllocations",
     "PodCache",
     "PodKey",

@@ -181,6 +181,10 @@ class WorkspaceCache:
         self._publish = publish
         self._known: dict[tuple[str, str], WorkspaceObservation] = {}
 
+    def all(self) -> list[WorkspaceObservation]:
+        """Every workspace as it was last seen."""
+        return list(self._known.values())
+
     def observe(self, observation: WorkspaceObservation) -> None:
         """A workspace was seen; an observation older than the last one is ignored."""
         workspace = observation.workspace

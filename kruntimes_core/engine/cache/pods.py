@@ -9,6 +9,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
+from typing import NamedTuple
 
 from kruntimes_core.engine.cache.heartbeats import Heartbeat, LastHeartbeats, next_heartbeat
 from kruntimes_core.engine.clock import Now
@@ -142,6 +143,14 @@ class _KnownPod:
     value: RuntimePod
 
 
+class CachedPod(NamedTuple):
+    """A Pod as it was last observed, its value, and the age of its heartbeat in ticks."""
+
+    observation: PodObservation
+    value: RuntimePod
+    heartbeat_age: int
+
+
 class PodCache:
     """All known Runtime Pods. A new value is made, and published, only when something changed."""
 
@@ -161,6 +170,13 @@ class PodCache:
         """A Pod as it is now, with what it carries."""
         known = self._pods.get((namespace, name))
         return known.value if known is not None else None
+
+    def all(self, now: Now) -> list[CachedPod]:
+        """Every Pod as it is now."""
+        return [
+            CachedPod(one.observation, one.value, now.ticks + self._limit - one.heartbeat.fresh_until)
+            for one in self._pods.values()
+        ]
 
     def without_load(self, namespace: str, name: str) -> RuntimePod | None:
         """A Pod as it is now, without what it carries: what a bind that waits depends on."""

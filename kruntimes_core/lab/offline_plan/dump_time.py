@@ -75,7 +75,7 @@ class DumpTime:
     def outlived_by(self, limit: int) -> NewestObject | None:
         """The newest object, if all heartbeats had ended before it. limit: of a fresh one's age, in ticks."""
         newest, heartbeat = self.newest, self.heartbeat
-        if newest is None or heartbeat is None:
+        if newest is None or heartbeat is None or self.taken is not None:
             return None
         return newest if ticks((newest.at - heartbeat).total_seconds()) > limit else None
 

@@ -3,19 +3,23 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+from datetime import datetime
 from typing import TypeVar
 
+from kruntimes_core.engine.state_dump import ALL_NAMESPACES, DUMP_API_VERSION
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, ObjectTimes
-from kruntimes_core.lab.offline_plan.field_lines import Place, name_places, steps
+from kruntimes_core.lab.offline_plan.field_lines import Place, name_place, name_places, steps
 from kruntimes_core.lab.offline_plan.manifests import POD, RUN, Identity, Manifest, identify, manifests_in
 from kruntimes_core.lab.offline_plan.planner import PlanInput
 from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND, Source
 from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.fields import members, text
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.pod import RUNTIME_LABEL, PodObservation
-from kruntimes_core.model.run import RunObservation
+from kruntimes_core.model.run import InvalidInput, InvalidReason, RunObservation
+from kruntimes_core.model.times import parse_time
 from kruntimes_core.model.workspace import WorkspaceObservation
 from kruntimes_core.model.yaml_files import load_documents
 
@@ -115,6 +119,8 @@ class Reader:
         self._skipped: Counter[str] = Counter()
         self._namespaces: set[str] = set()
         self._documents = 0
+        self._taken: datetime | None = None
+        self._forbidden: list[str | None] = []
 
     def read(self, source: Source) -> Iterator[int]:
         """Read the objects of `source`; yields how many count so far, after each of them.
@@ -125,7 +131,10 @@ class Reader:
             if content is None:
                 continue
             self._documents += 1
-            for manifest in manifests_in(content, Place(source, number, line)):
+            place = Place(source, number, line)
+            if members(content).get("apiVersion") == DUMP_API_VERSION:
+                self._note_dump(members(content), place)
+            for manifest in manifests_in(content, place):
                 self._times.note(manifest.content)
                 if manifest.other is None:
                     self._add(manifest)
@@ -142,8 +151,12 @@ class Reader:
             runs=self._of(RunObservation),
             pods=pods,
             workspaces=self._of(WorkspaceObservation),
+            # Workspaces that are given beside such a dump say: plan as if the right were granted.
+            workspaces_forbidden_in=() if self._of(WorkspaceObservation) else tuple(self._forbidden),
             time=DumpTime(
-                max((pod.probed_at for pod in pods if pod.probed_at), default=None), self._times.newest
+                max((pod.probed_at for pod in pods if pod.probed_at), default=None),
+                self._times.newest,
+                self._taken,
             ),
             invented_uids=frozenset(known.identity.uid for known in self._known if known.identity.invented),
         )
@@ -155,6 +168,15 @@ class Reader:
             skipped=self._skipped,
             namespaces=frozenset(self._namespaces),
         )
+
+    def _note_dump(self, head: Mapping[str, object], place: Place) -> None:
+        """Take what a scheduler's dump says beside its objects. Raises `InputError` for a partial one."""
+        if head.get("synced") is False:
+            problem = "the scheduler had not listed all objects yet: take another dump when it is ready"
+            raise InputError(f"{name_place(place)}: {problem}")
+        self._taken = parse_time(head.get("now"))
+        if isinstance(namespaces := head.get("workspacesForbiddenIn"), list):
+            self._forbidden += [None if one == ALL_NAMESPACES else text(one) for one in namespaces]
 
     def _of(self, kind: type[T]) -> tuple[T, ...]:
         return tuple(known.observation for known in self._known if isinstance(known.observation, kind))
@@ -182,7 +204,16 @@ class Reader:
     def _decoded(self, manifest: Manifest) -> Observation | None:
         """What the scheduler sees of an object; None for a Pod that is no Runtime Pod."""
         if manifest.kind == RUN:
-            return self._decoder.run(manifest.content)
+            return _as_dumped(self._decoder.run(manifest.content), manifest.content)
         if manifest.kind == POD:
             return self._decoder.pod(manifest.content)
         return self._decoder.workspace(manifest.content)
+
+
+def _as_dumped(seen: RunObservation, content: Mapping[str, object]) -> RunObservation:
+    """A scheduler keeps why a Run is invalid, but not the field itself: its dump says so beside the Run."""
+    invalid = members(members(content.get("scheduler")).get("invalid"))
+    if not invalid or invalid.get("reason") not in list(InvalidReason):
+        return seen
+    reason, path, message = (text(invalid.get(key)) for key in ("reason", "path", "message"))
+    return replace(seen, invalid=InvalidInput(reason, path, message))

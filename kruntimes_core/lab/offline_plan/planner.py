@@ -50,6 +50,8 @@ class PlanInput:
     runs: tuple[RunObservation, ...] = ()
     pods: tuple[PodObservation, ...] = ()
     workspaces: tuple[WorkspaceObservation, ...] = ()
+    workspaces_forbidden_in: tuple[str | None, ...] = ()
+    """Of a scheduler's dump: the namespaces whose workspaces it could not read; None stands for all."""
     time: DumpTime = field(default_factory=DumpTime)
     invented_uids: frozenset[str] = frozenset()
     """UIDs that replace a missing `metadata.uid`, as in files written by hand. They must never be shown."""
@@ -183,13 +185,18 @@ class Planner:
 
     def _observe(self, engine: Engine, now: Now) -> None:
         world, inside = self._world, self._inside
-        for event in (
+        lists: tuple[events.Event, ...] = (
             events.PodsListed(observations=self._pods()),
             events.WorkspacesListed(
                 observations=tuple(o for o in world.workspaces if inside(o.workspace.namespace))
             ),
+            *(
+                events.WorkspacesListed(observations=(), namespace=namespace, forbidden=True)
+                for namespace in world.workspaces_forbidden_in
+            ),
             events.RunsListed(observations=tuple(o for o in world.runs if inside(o.run.namespace))),
-        ):
+        )
+        for event in lists:
             engine.handle(event, now)
 
     def _pods(self) -> tuple[PodObservation, ...]:

@@ -1,0 +1,125 @@
+"""The cache comparer: finds what the watches have missed, by fresh lists. It changes nothing."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind
+from kruntimes_core.cluster.client.resources import PODS, RUNS, WORKSPACES
+from kruntimes_core.cluster.client.transport import Transport
+from kruntimes_core.cluster.clock import Clock, TimeSlices
+from kruntimes_core.cluster.informers.event_handler import Object, ResourceEventHandler
+from kruntimes_core.cluster.informers.lister_watcher import ListerWatcher
+from kruntimes_core.engine.engine import Engine
+from kruntimes_core.model.metadata import older
+from kruntimes_core.model.pod import PodObservation
+from kruntimes_core.model.run import RunObservation
+from kruntimes_core.model.workspace import WorkspaceObservation
+
+_WATCH_LAG_SECONDS = 2.0
+"""How long the watches get to show what a list has shown."""
+_MOST_SHOWN = 100
+
+
+class ObjectKey(NamedTuple):
+    """One object; another of the same name has another key."""
+
+    resource: str
+    namespace: str
+    name: str
+    uid: str
+
+
+_Versions = dict[ObjectKey, str]
+
+
+class CacheComparer:
+    """Compares the resourceVersions in the cache with those of the API server, as kube-scheduler's debugger
+    compares names. What changes during the comparison is no difference.
+    """
+
+    def __init__(
+        self, engine: Engine, transport: Transport, handlers: Sequence[ResourceEventHandler], clock: Clock
+    ) -> None:
+        """handlers: what the scheduler follows."""
+        self._engine = engine
+        self._transport = transport
+        self._handlers = handlers
+        self._clock = clock
+        self._one_at_a_time = asyncio.Lock()
+
+    async def compare(self) -> dict[str, Any]:
+        """The document `kruntimes.io/cache-comparison/v1`. Raises `ApiFailure` if a list fails."""
+        async with self._one_at_a_time:
+            before = await self._cached()
+            listed = await self._listed()
+            await asyncio.sleep(_WATCH_LAG_SECONDS)
+            cached = await self._cached()
+            keys = await self._differing(before, listed, cached)
+            if any(key not in cached for key in keys):  # it may have been deleted since the list
+                again = await self._listed()
+                keys = [key for key in keys if key in cached or key in again]
+        return {
+            "apiVersion": "kruntimes.io/cache-comparison/v1",
+            "listed": len(listed),
+            "differing": len(keys),
+            "differences": [_difference(key, cached.get(key), listed.get(key)) for key in keys[:_MOST_SHOWN]],
+        }
+
+    async def _differing(self, before: _Versions, listed: _Versions, cached: _Versions) -> list[ObjectKey]:
+        """before, cached: the cache before the lists, and some time after them."""
+        keys, slices = [], TimeSlices(self._clock)
+        for key, version in listed.items():
+            known = cached.get(key)
+            if known != version and (known in (None, before.get(key)) or older(known or "", version)):
+                keys.append(key)
+            await slices.give_way()
+        for key in before:
+            if key in cached and key not in listed:
+                keys.append(key)
+            await slices.give_way()
+        return keys
+
+    async def _cached(self) -> _Versions:
+        versions, slices = {}, TimeSlices(self._clock)
+        for seen in self._engine.dump(self._clock.now()).observations():
+            versions[_key(seen)] = seen.version
+            await slices.give_way()
+        return versions
+
+    async def _listed(self) -> _Versions:
+        versions: _Versions = {}
+        for handler in self._handlers:
+            if (
+                handler.resource is not WORKSPACES
+                or handler.namespace not in self._engine.cache.workspaces_forbidden_in
+            ):
+                await self._list_into(versions, handler)
+        return versions
+
+    async def _list_into(self, versions: _Versions, handler: ResourceEventHandler) -> None:
+        def note(obj: Object) -> None:  # the list keeps no observations: they would double the memory
+            if (seen := handler.decode(obj)) is not None:
+                versions[_key(seen)] = seen.version
+
+        try:
+            await ListerWatcher(self._transport, replace(handler, decode=note), self._clock).list()
+        except ApiFailure as failure:
+            if not (handler.resource.optional and failure.kind is FailureKind.MISSING):
+                raise
+
+
+def _key(seen: RunObservation | PodObservation | WorkspaceObservation) -> ObjectKey:
+    if isinstance(seen, RunObservation):
+        return ObjectKey(RUNS.plural, seen.run.namespace, seen.run.name, seen.run.uid)
+    if isinstance(seen, PodObservation):
+        return ObjectKey(PODS.plural, seen.pod.namespace, seen.pod.name, seen.pod.uid)
+    return ObjectKey(WORKSPACES.plural, seen.workspace.namespace, seen.workspace.name, seen.workspace.uid)
+
+
+def _difference(key: ObjectKey, cached: str | None, listed: str | None) -> dict[str, str | None]:
+    problem = "missed" if cached is None else "redundant" if listed is None else "outdated"
+    return {**key._asdict(), "problem": problem, "cachedVersion": cached, "listedVersion": listed}

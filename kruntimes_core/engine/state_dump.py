@@ -1,0 +1,131 @@
+"""The dump of all that the engine knows at one moment: a List of API objects that `kruntimes plan` reads."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import asdict, dataclass, replace
+from datetime import UTC, datetime, timedelta
+from typing import NamedTuple
+
+from kruntimes_core.engine.cache import Cache, CachedPod
+from kruntimes_core.engine.clock import SECOND, Now
+from kruntimes_core.engine.decisions import Decision
+from kruntimes_core.engine.runs import RunEntry, Stage
+from kruntimes_core.model.encode import (
+    Object,
+    encode_pod,
+    encode_run,
+    encode_time,
+    encode_workspace,
+    omit_empty,
+)
+from kruntimes_core.model.pod import PodObservation, RuntimePod
+from kruntimes_core.model.run import Phase, RunObservation
+from kruntimes_core.model.workspace import WorkspaceObservation
+
+DUMP_API_VERSION = "kruntimes.io/dump/v1"
+ALL_NAMESPACES = "*"
+_EARLIEST = datetime.min.replace(tzinfo=UTC)
+
+
+class RunProgress(NamedTuple):
+    """How far the engine has come with a Run; a copy of fields of its `RunEntry`."""
+
+    observation: RunObservation
+    stage: Stage = Stage.IDLE
+    arrival: int = 0
+    attempts: int = 0
+    decision: Decision | None = None
+    assumed_on: RuntimePod | None = None
+    outcome_unknown: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StateDump:
+    """References to immutable values: any thread may render them while the engine goes on."""
+
+    now: Now
+    pods: list[CachedPod]
+    workspaces: list[WorkspaceObservation]
+    workspaces_forbidden_in: frozenset[str | None]
+    runs: list[RunObservation | RunProgress]
+    """Most Runs need no scheduling, and cost one reference each."""
+
+    @classmethod
+    def of(cls, runs: Iterable[RunEntry], cache: Cache, now: Now) -> StateDump:
+        """Take the references, between two calls of the engine."""
+        idle = Stage.IDLE
+        return cls(
+            now=now,
+            pods=cache.pods.all(now),
+            workspaces=cache.workspaces.all(),
+            workspaces_forbidden_in=cache.workspaces_forbidden_in,
+            runs=[
+                one.observation if one.stage is idle and not one.assumption else _progress(one)
+                for one in runs
+            ],
+        )
+
+    def observations(self) -> Iterator[RunObservation | PodObservation | WorkspaceObservation]:
+        """Every object as it was last seen."""
+        yield from (one.observation for one in self.pods)
+        yield from self.workspaces
+        yield from (one.observation if isinstance(one, RunProgress) else one for one in self.runs)
+
+    def json_pieces(self, about: Mapping[str, object]) -> Iterator[str]:
+        """The JSON document in pieces, with one object on each line. about: more keys of the document."""
+        head = {
+            "apiVersion": DUMP_API_VERSION,
+            "kind": "List",
+            "now": encode_time(self.now.wall),
+            "workspacesForbiddenIn": sorted(one or ALL_NAMESPACES for one in self.workspaces_forbidden_in),
+            **about,
+        }
+        yield json.dumps(head, default=str).removesuffix("}") + ', "items": ['
+        for number, item in enumerate(self._items()):
+            yield (",\n" if number else "\n") + json.dumps(item, separators=(",", ":"))
+        yield "\n]}\n"
+
+    def _items(self) -> Iterator[Object]:
+        yield from map(self._pod, self.pods)
+        yield from map(encode_workspace, self.workspaces)
+        yield from (self._run(one if isinstance(one, RunProgress) else RunProgress(one)) for one in self.runs)
+
+    def _pod(self, cached: CachedPod) -> Object:
+        seen, pod = cached.observation, cached.value
+        notes = omit_empty(
+            unavailable=pod.unavailable, usage=dict(pod.usage), lastProbeTime=encode_time(seen.probed_at)
+        )
+        if seen.probed_at is not None:
+            # As the engine judges it: else a plan would trust a dead Pod whose clock was ahead. The age of a
+            # time near the year 1 is rounded, and must not lead before that year.
+            age = min(timedelta(seconds=cached.heartbeat_age / SECOND), self.now.wall - _EARLIEST)
+            seen = replace(seen, probed_at=self.now.wall - age)
+        return {**encode_pod(seen, self.now.wall), "scheduler": notes}
+
+    def _run(self, progress: RunProgress) -> Object:
+        seen, pod, decision = progress.observation, progress.assumed_on, progress.decision
+        if pod is not None:  # a plan must count the reservation, as the engine's next cycles do
+            seen = replace(seen, phase=Phase.SCHEDULED, assigned_pod=pod.name, assigned_pod_uid=pod.uid)
+        notes = omit_empty(
+            stage=progress.stage.value,
+            arrival=progress.arrival,
+            attempts=progress.attempts,
+            decision=decision
+            and omit_empty(
+                outcome=decision.outcome, reason=decision.reason, until=encode_time(decision.until)
+            ),
+            assumed=pod is not None,
+            outcomeUnknown=progress.outcome_unknown,
+            invalid=seen.invalid and asdict(seen.invalid),
+        )
+        return {**encode_run(seen, self.now.wall), "scheduler": notes}
+
+
+def _progress(entry: RunEntry) -> RunProgress:
+    held = entry.assumption
+    pod, unknown = (held.pod, held.outcome_unknown) if held is not None else (None, False)
+    return RunProgress(
+        entry.observation, entry.stage, entry.arrival, entry.attempts, entry.decision, pod, unknown
+    )

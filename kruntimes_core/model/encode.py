@@ -1,0 +1,141 @@
+"""Observations as API objects again, with the fields that decoding reads and no others."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from datetime import datetime
+from typing import Any
+
+from kruntimes_core.model.pod import (
+    CAPACITY_PREFIX,
+    DEFAULT_RUNS,
+    RUNTIMED_READY,
+    PodObservation,
+    RuntimePod,
+    Unavailability,
+)
+from kruntimes_core.model.run import Run, RunObservation
+from kruntimes_core.model.selectors import (
+    PREFERRED_TERMS,
+    REQUIRED_TERMS,
+    RUNTIME_POD_TOPOLOGY,
+    AffinityTerm,
+    WeightedTerm,
+)
+from kruntimes_core.model.times import micro_time
+from kruntimes_core.model.workspace import Workspace, WorkspaceObservation
+
+Object = dict[str, Any]
+_API_VERSION = "kruntimes.io/v1alpha1"
+_NANO = 10**9
+
+
+def encode_run(seen: RunObservation, now: datetime) -> Object:
+    """A Run that decodes to `seen`, but for `invalid`: the field that made it invalid is not kept.
+
+    now: stands for the time of a deletion, which is not kept either.
+    """
+    run, affinity = seen.run, seen.run.affinity
+    stopped = {"type": "Running", "status": "False", "lastTransitionTime": encode_time(seen.stopped_at)}
+    metadata = _metadata(
+        run,
+        seen.version,
+        generation=seen.generation,
+        labels=dict(run.labels),
+        annotations=dict(run.annotations),
+        creationTimestamp=encode_time(run.created),
+        deletionTimestamp=seen.deleting and encode_time(now),
+    )
+    spec = omit_empty(
+        runtime=run.runtime,
+        resources={"requests": {resource: str(amount) for resource, amount in seen.held.items()}},
+        affinity=omit_empty(
+            runAffinity=_terms(affinity.required, affinity.preferred),
+            runAntiAffinity=_terms(affinity.required_anti, affinity.preferred_anti),
+        ),
+        workspace=omit_empty(name=run.workspace),
+        retryPolicy={"backoff": f"{seen.backoff_seconds:.9f}".rstrip("0").rstrip(".") + "s"},
+        cancelRequested=seen.cancel_requested,
+    )
+    status = omit_empty(
+        phase=seen.phase.value,
+        assignedPod=seen.assigned_pod,
+        assignedPodUID=seen.assigned_pod_uid,
+        attempt=run.attempt,
+        message=seen.message,
+        conditions=list(seen.conditions) or (seen.stopped_at and [stopped]),
+    )
+    return omit_empty(apiVersion=_API_VERSION, kind="Run", metadata=metadata, spec=spec, status=status)
+
+
+def encode_pod(seen: PodObservation, now: datetime) -> Object:
+    """A Pod that decodes to `seen`. Its status shows only the first reason why it is unavailable.
+
+    now: as for `encode_run`.
+    """
+    pod, why = seen.pod, seen.pod.unavailable
+    metadata = _metadata(
+        pod,
+        seen.version,
+        labels=dict(pod.labels),
+        annotations={**_advertised(pod), **pod.annotations},
+        deletionTimestamp=why is Unavailability.TERMINATING and encode_time(now),
+    )
+    runtimed = str(why is not Unavailability.RUNTIMED_NOT_READY)
+    status = {
+        "phase": "Unknown" if why is Unavailability.NOT_RUNNING else "Running",
+        "conditions": [
+            {"type": "Ready", "status": str(why is not Unavailability.NOT_READY)},
+            omit_empty(type=RUNTIMED_READY, status=runtimed, lastProbeTime=encode_time(seen.probed_at)),
+        ],
+    }
+    spec = omit_empty(nodeName=pod.node)
+    return omit_empty(apiVersion="v1", kind="Pod", metadata=metadata, spec=spec, status=status)
+
+
+def encode_workspace(seen: WorkspaceObservation) -> Object:
+    """A PersistentWorkspace that decodes to `seen`."""
+    workspace = seen.workspace
+    return {
+        "apiVersion": _API_VERSION,
+        "kind": "PersistentWorkspace",
+        "metadata": _metadata(workspace, seen.version),
+        "spec": {"runtime": workspace.runtime, "mode": workspace.mode},
+        "status": omit_empty(phase=workspace.phase.value, boundPod=workspace.bound_pod),
+    }
+
+
+def encode_time(moment: datetime | None) -> str | None:
+    """RFC 3339, with the fraction of a second if there is one."""
+    return micro_time(moment).replace(".000000", "") if moment is not None else None
+
+
+def omit_empty(**fields: object) -> Object:
+    """The fields that are not empty, zero, false or None, as Go's `omitempty` leaves them."""
+    return {name: value for name, value in fields.items() if value}
+
+
+def _metadata(value: Run | RuntimePod | Workspace, version: str, **more: object) -> Object:
+    return omit_empty(
+        namespace=value.namespace, name=value.name, uid=value.uid, resourceVersion=version, **more
+    )
+
+
+def _advertised(pod: RuntimePod) -> Mapping[str, str]:
+    """The capacity as annotations. The Pod's own may lack it, because only 4 KiB of them are kept."""
+    return {
+        CAPACITY_PREFIX + resource: str(amount) if isinstance(amount, int) else f"{amount * _NANO}n"
+        for resource, amount in pod.capacity.items()
+        if (resource, amount) != ("runs", DEFAULT_RUNS)
+    }
+
+
+def _terms(required: Iterable[AffinityTerm], preferred: Iterable[WeightedTerm]) -> Object:
+    weighted = [{"weight": one.weight, "runAffinityTerm": _term(one.term)} for one in preferred]
+    return omit_empty(**{REQUIRED_TERMS: [_term(one) for one in required], PREFERRED_TERMS: weighted})
+
+
+def _term(term: AffinityTerm) -> Object:
+    parts = sorted((one.key, one.operator.value, sorted(one.values)) for one in term.selector.requirements)
+    expressions = [omit_empty(key=key, operator=operator, values=values) for key, operator, values in parts]
+    return {"labelSelector": {"matchExpressions": expressions}, "topologyKey": RUNTIME_POD_TOPOLOGY}
