@@ -181,8 +181,10 @@ class Picture:
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[RenderableType]:
         overview, width, unicode = self._overview, options.max_width, not options.ascii_only
-        announced = list(self._announced.wrap(console, width)) if self._announced else []
-        room = max(console.height - _OTHER_LINES - len(self._notices) - len(announced), 2 * _FEWEST_LINES)
+        # A decision's own line is cut off before the place of an error.
+        errors = [Text(printable(one.error), "red") for one in overview.decisions[-1:]]
+        whole = [line for text in (self._announced, *errors) if text for line in text.wrap(console, width)]
+        room = max(console.height - _OTHER_LINES - len(self._notices) - len(whole), 2 * _FEWEST_LINES)
         yield _counts(overview)
         yield Text()
         if width >= _WIDE:
@@ -198,7 +200,7 @@ class Picture:
             yield _pods(overview.pods, width, room - lines, unicode=unicode)
             yield Text()
             yield from _decisions(overview.decisions, self._zone, width, lines, unicode=unicode)
-        yield from announced
+        yield from whole
         for notice in self._notices:
             yield Text(shortened(printable(notice), width), "yellow", no_wrap=True, overflow="ellipsis")
 

@@ -175,6 +175,8 @@ def test_dev_shows_the_verdicts_of_each_save(rule: Path, tmp_path: Path) -> None
         shows("waiting for the new pod")
         rule.write_text(never + "oops")
         shows("error: rule.py:7: NameError")
+        rule.write_text(never.replace("pod.name", "pod.nmae"))
+        shows("rule.py:6")
         assert "1 placed" not in plain(dev.out.text)
         rule.write_text(never.replace("==", "!="))
         shows("1 Succeeded")

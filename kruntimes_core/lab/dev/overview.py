@@ -125,6 +125,8 @@ class PastDecision:
     pod: str | None
     text: str
     """Why there is no Pod; empty when there is one."""
+    error: str = ""
+    """What a plugin raised, with file and line."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -181,7 +183,8 @@ class ClusterObserver:
             # The Run's own message stays what it was before.
             text = str(decision.error)
         run = short_name(decision.run.namespace, decision.run.name)
-        self._decisions.append(PastDecision(self._clock.now().wall, run, pod, text))
+        error = decision.error.with_place if decision.error is not None else ""
+        self._decisions.append(PastDecision(self._clock.now().wall, run, pod, text, error))
 
 
 def short_name(namespace: str, name: str) -> str:
