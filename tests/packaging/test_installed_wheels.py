@@ -48,7 +48,8 @@ def test_plugins_come_in_by_their_entry_points() -> None:
 
 @pytest.mark.parametrize("name", SUPPLIED.values())
 def test_a_supplied_plugin_needs_the_host_alone_and_accepts_this_one(name: str) -> None:
-    (line,) = distribution(name).requires or []
+    # What the host needs too, such as pydantic for Arguments, adds nothing to an environment.
+    (line,) = set(distribution(name).requires or []) - set(distribution("kruntimes-core").requires or [])
     requirement = Requirement(line)
     assert requirement.name == "kruntimes-core"
     assert requirement.specifier.contains(kruntimes_core.__version__)

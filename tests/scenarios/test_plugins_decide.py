@@ -29,6 +29,7 @@ SUPPLIED = {
     "PreferredRunAffinity": "kruntimes-preferred-run-affinity",
     "LeastLoaded": "kruntimes-least-loaded",
 }
+OPTIONAL = ("kruntimes-fair-queue", "kruntimes-label-filter", "kruntimes-most-loaded")
 EXAMPLE = "kruntimes-example-zone-spread"
 
 
@@ -194,7 +195,7 @@ class TestTheSupplied:
 def test_a_host_without_any_plugin_works_and_says_what_is_missing(
     manifests: Write, configured: Configure, tmp_path: Path
 ) -> None:
-    bare = Without(tmp_path / "without", *SUPPLIED.values(), EXAMPLE)
+    bare = Without(tmp_path / "without", *SUPPLIED.values(), *OPTIONAL, EXAMPLE)
     file = manifests(pod_object("py-0"), run_object("r"))
     refused = bare.run("plan", "-f", file)
     assert (refused.returncode, refused.stdout) == (2, "")
