@@ -78,6 +78,7 @@ nav:
           - reference/cli/plugins.md
           - reference/cli/queue.md
           - reference/cli/scheduler.md
+          - reference/cli/ui.md
           - reference/cli/why.md
       - reference/answer-document.md
       - reference/plan-document.md
@@ -95,6 +96,7 @@ nav:
       - reference/chart.md
       - reference/rights.md
       - reference/cluster-access.md
+      - reference/live-page.md
       - reference/objects.md
       - reference/compatibility.md
       - reference/glossary.md

@@ -14,6 +14,7 @@ from kruntimes_core.cli.output.screen import Screen, print_lines, standard_outpu
 from kruntimes_core.cli.output.table import table
 from kruntimes_core.cli.output.text import printable
 from kruntimes_core.cli.question_options import QuestionOptions
+from kruntimes_core.cli.web.live_page import LivePage
 from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.dry_run.comparer import DryRunComparer
@@ -57,6 +58,7 @@ def debug_pages(host: Scheduler, clock: Clock, in_force: InForce) -> dict[str, P
         "/queue": queue_page(host, clock),
         "/answer": answer_page(host),
         **decider_pages(in_force),
+        **LivePage(host, clock).pages(),
         "/dump": lambda _: (dump_chunks(host, clock, *in_force()[:2]), "application/json"),
         "/cache-comparison": lambda _: _cache_comparison(host),
     }

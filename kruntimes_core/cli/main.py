@@ -42,6 +42,7 @@ _TLS_KEYS = "SSLKEYLOGFILE"
         "plugins": "kruntimes_core.cli.plugins.command:plugins",
         "queue": "kruntimes_core.cli.queue:queue",
         "scheduler": "kruntimes_core.cli.scheduler.command:scheduler",
+        "ui": "kruntimes_core.cli.ui:ui",
         "why": "kruntimes_core.cli.why:why",
     },
     context_settings={"help_option_names": ["-h", "--help"]},

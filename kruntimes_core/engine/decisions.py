@@ -163,6 +163,13 @@ class Journal:
         for listener in self.listeners:
             listener(decision)
 
+    def with_times(self) -> list[tuple[Decision, datetime | None]]:
+        """The latest decisions, each with the time at which its Run got that outcome and reason."""
+        return [
+            (made, past[-1][0] if past else None)
+            for made, past in zip(self.latest, self._histories, strict=True)
+        ]
+
     def last_of(self, run: Run) -> tuple[Decision | None, History]:
         """The last decision for a Run with its history, if it is among the latest."""
         for decision, history in zip(reversed(self.latest), reversed(self._histories), strict=False):

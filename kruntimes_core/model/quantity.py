@@ -8,6 +8,7 @@ Kubernetes refuses (`1_000`, `NaN`, digits of other scripts), and it rounds.
 from __future__ import annotations
 
 import re
+from decimal import Decimal
 from fractions import Fraction
 from typing import NamedTuple
 
@@ -101,8 +102,14 @@ def capacity_amount(value: object) -> int | Fraction | None:
     return min(amount, MAX_AMOUNT) if amount > 0 else None
 
 
-def format_amount(amount: int) -> str:
-    """An amount as a quantity, exactly: with the largest binary suffix from `Mi` on that keeps it whole."""
+def format_amount(amount: int | Fraction) -> str:
+    """An amount as a quantity, exactly: with the largest binary suffix from `Mi` on that keeps it whole.
+
+    A capacity that is not whole has decimals, as in `1.5`.
+    """
+    if amount.denominator != 1:
+        return f"{Decimal(amount.numerator) / amount.denominator:f}"
+    amount = amount.numerator
     for suffix, bits in reversed(_BINARY.items()):
         if amount and bits >= _BINARY["Mi"] and amount % (1 << bits) == 0:
             return f"{amount >> bits}{suffix}"

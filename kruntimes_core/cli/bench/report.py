@@ -19,6 +19,7 @@ from kruntimes_core.cli.output.documents import write_json
 from kruntimes_core.cli.output.screen import Screen, print_lines, print_note, print_notes, standard_output
 from kruntimes_core.cli.output.table import table
 from kruntimes_core.cli.output.text import printable
+from kruntimes_core.cli.web.rendering import render
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.log import Level, Log
 from kruntimes_core.lab.bench.live.bench import measure
@@ -212,19 +213,9 @@ def write_page(path: Path, results: Results) -> None:
 
 def page(results: Results) -> str:
     """The whole file."""
-    # Only where a page is made: its import takes as long as all else that a bench imports of its own.
-    from jinja2 import Environment, PackageLoader
-
-    environment = Environment(
-        loader=PackageLoader("kruntimes_core.cli.bench", "."),
-        autoescape=True,
-        trim_blocks=True,
-        lstrip_blocks=True,
-        keep_trailing_newline=True,
-        finalize=lambda value: printable(value) if type(value) is str else value,
-    )
     command = " ".join(results.command) if results.command is not None else "one that ran already"
-    return environment.get_template("page.html.jinja").render(
+    return render(
+        "bench",
         results=results,
         described=described(results.load),
         no_real_server=NO_REAL_SERVER,

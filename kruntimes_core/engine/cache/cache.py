@@ -92,6 +92,14 @@ class Cache:
         """The Pods of a Runtime in one namespace."""
         return self._of(namespace).pods.get(runtime, self._no_pods)
 
+    def runtimes(self) -> dict[tuple[str, str], Pods]:
+        """All Pods, by namespace and Runtime; it costs a reference for each Runtime."""
+        return {
+            (namespace, name): pods
+            for namespace, info in self._infos.items()
+            for name, pods in info.pods.items()
+        }
+
     def targets(self, namespace: str) -> Targets:
         """The targets of a namespace, actual and assumed."""
         return self._of(namespace).targets

@@ -6,6 +6,8 @@ import io
 import json
 import os
 import shutil
+import signal
+import subprocess
 from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
@@ -14,6 +16,7 @@ from typing import Any
 
 import pytest
 
+from devcluster import COMMAND
 from embedded.api import Site, new_api
 from embedded.bodies import lease_body, namespace_body, pod_body, run_body
 from embedded.place import serving
@@ -215,6 +218,59 @@ def test_a_page_that_an_older_scheduler_lacks_is_not_a_missing_run(here: Worksta
 )
 def test_the_last_argument_names_the_port(arguments: str, port: int) -> None:
     assert debug_port({"spec": {"containers": [{}, {"args": arguments.split()}]}}) == port
+
+
+# kruntimes ui
+
+
+def test_ui_opens_the_run_and_ends_if_nothing_is_forwarded(
+    here: Workstation, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    opened: list[str] = []
+    monkeypatch.setenv("BROWSER", "any")
+    monkeypatch.setattr("webbrowser.open", opened.append)
+    assert main(["ui", "a", "-n", "b", "--debug-address", f"http://{here.address}/"]) == 0
+    assert opened == capsys.readouterr().out.split() == [f"http://{here.address}/ui/run?namespace=b&run=a"]
+    assert (main(["ui"]), main(["ui", "--debug-address", "8082"]), len(opened)) == (2, 2, 1)
+
+
+def test_ui_forwards_the_same_port_to_the_next_leader(
+    here: Workstation, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    holders = ["host-0_1f", "", "", "host-1_2e"]
+
+    def meanwhile(_: float) -> None:
+        if not holders:
+            raise KeyboardInterrupt
+        Site(here.api, "leases").merge(LEASE, {"spec": {"holderIdentity": holders.pop(0)}})
+
+    here.scheduler("team-a")
+    monkeypatch.setattr("kruntimes_core.cli.ui.sleep", meanwhile)
+    assert main(["ui", "--no-browser"]) == 0
+    port = here.address.partition(":")[2]
+    assert [call[-2:] for call in here.calls()] == [["pod/host-0", ":8082"], ["pod/host-1", f"{port}:8082"]]
+    assert capsys.readouterr().err.splitlines() == [
+        "forwarding to the leader team-a/host-0, until Ctrl-C",
+        "no scheduler holds the Lease in team-a: check that a scheduler runs; trying again",
+        "forwarding to the leader team-a/host-1, until Ctrl-C",
+    ]
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_a_signal_leaves_no_port_forward_behind(here: Workstation, number: signal.Signals) -> None:
+    here.scheduler()
+    # kubectl holds this pipe open for as long as it lives.
+    os.mkfifo(alive := here.folder / "alive")
+    here.kubectl(f"exec 3>{alive}; echo 'Forwarding from {here.address} -> 8082'; {STAY}0")
+    with (
+        subprocess.Popen([COMMAND, "ui", "--no-browser"], stderr=subprocess.PIPE) as ui,
+        alive.open() as pipe,
+    ):
+        assert ui.stderr is not None
+        ui.stderr.readline()
+        ui.send_signal(number)
+        assert pipe.read() == ""
+    assert ui.returncode == (0 if number is signal.SIGINT else -number)
 
 
 # Live objects

@@ -84,6 +84,7 @@ def test_help_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
         "plugins",
         "queue",
         "scheduler",
+        "ui",
         "version",
         "why",
     ]

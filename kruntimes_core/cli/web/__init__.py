@@ -1,0 +1,1 @@
+"""All HTML: the live page, and the templates and styles that reports share with it."""

@@ -1,0 +1,235 @@
+"""The four views of the live page: what each reads from the scheduler, and what it gives to its template."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from datetime import datetime
+from functools import partial
+from typing import Any, ClassVar, Generic, TypeVar
+
+from kruntimes_core.cluster.scheduler.scheduler import Scheduler
+from kruntimes_core.engine.answers import AnswerOptions
+from kruntimes_core.engine.clock import SECOND, Now
+from kruntimes_core.engine.decisions import Decision, Outcome, Tier
+from kruntimes_core.engine.pending_runs import PendingGroup
+from kruntimes_core.engine.queue_document import group_document, outage_text
+from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.snapshot import Pods
+
+T = TypeVar("T")
+Values = dict[str, Any]
+ROWS = 50
+"""On one page of a table."""
+_ANSWER_TICKS, _ANSWER_TICKS_A_POD = 5 * SECOND, SECOND // 100
+
+
+class Rows(Generic[T]):
+    """One page of a table. A page past the end is the last one: a table shrinks while it is open."""
+
+    def __init__(self, rows: Sequence[T], page: int) -> None:
+        self.total = len(rows)
+        self.pages = max(1, -(-self.total // ROWS))
+        self.page = min(page, self.pages)
+        self.start = (self.page - 1) * ROWS
+        self.shown = rows[self.start : self.start + ROWS]
+
+
+class View(ABC):
+    """One view with the filters of its address, for one request or one stream of events."""
+
+    name: ClassVar[str]
+    """Also that of its template."""
+    path: ClassVar[str]
+    title: ClassVar[str]
+    fields: ClassVar[Mapping[str, str]] = {"namespace": "Namespace", "runtime": "Runtime", "search": "Search"}
+    """The filters that take a text, with their labels."""
+    choices: ClassVar[Mapping[str, Sequence[str]]] = {}
+    """The other filters, with their values."""
+
+    def __init__(self, host: Scheduler, query: Mapping[str, str]) -> None:
+        """Raises `InputError` for a value that a filter does not have."""
+        self._host = host
+        self.filters = {name: query.get(name, "").strip() for name in (*self.fields, *self.choices)}
+        for name, values in self.choices.items():
+            if (given := self.filters[name]) and given not in values:
+                raise InputError(f"{name}={given!r} is not valid: write one of {', '.join(values)}")
+        page = query.get("page", "")[:9]
+        self.page = max(int(page), 1) if page.isdecimal() else 1
+
+    @abstractmethod
+    async def read(self, now: Now) -> Callable[[], Values]:
+        """Read the scheduler, on its loop. Any thread may call the result for the template's values."""
+
+    def _wants(self, name: str, value: str | None) -> bool:
+        return self.filters[name] in ("", value)
+
+    def _in_scope(self, namespace: str, runtime: str) -> bool:
+        return self._wants("namespace", namespace) and self._wants("runtime", runtime)
+
+    def _found(self, rows: Iterable[T], texts: Callable[[T], Iterable[str | None]]) -> list[T]:
+        """The rows that have the searched text in one of their `texts`, in any case."""
+        search = self.filters["search"].lower()
+        return [row for row in rows if not search or search in "\n".join(filter(None, texts(row))).lower()]
+
+
+class WaitingView(View):
+    """What holds Runs back: the groups of the queue document."""
+
+    name, path, title = "waiting", "/", "Waiting"
+    choices: ClassVar = {"tier": (*Tier, "none"), "sort": ("size", "age")}
+
+    async def read(self, now: Now) -> Callable[[], Values]:
+        """See `View`."""
+        groups = self._host.pending_groups(namespace=self.filters["namespace"] or None) or []
+        return partial(self._values, groups, now.wall)
+
+    def _values(self, groups: list[PendingGroup], now: datetime) -> Values:
+        groups = self._found(
+            (group for group in groups if self._wants("runtime", group.runtime)),
+            lambda group: (group.reason, group.plugin, group.message, group.oldest.name),
+        )
+        counts: Counter[str] = Counter()
+        for group in groups:
+            counts[group.tier or "none"] += group.count
+        wanted = [group for group in groups if self._wants("tier", group.tier or "none")]
+        if order := self.filters["sort"]:
+            wanted.sort(key=lambda group: -group.count if order == "size" else -group.age_seconds(now))
+        rows = Rows(wanted, self.page)
+        return {
+            "counts": counts,
+            "outage": outage_text(groups),
+            "rows": rows,
+            "groups": [group_document(group, now) for group in rows.shown],
+        }
+
+
+class PodsView(View):
+    """The Runtime Pods as the cache has them, assumed Runs included."""
+
+    name, path, title = "pods", "/ui/pods", "Pods"
+    choices: ClassVar = {"state": ("unavailable", "full", "busy", "idle"), "sort": ("load",)}
+
+    async def read(self, now: Now) -> Callable[[], Values]:
+        """See `View`."""
+        return partial(self._values, self._host.engine.cache.runtimes())
+
+    def _values(self, runtimes: Mapping[tuple[str, str], Pods]) -> Values:
+        pods = (pod for key in sorted(runtimes) if self._in_scope(*key) for pod in _by_name(runtimes[key]))
+        found = self._found(pods, lambda pod: (pod.name, pod.node, pod.unavailable))
+        # Lists of plain values: an object for each of 5,000 Pods would set off the garbage collector.
+        loads = _loads(found)
+        states = list(map(_state, found, loads))
+        wanted = [place for place, state in enumerate(states) if self.filters["state"] in ("", state)]
+        urgency = loads if self.filters["sort"] else [state == "unavailable" for state in states]
+        rows = Rows(sorted(wanted, key=urgency.__getitem__, reverse=True), self.page)
+        shown = [(found[place], states[place], _resources(found[place])) for place in rows.shown]
+        return {"counts": Counter(states), "rows": rows, "pods": shown}
+
+
+def _loads(pods: Iterable[RuntimePod]) -> list[float]:
+    """For each Pod, the used share of its fullest resource. Requests are whole, so 8 of 8.5 is full."""
+    loads, capacity, offered = [], None, {}
+    for pod in pods:
+        if pod.capacity is not capacity:  # the Pods of a Runtime mostly share one
+            capacity, offered = pod.capacity, {name: int(amount) for name, amount in pod.capacity.items()}
+        load = 0.0
+        for resource, used in pod.usage.items():
+            if (share := used / (offered.get(resource) or 1)) > load:
+                load = share
+        loads.append(load)
+    return loads
+
+
+def _state(pod: RuntimePod, load: float) -> str:
+    return "unavailable" if pod.unavailable else "full" if load >= 1 else "busy" if load else "idle"
+
+
+def _resources(pod: RuntimePod) -> list[str]:
+    """Those that the Pod offers; first `runs`, which every Pod has."""
+    return sorted(pod.capacity, key=lambda resource: (resource != "runs", resource))
+
+
+def _by_name(pods: Pods) -> list[RuntimePod]:
+    """Shorter names first, so that `py-2` comes before `py-10`."""
+    return [pods[name] for name in sorted(sorted(pods), key=len)]
+
+
+class DecisionsView(View):
+    """The journal of the latest decisions, newest first."""
+
+    name, path, title = "decisions", "/ui/decisions", "Decisions"
+    choices: ClassVar = {"outcome": tuple(Outcome)}
+
+    async def read(self, now: Now) -> Callable[[], Values]:
+        """See `View`."""
+        return partial(self._values, self._host.engine.journal.with_times())
+
+    def _values(self, journal: Sequence[tuple[Decision, datetime | None]]) -> Values:
+        found = self._found(
+            (
+                (made, at)
+                for made, at in reversed(journal)
+                if self._in_scope(made.run.namespace, made.run.runtime)
+            ),
+            lambda row: (
+                row[0].run.name,
+                row[0].reason,
+                row[0].message,
+                row[0].pod.name if row[0].pod else "",
+            ),
+        )
+        wanted = [(made, at) for made, at in found if self._wants("outcome", made.outcome)]
+        counts = Counter([made.outcome for made, _ in found])
+        return {"counts": counts, "rows": Rows(wanted, self.page)}
+
+
+class RunView(View):
+    """The answer document of one Run."""
+
+    name, path, title = "run", "/ui/run", "Run"
+    fields: ClassVar = {"namespace": "Namespace", "run": "Run", "pod": "Details of Pod"}
+
+    def __init__(self, host: Scheduler, query: Mapping[str, str]) -> None:
+        """The filter `run` may be `NAMESPACE/NAME`."""
+        super().__init__(host, query)
+        if "/" in self.filters["run"]:
+            self.filters["namespace"], self.filters["run"] = self.filters["run"].split("/", 1)
+        self._last: tuple[object, int, Values] | None = None
+
+    async def read(self, now: Now) -> Callable[[], Values]:
+        """See `View`. An answer calls plugins, so a stream keeps it for a while unless the Run changes."""
+        if not self._host.deciding:
+            return lambda: {"answer": None, "problem": "Only the scheduler that decides can answer."}
+        name, engine = self.filters["run"], self._host.engine
+        searched = [self.filters["namespace"]] if self.filters["namespace"] else self._namespaces(now)
+        entries = {namespace: entry for namespace in searched if (entry := engine.find(namespace, name))}
+        state = [(entry.observation.version, entry.history) for entry in entries.values()]
+        if self._last is None or self._last[0] != state or now.ticks >= self._last[1]:
+            values = await self._answer(list(entries), name)
+            pods = values["answer"]["pods"] if values["answer"] else 0
+            self._last = state, now.ticks + _ANSWER_TICKS + pods * _ANSWER_TICKS_A_POD, values
+        return self._last[2].copy
+
+    def _namespaces(self, now: Now) -> list[str]:
+        """Those with Runtime Pods, Pending Runs or recent decisions."""
+        engine = self._host.engine
+        found = {namespace for namespace, _ in engine.cache.runtimes()}
+        found.update(group.namespace for group in engine.pending.groups(now))
+        return sorted(found.union(made.run.namespace for made in engine.journal.latest))
+
+    async def _answer(self, namespaces: list[str], name: str) -> Values:
+        values: Values = {"namespaces": namespaces, "answer": None, "problem": ""}
+        if len(namespaces) == 1:
+            self.filters["namespace"] = namespaces[0]
+            try:
+                options = AnswerOptions(pod=self.filters["pod"] or None)
+                values["answer"] = await self._host.answers.answer(namespaces[0], name, options)
+            except InputError as error:
+                values["problem"] = str(error)
+        return values
+
+
+VIEWS: tuple[type[View], ...] = (WaitingView, PodsView, DecisionsView, RunView)

@@ -1,0 +1,82 @@
+"""What a view costs. `KNOWN_RUNS=100000 tox -e browser -- -k cost -s` prints the figures."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import sys
+import time
+
+import pytest
+from virtual.live_page import view
+from virtual.site import Site
+
+from kruntimes_core.engine.events import PodsListed, RunsListed, WorkspacesListed
+from kruntimes_core.engine.plugin_work import Runners
+from kruntimes_core.framework.configuration import Configuration, build_profiles
+from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.model.decode import Decoder
+from kruntimes_core.testing import pod_object, run_object
+from kruntimes_core.testing.objects import Object
+
+RUNS = int(os.environ.get("KNOWN_RUNS", "12000"))
+"""No view looks at each Run, and 100,000 take 20 s to make."""
+PODS, RUNTIMES, RUNNING, WAITING = 5_000, 20, 10_000, RUNS // 10
+ANSWER = "/ui/run?run=team-a/run-0"
+"""Here its plugins are called on the loop; a scheduler calls them on the plugin thread."""
+ADDRESSES = ("/", "/ui/pods", "/ui/pods?sort=load&search=pod", "/ui/decisions", ANSWER)
+
+
+def run_of(number: int) -> Object:
+    name, runtime = f"run-{number}", f"rt-{number % RUNTIMES}"
+    if number < WAITING:
+        return run_object(name, runtime=runtime, requests={"cpu": 1 + number // RUNTIMES % 10})
+    phase = "Running" if number < WAITING + RUNNING else "Succeeded"
+    return run_object(
+        name, runtime=runtime, requests={"cpu": 4, "memory": "1Gi"}, pod=f"pod-{number % PODS}", phase=phase
+    )
+
+
+def large_site() -> Site:
+    site, decoder, runners = Site(build_profiles(Configuration(), PluginRegistry())), Decoder(), Runners()
+    engine, now = site.host.engine, site.clock.now()
+    capacity = {"runs": "4", "cpu": "8500m", "memory": "16Gi"}
+    pods = (
+        pod_object(f"pod-{n}", runtime=f"rt-{n % RUNTIMES}", capacity=capacity, probed_at=now.wall)
+        for n in range(PODS)
+    )
+    engine.handle(PodsListed(observations=tuple(filter(None, map(decoder.pod, pods)))), now)
+    engine.handle(WorkspacesListed(observations=()), now)
+    engine.handle(RunsListed(observations=tuple(decoder.run(run_of(n)) for n in range(RUNS))), now)
+    engine.lead(now)
+    while work := engine.take(now):
+        engine.finish(work, work.execute(runners), now)
+    return site
+
+
+async def milliseconds(site: Site, address: str) -> tuple[float, float]:
+    """Processor time of one view: of all threads, and of the loop alone."""
+    total, loop = time.process_time(), time.thread_time()
+    page = asyncio.create_task(view(site, address))
+    while not page.done():
+        if not site.host.answers.submit_next(site.clock.now()):
+            await asyncio.wait([page], timeout=0.02)
+    assert ("What would help" if address == ANSWER else "1 to 50 of") in page.result()
+    return (time.process_time() - total) * 1000, (time.thread_time() - loop) * 1000
+
+
+def test_a_view_costs_less_than_50_ms_and_little_of_that_on_the_loop(monkeypatch: pytest.MonkeyPatch) -> None:
+    # The test drives the engine itself: 100,000 Runs would take minutes through an API server.
+    monkeypatch.setattr("kruntimes_core.cluster.scheduler.scheduler.Scheduler.deciding", True)
+
+    async def measure() -> None:
+        site = large_site()
+        for address in ADDRESSES:
+            costs = sorted([await milliseconds(site, address) for _ in range(11)])
+            sys.stdout.write(f"\n{address}: median {costs[5][0]:.1f} ms, {costs[5][1]:.1f} ms on the loop")
+            # The best time: other work on the machine only adds to it.
+            if address != ANSWER:
+                assert costs[0][0] < 50
+                assert costs[0][1] < (25 if address == "/" else 5)
+
+    asyncio.run(measure())

@@ -1,0 +1,23 @@
+"""The live page of a site's scheduler, without HTTP."""
+
+from __future__ import annotations
+
+import html
+import re
+from urllib.parse import parse_qsl
+
+from kruntimes_core.cli.web.live_page import LivePage
+from virtual.site import Site
+
+
+async def view(site: Site, address: str) -> str:
+    """The HTML of an address such as `/ui/run?run=a`."""
+    path, _, query = address.partition("?")
+    content = LivePage(site.host, site.clock).pages()[path](dict(parse_qsl(query)))
+    assert not isinstance(content, tuple)
+    return str((await content)[0])
+
+
+def text_of(page: str) -> str:
+    """The words of a page, with one space between them."""
+    return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", page)).split())
