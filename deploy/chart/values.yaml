@@ -126,7 +126,7 @@ prometheusRule:
   # Names of alerts to leave out.
   disabled: []
   # From which age, in seconds, a waiting Run is an alert, by its tier: room or something else can change (now), no Pod is
-  # large enough (never), a plugin fails (error).
+  # large enough (never), a plugin or a write fails (error).
   oldestWaitingSeconds: {now: 3600, never: 900, error: 300}
 dashboard:
   # Whether to create a ConfigMap with the Grafana dashboard, files/dashboard.json.

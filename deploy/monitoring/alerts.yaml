@@ -35,11 +35,12 @@ groups:
       severity: warning
   - alert: KruntimesSchedulerRunsWaitTooLong
     annotations:
-      description: Runs of this kind are not placed before the plugin works again. The runbook shows which plugin fails.
+      description: A plugin fails for these Runs, or the API server refuses their writes. The runbook shows which.
       runbook: docs/runbooks/runs-wait-too-long.md
-      summary: A Run has waited for {{ $value | humanizeDuration }} because a plugin fails.
+      summary: A Run has waited for {{ $value | humanizeDuration }}, and an error holds it back.
     expr: max by (job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="error",job="kruntimes-scheduler-host",namespace="kruntimes-system"})
       > 300
+    for: 2m
     labels:
       severity: critical
   - alert: KruntimesSchedulerRunsNeverFit

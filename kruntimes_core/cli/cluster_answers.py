@@ -7,19 +7,15 @@ from http import HTTPStatus
 from typing import Any
 
 from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError
-from kruntimes_core.cli.commands import with_time_limit
+from kruntimes_core.cli.live_planner import LivePlanner
 from kruntimes_core.cli.question_options import QuestionOptions
 from kruntimes_core.engine.answers import ANSWER_API_VERSION, AnswerDocument, BasisSource, NoSuchRunError
-from kruntimes_core.engine.engine import Settings
 from kruntimes_core.framework.configuration import (
-    build_profiles,
-    configuration_from,
     describe_plugins,
     effective_document,
     plugins_document,
 )
-from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
-from kruntimes_core.lab.offline_plan.planner import Planner
+from kruntimes_core.framework.plugin_registry import PluginFile
 from kruntimes_core.model.messages import InputError
 
 _Setup = tuple[Mapping[str, Any], Mapping[str, Any]]
@@ -42,9 +38,7 @@ class ClusterAnswers:
         self._access = access
         self._question = question
         self._options = question.parsed()
-        self._configuration = configuration_from(config)
-        self._registry = PluginRegistry(files=files)
-        self._calls = with_time_limit(self._registry.current)
+        self._here = LivePlanner(config, files)
 
     def by_scheduler(self, namespace: str, name: str) -> AnswerDocument:
         """The leader's answer; a plan's if the leader cannot be asked, or does not know the Run."""
@@ -82,13 +76,10 @@ class ClusterAnswers:
 
     def _planned(self, namespace: str, name: str) -> AnswerDocument:
         # Plugins may change the working directory and more: the cluster is read before there are any.
-        world, configuration = self._access.read(namespace).world, self._configuration
+        world = self._access.read(namespace).world
         run = world.find(namespace, name)
-        profiles = self._calls.call(lambda: build_profiles(configuration, self._registry))
-        now = world.time.at(Settings.of(configuration).heartbeat_staleness)
-        planner = Planner(world, profiles, configuration, now, namespace, self._registry.current)
-        self._calls.call(lambda: list(planner.decisions()))
-        return self._calls.call(lambda: planner.answer(run, self._options, BasisSource.LIVE))
+        planner = self._here.planned(world, namespace)
+        return self._here.calls.call(lambda: planner.answer(run, self._options, BasisSource.LIVE))
 
     def _theirs(self) -> _Setup | None:
         try:
@@ -97,7 +88,7 @@ class ClusterAnswers:
             return None
 
     def _ours(self) -> _Setup:
-        here = self._configuration, self._registry
+        here = self._here.configuration, self._here.registry
         return plugins_document(describe_plugins(*here)), effective_document(*here)
 
     def _compared(self, answer: AnswerDocument, theirs: _Setup | None) -> AnswerDocument:
@@ -108,7 +99,7 @@ class ClusterAnswers:
                 notes.append("the scheduler may have other plugins or another configuration than this plan")
             return answer
         try:
-            differences = "; ".join(_differences(self._calls.call(self._ours), theirs))
+            differences = "; ".join(_differences(self._here.calls.call(self._ours), theirs))
         except InputError as error:  # a plugin that is broken here must not hide the scheduler's answer
             differences = str(error)
         if differences:

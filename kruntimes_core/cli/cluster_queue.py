@@ -14,8 +14,9 @@ from kruntimes_core.engine.queue_document import QUEUE_API_VERSION, QueueDocumen
 from kruntimes_core.model.messages import InputError
 
 _SECONDS_AFTER_ANSWER = 2.0
-# A plan lists all Runs and Pods, which costs the API server much.
-_SECONDS_AFTER_PLAN = 15.0
+# A plan lists all Runs and Pods, and to name Runs the scheduler looks at each.
+_SECONDS_AFTER_EFFORT = 15.0
+_MANY_RUNS = 10_000
 _FOLLOW_THE_CLOCK = ("ageSeconds", "nextTry", "since")
 
 
@@ -67,8 +68,7 @@ def changes(read: Callable[[], QueueDocument]) -> Iterator[QueueDocument]:
     document, problem = read(), ""
     yield document
     while not has_no_reader(own_output()):
-        answered = document["basis"]["source"] == "host" and not problem
-        sleep(_SECONDS_AFTER_ANSWER if answered else _SECONDS_AFTER_PLAN)
+        sleep(_SECONDS_AFTER_EFFORT if problem or _was_costly(document) else _SECONDS_AFTER_ANSWER)
         try:
             before, document = document, read()
         except InputError as error:
@@ -79,6 +79,11 @@ def changes(read: Callable[[], QueueDocument]) -> Iterator[QueueDocument]:
         if problem or _timeless(document) != _timeless(before):
             problem = ""
             yield document
+
+
+def _was_costly(document: QueueDocument) -> bool:
+    looked_at = sum(group["count"] for group in document["groups"] if group["runs"])
+    return bool(document["basis"]["source"] != "host" or looked_at > _MANY_RUNS)
 
 
 def _timeless(document: QueueDocument) -> object:

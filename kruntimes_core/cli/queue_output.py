@@ -47,7 +47,11 @@ def queue_lines(
         yield from _fitted(part, screen)
     if groups:
         yield from table(
-            _HEADINGS, [_row(group, namespace, now) for group in groups], screen, colours=_COLOURS
+            _HEADINGS,
+            [_row(group, namespace, now) for group in groups],
+            screen,
+            colours=_COLOURS,
+            keep=_HEADINGS[:-2],
         )
     for group in groups if wide else ():
         yield ""

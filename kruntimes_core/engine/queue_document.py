@@ -10,6 +10,7 @@ from typing import Any
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.pending_runs import PendingGroup, PendingState
 from kruntimes_core.model.messages import counted
+from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.selectors import LabelSelector
 from kruntimes_core.model.times import format_time
@@ -78,7 +79,9 @@ def _counts_text(groups: Sequence[PendingGroup]) -> str:
 def needs_text(run: Run) -> str:
     """What a Run requires, as in `cpu=2, with app=db, workspace w`. `runs=1` is named only by itself."""
     needs = [
-        f"{name}={amount}" for name, amount in sorted(run.request.items()) if (name, amount) != ("runs", 1)
+        f"{name}={format_amount(amount)}"
+        for name, amount in sorted(run.request.items())
+        if (name, amount) != ("runs", 1)
     ]
     needs += [f"with {selector_text(term.selector)}" for term in run.affinity.required]
     needs += [f"not with {selector_text(term.selector)}" for term in run.affinity.required_anti]

@@ -180,6 +180,9 @@ HEALS: dict[str, Series] = {
         sample("deciding"): "1x119 1x1 0x120",
         sample("deciding", "b"): "0x119 1x121",
     },
+    "one write for an old Run is refused": {
+        sample("oldest_waiting_seconds", tier="error"): "0x200 3000 0x39"
+    },
     "a minute without a leader": {sample("deciding"): "1x230 0x2 1x9"},
     "a dry run decides beside": {
         _name(f"kruntimes_scheduler_{metric}", {"job": "next", "namespace": "x", "instance": "c"}): "1x240"
@@ -293,7 +296,7 @@ def test_an_alert_says_what_is_wrong_in_words(promtool: Any) -> None:
     rule = next(
         one for one in rules() if one["labels"] == {"severity": "critical"} and "error" in one["expr"]
     )
-    said = {**rule["annotations"], "summary": "A Run has waited for 6m 40s because a plugin fails."}
+    said = {**rule["annotations"], "summary": "A Run has waited for 6m 40s, and an error holds it back."}
     expected = {"exp_labels": {**TARGET, **labels}, "exp_annotations": said}
     words = {"alertname": rule["alert"], "eval_time": f"{MINUTES}m", "exp_alerts": [expected]}
     promtool({**case("words", broken, {"alertname": rule["alert"], **labels}), "alert_rule_test": [words]})

@@ -113,9 +113,9 @@ def test_a_look_at_many_runs_costs_as_many_calls_as_one_at_few(host: Host) -> No
 
 def test_needs_are_request_required_affinity_and_workspace(host: Host) -> None:
     affinity = affinity_object(required=[term_object({"app": "db"})], required_anti=[term_object({"a": "b"})])
-    host.run("r", requests={"gpu": 2, "memory": "4"}, affinity=affinity, workspace="ws")
+    host.run("r", requests={"gpu": 2, "memory": "4Gi"}, affinity=affinity, workspace="ws")
     host.settle()
-    assert needs_text(groups(host)[0].oldest) == "gpu=2, memory=4, with app=db, not with a=b, workspace ws"
+    assert needs_text(groups(host)[0].oldest) == "gpu=2, memory=4Gi, with app=db, not with a=b, workspace ws"
 
 
 def test_a_large_selector_is_not_written_out(host: Host) -> None:

@@ -34,10 +34,11 @@
     description: Runtime Pods could take the Run when they have room, or when what it asks for changes. The runbook shows what the Runs wait for.
 - alert: KruntimesSchedulerRunsWaitTooLong
   expr: max by (job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="error", {{- $s -}} }) > {{ int $oldest.error }}
+  for: 2m
   labels: {severity: critical}
   annotations:
-    summary: A Run has waited for {{ "{{ $value | humanizeDuration }}" }} because a plugin fails.
-    description: Runs of this kind are not placed before the plugin works again. The runbook shows which plugin fails.
+    summary: A Run has waited for {{ "{{ $value | humanizeDuration }}" }}, and an error holds it back.
+    description: A plugin fails for these Runs, or the API server refuses their writes. The runbook shows which.
 - alert: KruntimesSchedulerRunsNeverFit
   expr: max by (job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="never", {{- $s -}} }) > {{ int $oldest.never }}
   for: 5m

@@ -28,10 +28,11 @@ def table(
     indent: str = "",
     *,
     colours: Colours = _NO_COLOURS,
+    keep: Sequence[str] = (),
 ) -> Iterator[str]:
     """The lines of a table. rows: of values; None or an empty text where a value does not apply.
 
-    colours: by heading, and by the values that have one.
+    colours: by heading, and by the values that have one. keep: the headings of columns that move last.
 
     Nothing is cut or left out. On a narrow screen the last column wraps between words. If that is not enough,
     the widest columns move below their rows, as `heading: value`.
@@ -42,7 +43,7 @@ def table(
         for index, texts in enumerate(zip(headings, *cells, strict=True))
     ]
     room = sys.maxsize if screen.columns is None else screen.columns - len(indent)
-    beside = _fitting(columns, [headings, *cells], room)
+    beside = _fitting(columns, [headings, *cells], room, keep)
     below = [column for column in columns if column not in beside]
     yield from (indent + line for line in _side_by_side(headings, beside, room, screen))
     for row in cells:
@@ -62,11 +63,13 @@ def _cell(value: object) -> str:
     return NONE if value is None or value == "" else printable(str(value))
 
 
-def _fitting(columns: Sequence[_Column], rows: Sequence[Sequence[str]], room: int) -> list[_Column]:
+def _fitting(
+    columns: Sequence[_Column], rows: Sequence[Sequence[str]], room: int, keep: Sequence[str]
+) -> list[_Column]:
     """The columns that stay side by side. The first one names the row, and always stays."""
     kept = list(columns)
     while len(kept) > 1 and not _fits(kept[-1], rows, room - _start_of_last(kept)):
-        kept.remove(max(kept[1:], key=lambda column: column.width))
+        kept.remove(max(kept[1:], key=lambda column: (column.heading not in keep, column.width)))
     return kept
 
 

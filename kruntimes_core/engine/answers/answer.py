@@ -201,7 +201,7 @@ class Answer:
             **decision_document(made, lambda uid: self._uid(uid) or None, tier is Tier.NEVER),
             "phase": question.seen.phase.name.title(),
             "tier": tier.value if tier else None,
-            "plugin": made.plugin or (HOST if tier else None),
+            "plugin": made.plugin or (HOST if tier or made.until else None),
             "error": made.error.with_place if made.error else None,
             "since": format_time(question.since) if question.since else None,
             "ahead": None if self._changes else question.ahead,

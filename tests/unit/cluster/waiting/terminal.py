@@ -7,6 +7,7 @@ import json
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass
+from functools import cache
 from typing import Any, TypeVar
 from urllib.request import urlopen
 
@@ -23,6 +24,7 @@ from kruntimes_core.framework.configuration import Configuration
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 
 T = TypeVar("T")
+_registry = cache(PluginRegistry)
 
 
 @dataclass
@@ -64,7 +66,7 @@ class Terminal:
         endpoints = endpoints_of(
             host,
             clock,
-            lambda: (Configuration(), PluginRegistry(), host.engine.profiles),
+            lambda: (Configuration(), _registry(), host.engine.profiles),
             Log(self.site.lines, clock),
         )
         await endpoints.open(None, None, ListenAddress("127.0.0.1", 0, ""))

@@ -55,8 +55,9 @@ async def test_the_forms_of_a_namespace(site: Site, capsys: Capture) -> None:
     assert yaml.safe_load((await terminal.kruntimes("queue -A -o yaml"))[1]) == document
     assert list(document) == first_column(reference.section("The document"))
     assert list(document["groups"][0]) == first_column(reference.section("A group"))
-    narrow = list(queue_lines(document, Screen(80), None, wide=True))
-    assert max(map(len, narrow)) <= 80
+    narrow = list(queue_lines(document, Screen(70), None, wide=True))
+    assert max(map(len, narrow)) <= 70
+    assert "REASON" in narrow[1]
 
 
 async def status_of(terminal: Terminal, path: str) -> int:

@@ -33,6 +33,13 @@ FIVE_CAUSES = [
     ("host", "NoRuntimePods", "now", 200),
     ("RunAffinity", "AffinityNotSatisfied", "now", 60),
 ]
+CAUSE_AND_REMEDY = [
+    ("no fresh heartbeat", "the runtimed of node-0 sends heartbeats again"),
+    ("larger than any of them", "instead of 16"),
+    (BASE_TEXT, "the Runs on py-0 end"),
+    ('"pyhton": there are none', "a Pod of its Runtime starts"),
+    ("required run affinity", "drops the required runAffinity term app=db"),
+]
 OUTAGE = [("RuntimePodAvailability", "HeartbeatStale", "now", 760), FIVE_CAUSES[1], FIVE_CAUSES[3]]
 
 
@@ -126,6 +133,13 @@ async def test_one_queue_and_one_why_lead_to_cause_and_remedy(
         [str(n), tier, reason] for _, reason, tier, n in FIVE_CAUSES
     ]
     assert f"$ kruntimes queue -A\n{shown}{hint}" in page("docs/reference/cli/queue.md").text
+
+    asked = [hint.partition("kruntimes ")[2], *(f"why team-a/{row.split()[7]}" for row in rows[1:])]
+    for line, (cause, remedy) in zip(asked, CAUSE_AND_REMEDY, strict=True):
+        code, answer, _ = await terminal.kruntimes(line)
+        assert code == 1
+        assert cause in answer.splitlines()[0]
+        assert remedy in answer
 
 
 @scheduler_scene()
