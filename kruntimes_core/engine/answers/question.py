@@ -108,7 +108,13 @@ class Questions:
         made, run, invalid = entry.decision, entry.run, entry.observation.invalid
         group = self._pending.of(entry, now) if entry.stage is not Stage.UNSCHEDULABLE else None
         if group is not None and group.reason == WRITE_FAILED.reason:
-            return Decision(run=run, outcome=Outcome.BACKOFF, reason=group.reason, message=group.message)
+            return Decision(
+                run=run,
+                outcome=Outcome.BACKOFF,
+                reason=group.reason,
+                message=group.message,
+                until=group.next_try,
+            )
         if made is not None and _stands(made, entry):
             return made
         if invalid is not None:

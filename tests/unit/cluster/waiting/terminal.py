@@ -12,7 +12,6 @@ from typing import Any, TypeVar
 from urllib.request import urlopen
 
 import pytest
-from prometheus_client.parser import text_string_to_metric_families
 from virtual.site import Site
 
 from kruntimes_core.cli.debug_pages import endpoints_of
@@ -57,7 +56,7 @@ class Terminal:
 
     def metric(self, name: str) -> dict[str, float]:
         """The series that are not 0, by the values of their labels, as in `host NoRuntimePods now`."""
-        families = text_string_to_metric_families(self.site.host.metrics.exposition().decode())
+        families = self.site.host.metrics.collect()
         samples = (one for family in families for one in family.samples if one.name == PREFIX + name)
         return {" ".join(one.labels.values()): one.value for one in samples if one.value}
 
