@@ -75,6 +75,13 @@ BAD = {
             return NO if state and pod.capacity["gpu"] < 2 else None  # here
         """,
     ),
+    "a mistake behind the prefix of a label": (
+        "failed (objects): prefilter raises ValueError",
+        """
+        hook prefilter(self, labels):
+            return tuple(int(text) for key, text in labels.items() if key.startswith("acme.io/"))  # here
+        """,
+    ),
     "a Runtime without Pods": (
         "failed (objects): prefilter raises ValueError",
         "hook prefilter(self, snapshot): return min(snapshot.pods)  # here",
@@ -119,6 +126,10 @@ BAD = {
     "a score that leaves its range on a busy Pod": (
         "failed (answers): score returned -50",
         'hook score(self, pod): return 100 - pod.usage.get("runs", 0)  # here',
+    ),
+    "office hours without retry_at": (
+        "warning (answers): filter rejects a Pod until a later time",
+        "hook filter(self, snapshot): return NO if snapshot.now.hour < 8 else None  # here",
     ),
     "a fraction as a score": (
         "failed (answers): score returned 0.0",
@@ -216,6 +227,10 @@ BAD = {
         "failed (purity): filter sleeps",
         "hook filter(self): time.sleep(0.01)  # here",
     ),
+    "a forgotten breakpoint": (
+        "failed (purity): filter stops in a debugger",
+        "hook filter(self): breakpoint()  # here",
+    ),
     "a record in a global": (
         "failed (globals): a hook changes SEEN",
         "hook filter(self, pod): SEEN[pod.name] = pod.available  # here",
@@ -223,9 +238,10 @@ BAD = {
     "a global as a variable": (
         "failed (globals): a hook changes LAST",
         """
-        hook prefilter(self, run):
+        hook queue_key(self, run):
             global LAST
             LAST = run.name  # here
+            return 0
         """,
     ),
     "state in a class attribute": (
@@ -243,6 +259,10 @@ BAD = {
         hook prefilter(self): return []
         hook filter(self, pod, state): state.append(pod.name)  # here
         """,
+    ),
+    "a label set on the Pod": (
+        "failed (mutation): filter raises TypeError",
+        'hook filter(self, pod): pod.labels["seen"] = "yes"  # here',
     ),
     "a frozen Pod changed by force": (
         "failed (mutation): a hook changes a Run or a Pod",
@@ -446,6 +466,7 @@ def source(body: str) -> str:
 
 @pytest.fixture
 def checked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Checked:
+    monkeypatch.setattr(sys, "breakpointhook", lambda: None)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys, "path", list(sys.path))
     # The speed of the machine decides no test: those about a limit set it themselves.

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 import sys
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from fractions import Fraction
@@ -55,8 +55,11 @@ class Vocabulary:
     words: tuple[str, ...] = ()
 
     @classmethod
-    def of(cls, keys: Iterable[tuple[type, str]], texts: Iterable[str]) -> Vocabulary:
+    def of(cls, keys: Collection[tuple[type, str]], texts: Sequence[str]) -> Vocabulary:
         """keys: each with the type of the mapping in which it was looked up."""
+        # A hook that searches all keys for a prefix, such as `acme.io/`, looks none of them up.
+        searched = [f"{text}x" for text in texts if "/" in text and text[-1] in "/.-"]
+        keys = [*keys, *((kind, key) for key in searched for kind in (LabelSet, FrozenMap))]
         legal = [(kind, key) for kind, key in keys if _KEY.fullmatch(key) and key not in ("runtime", "runs")]
 
         def looked_up_in(*kinds: type) -> tuple[str, ...]:

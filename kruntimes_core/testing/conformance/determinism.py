@@ -16,6 +16,7 @@ from typing import Any
 from kruntimes_core.cluster.plugin_thread import AttendedCalls
 from kruntimes_core.framework.profile import CurrentCall
 from kruntimes_core.framework.runtime.state_equality import share_key
+from kruntimes_core.testing.conformance.hook_rules import check_queue_keys
 from kruntimes_core.testing.conformance.own_code import OwnCode
 from kruntimes_core.testing.conformance.report import Check
 from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial, brief
@@ -62,6 +63,7 @@ def check_threads(new_trial: Callable[[CurrentCall], Trial], expected: Sequence[
 
 def _play_beside_another(trial: Trial, expected: Sequence[CaseAnswers]) -> None:
     with _switching_threads(trial.own):
+        check_queue_keys(trial, [answers.case for answers in expected])
         again = trial.play(answers.case for answers in expected)
     if not trial.plugin.stateful and trial.report.passes(Check.THREADS):
         _compare(trial, Check.THREADS, expected, again)

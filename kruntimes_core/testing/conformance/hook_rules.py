@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
+from datetime import timedelta
 from itertools import pairwise
 from typing import Any
 
@@ -15,6 +16,7 @@ from kruntimes_core.testing.conformance.cases import Case
 from kruntimes_core.testing.conformance.report import Check
 from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial, brief
 
+_LATER = timedelta(days=3, hours=12)
 _RESERVATIONS = 16
 """How many are held at once at the most. A leak adds up over the cases, and so reaches a higher limit."""
 
@@ -40,6 +42,19 @@ def check_capacity(trial: Trial, answers: CaseAnswers) -> None:
             problem = "it provides capacity, but filter accepts a Pod without room"
             advice = "reject unless pod.fits(request), or remove `provides`"
             trial.report.fail(Check.ANSWERS, trial.place("filter"), problem, advice, case.example(pod))
+
+
+def check_retry_at(trial: Trial, answers: CaseAnswers) -> None:
+    """A rejection that time alone ends says when."""
+    case, plugin = answers.case, trial.plugin
+    if plugin.stateful or not any("snapshot" in hook.names for hook in plugin.hooks.values()):
+        return
+    lasting = [pod for pod in case.pods if getattr(answers.verdicts.get(pod.name), "retry_at", True) is None]
+    later = replace(case, snapshot=replace(case.snapshot, now=case.snapshot.now + _LATER))
+    if lasting and None in trial.decide(later, trial.call("prefilter", later), lasting).verdicts.values():
+        problem = "filter rejects a Pod until a later time, and does not say when"
+        advice = "return Reject(reason, retry_at=...), so that the host wakes the Run at that time"
+        trial.report.warn(Check.ANSWERS, trial.place("filter"), problem, advice, case.example())
 
 
 # Scores

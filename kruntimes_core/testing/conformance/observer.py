@@ -41,6 +41,7 @@ class Effect(Enum):
     NETWORK = ("uses the network", _BEFOREHAND)
     PROCESS = ("starts a program", _BEFOREHAND)
     THREAD = ("starts a thread", "compute the answer in the hook itself")
+    DEBUGGER = ("stops in a debugger", "remove that line when you are done")
     SLEEP = ("sleeps", "all Runs of the profile wait meanwhile: return Reject(reason, retry_at=...)")
 
 
@@ -73,6 +74,7 @@ _NOW_BY_DEFAULT = {
     "time.strftime": 1,
 }
 _AUDITED = {
+    "builtins.breakpoint": Effect.DEBUGGER,
     **dict.fromkeys(
         ("open", "os.listdir", "os.scandir", "os.remove", "os.mkdir", "sqlite3.connect"), Effect.FILE
     ),

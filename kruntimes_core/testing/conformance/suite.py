@@ -152,6 +152,7 @@ class _Suite:
         played = trial.play(cases)
         for answers, original in zip(played, originals, strict=True):
             hook_rules.check_capacity(trial, answers)
+            hook_rules.check_retry_at(trial, answers)
             hook_rules.check_scores(trial, answers)
             if "reserve" in self._plugin.hooks and answers.feasible:
                 hook_rules.Reservations(trial, answers).check()
@@ -181,6 +182,7 @@ class _Suite:
             return
         after = self._own.shared()
         self._unwatched.play([played[0].case])
+        hook_rules.check_queue_keys(self._unwatched, [played[0].case])
         for path, now in self._own.shared().items():
             set_once = before.get(path) is None and after.get(path) == now
             if not set_once and not before.get(path) == after.get(path) == now:

@@ -7,6 +7,7 @@ import time
 import traceback
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 from kruntimes_core.engine.scheduling_queue.queue_sort import check_key
@@ -23,11 +24,17 @@ from kruntimes_core.testing.conformance.report import Check, ConformanceReport
 NO_ANSWER: Any = object()
 """In the place of an answer: the call failed, and the report says so; or the Run is invalid."""
 _PATIENCE_SECONDS = 20.0
-"""How long all calls of one instance may take together. The supplied plugins need a hundredth of that."""
+"""How long all calls of one instance may take together."""
 
 _LONGEST_VALUE = 100
-_BLOCKING = frozenset({Effect.NETWORK, Effect.PROCESS, Effect.SLEEP})
-_SECOND_CALL_IS_HARMLESS = ("prefilter", "filter", "score", "normalize")
+_BLOCKING = frozenset({Effect.NETWORK, Effect.PROCESS, Effect.SLEEP, Effect.DEBUGGER})
+_RESERVING = ("reserve", "unreserve")
+_OF_RESERVING = frozenset({Effect.FILE, Effect.NETWORK, Effect.RANDOM})
+"""`reserve` exists to take what is outside of the process."""
+_IMMUTABLE = re.compile(
+    r"^FrozenInstanceError|support item (assignment|deletion)|'tuple' .* '(sort|reverse)'"
+)
+_COPY = "the host shares the arguments of a hook with other calls: change a copy"
 
 
 class TrialAbortedError(Exception):
@@ -93,19 +100,12 @@ class Trial:
         given = case.arguments | {"pod": pod} | more
         arguments = [given[name] for name in self.plugin.hooks[hook].names]
         example = f"the scores {brief(list(more['scores']))}" if "scores" in more else case.example(pod)
-        before = self.own.contents(more.get("state")) if self.observer else None
-        answer = self._attempt(hook, arguments, more, example)
-        if self.observer is not None:
-            self._report_effects(
-                hook,
-                self._effects(self.observer, hook, lambda: self._attempt(hook, arguments, more, example)),
-                example,
-            )
-            if self.own.contents(more.get("state")) != before:
-                advice = "other Pods and Runs get the same object: change a copy"
-                self.report.fail(
-                    Check.MUTATION, self.place(hook), f"{hook} changes the state", advice, example
-                )
+        attempt = partial(self._attempt, hook, arguments, more, example)
+        answer = (
+            self._watch(self.observer, hook, attempt, more.get("state"), example)
+            if self.observer
+            else attempt()
+        )
         if self._seconds > _PATIENCE_SECONDS:
             problem = f"{counted(self._calls, 'call')} of its hooks took {self._seconds:.0f} s"
             self.report.fail(
@@ -161,29 +161,33 @@ class Trial:
         frames = traceback.walk_tb(error.__traceback__)
         own = [(frame.f_code.co_filename, line) for frame, line in frames if self.own.has(frame.f_code)]
         place = self.own.place(*own[-1]) if own else self.place(hook)
-        advice = "a hook needs an answer for this too: when it raises, the Run stays Pending"
-        if self.blamed is Check.THREADS:
+        check, described = self.blamed, plugin_calls.describe(error)
+        advice = "answer for this case too, or the Run stays Pending"
+        if _IMMUTABLE.search(described):
+            check, advice = Check.MUTATION, _COPY
+        elif check is Check.THREADS:
             advice = "each profile has its own thread: create what the hooks use in the constructor"
         elif isinstance(error, InvalidRun):
             advice = "only prefilter may raise InvalidRun"
-        self.report.fail(self.blamed, place, f"{hook} raises {plugin_calls.describe(error)}", advice, example)
+        self.report.fail(check, place, f"{hook} raises {described}", advice, example)
 
-    def _effects(self, observer: CallObserver, hook: str, again: Callable[[], object]) -> list[SideEffect]:
-        """The effects of the last call, without files that it read once and remembers, as time zones are."""
-        only_files = {one.effect for one in observer.effects} == {Effect.FILE}
-        if only_files and hook in _SECOND_CALL_IS_HARMLESS:
-            again()
-        return sorted(observer.effects, key=lambda one: one.effect not in _BLOCKING)
+    def _watch(
+        self, observer: CallObserver, hook: str, attempt: Callable[[], Any], state: Any, example: str
+    ) -> Any:
+        before = self.own.contents(state)
+        answer = attempt()
+        if hook not in _RESERVING and {one.effect for one in observer.effects} == {Effect.FILE}:
+            attempt()  # a file that is read once and remembered, as a time zone is, does no harm
+        if self.own.contents(state) != before:
+            self.report.fail(Check.MUTATION, self.place(hook), f"{hook} changes the state", _COPY, example)
+        self._report_effects(hook, observer.effects, example)
+        return answer
 
     def _report_effects(self, hook: str, effects: Sequence[SideEffect], example: str) -> None:
-        # The host never reuses these answers, and `reserve` exists to take what is outside of the process.
-        fresh = hook in ("reserve", "unreserve") or (self.plugin.stateful and hook != "queue_key")
-        for one in effects:
-            if hook in ("reserve", "unreserve") and one.effect in (
-                Effect.FILE,
-                Effect.NETWORK,
-                Effect.RANDOM,
-            ):
+        # The host never reuses these answers.
+        fresh = hook in _RESERVING or (self.plugin.stateful and hook != "queue_key")
+        for one in sorted(effects, key=lambda one: one.effect not in _BLOCKING):
+            if hook in _RESERVING and one.effect in _OF_RESERVING:
                 continue
             does, advice = one.effect.value
             add = self.report.warn if fresh or one.effect is Effect.HASH else self.report.fail
