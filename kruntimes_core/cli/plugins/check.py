@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from kruntimes_core.cli.commands import Exit, with_time_limit
-from kruntimes_core.cli.options import CONFIG, TABLE_OR_DOCUMENT, output_option
+from kruntimes_core.cli.options import CONFIG, TABLE_OR_DOCUMENT, examples, output_option
 from kruntimes_core.cli.output.screen import Screen, print_lines, print_note, standard_output
 from kruntimes_core.cli.output.table import table
 from kruntimes_core.cli.output.text import printable, wrapped
@@ -30,8 +30,11 @@ _CONTINUATION = " " * len("  help: ")
 @click.command(
     cls=PluginCommand,
     short_help="Check that a plugin keeps the contract of the hooks.",
-    epilog="\b\nExamples:\n  kruntimes plugins check my_rule.py\n  kruntimes plugins check . --strict\n"
-    "  kruntimes plugins check ZoneSpread --config scheduler.yaml",
+    epilog=examples(
+        "kruntimes plugins check my_rule.py",
+        "kruntimes plugins check . --strict",
+        "kruntimes plugins check ZoneSpread --config scheduler.yaml",
+    ),
 )
 @click.argument("wanted", metavar="[NAME | PATH]", required=False, type=click.Path(readable=False))
 @CONFIG

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from kruntimes_core.cli.commands import Exit, LazyGroup, with_time_limit
-from kruntimes_core.cli.options import CONFIG, FORMS, output_option
+from kruntimes_core.cli.options import CONFIG, FORMS, examples, output_option
 from kruntimes_core.cli.output.screen import (
     Screen,
     print_lines,
@@ -33,13 +33,18 @@ _STATES = {"active": "green", "broken": "red", "duplicate": "red", "shadowed": "
 
 @click.group(
     cls=LazyGroup,
+    epilog=examples("kruntimes plugins list", "kruntimes plugins new SameZone", "kruntimes plugins check"),
     lazy={name: f"kruntimes_core.cli.plugins.{name}:{name}" for name in ("check", "info", "new")},
 )
 def plugins() -> None:
     """List, describe, check and create plugins."""
 
 
-@plugins.command("list", cls=PluginCommand)
+@plugins.command(
+    "list",
+    cls=PluginCommand,
+    epilog=examples("kruntimes plugins list", "kruntimes plugins list --config scheduler.yaml -o json"),
+)
 @CONFIG
 @output_option(FORMS, "How to show them. wide: with the profile, also if there is only one.")
 def list_plugins(config: str | None, form: str) -> Exit:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from kruntimes_core.cli.commands import Exit, with_time_limit
-from kruntimes_core.cli.options import output_option
+from kruntimes_core.cli.options import examples, output_option
 from kruntimes_core.cli.output.screen import Screen, print_lines, standard_output
 from kruntimes_core.cli.output.table import table
 from kruntimes_core.cli.output.text import printable, wrapped
@@ -32,7 +32,7 @@ _NEVER_REUSED = {
 @click.command(
     cls=PluginCommand,
     short_help="Show the hooks, reasons and arguments of a plugin.",
-    epilog="\b\nExamples:\n  kruntimes plugins info RunAffinity\n  kruntimes plugins info my_rule.py -o json",
+    epilog=examples("kruntimes plugins info RunAffinity", "kruntimes plugins info my_rule.py -o json"),
 )
 @click.argument("wanted", metavar="NAME | PATH", type=click.Path(readable=False))
 @output_option(("table", "json", "yaml"), "How to show it.")

@@ -14,6 +14,7 @@ import click
 
 import kruntimes_core
 from kruntimes_core.cli.commands import Exit
+from kruntimes_core.cli.options import examples
 from kruntimes_core.cli.output.screen import write_output
 from kruntimes_core.model.messages import InputError
 
@@ -37,7 +38,7 @@ Next:
 
 @click.command(
     short_help="Create the package of a new plugin, with tests.",
-    epilog="\b\nExamples:\n  kruntimes plugins new SameZone\n  kruntimes plugins new gpu-last --hook score",
+    epilog=examples("kruntimes plugins new SameZone", "kruntimes plugins new gpu-last --hook score"),
 )
 @click.argument("name")
 @click.option(
