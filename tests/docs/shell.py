@@ -151,8 +151,9 @@ def _copy(name: str, to: Path) -> None:
 
 def _library(folder: Path, wanted: Callable[[str], bool]) -> Path:
     """The packages of the environment that runs the tests, without some."""
-    library = folder / ".library"
-    library.mkdir()
+    # Under another name hypothesis takes the packages for the reader's code, and parses all of them.
+    library = folder / ".library" / "site-packages"
+    library.mkdir(parents=True)
     for package in Path(sysconfig.get_paths()["purelib"]).iterdir():
         if wanted(package.name):
             (library / package.name).symlink_to(package)
