@@ -97,7 +97,7 @@ def test_a_refusal_names_the_field_and_what_is_wrong(kubectl: Kubectl) -> None:
     said = kubectl("apply", "-f", "-", text=bad, fails=True)
     assert "spec.mode: Invalid value: exactly one of task and function must be set" in said
     unknown = kubectl(
-        "apply", "-f", "-", text=RUN.replace("mode: {", "retryPolicy: {zone: a}\n  mode: {"), fails=True
+        "apply", "-f", "-", text=RUN.replace("mode: {", "retryPolicy: {zone: a}, mode: {"), fails=True
     )
     assert 'the body is not a valid Run: unknown field "spec.retryPolicy.zone"' in unknown
     applied = kubectl("apply", "--server-side", "-f", "-", text=RUN, fails=True)
