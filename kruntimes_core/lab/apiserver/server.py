@@ -162,11 +162,15 @@ class ApiServer:
         self._tell(AcceptedWrite(resource.plural, resource.group, "", obj, None))
         return gone
 
-    def identity(self, metadata: Object) -> tuple[str, str]:
+    def identity(self, resource: Resource, namespace: str, metadata: Object) -> tuple[str, str]:
         """(uid, name) for a new object; the name is generated if only `generateName` is given."""
         name = metadata.get("name") or ""
         if not name and metadata.get("generateName"):
-            name = generated(metadata["generateName"], self._source)
+            # Among 4,500 generated names two are equal as likely as not. A kube-apiserver tries 8 times, too.
+            for _ in range(8):
+                name = generated(metadata["generateName"], self._source)
+                if self.table(resource).get((namespace if resource.namespaced else "", name)) is None:
+                    break
         return self._uid(), name
 
     def check_namespace(self, resource: Resource, namespace: str, name: str) -> None:
@@ -204,7 +208,7 @@ class ApiServer:
     def _create(self, resource: Resource, namespace: str, decoded: Decoded, options: WriteOptions) -> Answer:
         strategy = resource.strategy
         sent = metadata_of(decoded.object)
-        uid, name = self.identity(dict(sent))
+        uid, name = self.identity(resource, namespace, dict(sent))
         now = format_time(self.now())
         metadata = metadata_of_new(sent, namespace if resource.namespaced else "", uid, now, name)
         obj = strategy.to_storage({**decoded.object, "metadata": metadata})

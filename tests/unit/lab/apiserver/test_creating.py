@@ -185,3 +185,13 @@ def test_metadata_of_a_wrong_type_cannot_be_read(runs: Site, metadata: dict[str,
 def test_nothing_is_judged_where_validation_is_off(runs: Site) -> None:
     runs.api.validating = False
     assert runs.create(run_body(spec={"mode": None}))["spec"] == {"runtime": "py"}
+
+
+def test_a_generated_name_that_is_taken_is_generated_again(
+    runs: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    drawn = iter(["r-b", "r-b", "r-c"])
+    monkeypatch.setattr("kruntimes_core.lab.apiserver.server.generated", lambda *_: next(drawn))
+    body = {**run_body(), "metadata": {"generateName": "r-"}}
+    made = [runs.api.create(runs.resource, "team-a", body).object for _ in range(2)]
+    assert [one["metadata"]["name"] for one in made] == ["r-b", "r-c"]
