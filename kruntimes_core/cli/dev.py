@@ -91,7 +91,7 @@ def _no_repetition(ctx: click.Context, param: click.Parameter, names: tuple[str,
     callback=_no_repetition,
     help="Create this Runtime. May be given many times. Default: py; with --demo py, node and sql.",
 )
-@number_option("--pods", kind=Count(0, 1_000), default=3, about="Pods of each Runtime.")
+@number_option("--pods", kind=Count(1, 1_000), default=3, about="Pods of each Runtime.")
 @click.option(
     "--capacity",
     type=CapacityType(),
