@@ -6,6 +6,7 @@ import pytest
 
 from kruntimes_core.engine import events
 from kruntimes_core.engine.counters import WakeupSource
+from kruntimes_core.engine.events import WorkspacesListed
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import WORKSPACES, Host
 
@@ -89,3 +90,16 @@ def test_the_bound_pod_of_a_workspace_is_the_one_that_bears_the_name_now(host: H
     host.pod("py-0", runs=1, uid="P0b")
     host.settle()
     assert host.status("r")["assignedPodUID"] == "P0b"
+
+
+def test_a_right_that_is_granted_during_a_cycle_is_not_lost(host: Host) -> None:
+    host.pod("py-0")
+    host.settle()
+    host.tell(WorkspacesListed(observations=(), forbidden=True))
+    host.run("r", workspace="ws")
+    host.observe()
+    work = host.take()
+    host.tell(WorkspacesListed(observations=()))
+    host.finish(work)
+    host.settle()
+    assert host.texts("r") == ["waiting for its persistent workspace to be created"]
