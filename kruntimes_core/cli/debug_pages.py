@@ -98,6 +98,8 @@ def answer_page(host: Scheduler) -> Page:
             raise PageError(
                 404, f"the scheduler knows no Run {quoted(name)} in the namespace {quoted(namespace)}"
             )
+        if host.comparer is not None:
+            answer["basis"]["notes"].append("this scheduler is a dry run: another one binds the Runs")
         return await asyncio.to_thread(json_page, answer)
 
     return page

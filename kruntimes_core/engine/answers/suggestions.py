@@ -101,14 +101,16 @@ class HelpSearch:
         self._survey = survey
         self._run, self._pods = situation.run, situation.snapshot.pods
         self._new_pod = new_pod_name(self._run.runtime, self._pods)
-        self._nearest = self._nearest_pods()
-        nearest = set(self._nearest)
-        self._allocations = [one for one in allocations if one.pod_name in nearest]
+        self._nearest: list[str] = []
+        self._allocations = allocations
         self._trials = 0
         self.complete = len(self._pods) <= MOST_PODS
 
     def suggestions(self) -> Pausing[list[Suggestion]]:
         """What helps, best first; one suggestion without changes if the plugins place the Run as it is."""
+        self._nearest = yield from self._nearest_pods()
+        nearest = set(self._nearest)
+        self._allocations = [one for one in self._allocations if one.pod_name in nearest]
         if unchanged := (yield from self._try(())):
             self.complete = True
             return [unchanged]
@@ -204,7 +206,7 @@ class HelpSearch:
 
     # What is tried
 
-    def _nearest_pods(self) -> list[str]:
+    def _nearest_pods(self) -> Pausing[list[str]]:
         """Of each set of Pods rejected alike the one that lacks least, then the second, and so on."""
         lacks = {name: self._lacks(self._pods[name]) for name in self._survey.answers}
         seen: Counter[object] = Counter()
@@ -214,6 +216,7 @@ class HelpSearch:
             alike = (self._pods[name].capacity, self._pods[name].unavailable, *reasons, *lacks[name])
             seen[alike] += 1
             ranks[name] = (seen[alike], len(reasons))
+            yield
         return sorted(ranks, key=ranks.__getitem__)[:MOST_PODS]
 
     def _lacks(self, pod: RuntimePod) -> dict[str, float]:
@@ -283,7 +286,7 @@ class HelpSearch:
 
     def _bind(self, name: str) -> Change | None:
         """A workspace that is bound to a Pod has its data there: it is never suggested to move."""
-        if self._run.workspace is None:
+        if self._run.workspace is None or self._situation.snapshot.workspaces_forbidden:
             return None
         known = self._situation.snapshot.workspaces.get(self._run.workspace)
         bound = known is not None and known.phase is WorkspacePhase.BOUND and known.bound_pod in self._pods

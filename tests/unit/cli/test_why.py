@@ -14,6 +14,7 @@ import yaml
 
 from devcluster import running
 from kruntimes_core.cli.answer_output import answer_lines
+from kruntimes_core.cli.cluster_access import ClusterAccess
 from kruntimes_core.cli.main import main
 from kruntimes_core.cli.output.screen import Screen
 from kruntimes_core.cli.question_options import QuestionOptions
@@ -102,6 +103,19 @@ def test_one_line_says_what_differs_from_the_scheduler(command: Command, tmp_pat
         "this installation differs from the scheduler's: OneAtATime is active only here; RunAffinity is"
         " active only there; the configuration differs in heartbeatStalenessSeconds"
     ]
+
+
+def test_another_version_of_a_plugin_is_named(command: Command, monkeypatch: pytest.MonkeyPatch) -> None:
+    get = ClusterAccess.get
+
+    def upgraded(access: ClusterAccess, path: str, query: Any = None) -> Any:
+        found = get(access, path, query)
+        if path == "/plugins":
+            found["plugins"][1]["version"] = "9.0"
+        return found
+
+    monkeypatch.setattr(ClusterAccess, "get", upgraded)
+    assert " here and kruntimes-run-affinity 9.0 there." in command("why small")[1].splitlines()[-1]
 
 
 @pytest.mark.parametrize("columns", [80, 140])

@@ -13,7 +13,10 @@ import pytest
 from virtual.site import Site, play
 
 from kruntimes_core import Run
+from kruntimes_core.cli.debug_pages import answer_page
 from kruntimes_core.cluster.clock import SystemClock
+from kruntimes_core.cluster.dry_run.comparer import DryRunSettings
+from kruntimes_core.cluster.observability.endpoints import PageError
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.plugin_worker import ThreadPluginWorker
 from kruntimes_core.cluster.scheduler import answer_requests
@@ -118,3 +121,28 @@ def test_a_call_that_hangs_is_named(profiles: Profiles, interruptible: bool) -> 
             worker.close()
 
     assert "plugin Rule (fake-rule 1.0) failed in filter" in asyncio.run(ask())["help"]["notes"][0]
+
+
+def test_the_page_has_a_status_for_each_refusal(profiles: Profiles) -> None:
+    async def scene(site: Site) -> None:
+        page: Any = answer_page(site.host)
+
+        async def status(**query: str) -> int:
+            with pytest.raises(PageError) as refused:
+                await page(query)
+            return refused.value.status
+
+        assert await status(namespace=NAMESPACE, run="r") == 503
+        await too_large(site)
+        assert (await status(run="r"), await status(namespace="other", run="r")) == (400, 404)
+
+    play(profiles, scene)
+
+
+def test_a_dry_run_says_that_it_binds_nothing(profiles: Profiles) -> None:
+    async def scene(site: Site) -> None:
+        await too_large(site)
+        page: Any = answer_page(site.host)
+        assert "is a dry run" in (await page({"namespace": NAMESPACE, "run": "r"}))[0]
+
+    play(profiles, scene, dry_run=DryRunSettings())
