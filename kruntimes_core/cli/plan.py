@@ -21,6 +21,7 @@ from kruntimes_core.cli.options import (
     NAMESPACE,
     PLUGIN,
     ClusterOptions,
+    examples,
     kubeconfig_options,
     output_option,
 )
@@ -43,7 +44,15 @@ _Named = Sequence[tuple[str | None, str]]
 """Runs by namespace, if one is given, and name."""
 
 
-@click.command(cls=PluginCommand, options_metavar="-f FILE [OPTIONS]")
+@click.command(
+    cls=PluginCommand,
+    epilog=examples(
+        "kruntimes plan -f dump.yaml",
+        "kruntimes plan -f dump.yaml --explain train-1",
+        "kruntimes plan --live --add-pod like=py-0",
+    ),
+    options_metavar="-f FILE [OPTIONS]",
+)
 @click.argument("runs", nargs=-1, metavar="[--explain RUN...]")
 @click.option(
     "-f",

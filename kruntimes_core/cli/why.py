@@ -13,6 +13,7 @@ from kruntimes_core.cli.options import (
     PLUGIN,
     ClusterOptions,
     cluster_options,
+    examples,
     output_option,
 )
 from kruntimes_core.cli.output.screen import print_lines, standard_output
@@ -22,16 +23,17 @@ from kruntimes_core.cli.question_options import QuestionOptions, question_option
 if TYPE_CHECKING:
     from kruntimes_core.framework.plugin_registry import PluginFile
 
-_EXAMPLES = """\b
-Examples:
-  kruntimes why train-1 -n team-a
-  kruntimes why train-1 --pod py-0
-  kruntimes why train-1 --if request.gpu=1
-  kruntimes why train-1 --add-pod like=py-0,gpu=2
-  kruntimes why train-1 --plugin my_rule.py"""
 
-
-@click.command(cls=PluginCommand, epilog=_EXAMPLES)
+@click.command(
+    cls=PluginCommand,
+    epilog=examples(
+        "kruntimes why train-1 -n team-a",
+        "kruntimes why train-1 --pod py-0",
+        "kruntimes why train-1 --if request.gpu=1",
+        "kruntimes why train-1 --add-pod like=py-0,gpu=2",
+        "kruntimes why train-1 --plugin my_rule.py",
+    ),
+)
 @click.argument("run")
 @click.option(
     "-n",

@@ -268,5 +268,7 @@ class Answer:
             failing := found.situation.without - self._situation.without
         ):
             yield f"not shown, because of an error in this answer: {', '.join(sorted(failing))}"
+        if found.situation.run.workspace and found.situation.snapshot.workspaces_forbidden:
+            yield "an operator must let the scheduler list and watch persistentworkspaces"
         if self._situation.run.affinity is DISCARDED_AFFINITY:
             yield "no plugin was asked: so large an affinity is kept only while the Run is Pending"

@@ -52,7 +52,11 @@ def _filter(survey: Survey, pod: str, plugin: str) -> dict[str, Any]:
 
 def candidate_groups(candidates: Iterable[CandidateDocument]) -> Pausing[list[dict[str, Any]]]:
     """The first groups of Pods of which the same was said. Many different scores crowd out no rejection."""
-    groups = alike(candidates)
+    by_key: dict[object, list[CandidateDocument]] = {}
+    for candidate in candidates:
+        by_key.setdefault(_what_was_said(candidate), []).append(candidate)
+        yield
+    groups = by_key.values()
     passed = [group for group in groups if not group[0]["reason"]]
     hidden = {id(group) for group in passed[MOST_GROUPS // 2 :]}
     documents = []
@@ -66,10 +70,14 @@ def alike(candidates: Iterable[CandidateDocument]) -> list[list[CandidateDocumen
     """Pods of which the same was said. Rejections are the same when they differ in figures alone."""
     groups: dict[object, list[CandidateDocument]] = {}
     for candidate in candidates:
-        said = candidate["plugin"], candidate["reason"], tuple(_NUMBER.split(candidate["detail"] or ""))
-        key = said if candidate["reason"] else (candidate["verdict"], candidate["total"], _why([candidate]))
-        groups.setdefault(key, []).append(candidate)
+        groups.setdefault(_what_was_said(candidate), []).append(candidate)
     return list(groups.values())
+
+
+def _what_was_said(candidate: CandidateDocument) -> object:
+    if candidate["reason"]:
+        return candidate["plugin"], candidate["reason"], tuple(_NUMBER.split(candidate["detail"] or ""))
+    return candidate["verdict"], candidate["total"], _why([candidate])
 
 
 def group_of(group: Sequence[CandidateDocument]) -> dict[str, Any]:
@@ -93,7 +101,7 @@ def _why(group: Sequence[CandidateDocument]) -> str:
 
 def _with_ranges(details: Sequence[str]) -> str:
     """Details that differ in their figures alone as one: `least..most` for a figure that differs."""
-    figures = zip(*(_NUMBER.findall(detail) for detail in details), strict=True)
+    figures = zip(*(_NUMBER.findall(detail) for detail in set(details)), strict=True)
     ranges = (sorted(set(each), key=Fraction) for each in figures)
     return _NUMBER.sub(lambda _: "..".join(dict.fromkeys((each := next(ranges))[:1] + each[-1:])), details[0])
 

@@ -167,22 +167,26 @@ class HelpSearch:
             return False
         if not name or isinstance(state, InvalidRunResult):
             return False
-        # When its last target ends on one Pod, a Run may seed its affinity on another.
-        elsewhere = state.reads and situation.snapshot.targets is not self._situation.snapshot.targets
-        for other in self._nearest if elsewhere else [name]:
-            passes = self._surveyor.passes(situation, state, situation.snapshot.pods[other])
+        for pod in self._takers(situation, name):
+            passes = self._surveyor.passes(situation, state, pod)
             yield
             if passes:
                 return True
         return False
 
+    def _takers(self, changed: Situation, name: str) -> list[RuntimePod]:
+        """The Pods that a change of one Pod may open: when its last target ends, a Run may seed anywhere."""
+        fewer_targets = changed.snapshot.targets is not self._situation.snapshot.targets
+        names = self._nearest if fewer_targets and changed.run.affinity.required else [name]
+        return [changed.snapshot.pods[one] for one in names]
+
     def _with_largest_requests(self, changes: Changes, pod: str) -> Pausing[Changes]:
-        """Raise each lowered request as far as the Pod still passes, by bisection from its free room."""
-        known = self._situation.after(*changes).snapshot.pods[pod]
+        """Raise each lowered request as far as a Pod still passes, by bisection from the free room."""
+        takers = self._takers(self._situation.after(*changes), pod)
         for place, change in enumerate(changes):
             if not isinstance(change, SetRequest):
                 continue
-            free = int(known.capacity.get(change.resource, 0)) - known.usage.get(change.resource, 0)
+            free = int(max(taker.free(change.resource) for taker in takers))
             low, high = change.amount, min(free, self._run.request[change.resource] - 1)
             amount = high
             while low < high:

@@ -10,6 +10,7 @@ import pytest
 from kruntimes_core import InvalidRun, Reject
 from kruntimes_core.engine.answers.answer import MOST_CANDIDATES
 from kruntimes_core.engine.decisions import HISTORY_LENGTH
+from kruntimes_core.engine.events import WorkspacesListed
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.testing import affinity_object, term_object
@@ -148,6 +149,16 @@ def test_an_invalid_run_is_told_apart_also_after_a_failover(profiles: Profiles) 
     for asked in (host, Host(host.engine.profiles, server=host.server)):
         assert "r is invalid (NoTeam): give the label team. Correct that" in ask(asked)["summary"]
     assert ask(host, ifs=["label.team=a"])["pod"] == "py-0"
+
+
+def test_no_workspace_helps_a_scheduler_that_may_not_read_it(host: Host) -> None:
+    host.tell(WorkspacesListed(observations=(), forbidden=True))
+    host.pod()
+    host.run("r", workspace="ws")
+    host.settle()
+    answer = ask(host)
+    assert "is bound to" not in str(helps(answer))
+    assert "list and watch persistentworkspaces" in answer["basis"]["notes"][0]
 
 
 def test_a_run_on_its_way_to_a_pod(contested: Host) -> None:

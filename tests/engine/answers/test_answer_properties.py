@@ -28,6 +28,8 @@ from tests.engine.properties.steps import Step, histories
 
 Change = dict[str, Any]
 WORLDS = 60
+SEEDS_ELSEWHERE = 186
+"""A rare world: one Pod becomes idle, and the Run then fits on another, larger one."""
 # A scheduler needs a plugin that provides capacity, so no change helps where this one says no.
 CORDON = replace(
     fake_plugin(
@@ -136,7 +138,7 @@ def waiting_worlds(profiles: Profiles, seeds: Iterable[int]) -> Iterator[tuple[W
 
 def test_each_suggestion_places_the_run_and_asks_for_no_more_than_needed(profiles: Profiles) -> None:
     kinds: Counter[str] = Counter()
-    for world, suggestions in waiting_worlds(profiles, range(WORLDS)):
+    for world, suggestions in waiting_worlds(profiles, [*range(WORLDS), SEEDS_ELSEWHERE]):
         for suggestion in suggestions:
             changes, said = suggestion["changes"], (world.seed, suggestion["text"])
             assert world.after(*changes).pod_of("r") == suggestion["pod"], said

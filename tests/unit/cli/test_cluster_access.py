@@ -317,3 +317,15 @@ def test_plan_live_judges_heartbeats_by_the_servers_clock(
 def test_files_and_a_cluster_exclude_each_other(arguments: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["plan", *arguments.split()]) == 2
     assert "--live" in capsys.readouterr().err
+
+
+def test_why_needs_no_kubectl_and_rights_in_one_namespace(
+    here: Workstation, capsys: pytest.CaptureFixture[str]
+) -> None:
+    here.scheduler()
+    here.runtime_pod(heartbeat_age=60)
+    here.create("runs", "team-a", run_body("r"))
+    here.allow("list", "runs pods", "team-a")
+    (here.folder / "kubectl").unlink()
+    assert main(["why", "r"]) == 1
+    assert "It fits if the runtimed of py-0 sends heartbeats again (an operator)." in capsys.readouterr().out
