@@ -19,7 +19,6 @@ from kruntimes_core.cli.output.documents import write_json
 from kruntimes_core.cli.output.screen import Screen, print_lines, print_note, print_notes, standard_output
 from kruntimes_core.cli.output.table import table
 from kruntimes_core.cli.output.text import printable
-from kruntimes_core.cli.web.rendering import render
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.log import Level, Log
 from kruntimes_core.lab.bench.live.bench import measure
@@ -213,6 +212,9 @@ def write_page(path: Path, results: Results) -> None:
 
 def page(results: Results) -> str:
     """The whole file."""
+    # Only where a page is made: Jinja2 takes as long to import as all else that a bench imports of its own.
+    from kruntimes_core.cli.web.rendering import render
+
     command = " ".join(results.command) if results.command is not None else "one that ran already"
     return render(
         "bench",

@@ -151,8 +151,8 @@ def _address(name: str, default: str, about: str) -> Callable[[Command], Command
 @_address(
     "--debug-bind-address",
     "0",
-    "Where to serve /checks, /configuration, /plugins and a dry run's /dry-run, which contain names of Runs"
-    " and namespaces. Must be a loopback address; 0 switches them off.",
+    "Where to serve the live page and the debug pages, which why, queue and ui read. They contain names of"
+    " Runs and namespaces. Must be a loopback address; 0 switches them off.",
 )
 @_switch("--dry-run", "Write nothing and take no Lease; compare with what the running scheduler does.")
 @click.option(

@@ -1,6 +1,6 @@
 """The live page: each view as a whole page, and as server-sent events that replace its content.
 
-The loop only takes references to immutable values. One thread filters, sorts and renders them.
+The loop collects immutable values. One thread filters, sorts and renders them.
 """
 
 from __future__ import annotations

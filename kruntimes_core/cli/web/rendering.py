@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from functools import cache, lru_cache
 from pathlib import Path
-from typing import TYPE_CHECKING
 from urllib.parse import urlencode
+
+from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from kruntimes_core.cli.output.text import printable
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.times import format_duration, format_time
-
-if TYPE_CHECKING:
-    from jinja2 import Environment
 
 ASSETS = {
     "base.css": "text/css",
@@ -49,9 +47,6 @@ def _counted(count: int, noun: str) -> str:
 
 @cache
 def _environment() -> Environment:
-    # Imported for the first page: most schedulers and benches never make one.
-    from jinja2 import Environment, FileSystemLoader, StrictUndefined
-
     environment = Environment(
         loader=FileSystemLoader(Path(__file__).with_name("templates")),
         autoescape=True,

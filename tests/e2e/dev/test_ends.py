@@ -9,6 +9,7 @@ import signal
 import socket
 import subprocess
 from pathlib import Path
+from urllib.request import urlopen
 
 import pytest
 
@@ -45,6 +46,14 @@ def test_fifty_runs_are_placed_executed_and_summed_up(tmp_path: Path) -> None:
     assert kubeconfig.startswith("  export KUBECONFIG=")
     assert "Warning" not in done.stderr
     assert files(tmp_path) == []
+
+
+def test_it_serves_the_live_page_and_an_open_page_does_not_disturb_its_end(tmp_path: Path) -> None:
+    with running(tmp_path) as dev:
+        address = dev.out.wait(lambda text: "plugins:" in text).partition("live page: http://")[2].split()[0]
+        with urlopen(f"http://{address}ui/events/pods", timeout=30) as events:
+            assert any(b">py-2</a>" in line for line in events)
+            assert (dev.end(), dev.errors.whole()) == (0, "")
 
 
 def test_a_summary_for_people_is_the_last_line(tmp_path: Path) -> None:
