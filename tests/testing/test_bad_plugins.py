@@ -82,6 +82,26 @@ BAD = {
             return tuple(int(text) for key, text in labels.items() if key.startswith("acme.io/"))  # here
         """,
     ),
+    "a mistake in one namespace": (
+        "failed (purity): filter reads the clock",
+        'hook filter(self, run): return NO if run.namespace == "prod" and tick() else None  # here',
+    ),
+    "a mistake for one Runtime": (
+        "with: a Run whose namespace and Runtime are 'cuda'",
+        'hook score(self, pod): return pod.capacity["gpu"] if pod.runtime == "cuda" else 0  # here',
+    ),
+    "a mistake on some nodes": (
+        "failed (purity): score draws a random value",
+        'hook score(self, pod): return random.randint(0, 9) if pod.node.startswith("spot-") else 0  # here',
+    ),
+    "a filter that no made-up Run reaches": (
+        "warning (objects): prefilter raises InvalidRun for every made-up Run",
+        """
+        hook prefilter(self, labels):  # here
+            if not re.fullmatch("cc-[0-9]+", labels.get("cost", "")): raise InvalidRun("NoCost", "add it")
+        hook filter(self): return True
+        """,
+    ),
     "a Runtime without Pods": (
         "failed (objects): prefilter raises ValueError",
         "hook prefilter(self, snapshot): return min(snapshot.pods)  # here",
@@ -428,6 +448,13 @@ HONEST = {
             local = snapshot.now.astimezone(zoneinfo.ZoneInfo("Asia/Tokyo"))
             return Reject("No", f"{local:%H}", local + timedelta(hours=1)) if hour < "08" else None
         """,
+    "it serves one namespace": 'hook filter(self, pod): return None if pod.namespace == "prod" else NO',
+    "it shows an example of a valid label": """
+        EXAMPLE = "cc-12"
+        hook prefilter(self, labels):
+            if not re.fullmatch("cc-[0-9]+", labels.get("cost", "")):
+                raise InvalidRun("NoCost", f"write it as {self.EXAMPLE}")
+        """,
     "it seeds a generator": "hook score(self, pod): return random.Random(pod.uid).randint(0, 99)",
     "it counts in a metric": """
         import prometheus_client
@@ -549,6 +576,25 @@ def test_a_thread_that_would_hold_up_the_end_is_named(checked: Checked) -> None:
         hook score(self): return self.stop.set() or 0
         """
     assert [one.problem for one in checked(body).findings()] == ["it starts the thread 'refresh'"]
+
+
+@pytest.mark.parametrize("stateful", [False, True])
+def test_a_thread_that_refreshes_data_needs_stateful(checked: Checked, stateful: bool) -> None:
+    body = f"""
+        stateful, stop, began = {stateful}, threading.Event(), threading.Event()
+        def __init__(self):
+            self.drained = set()
+            threading.Thread(target=self.refresh, daemon=True).start()
+            self.began.wait()
+        def refresh(self):  # here
+            self.began.set()
+            while not self.stop.wait(600): self.drained = set(os.listdir())
+        hook filter(self, pod): return NO if pod.name in self.drained else None
+        """
+    found = [(one.check, one.place) for one in checked(body).findings()]
+    sys.modules["plugin_Rule"].Rule.stop.set()
+    line = source(body).partition(HERE)[0].count("\n") + 1
+    assert found == ([] if stateful else [(Check.DETERMINISM, f"rule.py:{line}")])
 
 
 def test_a_service_is_not_called_again_and_what_was_not_run_is_not_ok(checked: Checked) -> None:

@@ -34,6 +34,7 @@ from kruntimes_core.testing.builders import (
 _LARGEST = 2**63 - 1
 _VALUE = re.compile(r"[A-Za-z0-9]([-\w.]{0,61}[A-Za-z0-9])?", re.ASCII)
 _KEY = re.compile(rf"([-a-z0-9.]+/)?{_VALUE.pattern}", re.ASCII)
+_NAME = re.compile(r"[a-z]([-a-z0-9]{0,61}[a-z0-9])?")
 _ODD_VALUES = ("1", "0", "50", "high", "true", "", "1.5", "nan", "9" * 63)
 _MISSING = make_workspace("missing", uid="", runtime="", phase=WorkspacePhase.MISSING, bound_pod=None)
 _MOST_KEYS = 8
@@ -53,10 +54,12 @@ class Vocabulary:
     annotations: tuple[str, ...] = ()
     resources: tuple[str, ...] = ()
     words: tuple[str, ...] = ()
+    names: tuple[str, ...] = ()
+    """Of namespaces, Runtimes and nodes."""
 
     @classmethod
-    def of(cls, keys: Collection[tuple[type, str]], texts: Sequence[str]) -> Vocabulary:
-        """keys: each with the type of the mapping in which it was looked up."""
+    def of(cls, keys: Collection[tuple[type, str]], texts: Sequence[str], attributes: set[str]) -> Vocabulary:
+        """keys: each with the type of the mapping in which it was looked up. attributes: those it reads."""
         # A hook that searches all keys for a prefix, such as `acme.io/`, looks none of them up.
         searched = [f"{text}x" for text in texts if "/" in text and text[-1] in "/.-"]
         keys = [*keys, *((kind, key) for key in searched for kind in (LabelSet, FrozenMap))]
@@ -68,7 +71,14 @@ class Vocabulary:
         # Annotations and usage are both a plain FrozenMap, so its keys are tried as both.
         resources = looked_up_in(Request, Capacity, FrozenMap)
         words = _first(_MOST_WORDS, filter(_VALUE.fullmatch, texts))
-        return cls(looked_up_in(LabelSet), looked_up_in(FrozenMap), resources, words if legal else ())
+        names = _names(texts) if attributes & {"namespace", "runtime", "node"} else ()
+        return cls(looked_up_in(LabelSet), looked_up_in(FrozenMap), resources, words if legal else (), names)
+
+
+def _names(texts: Iterable[str]) -> tuple[str, ...]:
+    """The texts that can name an object. A prefix such as `spot-`, or a suffix, is completed."""
+    completed = (re.sub("^(?=-)|(?<=-)$", "x", text) for text in texts)
+    return _first(_MOST_WORDS, filter(_NAME.fullmatch, completed))
 
 
 def _first(number: int, texts: Iterable[str]) -> tuple[str, ...]:
@@ -119,6 +129,13 @@ def make_cases(vocabulary: Vocabulary) -> list[Case]:
         alike = _built((about, fields), (f"{about} and 3 such Runs", fields | busy))
         pairs.append(((about, fields), [pods[0], *alike, *chance.sample(pods, _RANDOM_PODS)]))
     pairs += [(run, [*pods[:4], *chance.sample(pods, _RANDOM_PODS)]) for run in runs[1:]]
+    for name in vocabulary.names:
+        scope, about = {"namespace": name, "runtime": name}, f"on the node {name!r}"
+        there = [
+            (f"{about} {load}", fields | scope | {"node": name})
+            for load, fields in (_busy(0, 2), _busy(1, 2))
+        ]
+        pairs.append(((f"whose namespace and Runtime are {name!r}", scope), _built(*there)))
     return [_case(number, *pair) for number, pair in enumerate(pairs)]
 
 
@@ -135,10 +152,14 @@ def _case(number: int, run: _Variant, variants: Sequence[tuple[str, RuntimePod]]
     phases = (WorkspacePhase.PENDING, WorkspacePhase.LOST, WorkspacePhase.UNKNOWN)
     unbound = [make_workspace(phase.name.lower(), phase=phase, bound_pod=None) for phase in phases]
     now = NOW + timedelta(hours=5 * number)
-    snapshot = make_snapshot(*pods, workspaces=[make_workspace("bound"), *unbound], now=now)
     about_pods = {pod.name: about for pod, (about, _) in zip(pods, variants, strict=True)}
     fields: dict[str, Any] = {"name": f"run-{number}", "created": now} | run[1]
-    return Case(number, make_run(**fields), tuple(pods), snapshot, run[0], about_pods)
+    built = make_run(**fields)
+    workspaces = [one for one in (make_workspace("bound"), *unbound) if one.namespace == built.namespace]
+    snapshot = make_snapshot(
+        *pods, namespace=built.namespace, runtime=built.runtime, workspaces=workspaces, now=now
+    )
+    return Case(number, built, tuple(pods), snapshot, run[0], about_pods)
 
 
 def _marked(vocabulary: Vocabulary, chance: Random) -> Iterator[_Variant]:

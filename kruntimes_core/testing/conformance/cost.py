@@ -50,7 +50,9 @@ def check_cost(trial: Trial, played: Sequence[CaseAnswers]) -> None:
         replace(loads[at % _ROOM], name=f"py-{at}", uid=f"uid-py-{at}", node=f"node-{at // _ROOM}")
         for at in range(_PODS)
     ]
-    snapshot = make_snapshot(*fleet, now=typical.case.snapshot.now)
+    snapshot = make_snapshot(
+        *fleet, namespace=run.namespace, runtime=run.runtime, now=typical.case.snapshot.now
+    )
     meter = _Meter(trial)
     if not meter.decide(run, snapshot):
         return
@@ -66,6 +68,8 @@ def check_cost(trial: Trial, played: Sequence[CaseAnswers]) -> None:
 
 def _pod(like: RuntimePod, run: Run, runs: int) -> RuntimePod:
     return make_pod(
+        namespace=like.namespace,
+        runtime=like.runtime,
         labels=like.labels,
         annotations=like.annotations,
         capacity={**like.capacity, "runs": _ROOM},

@@ -7,6 +7,7 @@ import inspect
 import linecache
 import os
 import sys
+import traceback
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from datetime import date, timedelta
@@ -14,6 +15,7 @@ from functools import cached_property
 from itertools import count
 from numbers import Number
 from pathlib import Path
+from threading import Thread
 from types import CodeType, MemberDescriptorType, ModuleType, SimpleNamespace
 from typing import Any
 
@@ -79,6 +81,14 @@ class OwnCode:
                 if step.opcode in dis.hasname and step.argval == name and step.positions is not None:
                     return self.place(code.co_filename, step.positions.lineno)
         return ""
+
+    def place_of_thread(self, thread: Thread) -> str:
+        """The outermost function of the plugin that a thread is in now; empty if it is in none."""
+        top = sys._current_frames().get(thread.ident or 0)
+        own = (
+            [frame.f_code for frame, _ in traceback.walk_stack(top) if self.has(frame.f_code)] if top else []
+        )
+        return self.place(own[-1].co_filename, own[-1].co_firstlineno) if own else ""
 
     def texts(self, codes: Iterable[CodeType]) -> Iterator[str]:
         """The texts in these functions, and in the globals and class attributes that they use."""

@@ -7,7 +7,7 @@ import re
 import sys
 import threading
 import time
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -29,7 +29,7 @@ from kruntimes_core.testing.conformance.determinism import check_determinism, ch
 from kruntimes_core.testing.conformance.observer import CallObserver
 from kruntimes_core.testing.conformance.own_code import OwnCode, texts_in
 from kruntimes_core.testing.conformance.report import Check, ConformanceReport
-from kruntimes_core.testing.conformance.trial import CaseAnswers, Trial, TrialAbortedError
+from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial, TrialAbortedError
 from kruntimes_core.testing.plugins import build_alone
 
 _TEMPLATE_MARK = "TODO(template)"
@@ -55,12 +55,13 @@ def check_conformance(
     except LoadError as error:
         report.fail(Check.LOAD, error.origin if name in registry.file_names else "", error.cause)
         return report
-    for thread in set(threading.enumerate()) - threads:
+    started = set(threading.enumerate()) - threads
+    for thread in started:
         if not thread.daemon:
             advice = "make it a daemon: otherwise it holds up the end of each command"
             report.warn(Check.THREADS, "", f"it starts the thread {thread.name!r}", advice)
     with suppress(TrialAbortedError):
-        _Suite(registry.load(name), arguments, plugin, registry.current, report).run()
+        _Suite(registry.load(name), arguments, plugin, registry.current, report).run(started)
     return report
 
 
@@ -95,7 +96,8 @@ class _Suite:
         self._watched = Trial(plugin, self._own, report, current, self._observer)
         self._unwatched = Trial(plugin, self._own, report, current)
 
-    def run(self) -> None:
+    def run(self, started: Iterable[threading.Thread]) -> None:
+        """started: the threads that the import and the constructor left running."""
         self._check_source()
         before = self._own.shared()
         played = self._explore()
@@ -103,6 +105,8 @@ class _Suite:
         self._sum_up(played)
         # A plugin that failed one of these would fail the rest for the same mistake.
         if self._report.passes(Check.OBJECTS, Check.ANSWERS, Check.SCORES, Check.PURITY, Check.MUTATION):
+            self._check_reached(played)
+            self._check_background(started)
             self._check_other_instances(played)
             check_cost(self._unwatched, played)
 
@@ -130,7 +134,8 @@ class _Suite:
         vocabulary = Vocabulary()
         for _ in range(_ROUNDS):
             played = self._play(make_cases(vocabulary))
-            known, vocabulary = vocabulary, Vocabulary.of(self._observer.keys, self._texts())
+            attributes = {name for code in self._observer.executed for name in code.co_names}
+            known, vocabulary = vocabulary, Vocabulary.of(self._observer.keys, self._texts(), attributes)
             if vocabulary == known:
                 break
         return played
@@ -194,6 +199,28 @@ class _Suite:
                 self._report.fail(Check.GLOBALS, place, problem, advice)
         self._report.done(Check.GLOBALS, "globals and class attributes are unchanged")
 
+    def _check_reached(self, played: Sequence[CaseAnswers]) -> None:
+        if all(answers.state is NO_ANSWER for answers in played):
+            problem = "prefilter raises InvalidRun for every made-up Run, so what follows is not checked"
+            advice = (
+                'put a valid value into a text of its own, as in f"write it as {EXAMPLE}": the check tries it'
+            )
+            self._report.warn(Check.OBJECTS, self._watched.place("prefilter"), problem, advice)
+
+    def _check_background(self, started: Iterable[threading.Thread]) -> None:
+        """A thread that refreshes data changes the answers, though no hook does anything impure."""
+        for place in sorted(map(self._own.place_of_thread, started)):
+            if place and self._answers_are_reused:
+                problem = "this runs on a thread of its own, but the host reuses the answers of the hooks"
+                advice = "if the thread changes what a hook reads, declare stateful = True"
+                self._report.warn(Check.DETERMINISM, place, problem, advice)
+
+    @property
+    def _answers_are_reused(self) -> bool:
+        return not (
+            self._plugin.stateful or self._plugin.hooks.keys().isdisjoint(("prefilter", "filter", "score"))
+        )
+
     def _sum_up(self, played: Sequence[CaseAnswers]) -> None:
         report = self._report
         report.done(Check.OBJECTS, "no exception for odd but legal Runs and Pods")
@@ -229,7 +256,7 @@ class _Suite:
             self._report.fail(Check.THREADS, "", f"a further instance fails: {error.cause}", advice)
 
     def _check_determinism(self, played: Sequence[CaseAnswers]) -> None:
-        if self._plugin.stateful or self._plugin.hooks.keys().isdisjoint(("prefilter", "filter", "score")):
+        if not self._answers_are_reused:
             self._report.skip(Check.DETERMINISM, "the host reuses none of its answers")
         else:
             check_determinism(self._new_trial(self._watched.current), played)
