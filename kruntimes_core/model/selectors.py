@@ -168,6 +168,8 @@ class LabelSelector(bytes):
 
         An empty text matches all labels. Raises `ValueError` with what to correct.
         """
+        if "<" in text or ">" in text:
+            raise ValueError("a selector cannot compare numbers: list the values, as in 'size in (2,3)'")
         try:
             return cls(
                 _requirement({"key": key, "operator": operator, "values": values}, "")

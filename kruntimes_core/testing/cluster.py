@@ -12,6 +12,7 @@ from typing import Any, TypedDict, Unpack
 
 from kruntimes_core.engine.api_calls import Refused, Write, WriteAnswer
 from kruntimes_core.engine.decisions import Decision, candidates_document
+from kruntimes_core.framework.configuration import SUPPLIED
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import Runner
 from kruntimes_core.model.messages import did_you_mean
@@ -103,7 +104,9 @@ class Cluster:
         self._reload()
 
     def disable(self, name: str) -> None:
-        """Remove a plugin, such as `LeastLoaded`. A plugin that is not enabled stays so."""
+        """Remove a plugin, such as `LeastLoaded`. Raises `LookupError` unless it is enabled or supplied."""
+        if name not in self._plugins and name not in SUPPLIED:
+            raise LookupError(f"no plugin {name!r} is enabled{did_you_mean(name, self._plugins)}")
         self._plugins.pop(name, None)
         self._reload()
 
@@ -122,6 +125,9 @@ class Cluster:
         namespace: str = NAMESPACE,
     ) -> None:
         """Add Runtime Pods with room for `runs` Runs each. capacity: further resources, as `{"gpu": 1}`."""
+        if runs < 1:
+            # The scheduler would ignore such a capacity, and give the Pod the default room.
+            raise ValueError(f"a Pod has room for 1 Run or more, not {runs}: fill it with `running`")
         for name in names:
             self._host.pod(
                 name,
@@ -286,7 +292,9 @@ class Cluster:
         self._host.server.change(kind, self._namespace(kind, name), name, patch)
         self.settle()
 
-    def _new_uid(self, kind: str, name: str, namespace: str) -> str:
+    def _new_uid(self, kind: str, name: object, namespace: str) -> str:
+        if not isinstance(name, str):
+            raise TypeError(f"{name!r} is not the name of a {kind}: give each name as a text of its own")
         if name in self._namespaces[kind]:
             raise ValueError(f"the cluster already has a {kind} {name!r}: give each its own name")
         self._namespaces[kind][name] = namespace

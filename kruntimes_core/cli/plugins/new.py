@@ -20,6 +20,8 @@ from kruntimes_core.model.messages import InputError
 
 HOOKS = ("filter", "score", "queue_key", "reserve")
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9]*([-_][A-Za-z0-9]+)*")
+_WORD = re.compile(r"[A-Z]{2,}(?:s|v?[0-9]+)?(?![a-z0-9])|[A-Z][a-z0-9]*|[a-z0-9]+")
+"""An abbreviation, such as GPU, GPUs or IPv6; or a word, such as Zone or K8s."""
 _FILES = {
     "README.md": ("README.md",),
     "pyproject.toml": ("pyproject.toml",),
@@ -72,7 +74,7 @@ def _values(given: str) -> dict[str, str]:
 
     if not _NAME.fullmatch(given):
         raise InputError(f"{given!r} is not a valid plugin name: write it as GpuLast or gpu-last")
-    words = re.findall(r"[A-Z]+[0-9]*(?![a-z])|[A-Z]?[a-z0-9]+", re.sub(r"^kruntimes[-_](?=\D)", "", given))
+    words = _WORD.findall(re.sub(r"^kruntimes[-_](?=\D)", "", given))
     name, stem = "".join(word[0].upper() + word[1:] for word in words), "_".join(words).lower()
     if name in kruntimes_core.__all__ or hasattr(builtins, name):
         raise InputError(f"{name} is a name of Python or of kruntimes_core: choose another")

@@ -249,9 +249,10 @@ def _check_parameter(hook: str, parameter: inspect.Parameter) -> None:
         raise InvalidPlugin(f"{hook} gives {name} a default, which would never be used: remove the default")
     known = argument_names(hook)
     if name not in known:
-        raise InvalidPlugin(
-            f"{hook} takes an argument {name!r}, which this hook does not provide{did_you_mean(name, known)}"
-        )
+        hint = did_you_mean(name, known)
+        if "state" in known and name in argument_names("prefilter"):
+            hint = ": take it in prefilter, and return what you need, which this hook gets as `state`"
+        raise InvalidPlugin(f"{hook} takes an argument {name!r}, which this hook does not provide{hint}")
 
 
 def _check_annotations(hook: str, function: Callable[..., Any], *, normalized: bool) -> None:

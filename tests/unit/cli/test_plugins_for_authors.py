@@ -177,3 +177,17 @@ def test_the_tests_of_new_packages_pass_inside_another_project(plugins: Plugins,
     )
     assert "= 72 passed in " in done.stdout, done.stdout + done.stderr
     assert done.stdout.partition("::")[2].startswith("test_the_host_lists_it PASSED")
+
+
+@pytest.mark.parametrize(
+    ("name", "folder"),
+    [
+        ("K8sZone", "k8s-zone"),
+        ("SpareGPUs", "spare-gpus"),
+        ("IPv6Only", "ipv6-only"),
+        ("GPULast", "gpu-last"),
+    ],
+)
+def test_new_keeps_an_abbreviation_in_one_piece(plugins: Plugins, name: str, folder: str) -> None:
+    _, out, _ = plugins("new", name)
+    assert f"the plugin {name} in kruntimes-{folder}:" in out

@@ -162,7 +162,7 @@ def test_kubectls_notation(
     assert LabelSelector.parse(canonical) == selector
 
 
-@pytest.mark.parametrize("text", ["a b", "a,", "!a=b", "a in ()", "a>1", "a=*", "a/b/c"])
+@pytest.mark.parametrize("text", ["a b", "a,", "!a=b", "a in ()", "a=*", "a/b/c"])
 def test_what_is_not_kubectls_notation(text: str) -> None:
     with pytest.raises(ValueError, match=r"cannot read|is missing|needs at least|: write"):
         LabelSelector.parse(text)
@@ -170,3 +170,8 @@ def test_what_is_not_kubectls_notation(text: str) -> None:
 
 def test_a_selector_of_labels() -> None:
     assert LabelSelector.of({"a": "x", "b": "y"}) == LabelSelector.parse("b=y,a=x")
+
+
+def test_a_comparison_gets_advice_in_kubectls_notation() -> None:
+    with pytest.raises(ValueError, match="cannot compare numbers: list the values"):
+        LabelSelector.parse("a>1")

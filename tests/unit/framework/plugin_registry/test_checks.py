@@ -34,6 +34,7 @@ REFUSED = [
         "@hookimpl\ndef score(self, node): ...",
         "'node', which this hook does not provide: known are pod, run, snapshot, state",
     ),
+    ("@hookimpl\ndef filter(self, pod, labels): ...", "does not provide: take it in prefilter"),
     ("@hookimpl\ndef filter(self, bound): ...", "filter takes an argument 'bound'"),
     ("@hookimpl\ndef filter(pod): ...", "filter is a method without self"),
     ("@hookimpl\ndef filter(): ...", "filter is a method without self"),
