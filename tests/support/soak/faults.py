@@ -38,8 +38,9 @@ def suspend(site: Site, member: Member, random: Random) -> None:
 
 
 def reload(site: Site, member: Member, random: Random) -> None:
-    """SIGHUP."""
-    member.scheduler.send(signal.SIGHUP)
+    """SIGHUP, once the scheduler has started: before that, the signal ends it as it ends any program."""
+    if member.scheduler.said("started"):
+        member.scheduler.send(signal.SIGHUP)
 
 
 def kill_server(site: Site, member: Member, random: Random) -> None:
