@@ -27,6 +27,8 @@ _CALM_SECONDS = 100.0
 """What a calm may take on a machine that does ten things at once: an election, lists, and all placements."""
 _WARM_SECONDS = 600.0
 _MAY_GROW = 1.1
+_LAST_LINES = 30
+"""Of each scheduler's log, shown when the soak fails."""
 _LOOKS = 5
 """So many looks give one figure of the memory: a single one may meet a list that is being read."""
 RULES = frozenset(
@@ -200,4 +202,7 @@ def soak(seconds: float, seed: int, say: Callable[[str], None], folder: Path) ->
                 Soak(site, load, figures, random, say).run(seconds)
             except (SoakError, AssertionError) as error:
                 figures.broken.append(str(error)[:4_000])
+                for member in site.members:
+                    for line in member.scheduler.lines[-_LAST_LINES:]:
+                        say(f"{member.name}: {line}")
     return figures
