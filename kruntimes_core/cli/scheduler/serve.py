@@ -166,8 +166,8 @@ async def _serve(
         endpoints = endpoints_of(host, clock, lambda: reloading.in_force, log)
         try:
             await endpoints.open(*addresses)
-            _say_started(options, connection, endpoints, log)
             reloading.on_hangup()
+            _say_started(options, connection, endpoints, log)
             await _run(host, log)
         finally:
             await endpoints.close()
