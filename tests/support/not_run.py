@@ -1,0 +1,28 @@
+"""The last lines of `tox`: which tests did not run, because this machine lacks a program."""
+
+import sys
+from collections.abc import Iterator
+from shutil import which
+
+from realcluster.assets import TOOLS, locate
+from realcluster.build import find_go
+
+_NEEDS = {
+    "chromium or chromium-browser": "the tests of the live page in a browser",
+    "promtool": "the tests of the alerts",
+    "zsh": "the test of completion in zsh",
+    "fish": "the test of completion in fish",
+}
+
+
+def not_run() -> Iterator[str]:
+    """A line for each missing program."""
+    if find_go() is None and not all(map(locate, TOOLS)):
+        yield "NOT RUN: the tests on a real API server: install Go, or set KUBEBUILDER_ASSETS\n"
+    for program, tests in _NEEDS.items():
+        if not any(map(which, program.split(" or "))):
+            yield f"NOT RUN: {tests}: install {program}\n"
+
+
+if __name__ == "__main__":
+    sys.stdout.writelines(not_run())
