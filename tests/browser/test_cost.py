@@ -65,18 +65,28 @@ async def milliseconds(site: Site, address: str) -> tuple[float, float]:
     return (time.process_time() - total) * 1000, (time.thread_time() - loop) * 1000
 
 
-def test_a_view_costs_less_than_50_ms_and_little_of_that_on_the_loop(monkeypatch: pytest.MonkeyPatch) -> None:
+def decoding_milliseconds() -> float:
+    """Processor time to decode all Pods once: a yardstick that follows the speed of the machine."""
+    objects, began = [pod_object(f"pod-{n}") for n in range(PODS)], time.process_time()
+    assert all(map(Decoder().pod, objects))
+    return (time.process_time() - began) * 1000
+
+
+def test_a_view_costs_less_than_decoding_the_pods_and_little_on_the_loop(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     # The test drives the engine itself: 100,000 Runs would take minutes through an API server.
     monkeypatch.setattr("kruntimes_core.cluster.scheduler.scheduler.Scheduler.deciding", True)
 
     async def measure() -> None:
-        site = large_site()
+        yardstick, site = decoding_milliseconds(), large_site()
+        sys.stdout.write(f"\ndecoding the Pods: {yardstick:.1f} ms")
         for address in ADDRESSES:
             costs = sorted([await milliseconds(site, address) for _ in range(11)])
             sys.stdout.write(f"\n{address}: median {costs[5][0]:.1f} ms, {costs[5][1]:.1f} ms on the loop")
             # The best time: other work on the machine only adds to it.
             if address != ANSWER:
-                assert costs[0][0] < 50
-                assert costs[0][1] < (25 if address == "/" else 5)
+                assert costs[0][0] < yardstick / 2
+                assert costs[0][1] < yardstick / (4 if address == "/" else 20)
 
     asyncio.run(measure())

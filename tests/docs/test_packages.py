@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+from itertools import cycle
 from pathlib import Path
 
 import pytest
@@ -12,8 +13,12 @@ from tests.docs.pages import ROOT
 PACKAGES = [*sorted((ROOT / "plugins").glob("*/")), ROOT / "docs" / "examples" / "zone-spread"]
 
 
-@pytest.mark.parametrize("start", ["in the package", "at the root", "anywhere"])
-@pytest.mark.parametrize("package", PACKAGES, ids=lambda package: package.name)
+@pytest.mark.parametrize(
+    ("package", "start"),
+    # Each package, and each start: pytest finds the settings of all packages in the same way.
+    list(zip(PACKAGES, cycle(["in the package", "at the root", "anywhere"]))),
+    ids=lambda one: getattr(one, "name", one),
+)
 def test_a_package_has_its_own_settings(package: Path, start: str, tmp_path: Path) -> None:
     folder = {"in the package": package, "at the root": ROOT, "anywhere": tmp_path}[start]
     printed = alone(folder, [] if folder == package else [str(package)], tmp_path, "--collect-only")

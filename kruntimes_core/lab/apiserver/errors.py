@@ -17,7 +17,7 @@ OMITTED: Final = object()
 """Stands for a value that the message does not show."""
 
 
-class Cause(Enum):
+class StatusCause(Enum):
     """The type of a cause in `Status.details.causes`, and the words that it begins with."""
 
     REQUIRED = ("FieldValueRequired", "Required value")
@@ -31,7 +31,13 @@ class Cause(Enum):
 
 
 _STOPS_RULES = frozenset(
-    {Cause.NOT_SUPPORTED, Cause.REQUIRED, Cause.TOO_LONG, Cause.TOO_MANY, Cause.TYPE_INVALID}
+    {
+        StatusCause.NOT_SUPPORTED,
+        StatusCause.REQUIRED,
+        StatusCause.TOO_LONG,
+        StatusCause.TOO_MANY,
+        StatusCause.TYPE_INVALID,
+    }
 )
 
 
@@ -39,7 +45,7 @@ _STOPS_RULES = frozenset(
 class FieldError:
     """One problem: its cause, the path of the field, the value and what is wrong with it."""
 
-    cause: Cause
+    cause: StatusCause
     field: str
     value: Any
     detail: str = ""
@@ -70,43 +76,43 @@ class FieldError:
 
 def required(field: str, detail: str = "") -> FieldError:
     """A field that must be there is not."""
-    return FieldError(Cause.REQUIRED, field, OMITTED, detail)
+    return FieldError(StatusCause.REQUIRED, field, OMITTED, detail)
 
 
 def invalid(field: str, value: Any, detail: str) -> FieldError:
     """A value breaks a rule."""
-    return FieldError(Cause.INVALID, field, value, detail)
+    return FieldError(StatusCause.INVALID, field, value, detail)
 
 
 def type_invalid(field: str, value: Any, detail: str) -> FieldError:
     """A value is of another type than the schema wants."""
-    return FieldError(Cause.TYPE_INVALID, field, value, detail)
+    return FieldError(StatusCause.TYPE_INVALID, field, value, detail)
 
 
 def not_supported(field: str, value: Any, supported: Iterable[str]) -> FieldError:
     """A value is not one of those allowed."""
     listed = ", ".join(f'"{one}"' for one in supported)
-    return FieldError(Cause.NOT_SUPPORTED, field, value, f"supported values: {listed}")
+    return FieldError(StatusCause.NOT_SUPPORTED, field, value, f"supported values: {listed}")
 
 
 def duplicate(field: str, value: Any) -> FieldError:
     """A value that must be unique stands there more than once."""
-    return FieldError(Cause.DUPLICATE, field, value)
+    return FieldError(StatusCause.DUPLICATE, field, value)
 
 
 def forbidden(field: str, detail: str) -> FieldError:
     """A field must not be set now."""
-    return FieldError(Cause.FORBIDDEN, field, OMITTED, detail)
+    return FieldError(StatusCause.FORBIDDEN, field, OMITTED, detail)
 
 
 def too_long(field: str, limit: int) -> FieldError:
     """A text is longer than `limit`."""
-    return FieldError(Cause.TOO_LONG, field, OMITTED, f"may not be more than {limit} bytes")
+    return FieldError(StatusCause.TOO_LONG, field, OMITTED, f"may not be more than {limit} bytes")
 
 
 def too_many(field: str, actual: int, limit: int) -> FieldError:
     """A list or a map has more than `limit` entries."""
-    return FieldError(Cause.TOO_MANY, field, actual, f"must have at most {limit} items")
+    return FieldError(StatusCause.TOO_MANY, field, actual, f"must have at most {limit} items")
 
 
 class ApiError(Exception):

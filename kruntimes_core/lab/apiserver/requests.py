@@ -45,7 +45,7 @@ class Patch:
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class ApiResponse:
     """What came of a write: the object or Status, the HTTP status, and warnings for the client."""
 
     object: Object

@@ -49,7 +49,7 @@ from kruntimes_core.lab.apiserver.objects import (
 from kruntimes_core.lab.apiserver.patches import check_patch, patched
 from kruntimes_core.lab.apiserver.requests import (
     AcceptedWrite,
-    Answer,
+    ApiResponse,
     DeleteOptions,
     ListOptions,
     Patch,
@@ -194,7 +194,7 @@ class ApiServer:
         namespace: str | None,
         body: Object,
         options: WriteOptions | None = None,
-    ) -> Answer:
+    ) -> ApiResponse:
         """Create an object. Raises `ApiError`: 400, 403, 404 (namespace), 409 (exists), 422."""
         options, namespace = options or WriteOptions(), namespace or ""
         if "create" not in resource.verbs:
@@ -205,7 +205,9 @@ class ApiServer:
         self.check_namespace(resource, namespace, sent.get("name") or sent.get("generateName", ""))
         return self._create(resource, namespace, decoded, options)
 
-    def _create(self, resource: Resource, namespace: str, decoded: Decoded, options: WriteOptions) -> Answer:
+    def _create(
+        self, resource: Resource, namespace: str, decoded: Decoded, options: WriteOptions
+    ) -> ApiResponse:
         strategy = resource.strategy
         sent = metadata_of(decoded.object)
         uid, name = self.identity(resource, namespace, dict(sent))
@@ -218,7 +220,7 @@ class ApiServer:
         if self.table(resource).get((namespace if resource.namespaced else "", name)) is not None:
             raise already_exists(resource.group, resource.plural, name)
         stored = self.accept(resource, "", None, obj)
-        return Answer(strategy.from_storage(stored.object), 201, warnings)
+        return ApiResponse(strategy.from_storage(stored.object), 201, warnings)
 
     def update(
         self,
@@ -228,7 +230,7 @@ class ApiServer:
         body: Object,
         subresource: str = "",
         options: WriteOptions | None = None,
-    ) -> Answer:
+    ) -> ApiResponse:
         """Replace an object, or its status. Raises `ApiError`: 400, 404, 409 (stale), 422."""
         options, namespace = options or WriteOptions(), namespace or ""
         if "update" not in resource.verbs:
@@ -256,7 +258,7 @@ class ApiServer:
         patch: Patch,
         subresource: str = "",
         options: WriteOptions | None = None,
-    ) -> Answer:
+    ) -> ApiResponse:
         """Patch an object, or its status. Raises `ApiError`: 400, 404, 409 (stale), 415, 422."""
         options, namespace = options or WriteOptions(), namespace or ""
         check_patch(patch, resource.patch_types)
@@ -269,7 +271,7 @@ class ApiServer:
 
     def _replace(
         self, resource: Resource, subresource: str, old: Object, decoded: Decoded, options: WriteOptions
-    ) -> Answer:
+    ) -> ApiResponse:
         strategy = resource.strategy
         _check_version(resource, decoded.object, old)
         metadata = metadata_of_changed(metadata_of(decoded.object), metadata_of(old))
@@ -285,9 +287,9 @@ class ApiServer:
             problems = strategy.problems_of_update(obj, old)
         warnings = (*warnings_of(decoded, options), *strategy.warnings(obj, old))
         if obj == old:
-            return Answer(strategy.from_storage(old), 200, warnings)
+            return ApiResponse(strategy.from_storage(old), 200, warnings)
         self._judge(resource, obj, problems, warnings)
-        return Answer(self._keep(resource, subresource, old, obj), 200, warnings)
+        return ApiResponse(self._keep(resource, subresource, old, obj), 200, warnings)
 
     def _keep(self, resource: Resource, subresource: str, old: Object, obj: Object) -> Object:
         if subresource != "status" and is_over(resource, obj):
@@ -315,7 +317,7 @@ class ApiServer:
 
     def delete(
         self, resource: Resource, namespace: str | None, name: str, options: DeleteOptions | None = None
-    ) -> Answer:
+    ) -> ApiResponse:
         """Delete an object, at once or when its grace and finalizers are over.
 
         Answers with the object while it stands (for Pods and Namespaces always), else with a Status.
@@ -326,18 +328,18 @@ class ApiServer:
             raise method_not_allowed()
         obj = self.stored(resource, namespace, name).object
         if resource.plural == "namespaces":
-            return Answer(self._delete_namespace(resource, obj, options))
+            return ApiResponse(self._delete_namespace(resource, obj, options))
         check_preconditions(resource, obj, options)
         after = self._marked(resource, obj, options)
         if not is_over(resource, after):
             self._finish_namespace(namespace)
-            return Answer(resource.strategy.from_storage(after))
+            return ApiResponse(resource.strategy.from_storage(after))
         gone = self.remove(resource, after)
         self._finish_namespace(namespace)
         if resource.strategy.returns_deleted:
-            return Answer(resource.strategy.from_storage(gone.object))
+            return ApiResponse(resource.strategy.from_storage(gone.object))
         uid = metadata_of(gone.object).get("uid")
-        return Answer(success(details_of(resource.group, resource.plural, name, uid=uid)))
+        return ApiResponse(success(details_of(resource.group, resource.plural, name, uid=uid)))
 
     def delete_collection(
         self,

@@ -22,7 +22,7 @@ class Stored:
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
+class StorageEvent:
     """One accepted write: what stood before (None: created) and after it (None: deleted).
 
     told: what watches are told, for a deletion the last state with the version of the deletion.
@@ -40,7 +40,7 @@ class History:
 
     def __init__(self, limit: int) -> None:
         self._limit = limit
-        self._changes: list[Change] = []
+        self._changes: list[StorageEvent] = []
         self._versions: list[int] = []
         self.forgotten = 0
         """Changes up to this version cannot be told any more; later ones can."""
@@ -48,7 +48,7 @@ class History:
         self.listeners: set[Callable[[], None]] = set()
         """Called after each change."""
 
-    def add(self, change: Change) -> None:
+    def add(self, change: StorageEvent) -> None:
         """Take one change, and forget the oldest beyond the limit."""
         self._changes.append(change)
         self._versions.append(change.version)
@@ -67,7 +67,7 @@ class History:
         seen = bisect_right(self._versions, version)
         return version < self._cut or seen < bisect_right(self._versions, self.forgotten)
 
-    def after(self, version: int) -> Sequence[Change]:
+    def after(self, version: int) -> Sequence[StorageEvent]:
         """The changes later than `version`, which must not be below `forgotten`."""
         return self._changes[bisect_right(self._versions, version) :]
 
@@ -99,14 +99,14 @@ class Table:
         before = self._objects.get(key)
         stored = self._versioned(obj)
         self._objects[key] = stored
-        self.history.add(Change(stored.version, key, before, stored, stored))
+        self.history.add(StorageEvent(stored.version, key, before, stored, stored))
         return stored
 
     def remove(self, key: Key) -> Stored:
         """Take an object away; returns what watches are told. Raises `KeyError` when there is none."""
         before = self._objects.pop(key)
         told = self._versioned(before.object)
-        self.history.add(Change(told.version, key, before, None, told))
+        self.history.add(StorageEvent(told.version, key, before, None, told))
         return told
 
     def now(self) -> list[Stored]:

@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kruntimes_core.lab.apiserver.errors import (
     OMITTED,
-    Cause,
     FieldError,
+    StatusCause,
     duplicate,
     invalid,
     not_supported,
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 ABSENT: Final = object()
 """Stands for "nothing was here": a null may have been."""
 
-_CAUSES = {cause.value[0]: cause for cause in Cause}
+_CAUSES = {cause.value[0]: cause for cause in StatusCause}
 _INT_OR_STRING = frozenset({"integer", "string"})
 _RANGES = {"int32": (-(2**31), 2**31 - 1), "int64": (-(2**63), 2**63 - 1)}
 _TIME = re.compile(r"([0-9]{2}):([0-9]{2}):([0-9]{2})(.[0-9]+)?(z|[+-][0-9]{2}:[0-9]{2})")

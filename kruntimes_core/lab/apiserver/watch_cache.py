@@ -21,7 +21,7 @@ from kruntimes_core.lab.apiserver.kinds.strategy import Resource
 from kruntimes_core.lab.apiserver.objects import Object, key_of, metadata_of
 from kruntimes_core.lab.apiserver.requests import ListOptions
 from kruntimes_core.lab.apiserver.selectors import field_requirements, label_requirements
-from kruntimes_core.lab.apiserver.storage import Change, Stored, Table
+from kruntimes_core.lab.apiserver.storage import StorageEvent, Stored, Table
 
 _TOKEN_VERSION = "meta.k8s.io/v1"  # noqa: S105 - the format of continue tokens, no secret
 _TOO_OLD_TO_CONTINUE = (
@@ -192,7 +192,7 @@ class Watch:
             if self._selection.matches(stored.object):
                 yield Event("ADDED", stored, stored.version)
 
-    def _event(self, change: Change) -> Event | None:
+    def _event(self, change: StorageEvent) -> Event | None:
         """What a change means to this watch: an object may come into its selection, or leave it."""
         was = change.before is not None and self._selection.matches(change.before.object)
         now = change.after is not None and self._selection.matches(change.after.object)

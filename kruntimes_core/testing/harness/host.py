@@ -26,7 +26,7 @@ from kruntimes_core.engine.plugin_work import BatchRetryWork, Runners, Unreserve
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import PluginFailure
-from kruntimes_core.lab.apiserver.storage import Change
+from kruntimes_core.lab.apiserver.storage import StorageEvent
 from kruntimes_core.model.snapshot import Pods
 from kruntimes_core.testing.builders import NAMESPACE, RUNTIME
 from kruntimes_core.testing.harness.cluster import SimulatedCluster
@@ -54,7 +54,7 @@ class _Cursor:
     handler: ResourceEventHandler
     version: int = 0
     """All changes up to this version were fetched."""
-    fetched: deque[Change] = field(default_factory=deque)
+    fetched: deque[StorageEvent] = field(default_factory=deque)
     held: bool = False
     upto: int = 0
     """While the watch is held: the version up to which changes are still delivered."""

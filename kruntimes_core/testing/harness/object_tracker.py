@@ -19,7 +19,7 @@ from kruntimes_core.lab.apiserver.objects import with_metadata
 from kruntimes_core.lab.apiserver.patches import merge_patched
 from kruntimes_core.lab.apiserver.requests import AcceptedWrite, Patch
 from kruntimes_core.lab.apiserver.server import ApiServer
-from kruntimes_core.lab.apiserver.storage import Change, Table
+from kruntimes_core.lab.apiserver.storage import StorageEvent, Table
 from kruntimes_core.lab.invariants import READERS, Invariant, InvariantChecker
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.testing.builders import NAMESPACE, NOW
@@ -141,11 +141,11 @@ class ObjectTracker:
         """All objects of a kind, in order of their names."""
         return (self._spelled(stored.object) for stored in self._table(kind).now())
 
-    def changes(self, kind: str, since: int = 0) -> Sequence[Change]:
+    def changes(self, kind: str, since: int = 0) -> Sequence[StorageEvent]:
         """The changes of a kind that are later than a version, in order."""
         return self._table(kind).history.after(since)
 
-    def told(self, change: Change) -> Object:
+    def told(self, change: StorageEvent) -> Object:
         """What a watch tells of a change: the object as it is then, or was at the end."""
         return self._spelled(change.told.object)
 

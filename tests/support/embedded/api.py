@@ -14,7 +14,7 @@ import pytest
 from embedded.bodies import NAMESPACE, Object, namespace_body
 from kruntimes_core.lab.apiserver.errors import ApiError
 from kruntimes_core.lab.apiserver.kinds.strategy import MERGE, Resource
-from kruntimes_core.lab.apiserver.requests import Answer, DeleteOptions, ListOptions, Patch
+from kruntimes_core.lab.apiserver.requests import ApiResponse, DeleteOptions, ListOptions, Patch
 from kruntimes_core.lab.apiserver.server import ApiServer
 from kruntimes_core.lab.apiserver.watch_cache import Watch
 
@@ -73,7 +73,7 @@ class Site:
         patch = Patch(media_type, document)
         return self.api.patch(self.resource, self.place, name, patch, subresource).object
 
-    def delete(self, name: str, **options: Any) -> Answer:
+    def delete(self, name: str, **options: Any) -> ApiResponse:
         return self.api.delete(self.resource, self.place, name, DeleteOptions(**options))
 
     def watch(self, **options: Any) -> Watch:

@@ -20,7 +20,7 @@ from kruntimes_core.lab.apiserver.http.negotiation import (
     write_options,
 )
 from kruntimes_core.lab.apiserver.objects import Object, version_of
-from kruntimes_core.lab.apiserver.requests import IGNORE, Answer, RequestInfo
+from kruntimes_core.lab.apiserver.requests import IGNORE, ApiResponse, RequestInfo
 from kruntimes_core.lab.apiserver.server import ApiServer
 from kruntimes_core.lab.apiserver.storage import Stored
 
@@ -106,7 +106,7 @@ def renderer_of(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> 
     return Renderer(info.resource, form, api.now, include)
 
 
-def _answered(renderer: Renderer, answer: Answer) -> Sent:
+def _answered(renderer: Renderer, answer: ApiResponse) -> Sent:
     is_status = answer.object.get("kind") == "Status"
     if renderer.form is Form.OBJECT or is_status:
         return sent_object(answer.object, answer.code, answer.warnings)
@@ -115,7 +115,7 @@ def _answered(renderer: Renderer, answer: Answer) -> Sent:
     return Sent(answer.code, renderer.one(stored), warnings=answer.warnings)
 
 
-def _write(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> Answer:
+def _write(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> ApiResponse:
     resource, place, name, body = info.resource, info.place, info.name, request.body
     if info.verb == "delete":
         return api.delete(resource, place, name, delete_options(request.query, request.content_type, body))
