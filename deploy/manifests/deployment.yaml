@@ -48,7 +48,6 @@ spec:
             - --leader-elect-retry-period=2s
             - --metrics-bind-address=:8080
             - --health-probe-bind-address=:8081
-            - --debug-bind-address=127.0.0.1:8082
             - --log-format=json
             - --v=0
           env:

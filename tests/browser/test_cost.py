@@ -86,7 +86,7 @@ def test_a_view_costs_less_than_decoding_the_pods_and_little_on_the_loop(
             sys.stdout.write(f"\n{address}: median {costs[5][0]:.1f} ms, {costs[5][1]:.1f} ms on the loop")
             # The best time: other work on the machine only adds to it.
             if address != ANSWER:
-                assert costs[0][0] < yardstick / 2
-                assert costs[0][1] < yardstick / (4 if address == "/" else 20)
+                assert costs[0][0] < yardstick / 4
+                assert costs[0][1] < yardstick / (12 if address == "/" else 40)
 
     asyncio.run(measure())

@@ -40,9 +40,9 @@ def test_every_object_is_as_kubernetes_describes_it(rendered: Rendered) -> None:
             kubernetes_validate.validate(one, KUBERNETES, strict=True)
 
 
-def test_commands_find_the_debug_port_of_a_default_installation() -> None:
-    assert debug_port(render().pod) == 8082
-    assert debug_port(render({"debug": {"port": 0}}).pod) == 0
+def test_the_debug_port_is_off_unless_given_and_commands_find_it() -> None:
+    assert debug_port(render().pod) == 0
+    assert debug_port(render({"debug": {"port": 8082}}).pod) == 8082
 
 
 def test_the_oldest_kubernetes_knows_every_field_of_the_defaults() -> None:

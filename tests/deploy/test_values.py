@@ -107,7 +107,7 @@ def test_a_wrong_value_is_told_by_its_path(wrong: dict[str, Any], where: str) ->
             {"plugins": {"requirements": "a==1", "volume": {"emptyDir": {}}}},
             "plugins.volume: not together with plugins.requirements",
         ),
-        ({"metrics": {"port": 8082}}, "debug.port: 8082 is also metrics.port"),
+        ({"debug": {"port": 8080}}, "debug.port: 8080 is also metrics.port"),
         ({"plugins": {"wheelhouse": {"emptyDir": {}}}}, "plugins.wheelhouse: plugins.requirements must say"),
         (
             {"serviceMonitor": {"interval": "30s", "scrapeTimeout": "1m"}},
