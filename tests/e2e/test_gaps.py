@@ -7,7 +7,7 @@ import pytest
 from faultproxy.faults import Fault, Match, refusal
 from faultproxy.proxy import FaultProxy
 from realcluster.hosts import Start
-from realcluster.workload import BASE_TEXT, NO_PODS_TEXT, Workload, in_phase, placed, saying
+from realcluster.workload import BASE_TEXT, NOT_READY_TEXT, Workload, in_phase, placed, saying
 
 OFFERED = "b2ZmZXJlZA"
 """A token that goes on at another version, as the server offers it with a 410."""
@@ -56,7 +56,7 @@ def test_a_pod_that_was_deleted_in_a_gap_is_never_chosen(
     scheduler.wait_until(lambda: proxy.count("list", "pods") == 2)
     proxy.streams("pods").wait_opened(2)
     work.run("r")
-    work.wait_for("r", saying(NO_PODS_TEXT))
+    work.wait_for("r", saying(NOT_READY_TEXT))
     work.beat("py-1")
     assert work.wait_for("r", placed)["assignedPod"] == "py-1"
 
