@@ -35,6 +35,8 @@ from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.model.messages import quoted
 
 REPORT_PATH = "/dry-run"
+_MOST_CHANGES = 32
+"""Of one what-if: the scheduling loop applies them without a pause."""
 _HEADINGS = ("KIND", "PLUGIN", "REASON", "RUNS", "CLEAR", "LAST")
 InForce = Callable[[], tuple[Configuration, PluginRegistry, Profiles]]
 """Gives the present configuration, its plugins, and the profiles built from it."""
@@ -93,11 +95,16 @@ def answer_page(host: Scheduler) -> Page:
             raise PageError(400, "name a Run: /answer?namespace=NAME&run=NAME")
         if not host.deciding:
             raise PageError(503, "the scheduler that was asked does not decide now: it starts, or stands by")
-        answer = await host.answers.answer(namespace, name, QuestionOptions.of_query(query).parsed())
+        options = QuestionOptions.of_query(query).parsed()
+        if (changes := len(options.what_if.changes)) > _MOST_CHANGES:
+            raise PageError(400, f"{changes} changes are too many: ask about {_MOST_CHANGES}, or use --live")
+        answer = await host.answers.answer(namespace, name, options)
         if answer is None:
             raise PageError(
                 404, f"the scheduler knows no Run {quoted(name)} in the namespace {quoted(namespace)}"
             )
+        if changes and not answer["whatIf"]:  # the last decision is no answer to a what-if
+            raise PageError(503, f"in the scheduler, {answer['help']['notes'][0]}")
         if host.comparer is not None:
             answer["basis"]["notes"].append("this scheduler is a dry run: another one binds the Runs")
         return await asyncio.to_thread(json_page, answer)

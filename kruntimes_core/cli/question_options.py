@@ -29,8 +29,9 @@ class QuestionOptions(NamedTuple):
 
     @classmethod
     def of_query(cls, query: Mapping[str, str]) -> QuestionOptions:
-        """The options in the query of a URL, where `;` separates the values of one option."""
-        lists = (tuple(filter(None, query.get(name, "").split(";"))) for name in _LISTS)
+        """The options in the query of a URL, which repeats a parameter or separates its values by `;`."""
+        joined = (";".join(value for key, value in query.items() if key == name) for name in _LISTS)
+        lists = (tuple(filter(None, values.split(";"))) for values in joined)
         return cls(query.get("pod") or None, query.get("allPods") == "true", *lists)
 
     def query(self) -> dict[str, str]:

@@ -13,7 +13,7 @@ from datetime import datetime
 from functools import cache
 
 from kruntimes_core.engine.cache import Cache
-from kruntimes_core.engine.clock import EngineClock, Now
+from kruntimes_core.engine.clock import SECOND, EngineClock, Now
 from kruntimes_core.engine.decisions import Tier, never_fits
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_queue import Bucket, PendingIndex, PendingState
@@ -23,6 +23,9 @@ from kruntimes_core.model.run import Run
 __all__ = ["PendingGroup", "PendingRuns", "PendingState"]
 
 _URGENCY = {Tier.ERROR: 0, Tier.NEVER: 1, Tier.NOW: 2, None: 3}
+MANY_CLASSES = 1000
+_REUSE_TICKS_A_CLASS = SECOND // 2000
+"""About thirty times as long as it takes to make the group of a class."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,6 +74,8 @@ class PendingRuns:
     def __init__(self, index: PendingIndex, cache: Cache) -> None:
         self._index = index
         self._cache = cache
+        self._recent: list[PendingGroup] = []
+        self._recent_until = 0
 
     def groups(self, now: Now, runs: int = 0, namespace: str | None = None) -> list[PendingGroup]:
         """The groups: outages first, then the tiers `error`, `never` and `now`; the larger first.
@@ -81,6 +86,19 @@ class PendingRuns:
         """
         inside = (one for one in self._index.buckets() if namespace in (None, one.key.namespace))
         return sorted(self._groups(inside, now, runs), key=_urgency)
+
+    def recent_groups(self, now: Now, namespace: str | None = None) -> list[PendingGroup]:
+        """As `groups`, for readers that may ask at any rate, such as scrapes and open pages.
+
+        With `MANY_CLASSES` they share one result for a while, so that they cannot crowd out placements.
+        """
+        classes = len(self._index.buckets())
+        if classes < MANY_CLASSES:
+            self._recent = []
+            return self.groups(now, namespace=namespace)
+        if not self._recent or now.ticks >= self._recent_until:
+            self._recent, self._recent_until = self.groups(now), now.ticks + classes * _REUSE_TICKS_A_CLASS
+        return [group for group in self._recent if namespace in (None, group.namespace)]
 
     def of(self, entry: RunEntry, now: Now) -> PendingGroup | None:
         """The group of a Run; None unless the Run is Pending."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -11,7 +12,7 @@ from typing import Any, ClassVar, Generic, TypeVar
 
 from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 from kruntimes_core.engine.answers import AnswerOptions
-from kruntimes_core.engine.clock import SECOND, Now
+from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.decisions import Decision, Outcome, Tier
 from kruntimes_core.engine.pending_runs import PendingGroup
 from kruntimes_core.engine.queue_document import group_document, outage_text
@@ -23,7 +24,7 @@ T = TypeVar("T")
 Values = dict[str, Any]
 ROWS = 50
 """On one page of a table."""
-_ANSWER_TICKS, _ANSWER_TICKS_A_POD = 5 * SECOND, SECOND // 100
+_ANSWER_SECONDS, _ANSWER_SECONDS_A_POD = 5.0, 0.01
 
 
 class Rows(Generic[T]):
@@ -197,7 +198,7 @@ class RunView(View):
         super().__init__(host, query)
         if "/" in self.filters["run"]:
             self.filters["namespace"], self.filters["run"] = self.filters["run"].split("/", 1)
-        self._last: tuple[object, int, Values] | None = None
+        self._last: tuple[object, float, Values] | None = None
 
     async def read(self, now: Now) -> Callable[[], Values]:
         """See `View`. An answer calls plugins, so a stream keeps it for a while unless the Run changes."""
@@ -207,17 +208,19 @@ class RunView(View):
         searched = [self.filters["namespace"]] if self.filters["namespace"] else self._namespaces(now)
         entries = {namespace: entry for namespace in searched if (entry := engine.find(namespace, name))}
         state = [(entry.observation.version, entry.history) for entry in entries.values()]
-        if self._last is None or self._last[0] != state or now.ticks >= self._last[1]:
+        loop = asyncio.get_running_loop()
+        if self._last is None or self._last[0] != state or loop.time() >= self._last[1]:
             values = await self._answer(list(entries), name)
             pods = values["answer"]["pods"] if values["answer"] else 0
-            self._last = state, now.ticks + _ANSWER_TICKS + pods * _ANSWER_TICKS_A_POD, values
+            # From the end of the answer: a slow one must not be due again at once.
+            self._last = state, loop.time() + _ANSWER_SECONDS + pods * _ANSWER_SECONDS_A_POD, values
         return self._last[2].copy
 
     def _namespaces(self, now: Now) -> list[str]:
         """Those with Runtime Pods, Pending Runs or recent decisions."""
         engine = self._host.engine
         found = {namespace for namespace, _ in engine.cache.runtimes()}
-        found.update(group.namespace for group in engine.pending.groups(now))
+        found.update(group.namespace for group in engine.pending.recent_groups(now))
         return sorted(found.union(made.run.namespace for made in engine.journal.latest))
 
     async def _answer(self, namespaces: list[str], name: str) -> Values:

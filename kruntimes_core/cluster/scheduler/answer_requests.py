@@ -6,6 +6,7 @@ import asyncio
 from collections import deque
 from collections.abc import Callable
 from functools import partial
+from weakref import WeakKeyDictionary
 
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.plugin_worker import PluginWorker
@@ -13,7 +14,7 @@ from kruntimes_core.engine.answers import Answer, AnswerDocument, AnswerOptions,
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.plugin_work import AnswerWork, WorkResult
-from kruntimes_core.framework.profile import Profile
+from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.framework.runtime import PluginFailure
 
 _SLICE = SECOND // 1000
@@ -36,6 +37,12 @@ class AnswerRequests:
         self._turns = asyncio.Semaphore(_AT_A_TIME)
         self._due: deque[tuple[AnswerWork, asyncio.Future[WorkResult]]] = deque()
         self._overdue_at = 0
+        self._slice_began = False
+        """False if the worker refused the last slice, because its plugins are blocked or cannot be built."""
+        self._hung: WeakKeyDictionary[Profile, str] = WeakKeyDictionary()
+        """Why a profile is not asked again. A call that hangs holds up all plans and costs the plugins their
+        state, so an open page must not repeat it.
+        """
 
     async def answer(self, namespace: str, name: str, options: AnswerOptions) -> AnswerDocument | None:
         """The answer for a Run; None if there is no such Run. Raises `InputError` for bad options."""
@@ -54,15 +61,23 @@ class AnswerRequests:
         self._wake()
         try:
             async with asyncio.timeout(LIMIT_SECONDS):
-                result: AnswerDocument | PluginFailure | None = await done
+                result: AnswerDocument | Exception | str | None = await done
         except TimeoutError:
             return answer.without_plugins(f"they need more than {LIMIT_SECONDS:g} s for all Pods")
-        return answer.without_plugins(str(result.error)) if isinstance(result, PluginFailure) else result
+        if isinstance(result, Exception):
+            raise result
+        return answer.without_plugins(result) if isinstance(result, str) else result
 
-    def _slice(self, answer: Answer, instances: Profile) -> AnswerDocument | None:
+    def _slice(self, answer: Answer, instances: Profile) -> AnswerDocument | Exception | None:
         """Called on the profile's thread."""
+        self._slice_began = True
         end = self._clock.now().ticks + _SLICE
-        return answer.advance(instances, lambda: self._clock.now().ticks >= end)
+        try:
+            return answer.advance(instances, lambda: self._clock.now().ticks >= end)
+        except PluginError:
+            raise
+        except Exception as defect:  # noqa: BLE001 - it would end the thread, and the plugins' state with it
+            return defect
 
     def overdue(self, now: Now) -> bool:
         """Whether the next slice comes before the next plan: a queue may never become empty."""
@@ -74,10 +89,14 @@ class AnswerRequests:
             work, done = self._due.popleft()
             if done.cancelled():
                 continue
-            if work.profile in self._engine.profiles.all:
+            if work.profile not in self._engine.profiles.all:
+                done.set_result(None)
+            elif problem := self._hung.get(work.profile):
+                done.set_result(problem)
+            else:
+                self._slice_began = False
                 self._worker.submit(work, partial(self._finished, work, done, now.ticks))
                 return True
-            done.set_result(None)
         return False
 
     def _finished(
@@ -85,6 +104,11 @@ class AnswerRequests:
     ) -> None:
         ended = self._clock.now().ticks
         self._overdue_at = ended + _PLANS_PER_SLICE * (ended - began)
+        if isinstance(result, PluginFailure):
+            result = str(result.error)
+            if self._slice_began:
+                result += "; answers call no plugin of this profile until a reload or a restart"
+                self._hung[work.profile] = result
         if result is None:
             self._due.append((work, done))
         elif not done.cancelled():

@@ -256,7 +256,10 @@ class Scheduler:
 
     def pending_groups(self, runs: int = 0, namespace: str | None = None) -> list[PendingGroup] | None:
         """See `PendingRuns.groups`. None while this scheduler does not decide: a standby tries no Run."""
-        return self.engine.pending.groups(self._clock.now(), runs, namespace) if self.deciding else None
+        if not self.deciding:
+            return None
+        pending, now = self.engine.pending, self._clock.now()
+        return pending.groups(now, runs, namespace) if runs else pending.recent_groups(now, namespace)
 
     async def run(self) -> None:
         """Follow, decide and write until `stop`; then no new cycle, and what is in flight settles.

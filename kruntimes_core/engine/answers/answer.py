@@ -30,6 +30,7 @@ from kruntimes_core.engine.decisions import (
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.framework.runtime import BASE_COMPLETION, waiting_text
+from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.run import DISCARDED_AFFINITY, Phase
 from kruntimes_core.model.times import format_time
 
@@ -65,7 +66,8 @@ class Answer:
     def __init__(
         self, question: Question, options: AnswerOptions, uid: Uid = str, assumed: WhatIf | None = None
     ) -> None:
-        """Raises `InputError` for a Pod or plugin in `options` that the Run's Runtime does not have.
+        """Raises `InputError` for a Pod or plugin in `options` that the Run's Runtime does not have, and
+        for a what-if about a Run of which the engine keeps only a part.
 
         assumed: changes that are part of the question already, because a whole plan was made with them.
         """
@@ -83,6 +85,10 @@ class Answer:
         ]
         self._situation = changed.after(*map(WithoutPlugin, self._stateful))
         self._begun: tuple[Profile, Pausing[AnswerDocument]] | None = None
+        if self._changes and not self._asks_plugins:
+            invalid = question.seen.invalid
+            why = invalid.message if invalid else "so large an affinity is kept only while the Run is Pending"
+            raise InputError(f"cannot try changes on the Run {changed.run.name}: {why}")
 
     def advance(self, instances: Profile, pause: Callable[[], bool]) -> AnswerDocument | None:
         """Go on until `pause` says so; the document once it is complete. Call it where plans run.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Hashable, Iterable
+from collections.abc import Collection, Hashable
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
@@ -93,7 +93,7 @@ class PendingIndex:
     def __len__(self) -> int:
         return len(self._members)
 
-    def buckets(self) -> Iterable[Bucket]:
+    def buckets(self) -> Collection[Bucket]:
         """All buckets; none is empty."""
         return self._buckets.values()
 

@@ -168,3 +168,21 @@ def test_a_stream_asks_plugins_again_when_the_run_changes_or_after_a_while() -> 
         await stream.aclose()
 
     in_cluster(scene)
+
+
+def test_a_stream_pauses_after_a_slow_answer(monkeypatch: pytest.MonkeyPatch) -> None:
+    asked = []
+
+    async def slow(*question: object) -> None:
+        asked.append(question)
+        await asyncio.sleep(6)
+
+    async def scene(site: Site) -> None:
+        monkeypatch.setattr(site.host.answers, "answer", slow)
+        stream = events(LivePage(site.host, site.clock), "run", run="next")
+        for _ in range(4):
+            await anext(stream)
+        await stream.aclose()
+        assert len(asked) == 1
+
+    in_cluster(scene)

@@ -20,7 +20,7 @@ from kruntimes_core.cluster.observability.endpoints import PageError
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.plugin_worker import ThreadPluginWorker
 from kruntimes_core.cluster.scheduler import answer_requests
-from kruntimes_core.engine.answers import AnswerOptions
+from kruntimes_core.engine.answers import Answer, AnswerOptions
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import Host
@@ -94,10 +94,12 @@ def test_an_answer_that_takes_too_long_says_what_the_engine_knows(profiles: Prof
 
 
 @pytest.mark.parametrize("interruptible", [True, False])
-def test_a_call_that_hangs_is_named(profiles: Profiles, interruptible: bool) -> None:
+def test_a_call_that_hangs_is_named_and_not_repeated(profiles: Profiles, interruptible: bool) -> None:
     released = threading.Event()
+    calls: list[Run] = []
 
     def hang(run: Run) -> None:
+        calls.append(run)
         while not released.wait(0.01 if interruptible else None):
             pass
 
@@ -115,12 +117,17 @@ def test_a_call_that_hangs_is_named(profiles: Profiles, interruptible: bool) -> 
 
         requests = answer_requests.AnswerRequests(host.engine, worker, clock, wake)
         try:
+            await requests.answer(NAMESPACE, "r", AnswerOptions())
+            released.set()
+            while worker.stuck:
+                await asyncio.sleep(0.01)
             return await requests.answer(NAMESPACE, "r", AnswerOptions())
         finally:
             released.set()
             worker.close()
 
     assert "plugin Rule (fake-rule 1.0) failed in filter" in asyncio.run(ask())["help"]["notes"][0]
+    assert len(calls) == 1
 
 
 def test_the_page_has_a_status_for_each_refusal(profiles: Profiles) -> None:
@@ -146,3 +153,19 @@ def test_a_dry_run_says_that_it_binds_nothing(profiles: Profiles) -> None:
         assert "is a dry run" in (await page({"namespace": NAMESPACE, "run": "r"}))[0]
 
     play(profiles, scene, dry_run=DryRunSettings())
+
+
+def test_a_defect_in_an_answer_ends_only_its_request(
+    profiles: Profiles, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Answer, "advance", lambda *_: 1 / 0)
+
+    async def scene(site: Site) -> None:
+        await too_large(site)
+        with pytest.raises(ZeroDivisionError):
+            await site.host.answers.answer(NAMESPACE, "r", AnswerOptions())
+        site.run("next")
+        await site.passes(1)
+        assert site.pod_of("next")
+
+    play(profiles, scene)
