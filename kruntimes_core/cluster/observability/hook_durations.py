@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import wraps
 from time import perf_counter
 from typing import Any
 
-from prometheus_client import Histogram
+from prometheus_client import Histogram, Metric
 
 from kruntimes_core.cluster.observability.metrics import PREFIX
 from kruntimes_core.framework.profile import ActivePlugin, Hook
@@ -22,13 +22,20 @@ class HookDurations:
 
     def __init__(self) -> None:
         text = f"Duration of one call of a hook; the first call and then one in {SAMPLED_EVERY} is measured."
-        self.histogram = Histogram(
+        self._histogram = Histogram(
             f"{PREFIX}hook_duration_seconds", text, ("plugin", "hook"), buckets=_BUCKETS, registry=None
         )
 
+    def collect(self, plugins: Iterable[ActivePlugin]) -> Iterable[Metric]:
+        """The histogram, with a series for each hook of these plugins even before its first call."""
+        for plugin in plugins:
+            for name in plugin.hooks:
+                self._histogram.labels(plugin.name, name)
+        return self._histogram.collect()
+
     def sampled(self, plugin: ActivePlugin, name: str, hook: Hook) -> Callable[..., Any]:
         """The hook's function, with a clock around some of its calls; for `wrap_hooks`."""
-        function, series, skip = hook.function, self.histogram.labels(plugin.name, name), 0
+        function, series, skip = hook.function, self._histogram.labels(plugin.name, name), 0
 
         # Errors name the line in the plugin's code by the module of this function.
         @wraps(function, updated=())

@@ -97,9 +97,9 @@ class Metrics(Collector):
             ]
         )
 
-    def register(self, histogram: Histogram) -> None:
-        """Add a histogram that is in no registry."""
-        self._sources.append(lambda: map(_without_created, histogram.collect()))
+    def register(self, collect: Callable[[], Iterable[Metric]]) -> None:
+        """Add metrics that are in no registry. collect: called at each scrape."""
+        self._sources.append(lambda: map(_without_created, collect()))
 
     def register_process(self) -> None:
         """Add memory, processor time and open files of this process: for its only scheduler."""
@@ -153,7 +153,7 @@ class Metrics(Collector):
 
     def _histogram(self, name: str, text: str, buckets: tuple[float, ...], labels: Labels = ()) -> Histogram:
         histogram = Histogram(PREFIX + name, text, labels, buckets=buckets, registry=None)
-        self.register(histogram)
+        self.register(histogram.collect)
         return histogram
 
     def _register_cycles(self, counters: Counters) -> None:

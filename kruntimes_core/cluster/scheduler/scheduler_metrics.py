@@ -157,7 +157,7 @@ def _register_placing(metrics: Metrics, oversold_pods: OversoldPods, leadership:
 
 
 def _register_plugin_worker(metrics: Metrics, plugin_worker: PluginWorker) -> None:
-    metrics.register(plugin_worker.hook_durations.histogram)
+    metrics.register(lambda: plugin_worker.hook_durations.collect(metrics.plugins.values()))
     metrics.gauge(
         "plugin_stuck_calls",
         "Calls that were abandoned and have not returned, by plugin.",

@@ -26,8 +26,8 @@ def test_the_first_call_and_then_one_of_many_is_measured_even_if_it_raises(
     async def scene(worker: ThreadPluginWorker) -> None:
         failure = await executed(worker, host.take())
         assert "test_hook_durations.py:" in failure.error.place
-        (family,) = worker.hook_durations.histogram.collect()
+        (family,) = worker.hook_durations.collect([fake_plugin("Idle", filter=passing)])
         sums = {tuple(one.labels.values()): one.value for one in family.samples if one.name.endswith("_sum")}
-        assert sums == {("A", "filter"): 1.5, ("B", "score"): 0.5}
+        assert sums == {("A", "filter"): 1.5, ("B", "score"): 0.5, ("Idle", "filter"): 0}
 
     planning(scene, limit=20)
