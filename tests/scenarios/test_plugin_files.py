@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from devcluster import on_terminal, plain
-from kruntimes_core.cli.dev_reload import PluginFileWatcher
+from kruntimes_core.cli.dev.reloading import PluginFileWatcher
 from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginFile
 from tests.scenarios.conftest import Command, Configure

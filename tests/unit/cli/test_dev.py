@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 from rich.console import Console
 
-from kruntimes_core.cli.dev_screen import Lines, Notices, Picture
-from kruntimes_core.cli.dev_session import summary_line
+from kruntimes_core.cli.dev.screen import Lines, Notices, Picture
+from kruntimes_core.cli.dev.session import summary_line
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.lab.dev.overview import Overview, PastDecision, RunCounts
 from kruntimes_core.model.frozen import FrozenMap

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from kruntimes_core.cli import dev_session
+from kruntimes_core.cli.dev import session as dev_session
 from kruntimes_core.cli.main import main
 from kruntimes_core.cli.scheduler import serve
 from kruntimes_core.cli.scheduler.reloading import Reloading

@@ -77,9 +77,9 @@ def queue(
         raise click.UsageError("-n and -A exclude each other: choose one")
     # Only here: help needs neither the API client nor the engine.
     from kruntimes_core.cli.cluster_access import ClusterAccess
-    from kruntimes_core.cli.cluster_queue import ClusterQueue, changes
     from kruntimes_core.cli.live_planner import LivePlanner
-    from kruntimes_core.cli.queue_output import show_queue
+    from kruntimes_core.cli.queue.cluster_queue import ClusterQueue, changes
+    from kruntimes_core.cli.queue.output import show_queue
 
     with ClusterAccess(cluster) as access:
         namespace = None if all_namespaces else namespace or access.namespace

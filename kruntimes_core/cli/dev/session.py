@@ -18,8 +18,8 @@ import click
 
 from kruntimes_core.cli.commands import Exit, require_descriptors, run_loop, stop_on_signals
 from kruntimes_core.cli.debug_pages import endpoints_of
-from kruntimes_core.cli.dev_reload import PluginFileWatcher
-from kruntimes_core.cli.dev_screen import Display, Lines, LivePicture, can_be_redrawn
+from kruntimes_core.cli.dev.reloading import PluginFileWatcher
+from kruntimes_core.cli.dev.screen import Display, Lines, LivePicture, can_be_redrawn
 from kruntimes_core.cli.options import DurationRange
 from kruntimes_core.cli.output.documents import write_json
 from kruntimes_core.cli.output.screen import (

@@ -146,6 +146,6 @@ def dev(**options: object) -> Exit:
     if options["exit_when_done"] and options["runs"] is None:
         raise click.UsageError("--exit-when-done needs an end: add --runs N")
     # Only here: help needs no cluster.
-    from kruntimes_core.cli.dev_session import DevOptions, serve
+    from kruntimes_core.cli.dev.session import DevOptions, serve
 
     return serve(DevOptions(**options))  # type: ignore[arg-type]

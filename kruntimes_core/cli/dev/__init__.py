@@ -1,0 +1,1 @@
+"""`kruntimes dev` runs a development cluster, and shows what happens in it."""

@@ -1,0 +1,1 @@
+"""`kruntimes queue` shows which Runs wait, and for what."""
