@@ -44,6 +44,13 @@ PLUGIN = click.option(
     " May be given many times.",
 )
 
+LIVE = click.option(
+    "--live",
+    is_flag=True,
+    help="Plan on live objects with the plugins that are installed here, instead of asking the scheduler."
+    " --config and --plugin imply it.",
+)
+
 FORMS = ("table", "wide", "json", "yaml", "name")
 """All forms of `-o`, named as in kubectl."""
 TABLE_OR_DOCUMENT = ("table", "json")

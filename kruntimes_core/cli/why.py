@@ -9,6 +9,7 @@ import click
 from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.options import (
     CONFIG,
+    LIVE,
     NAMESPACE,
     PLUGIN,
     ClusterOptions,
@@ -43,12 +44,7 @@ if TYPE_CHECKING:
     help="The namespace of the Run. Default: the context's.",
 )
 @question_options
-@click.option(
-    "--live",
-    is_flag=True,
-    help="Plan on live objects with the plugins that are installed here, instead of asking the scheduler."
-    " --config and --plugin imply it.",
-)
+@LIVE
 @CONFIG
 @PLUGIN
 @cluster_options

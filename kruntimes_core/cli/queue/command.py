@@ -9,11 +9,13 @@ import click
 from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.options import (
     CONFIG,
+    LIVE,
     NAMESPACE,
     PLUGIN,
     ClusterOptions,
     Count,
     cluster_options,
+    examples,
     output_option,
 )
 from kruntimes_core.cli.plugin_output import PluginCommand
@@ -21,11 +23,7 @@ from kruntimes_core.cli.plugin_output import PluginCommand
 if TYPE_CHECKING:
     from kruntimes_core.framework.plugin_registry import PluginFile
 
-_EXAMPLES = """\b
-Examples:
-  kruntimes queue -A
-  kruntimes queue -n team-a -o wide
-  kruntimes queue --watch"""
+_EXAMPLES = examples("kruntimes queue -A", "kruntimes queue -n team-a -o wide", "kruntimes queue --watch")
 
 
 @click.command(cls=PluginCommand, epilog=_EXAMPLES)
@@ -44,12 +42,7 @@ Examples:
     metavar="N",
     help="List at most N Runs of each group. Default: 1000.",
 )
-@click.option(
-    "--live",
-    is_flag=True,
-    help="Plan on live objects with the plugins that are installed here, instead of asking the scheduler."
-    " --config and --plugin imply it.",
-)
+@LIVE
 @CONFIG
 @PLUGIN
 @cluster_options

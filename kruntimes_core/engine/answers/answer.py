@@ -27,10 +27,11 @@ from kruntimes_core.engine.decisions import (
     plugin_document,
     tier_of,
 )
+from kruntimes_core.engine.queue_document import selector_text
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.framework.runtime import BASE_COMPLETION, waiting_text
-from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.messages import InputError, object_hint
 from kruntimes_core.model.run import DISCARDED_AFFINITY, Phase
 from kruntimes_core.model.times import format_time
 
@@ -222,7 +223,7 @@ class Answer:
             "basis": self._basis(found),
         }
         document["summary"] = summary(document)
-        document["help"]["notes"] = list(help_notes(document))
+        document["help"]["notes"] = [*self._missing(found), *help_notes(document)]
         return document
 
     def _help(self, found: _Findings) -> dict[str, Any]:
@@ -232,6 +233,17 @@ class Answer:
             "leftOut": sorted({*self._stateful, *reserving} - set(self._options.what_if.without)),
             "complete": found.complete,
         }
+
+    def _missing(self, found: _Findings) -> Iterator[str]:
+        """What a waiting Run names and the namespace lacks: often a typo, or a Run that comes later."""
+        run, snapshot, runtimes = found.situation.run, found.situation.snapshot, self._question.runtimes
+        if found.decision.outcome is not Outcome.WAITING:
+            return
+        if runtimes and not snapshot.pods:
+            yield f"no Pod has the Runtime {run.runtime}{object_hint(run.runtime, sorted(runtimes))}"
+        for selector in (term.selector for term in run.affinity.required):
+            if not snapshot.targets.matching(selector) and not run.labels.satisfies(selector):
+                yield f"no active Run matches {selector_text(selector)}: start one, or check the labels"
 
     def _listed(self, candidates: list[dict[str, Any]]) -> list[dict[str, Any]]:
         if self._options.pod is not None:

@@ -56,6 +56,8 @@ class Question:
     """How many Runs of its equivalence class are tried before a waiting Run."""
     allocations: tuple[Allocation, ...]
     """What all Runs hold; only for a Run with required affinity."""
+    runtimes: tuple[str, ...]
+    """The Runtimes that have Pods in the Run's namespace."""
 
     @property
     def recorded(self) -> dict[str, PodRejection]:
@@ -102,6 +104,7 @@ class Questions:
             since=pending_since(entry, now) if pending else decided_at,
             ahead=_ahead(entry),
             allocations=self._cache.all_allocations() if seen.run.affinity.required else (),
+            runtimes=tuple(runtime for where, runtime in self._cache.runtimes() if where == namespace),
         )
 
     def _of_pending(self, entry: RunEntry, now: Now) -> Decision:

@@ -60,6 +60,21 @@ def test_a_waiting_run_has_funnel_help_and_one_line(host: Host) -> None:
     assert [one["verdict"] for one in candidate["filters"]] == ["rejected", "rejected", "passed"]
 
 
+@pytest.mark.parametrize(
+    ("run", "notes"),
+    [
+        ({"runtime": "pyy"}, ["no Pod has the Runtime pyy: did you mean py?"]),
+        ({"affinity": NEAR_DB}, ["no active Run matches app=db: start one, or check the labels"]),
+        ({"affinity": NEAR_DB, "labels": {"app": "db"}, "requests": {"gpu": 1}}, []),
+    ],
+)
+def test_what_the_run_names_in_vain_is_noted(host: Host, run: dict[str, Any], notes: list[str]) -> None:
+    host.pod()
+    host.run("r", **run)
+    host.settle()
+    assert ask(host)["help"]["notes"] == notes
+
+
 def test_a_run_that_never_fits_learns_by_how_much(host: Host) -> None:
     host.pod("py-0", capacity={"gpu": "1", "memory": "2Gi"})
     host.pod("py-1", capacity={"gpu": "2", "memory": "4Gi"})
