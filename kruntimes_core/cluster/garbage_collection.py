@@ -9,6 +9,7 @@ now and then a full collection frees these too, so rarely that it takes a ten-th
 from __future__ import annotations
 
 import asyncio
+import ctypes
 import gc
 import time
 from collections.abc import Callable
@@ -49,6 +50,15 @@ def collect_frozen_objects() -> float:
     return took
 
 
+def release_free_memory() -> None:
+    """Give freed memory back to the system, where the C library is glibc.
+
+    Each TLS connection has a buffer of 256 kB, and glibc keeps those of the largest burst for ever.
+    """
+    if (trim := getattr(ctypes.CDLL(None), "malloc_trim", None)) is not None:
+        trim(ctypes.c_size_t(0))
+
+
 async def freeze_regularly(deciding: Callable[[], bool]) -> None:
     """Freeze what is known as soon as it is listed, and then every minute what was learned since."""
     collect_young_objects()
@@ -61,4 +71,5 @@ async def freeze_regularly(deciding: Callable[[], bool]) -> None:
             freeze_objects()
         else:
             full_at = loop.time() + max(_FULL_SECONDS, collect_frozen_objects() * _FULL_SHARE)
+        release_free_memory()
         await asyncio.sleep(_PAUSE_SECONDS)

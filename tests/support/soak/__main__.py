@@ -1,4 +1,4 @@
-"""`python -m soak [--minutes N] [--seed N]`: says how it goes, and prints the figures as JSON at the end.
+"""`python -m soak [--minutes N] [--seed N] [--slower N]`: prints its progress, and its figures as JSON.
 
 Exit 1 where a rule was broken. The same seed draws the same faults in the same order.
 """
@@ -20,9 +20,10 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m soak", description=__doc__)
     parser.add_argument("--minutes", type=float, default=60.0)
     parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--slower", type=float, default=1.0, help="stretch the pauses of faults and load")
     asked = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="kruntimes-soak-") as folder:
-        figures = soak(asked.minutes * 60, asked.seed, _say, Path(folder))
+        figures = soak(asked.minutes * 60, asked.seed, _say, Path(folder), asked.slower)
     sys.stdout.write(f"{json.dumps(asdict(figures), indent=2)}\n")
     return 1 if figures.broken else 0
 

@@ -206,7 +206,7 @@ def hopeless_have_texts(now: Statuses) -> bool:
 
 @contextmanager
 def site_on(
-    cluster: Cluster, namespace: str, ledger: Ledger, folder: Path, random: Random
+    cluster: Cluster, namespace: str, ledger: Ledger, folder: Path, random: Random, slower: float = 1.0
 ) -> Iterator[tuple[Site, Load]]:
     """Three schedulers, and the threads that beat and load, until the block ends."""
     client = cluster.client()
@@ -222,7 +222,7 @@ def site_on(
         load = Load(loading, namespace, ledger, Random(random.random()))
         work = Workload(beating, namespace, ledger)
         running.enter_context(_repeated(lambda: site.beat(work), _BEAT_SECONDS, beating))
-        running.enter_context(_repeated(load.round, _ROUND_SECONDS, loading))
+        running.enter_context(_repeated(load.round, _ROUND_SECONDS * slower, loading))
         yield site, load
 
 

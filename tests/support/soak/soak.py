@@ -114,7 +114,7 @@ class Soak:
     def _seconds(self) -> float:
         return time.monotonic() - self._began
 
-    def run(self, seconds: float) -> None:
+    def run(self, seconds: float, slower: float = 1.0) -> None:
         """Strike for so long. Raises `SoakError`, or `AssertionError` for what was waited for in vain."""
         while self._seconds < seconds:
             until = min(self._seconds + _FAULTS_SECONDS, seconds)
@@ -122,7 +122,7 @@ class Soak:
                 self._strike()
                 for member in self._site.members:
                     member.require_running()
-                self._site.pause(self._random.uniform(0.1, 1.5))
+                self._site.pause(self._random.uniform(0.1, 1.5) * slower)
             self._calm()
         self._load.width = 0
         self._load.spares_waiting = True
@@ -188,18 +188,18 @@ def fitting(now: Statuses) -> set[str]:
     }
 
 
-def soak(seconds: float, seed: int, say: Callable[[str], None], folder: Path) -> Figures:
-    """Run it; what was broken is in the figures."""
+def soak(seconds: float, seed: int, say: Callable[[str], None], folder: Path, slower: float = 1.0) -> Figures:
+    """Run it; what was broken is in the figures. slower: a factor for the pauses of faults and load."""
     figures, random = Figures(seed), Random(seed)
     with running_cluster(folder) as cluster:
         install_crds(cluster, crds())
         namespace = make_namespace(cluster.client())
         with (
             closing(Ledger(cluster.client(), namespace)) as ledger,
-            site_on(cluster, namespace, ledger, folder, random) as (site, load),
+            site_on(cluster, namespace, ledger, folder, random, slower) as (site, load),
         ):
             try:
-                Soak(site, load, figures, random, say).run(seconds)
+                Soak(site, load, figures, random, say).run(seconds, slower)
             except (SoakError, AssertionError) as error:
                 figures.broken.append(str(error)[:4_000])
                 for member in site.members:
