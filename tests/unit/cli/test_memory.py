@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import mmap
+import platform
 import weakref
 from collections.abc import Iterator
 from itertools import pairwise
+from pathlib import Path
 
 import pytest
 from virtual.time import run_virtual
@@ -147,3 +150,21 @@ def test_what_is_gone_from_the_cluster_is_freed_without_a_collection() -> None:
     site.settle()
     assert site.engine.sizes["runs"] == 0
     assert gc.collect() == 0
+
+
+@pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="only glibc has malloc_trim")
+def test_freed_buffers_go_back_to_the_system_within_a_minute(collected: list[int]) -> None:
+    def resident() -> int:
+        return int(Path("/proc/self/statm").read_text().split()[1]) * mmap.PAGESIZE
+
+    async def main() -> int:
+        resting = asyncio.create_task(freeze_regularly(lambda: True))
+        await asyncio.sleep(1)
+        buffers = [bytearray(b"x") * 100_000 for _ in range(400)]
+        full = resident()
+        del buffers[::2]  # the others keep the heap from shrinking by itself
+        await asyncio.sleep(60)
+        resting.cancel()
+        return full - resident()
+
+    assert run_virtual(main()) > 10_000_000
