@@ -5,10 +5,12 @@ from __future__ import annotations
 import json
 import os
 import pty
+import signal
 import subprocess
 import termios
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -43,6 +45,8 @@ class Session:
             cwd=folder,
             env=environment(folder, TERM="xterm"),
             start_new_session=True,
+            # Tests that run in the background inherit that SIGINT is ignored.
+            preexec_fn=partial(signal.signal, signal.SIGINT, signal.SIG_DFL),
         )
         ended.callback(self.process.wait)
         ended.callback(self.process.kill)

@@ -247,13 +247,15 @@ def _by_name(files: Iterable[PluginFile]) -> dict[str, PluginFile]:
 
 @contextmanager
 def _interpreter_kept() -> Iterator[None]:
-    """Undo what would break the host's own code: filters of warnings, and entries taken from `sys.path`."""
+    """Undo what would break the host's code: filters of warnings, and a `sys.path` without its libraries."""
     path = list(sys.path)
     try:
         with warnings.catch_warnings():
             yield
     finally:
-        sys.path = [*sys.path, *(entry for entry in path if entry not in sys.path)]
+        lost = [entry for entry in path if entry not in sys.path]
+        if any(str(entry).startswith((sys.prefix, sys.base_prefix)) for entry in lost):
+            sys.path += lost
 
 
 def _import(discovered: DiscoveredPlugin, installed: Iterable[Distribution] | None) -> object:
