@@ -26,7 +26,7 @@ def late(site: Site, replica: Replica, plural: str, seconds: float) -> None:
     replica.wire.after.append(fault)
 
 
-@pytest.mark.parametrize("plural", ["runs", "pods", "persistentworkspaces"])
+@pytest.mark.parametrize("plural", ["runs", "pods"])  # a scheduler leads without workspaces
 @election_scene()
 async def test_nothing_is_bound_before_everything_is_listed(site: Site, plural: str) -> None:
     site.pod("py-0", runs=1)
@@ -89,7 +89,7 @@ async def test_decisions_wait_for_lists_that_began_after_the_lease_was_taken(sit
     assert "kruntimes_scheduler_catch_up_seconds 5.0" in shown
 
 
-@pytest.mark.parametrize("plural", ["runs", "pods", "persistentworkspaces"])
+@pytest.mark.parametrize("plural", ["runs", "pods"])  # a scheduler leads without workspaces
 @election_scene()
 async def test_who_cannot_list_is_not_ready_and_leaves_the_lease_to_others(site: Site, plural: str) -> None:
     site.pod("py-0", runs=5)
