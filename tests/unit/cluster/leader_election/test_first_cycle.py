@@ -26,7 +26,7 @@ def late(site: Site, replica: Replica, plural: str, seconds: float) -> None:
     replica.wire.after.append(fault)
 
 
-@pytest.mark.parametrize("plural", ["runs", "pods"])  # a scheduler leads without workspaces
+@pytest.mark.parametrize("plural", ["runs", "pods", "persistentworkspaces"])
 @election_scene()
 async def test_nothing_is_bound_before_everything_is_listed(site: Site, plural: str) -> None:
     site.pod("py-0", runs=1)
