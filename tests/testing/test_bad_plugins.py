@@ -389,7 +389,7 @@ BAD = {
         """,
     ),
     "a look at all Pods for each Pod": (
-        "warning (speed): a decision on 1,000 Pods takes",
+        "warning (speed): a decision on 1000 Pods takes",
         """
         hook score(self, pod, snapshot):  # here
             return min(100, sum(one.node == pod.node for one in snapshot.pods.values()))
@@ -557,7 +557,7 @@ def test_the_cost_of_naming_run_or_snapshot_is_counted(
     ("limit", "expected"),
     [
         ("suite._SLOW_IMPORT_SECONDS", "warning (import): its import takes"),
-        ("cost._TOO_SLOW_SECONDS", "failed (speed): a decision on 1,000 Pods takes more than"),
+        ("cost._TOO_SLOW_SECONDS", "failed (speed): a decision on 1000 Pods takes more than"),
         ("trial._PATIENCE_SECONDS", "failed (speed): 1 call of its hooks took"),
     ],
 )

@@ -16,6 +16,7 @@ from random import Random
 from typing import Any
 
 from kruntimes_core.model.frozen import FrozenMap
+from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.selectors import LabelSelector, LabelSet, Operator, Requirement
@@ -234,4 +235,4 @@ def _pods(vocabulary: Vocabulary) -> Iterator[_Variant]:
 
 def _busy(runs: int, room: int) -> _Variant:
     fields = {"capacity": {"runs": room}, "usage": {"runs": runs} if runs else {}, "targets": [{}] * runs}
-    return f"with {runs} of {room} Runs", fields
+    return f"with {runs} of {counted(room, 'Run')}", fields

@@ -56,7 +56,7 @@ def check_cost(trial: Trial, played: Sequence[CaseAnswers]) -> None:
     meter = _Meter(trial)
     if not meter.decide(run, snapshot):
         return
-    report.done(Check.SPEED, f"{meter.milliseconds} for the first Run on {_PODS:,} Pods")
+    report.done(Check.SPEED, f"{meter.milliseconds} for the first Run on {counted(_PODS, 'Pod')}")
     changed = replace(loads[1], node="node-0")
     pods, targets = snapshot.pods.replacing(changed.name, changed), snapshot.targets.changed_by(run.labels, 1)
     if meter.decide(replace(run, name="next", uid="uid-next"), replace(snapshot, pods=pods, targets=targets)):
@@ -108,7 +108,9 @@ class _Meter:
                 self._slow(trial.report.fail, "more than ")
             else:
                 problem = f"{error.hook} fails: {error.problem}"
-                trial.report.fail(Check.OBJECTS, trial.place(error.hook), problem, example=f"{_PODS:,} Pods")
+                trial.report.fail(
+                    Check.OBJECTS, trial.place(error.hook), problem, example=counted(_PODS, "Pod")
+                )
             return False
         if self._seconds > _SLOW_SECONDS:
             self._slow(trial.report.warn)
@@ -116,7 +118,9 @@ class _Meter:
 
     def _slow(self, add: Callable[[Check, str, str, str], None], bound: str = "") -> None:
         ((hook, _),) = self._nanoseconds.most_common(1)
-        problem = f"a decision on {_PODS:,} Pods takes {bound}{self.milliseconds}, most of it in {hook}"
+        problem = (
+            f"a decision on {counted(_PODS, 'Pod')} takes {bound}{self.milliseconds}, most of it in {hook}"
+        )
         add(
             Check.SPEED,
             self._trial.place(hook),
