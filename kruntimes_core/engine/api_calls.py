@@ -15,25 +15,25 @@ from kruntimes_core.engine.clock import Timers
 from kruntimes_core.engine.runs import Assumption, RunEntry, Runs, Stage
 from kruntimes_core.model.run import Phase, RunObservation
 
-# If a queue has this number of rows more than there are Runs with calls, its void rows are removed.
+# A queue drops its stale entries once it holds this many, plus two for each Run that has calls.
 _CLEANED_AT = 1024
 
 
 class CallPriority(Enum):
-    """Whether a placement waits for a call, most urgent first. The driver divides its requests by it."""
+    """How urgent a call is, most urgent first. The driver shares out its requests by priority."""
 
     PLACEMENT = "placement"
     """Binds, and what ends a reservation or a conflict: a read of the Run, a withdrawal."""
     OTHER = "other"
-    """Endings, texts, and reads that no placement waits for."""
+    """Terminal statuses, waiting texts, and reads that no placement waits for."""
 
 
 class WriteKind(Enum):
-    """What a status patch is for; of one priority, most urgent first."""
+    """What a status patch is for. Within a priority, the most urgent kind comes first."""
 
     BIND = "bind"
     WITHDRAW = "withdraw"
-    """A changed text: in the new version a bind with an unknown outcome can never be applied."""
+    """Changes the Run's text and thus its version, so that an earlier bind can no longer be applied."""
     TERMINAL = "terminal"
     TEXT = "text"
 
@@ -44,7 +44,7 @@ class WriteKind(Enum):
         return CallPriority.PLACEMENT if placement else CallPriority.OTHER
 
 
-# What waits for its turn: the body is made when the turn comes, from the newest version.
+# Queued writes. The patch is built from the newest version of the Run when its turn comes.
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,7 +142,7 @@ class Refused:
 
     @property
     def conflict(self) -> bool:
-        """Whether the guard was not the Run's version any more."""
+        """Whether the Run's resourceVersion no longer matched the guard."""
         return self.status == 409
 
     @property
@@ -179,7 +179,7 @@ ReadAnswer = Found | NotFound | OutcomeUnknown
 
 @dataclass(slots=True, eq=False)
 class _DelayedText:
-    """A text that has no turn yet: a newer one takes its place, and its time."""
+    """A text that is not due yet. A newer text replaces it and keeps its due time."""
 
     message: str
 
@@ -189,7 +189,7 @@ class _RunCalls:
     """The calls of one Run."""
 
     pending: Pending | _DelayedText | None = None
-    """The write that waits for its turn, or for its time."""
+    """The write that is queued or delayed."""
     in_flight: Write | None = None
     reading: bool = False
     """A read waits for its turn, or is in flight (`read_sent`)."""
@@ -197,7 +197,7 @@ class _RunCalls:
     """A placement waits for the read."""
     read_sent: bool = False
     read_again: bool = False
-    """Something happened since the read began that it may not show."""
+    """Another read is needed: the one in flight may miss a later change."""
 
     @property
     def idle(self) -> bool:
@@ -208,9 +208,9 @@ class _RunCalls:
 class CallQueue:
     """Writes and reads that wait for a place among those in flight.
 
-    A Run has one pending write; a new one replaces it, as a bind replaces a text not yet sent. While a
-    write is in flight the next one waits for its answer, and is made from the version that it gives.
-    Calls of one priority leave in order: reads, because they end what is unknown, then writes by their kind.
+    A Run has at most one pending write, and a new one replaces it: for example, a bind replaces an unsent
+    text. While a write is in flight, the next one waits and then uses the resulting version. Within a
+    priority, reads go first, because they resolve unknown outcomes; writes follow by kind.
     """
 
     def __init__(self, runs: Runs, timers: Timers) -> None:
@@ -233,7 +233,7 @@ class CallQueue:
         return calls.pending
 
     def pending_text(self, entry: RunEntry) -> str | None:
-        """The text that waits for its turn, or for its time."""
+        """The text of this Run that is queued or delayed."""
         calls = self._calls.get(entry)
         if calls is not None and isinstance(calls.pending, PendingText | _DelayedText):
             return calls.pending.message
@@ -245,7 +245,7 @@ class CallQueue:
         return calls.in_flight if calls is not None else None
 
     def put(self, entry: RunEntry, pending: Pending) -> None:
-        """Let a write wait for its turn, in the place of any other of this Run."""
+        """Queue a write, replacing any pending write of this Run."""
         calls = self._calls[entry]
         calls.pending = pending
         if calls.in_flight is None:
@@ -255,9 +255,9 @@ class CallQueue:
                 self._writes[pending.kind] = deque(one for one in waiting if self._stands(*one))
 
     def delay(self, entry: RunEntry, text: str, until: int) -> None:
-        """Let a text wait for its time (in ticks), and then for its turn; until then it may be replaced.
+        """Queue a text at the time `until`, in ticks. Until then another write may replace it.
 
-        It gets the time of a delayed text that it replaces, so a text that keeps changing is written, too.
+        Replacing a delayed text keeps its due time, so a text that keeps changing still gets written.
         """
         calls = self._calls[entry]
         if isinstance(calls.pending, _DelayedText):
@@ -280,7 +280,7 @@ class CallQueue:
             self._tidy(entry, calls)
 
     def next_write(self, priority: CallPriority) -> tuple[RunEntry, Pending] | None:
-        """The most urgent write that still stands; it stays pending until it is `sent` or dropped."""
+        """The most urgent write that is still wanted; it stays pending until it is `sent` or dropped."""
         for kind, waiting in self._writes.items():
             while waiting and kind.priority is priority:
                 entry, pending = waiting.popleft()
@@ -289,7 +289,7 @@ class CallQueue:
         return None
 
     def sent(self, entry: RunEntry, write: Write) -> None:
-        """The pending write is handed out."""
+        """Note that the pending write was handed to the driver."""
         calls = self._calls[entry]
         calls.pending = None
         calls.in_flight = write
@@ -305,13 +305,13 @@ class CallQueue:
     # Reads
 
     def read(self, entry: RunEntry) -> None:
-        """Let a consistent read wait for its turn; one is enough, if it is still to begin."""
+        """Queue a consistent read, unless one is already queued and not yet sent."""
         calls = self._calls[entry]
         if calls.read_sent:
             calls.read_again = True
             return
         priority = _read_priority(entry)
-        # A read that waits already may have become urgent since.
+        # A queued read may have become urgent in the meantime.
         if not calls.reading or (priority is CallPriority.PLACEMENT and not calls.read_urgent):
             calls.reading = True
             calls.read_urgent = priority is CallPriority.PLACEMENT
@@ -343,7 +343,7 @@ class CallQueue:
         return not again
 
     def waits(self, priority: CallPriority) -> bool:
-        """Whether a call of a priority may wait for its turn."""
+        """Whether a call of this priority may be waiting; stale queue entries count too."""
         return bool(self._reads[priority]) or any(
             waiting for kind, waiting in self._writes.items() if kind.priority is priority
         )

@@ -1,8 +1,8 @@
 """Batched retry: when Pods changed, the first Runs of many waiting classes are planned in one piece of work.
 
-While no waiting Run can use what changed, which is nearly always, the first Run of each class stays where
-it is, and a retry costs a few looks at the result cache. The Run gets a cycle of its own when it finds a
-Pod, when a plugin fails, or when it changed meanwhile.
+Usually a change helps no waiting Run. The first Run of each class then stays in its class, and the retry
+costs only a few lookups in the result cache. The Run gets a cycle of its own when it finds a Pod, when a
+plugin fails, or when it changed meanwhile.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ from kruntimes_core.engine.scheduling_queue import EquivalenceClass, SchedulingQ
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import PlanOutcome, PluginFailure, Unschedulable
 
-# Classes in one batch. What comes meanwhile waits for it, even if its place in the queue is before them.
+# The most classes in one batch. New work waits for the batch, even if it sorts earlier in the queue.
 _BATCH_SIZE = 64
 
 
 @dataclass(slots=True, eq=False)
 class BatchRetry:
-    """Takes classes from the queue in batches, and handles what came of them."""
+    """Takes classes from the queue in batches, and handles the results."""
 
     _profiles: CurrentProfiles
     _queue: SchedulingQueue
@@ -56,9 +56,9 @@ class BatchRetry:
         )
 
     def _retry(self, waiting: EquivalenceClass, like: Cycle | None = None) -> Cycle | None:
-        """The cycle of the first Run of a class, not begun, if the class can be part of a batch.
+        """Prepare a cycle for the first Run of a class; None if the class cannot join a batch.
 
-        like: the first one of the batch, whose snapshot is that of all.
+        like: the first cycle of the batch. All cycles share its snapshot.
         """
         entry = waiting.first()
         if entry is None or waiting.swept or waiting.retry_alone or waiting.dependencies.any_change:
@@ -88,7 +88,7 @@ class BatchRetry:
         entry = self._queue.active.peek()
         if not isinstance(entry, RunEntry) or self._profiles.of(entry.run) is not profile:
             return None
-        if not self._queue.eligible(entry):  # it is cancelled or failed only after the retries were made
+        if not self._queue.eligible(entry):  # cancel or fail it only after the retries
             return None
         self._queue.active.pop_peeked()
         return self._cycle.begin(self._cycle.cycle(entry))
@@ -96,9 +96,9 @@ class BatchRetry:
     # Finish
 
     def finish(self, work: BatchRetryWork, result: list[PlanOutcome] | PluginFailure) -> None:
-        """Handle what came of a batch; what was not reached is retried later."""
+        """Handle the results of a batch. Classes that the batch did not reach are retried later."""
         outcomes = self._abandoned(work, result) if isinstance(result, PluginFailure) else result
-        # Only the last one may reserve, so what is current for the first is for all.
+        # Only the last retry can reserve a Pod, so one check of the snapshot covers all retries.
         current = bool(outcomes) and self._cycle.still_current(work.retries[0])
         for retry, outcome in zip(work.retries, outcomes, strict=False):
             self._finish_retry(work, retry, outcome, current)
@@ -116,7 +116,7 @@ class BatchRetry:
             self._queue.requeue(next_plan.cycle.entry)
 
     def _abandoned(self, work: BatchRetryWork, broken: PluginFailure) -> list[PlanOutcome]:
-        """A call did not return, and for which class is not known: from here on each is tried by itself."""
+        """Handle a plugin call that hung. Any class may be the cause, so each is retried alone."""
         if len(work.retries) == 1 and work.next_plan is None:
             return [broken]
         for retry in work.retries:
@@ -127,7 +127,7 @@ class BatchRetry:
 
     def _finish_retry(self, work: BatchRetryWork, retry: Cycle, outcome: PlanOutcome, current: bool) -> None:
         waiting = retry.equivalence_class
-        if retry.void or waiting is None:  # it has left the class: the next one is tried
+        if retry.void or waiting is None:  # the Run left the class: try the next Run
             self._cycle.end(retry)
         elif isinstance(outcome, Unschedulable) and outcome.prefilter_state.class_key == waiting.key[3]:
             if self._cycle.still_holds(retry, outcome):
@@ -138,9 +138,9 @@ class BatchRetry:
             self._finish_plan(self._cycle.begin(retry), outcome, first=retry is work.retries[0])
 
     def _finish_plan(self, plan: PlanWork, outcome: PlanOutcome, first: bool) -> None:
-        """What came of one plan of a batch. first: none was made before it.
+        """Handle the result of one plan of a batch. first: whether it was the first plan.
 
-        A plan that was interrupted is made again by itself: those before it may have used up its time.
+        A later plan that timed out is repeated alone, because earlier plans may have used up its time.
         """
         overtime = isinstance(outcome, PluginFailure) and outcome.error.overtime
         self._cycle.finish(plan, None if overtime and not first else outcome)

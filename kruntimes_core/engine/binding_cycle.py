@@ -1,8 +1,8 @@
-"""The binding cycle: status writes are made when their turn comes, and concluded from their answers.
+"""The binding cycle: builds each status write when its turn comes, and handles the answer.
 
-Refused means that the patch was not applied. Everything else leaves its outcome unknown, and only a
-consistent read resolves that: until the Run says otherwise its reservation stays (semantics, Writes,
-and doubt).
+Refused means that the patch was not applied. Any other failure leaves its outcome unknown, and only a
+consistent read resolves that. The reservation stays until the Run shows the outcome (semantics, Writes, and
+doubt).
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ WITHDRAWAL_TEXT = "waiting for an earlier assignment to be withdrawn"
 
 @dataclass(slots=True, eq=False)
 class BindingCycle:
-    """Makes the writes, and draws the conclusion from each answer."""
+    """Builds the writes, and handles the answer to each."""
 
     _clock: EngineClock
     _runs: Runs
@@ -52,7 +52,7 @@ class BindingCycle:
     _run_handlers: RunEventHandlers
     _counters: Counters
 
-    # Making calls, checked in the step in which they are handed out
+    # Building calls: each is checked when it is handed to the driver
 
     def next_read(self, priority: CallPriority) -> Read | None:
         """The next read."""
@@ -71,13 +71,13 @@ class BindingCycle:
         return None
 
     def still_wanted(self, entry: RunEntry, assumption: Assumption) -> bool:
-        """Whether the Run and the Pod are as they were when the one was reserved on the other."""
+        """Whether the Run and the Pod are unchanged since the reservation."""
         seen, pod = entry.observation, assumption.pod
         alone = self._cache.pods.without_load(pod.namespace, pod.name)
         return (
             entry.assumption is assumption
             and not (seen.cancel_requested or seen.deleting)
-            # Mostly it is the same object, which is quicker to see.
+            # Usually it is the same object, and `is` is faster than `==`.
             and (seen.run is assumption.run or seen.run == assumption.run)
             and (alone is assumption.pod_alone or alone == assumption.pod_alone)
         )
@@ -129,10 +129,10 @@ class BindingCycle:
         else:
             self._run_handlers.drop_bind(entry)
 
-    # Concluding from the answer to a write
+    # Handling the answer to a write
 
     def written(self, write: Write, answer: WriteAnswer) -> None:
-        """Conclude from the answer to a write. The Run may be gone, or changed, by then."""
+        """Handle the answer to a write. The Run may be gone, or changed, by then."""
         entry = self._runs.get((write.namespace, write.uid))
         if entry is None or self._calls.in_flight(entry) is not write:
             return
@@ -159,7 +159,7 @@ class BindingCycle:
             self._run_handlers.drop_bind(entry)
 
     def _bound(self, entry: RunEntry, assumption: Assumption, answer: Applied) -> None:
-        """Bound. The reservation stays until the assignment is observed."""
+        """Handle an applied bind. The reservation stays until the assignment is observed."""
         entry.succeed()
         if entry.assumption is not assumption:
             return
@@ -204,9 +204,10 @@ class BindingCycle:
             self._queue.back_off(entry, WRITE_FAILED, answer.retry_after)
 
     def _text_failed(self, entry: RunEntry, write: Write, answer: Refused | OutcomeUnknown) -> None:
-        """A text is written again if it is still true, after a read; nothing else depends on it.
+        """Read the Run after a text write failed; the text is then written again if it still applies.
 
-        A conflict leads to a read at once, but a second conflict in the same version is not a race.
+        The first conflict triggers the read at once. A second one on the same version is not a race, so the
+        read waits for a backoff.
         """
         if isinstance(answer, Refused) and answer.conflict and entry.refused_in != write.guard:
             entry.refuse_in(write.guard)

@@ -15,7 +15,7 @@ _CLEANED_EVERY = 1024
 
 @dataclass(frozen=True, slots=True)
 class Now:
-    """One moment. `wall` (aware, UTC) is what others write; `ticks` only ever goes forward."""
+    """One moment. `wall` (aware, UTC) compares with API timestamps; `ticks` is monotonic."""
 
     wall: datetime
     ticks: int
@@ -27,7 +27,7 @@ def ticks(seconds: float) -> int:
 
 
 class EngineClock:
-    """The moment of the engine's current step. Only the engine's face advances it."""
+    """The moment of the engine's current step. Only `Engine` advances it."""
 
     def __init__(self, now: Now) -> None:
         self.now = now
@@ -37,7 +37,7 @@ class EngineClock:
         self.now = now
 
     def wall_at(self, at: int) -> datetime:
-        """The wall clock's time at a later tick, or the last that can be written (see `plan --now`)."""
+        """The wall-clock time at a later tick, capped at `datetime.max` (see `plan --now`)."""
         try:
             return self.now.wall + timedelta(seconds=(at - self.now.ticks) / SECOND)
         except OverflowError:

@@ -1,7 +1,7 @@
 """What the engine counts, under closed label sets. A driver turns it into metrics.
 
-Names and labels are the specification's and the contract's; only the optional label `runtime` holds a user's
-value.
+Names and labels come from the specification and the API contract; only the optional label `runtime` holds a
+user's value.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class WakeupSource(StrEnum):
 
 
 OTHER = "_other"
-"""The label of every reason that nothing declares: such a reason may hold what a user wrote."""
+"""The label for all undeclared reasons, because they may contain user input."""
 MAX_RUNTIME_LABELS = 100
 """How many Runtimes are counted by name (API contract): users choose these names."""
 
@@ -60,9 +60,9 @@ class Counters:
         self.failed_runs: Counter[str] = Counter()
         """By reason: one of the host's, one that a plugin declares, or `OTHER`."""
         self.early_retries: Counter[str] = Counter()
-        """By plugin: how often it named a time to be called again that was nearer than the smallest pause."""
+        """By plugin: how often its `retry_at` was sooner than `SMALLEST_PAUSE` allows."""
         self.rescues = 0
-        """Runs that only the sweep got placed; stays 0 unless a wakeup was lost."""
+        """Runs that only the sweep placed; stays 0 unless a wakeup was lost."""
 
     def runtime_label(self, runtime: str) -> str:
         """The label under which a Runtime is counted: its name for the first 100, else `OTHER`."""
@@ -83,12 +83,12 @@ class Counters:
 
     def rejected(self, rejections: Mapping[tuple[str, str], int]) -> None:
         """Count the rejections of one cycle: one for each Pod, reused verdicts included."""
-        # Not `update`, which is slower for a handful: this is called for each class that is offered a change.
+        # A loop is faster than `update` for a few keys, and this runs for every class that a change wakes.
         for key, number in rejections.items():
             self.filter_rejections[key] += number
 
     def woken(self, source: WakeupSource | None) -> None:
-        """Count a wakeup; None: the Run or class was queued for another cause than a change."""
+        """Count a wakeup. None means that no change caused it, and is not counted."""
         if source is not None:
             self.wakeups[source] += 1
 
@@ -101,9 +101,9 @@ class Counters:
         self.failed_runs[reason] += 1
 
     def retried_early(self, plugin: str) -> None:
-        """Count a plugin's wish to be called again sooner than it is."""
+        """Count a `retry_at` that was sooner than `SMALLEST_PAUSE` allows."""
         self.early_retries[plugin] += 1
 
     def rescued(self) -> None:
-        """Count a Run that only the sweep got placed."""
+        """Count a Run that only the sweep placed."""
         self.rescues += 1

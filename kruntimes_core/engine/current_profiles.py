@@ -17,14 +17,14 @@ class ProfileDependencies:
     """
 
     any_change: bool
-    """Any change of the namespace may turn the answer for a waiting Run.
+    """Any change in the namespace may alter the answer for a waiting Run.
 
     A filter or reserve names `snapshot` or `run`, or is stateful, or a prefilter may return another state.
     """
     prefilter_again: bool
     """A prefilter names `snapshot` or is stateful: its state may differ after any change."""
     snapshot_counts: bool
-    """A prefilter or filter names `snapshot`: called again before reserving if anything changed."""
+    """A prefilter or filter takes `snapshot`, so after any change it is called again before reserving."""
     reserves: bool
     """A plugin implements `reserve`: it is called between the reservation and the bind."""
 

@@ -44,14 +44,14 @@ class Tier(StrEnum):
 
 
 HOST = "host"
-"""Stands in the place of a plugin's name where the host gives the reason."""
+"""Used instead of a plugin's name when the host gives the reason."""
 PLUGIN_ERROR = "PluginError"
 # The host's own reason when its capacity check rejects a chosen Pod.
 INSUFFICIENT_CAPACITY = "InsufficientCapacity"
 
 
 class Cause(NamedTuple):
-    """What holds a Pending Run back. The tier is not `NEVER` yet: that depends on the Pods of the moment."""
+    """What holds a Pending Run back. The tier `NEVER` is derived later, from the current Pods."""
 
     tier: Tier | None
     plugin: str | None
@@ -65,7 +65,7 @@ class Cause(NamedTuple):
 
     @classmethod
     def of_error(cls, error: PluginError) -> Cause:
-        """A plugin fails. What it raised may hold anything, and stays in the log."""
+        """A plugin fails. Its exception may contain anything, so only the log shows it."""
         text = f"plugin {error.plugin} ({error.origin}) fails in {error.hook}: the scheduler's log says how"
         return cls(Tier.ERROR, error.plugin, PLUGIN_ERROR, text)
 
@@ -83,18 +83,18 @@ class PodRejection:
 
 
 NONE_TURNED_DOWN: FrozenMap[str, PodRejection] = FrozenMap()
-"""One for all: nearly no Run is ever turned down."""
+"""A shared empty value: reservations are rarely refused."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Decision:
-    """One decision. The snapshot is a reference: what it says is what was decided from."""
+    """One decision, with a reference to the snapshot that it was based on."""
 
     run: Run
     outcome: Outcome
     reason: str
     message: str = ""
-    """What `status.message` says after it."""
+    """The Run's `status.message` after this decision."""
     plugin: str | None = None
     """The plugin whose reason a waiting Run shows, or that failed; else None."""
     pod: RuntimePod | None = None
@@ -106,11 +106,11 @@ class Decision:
     turned_down: Mapping[str, PodRejection] = NONE_TURNED_DOWN
     """Pods that refused the reservation in this cycle, by name."""
     verdicts: Mapping[str, Verdict] | None = None
-    """Where a plugin is stateful: its answers, which cannot be had again."""
+    """The filters' answers, kept if a plugin is stateful, because they cannot be reproduced."""
     error: PluginError | None = None
 
     def same_answer(self, other: Decision) -> bool:
-        """Whether a Run that is tried again got the same answer: then nothing was decided."""
+        """Whether a retry gave the same answer, and so does not count as a new decision."""
         return self._answer() == other._answer()
 
     def _answer(self) -> tuple[object, ...]:
@@ -127,7 +127,7 @@ HISTORY_LENGTH = 8
 
 
 def with_decision(history: History, decision: Decision, at: datetime, woken_by: str | None) -> History:
-    """The history with one more decision; the same history if the Run only goes on waiting for the same."""
+    """The history with one more decision; unchanged if the Run still waits for the same reason."""
     outcome, reason, pod = decision.outcome, decision.reason, decision.pod
     if history and pod is None and history[-1][1] is outcome and history[-1][2] == reason:
         return history
@@ -135,7 +135,7 @@ def with_decision(history: History, decision: Decision, at: datetime, woken_by: 
 
 
 JOURNAL_BYTES = 8 * MIB
-"""Of the Runs whose decisions the journal keeps."""
+"""The limit on the total size of the Runs whose decisions the journal keeps."""
 
 
 class Journal:
@@ -148,10 +148,10 @@ class Journal:
         self.most = kept
         self._bytes = 0
         self.listeners: list[Callable[[Decision], None]] = []
-        """Told of each decision at once: the planner collects them, a host logs them."""
+        """Called with each decision at once: the planner collects them, a host logs them."""
 
     def note(self, former: Decision | None, decision: Decision, history: History = ()) -> None:
-        """Record a decision, unless it is the same answer. former: the one before it for the same Run."""
+        """Record a decision, unless it repeats `former`, the previous decision for the same Run."""
         if former is not None and former.same_answer(decision):
             return
         self.latest.append(decision)
@@ -179,9 +179,9 @@ class Journal:
 
 
 class NeverFits:
-    """Whether a waiting Run could be placed on no Pod of its Runtime, were the Pod idle.
+    """Checks whether a waiting Run is too large for every Pod of its Runtime, even an idle one.
 
-    Many decisions are about the same Pods: the distinct capacities of those are kept.
+    Many decisions share the same Pods, so their distinct capacities are cached.
     """
 
     def __init__(self) -> None:
@@ -220,7 +220,7 @@ def _holds(capacity: Capacity, request: Request) -> bool:
 
 
 Uid = Callable[[str], str | None]
-"""How a UID is shown; None for one that no object has."""
+"""Formats a UID for output; returns None for a made-up UID."""
 
 
 def plugin_document(plugin: ActivePlugin) -> dict[str, Any]:

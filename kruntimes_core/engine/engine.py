@@ -204,8 +204,7 @@ class Engine:
         self._clock.advance(now)
         self._leads = False
         for entry in self._runs:
-            # A text in flight needs no care; a bind or a terminal status in flight waits for its answer
-            # first.
+            # A text in flight can be ignored. A bind or terminal status in flight must get its answer first.
             if entry.stage is Stage.BINDING and entry.assumption and not entry.assumption.guard:
                 self._run_handlers.drop_bind(entry)
             elif entry.stage is Stage.SCHEDULING or (
@@ -299,7 +298,7 @@ class Engine:
     # Inside
 
     def _advance_to_decide(self, now: Now) -> None:
-        """Advance the clock, and mark stale heartbeats, so that no late tick makes a decision rely on one."""
+        """Advance the clock and mark stale heartbeats, so that decisions are right even if `tick` is late."""
         self._clock.advance(now)
         self.cache.pods.expire(now)
 

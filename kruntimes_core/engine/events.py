@@ -1,4 +1,4 @@
-"""What happens outside, as the driver tells it to the engine."""
+"""The cluster events that a driver passes to the engine."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class _Gone:
     name: str
     uid: str
     version: str = ""
-    """resourceVersion of the deletion; empty when it was concluded and not observed."""
+    """resourceVersion of the deletion; empty when it was inferred rather than observed."""
 
 
 class RunGone(_Gone):
@@ -54,14 +54,14 @@ class WorkspaceGone(_Gone):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Listed:
     version: str = ""
-    """resourceVersion of the list; what is known in a newer version is left alone."""
+    """resourceVersion of the list; cached objects with a newer version are left alone."""
     namespace: str | None = None
     """The namespace that was listed, or None for all."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunsListed(_Listed):
-    """A whole consistent list of Runs: what is known and not in it has vanished."""
+    """A complete, consistent list of Runs. Known Runs that it does not contain were deleted."""
 
     observations: tuple[RunObservation, ...]
 

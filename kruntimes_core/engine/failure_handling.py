@@ -1,4 +1,4 @@
-"""What follows on a cycle that places nothing: the Run waits with a text, ends, or is tried again later."""
+"""After a cycle that places nothing: the Run waits with a text, ends, or is tried again later."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class FailureHandler:
     def unschedulable(self, cycle: Cycle, outcome: Unschedulable, current: bool) -> None:
         """Let the Run wait for a change, or for a time after a refused reservation.
 
-        current: whether nothing changed that it was not answered for.
+        current: whether `outcome` takes all changes so far into account.
         """
         entry = cycle.entry
         entry.attempt_ended()
@@ -56,9 +56,9 @@ class FailureHandler:
     def _retry_at(
         self, cycle: Cycle, outcome: Unschedulable, moment: datetime, waiting: EquivalenceClass
     ) -> None:
-        """Wake the class at the moment that a plugin named, or later: one that names the next is counted."""
+        """Wake the class at a plugin's `retry_at` or later, and count a `retry_at` that is too soon."""
         self._queue.retry_class_at(waiting, moment)
-        # The plugin knows the snapshot's time, and not how long its cycle took.
+        # Measure from the snapshot's time: the plugin cannot know how long the cycle took.
         pause = (moment - cycle.snapshot.now).total_seconds()
         if outcome.retry_by is not None and ticks(pause) < SMALLEST_PAUSE:
             self._counters.retried_early(outcome.retry_by)
@@ -78,7 +78,7 @@ class FailureHandler:
         )
         entry.decide(decision, self._journal, self._clock.now.wall)
         entry.show(text)
-        # While a write is in flight, the text in the status is not known: decided again after its answer.
+        # A write in flight may change the text, so the comparison has to wait for its answer.
         if self._calls.in_flight(entry) is None and waiting_patch(entry.observation, text) is None:
             self._calls.drop(entry)
         elif self._calls.pending_text(entry) != text:
@@ -103,7 +103,7 @@ class FailureHandler:
         entry.decide(decision, self._journal, self._clock.now.wall)
 
     def _label(self, run: Run, reason: str) -> str:
-        """The reason where the host or a plugin of the Run's profile declares it, else `OTHER`."""
+        """The metric label: the reason if the host or a plugin of the profile declares it, else `OTHER`."""
         plugins = self._profiles.of(run).plugins
         declared = reason in _OWN_REASONS or any(reason in plugin.reasons for plugin in plugins)
         return reason if declared else OTHER
@@ -132,7 +132,7 @@ class FailureHandler:
 
 
 def _same_end(before: Decision | None, now: Decision) -> bool:
-    """Whether an attempt is ended once more, because the write that ends it was refused."""
+    """Whether this decision only repeats the last one, because the terminal write was refused."""
     return (
         before is not None
         and before.outcome is now.outcome
@@ -147,18 +147,18 @@ def reserve_message(cycle: Cycle) -> WaitingMessage:
     completion = BASE_COMPLETION
     for plugin in cycle.profile.plugins:
         if plugin.name == last.plugin:
-            # A profile that was loaded meanwhile may have built it with other reasons.
+            # After a reload, the plugin may declare different reasons.
             completion = plugin.reasons.get(last.reject.reason, BASE_COMPLETION)
     text = waiting_text(completion, cycle.run.runtime)
     return WaitingMessage(last.reject.reason, text, last.plugin, len(cycle.profile.plugins))
 
 
 def is_news(before: Decision | None, waiting: EquivalenceClass | None, message: WaitingMessage) -> bool:
-    """Whether a Run that waited shows another reason now. before: what was decided of it last.
+    """Whether to update the reason that a waiting Run shows. before: its last decision.
 
-    In a cycle of its own, always. When its class was tried with changed Pods, only if they got further
-    than those before, or as far and for another reason: else the text of a Run that can never be placed
-    would be rewritten each time that other Runs come and go.
+    Always true after the Run's own cycle. After a retry of its class, true only if the Pods passed more
+    filters than before, or equally many with a different text. Otherwise the text of a Run that never fits
+    would be rewritten whenever other Runs come and go.
     """
     if waiting is None or waiting.swept or before is None:
         return True

@@ -1,8 +1,8 @@
 """Unknown outcomes of writes are resolved by a consistent read of the Run, and by nothing else.
 
-The Run is on the Pod: the bind was applied. It is in another version without an assignment: the bind can
-never be applied any more. It is in the guarded version: the bind may still be applied, and is sent again,
-or withdrawn (semantics, Writes, and doubt).
+If the Run is on the Pod, the bind was applied. If the Run is unassigned and has a new version, the bind can
+no longer be applied. If the Run still has the guarded version, the bind may yet be applied, so the engine
+repeats or withdraws it (semantics, Writes, and doubt).
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class OutcomeResolver:
     _binding_cycle: BindingCycle
 
     def read(self, read: Read, answer: ReadAnswer) -> None:
-        """What a consistent read found."""
+        """Handle the answer to a consistent read."""
         entry = self._runs.get((read.namespace, read.uid))
         if entry is None:
             return
@@ -58,7 +58,7 @@ class OutcomeResolver:
                 self._conclude(entry, answer.observation)
 
     def _conclude(self, entry: RunEntry, seen: RunObservation) -> None:
-        """Go on with what waited for the read."""
+        """Resume the step that was waiting for the read."""
         assumption = entry.assumption
         unanswered = self._calls.in_flight(entry) is not None
         if assumption is not None:
@@ -72,9 +72,9 @@ class OutcomeResolver:
                 self._calls.put(entry, PendingText(text))
 
     def _unchanged(self, entry: RunEntry, version: str) -> None:
-        """A newer version would have queued the Run: no write was applied, and nothing has changed.
+        """Retry a Run that the read showed unchanged (a newer version would already have queued it).
 
-        The first time it is tried at once; again in the same version, after a backoff.
+        The first retry is immediate. Further retries on the same version wait for a backoff.
         """
         if entry.refused_in == version:
             self._queue.back_off(entry, WRITE_FAILED)
@@ -83,7 +83,7 @@ class OutcomeResolver:
             self._queue.requeue(entry)
 
     def _resolve(self, entry: RunEntry, assumption: Assumption, seen: RunObservation) -> None:
-        """The Run shows no assignment. In the guarded version the patch may still be applied, else never."""
+        """Resolve the bind of an unassigned Run: it can still land only on the guarded version."""
         if seen.version != assumption.guard:
             self._run_handlers.drop_bind(entry)
             return

@@ -1,4 +1,4 @@
-"""What holds for the Pending Runs now, in groups: the one view of gauges, log, Events, `queue` and the page.
+"""The Pending Runs in groups. Gauges, the log, Events, `queue` and the live page all use this view.
 
 A Run's text changes only in its own cycles. A group has the latest answer for the Run's equivalence class
 (semantics, Writes).
@@ -25,7 +25,7 @@ __all__ = ["PendingGroup", "PendingRuns", "PendingState"]
 _URGENCY = {Tier.ERROR: 0, Tier.NEVER: 1, Tier.NOW: 2, None: 3}
 MANY_CLASSES = 1000
 _REUSE_TICKS_A_CLASS = SECOND // 2000
-"""About thirty times as long as it takes to make the group of a class."""
+"""How long groups are reused, per class: about thirty times what it takes to compute them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,18 +47,18 @@ class PendingGroup:
     count: int
     oldest: Run
     since: datetime
-    """Since when the oldest Run is Pending (see `runs.pending_since`)."""
+    """When the oldest Run became Pending (see `runs.pending_since`)."""
     arrival: int
     """The place of the oldest Run in the order of arrival, which tells Runs of the same second apart."""
     held_since: int
-    """Since when this scheduler finds the oldest Run held back, in ticks."""
+    """When this scheduler first found the oldest Run held back, in ticks."""
     next_try: datetime | None
-    """When a timer has the oldest Run tried again; None if there is no such timer."""
+    """When a timer will retry the oldest Run; None if there is no such timer."""
     runs: tuple[str, ...] = ()
     """On request, the names of the first Runs in the order in which they will be tried."""
 
     def age_seconds(self, now: datetime) -> float:
-        """For how long the oldest Run is Pending; never negative."""
+        """How long the oldest Run has been Pending; never negative."""
         return max((now - self.since).total_seconds(), 0.0)
 
 
@@ -80,9 +80,9 @@ class PendingRuns:
     def groups(self, now: Now, runs: int = 0, namespace: str | None = None) -> list[PendingGroup]:
         """The groups: outages first, then the tiers `error`, `never` and `now`; the larger first.
 
-        It costs a look at each class, and at each Pod of the Runtimes for which Runs wait.
+        This visits each class, and each Pod of the Runtimes that have waiting Runs.
 
-        runs: how many names each group is to have; any but 0 costs a look at each Run. namespace: None: all.
+        runs: how many Run names to list per group; more than 0 visits every Run. namespace: None for all.
         """
         inside = (one for one in self._index.buckets() if namespace in (None, one.key.namespace))
         return sorted(self._groups(inside, now, runs), key=_urgency)
@@ -90,7 +90,8 @@ class PendingRuns:
     def recent_groups(self, now: Now, namespace: str | None = None) -> list[PendingGroup]:
         """As `groups`, for readers that may ask at any rate, such as scrapes and open pages.
 
-        With `MANY_CLASSES` they share one result for a while, so that they cannot crowd out placements.
+        From `MANY_CLASSES` classes on, readers share one result for a while, so that they cannot crowd out
+        placements.
         """
         classes = len(self._index.buckets())
         if classes < MANY_CLASSES:

@@ -1,7 +1,7 @@
 """Everything that calls a plugin, as work that the driver executes where it likes.
 
-Work holds values alone, so it may be executed beside the thread that feeds the engine; its result comes back
-by `Engine.finish`. Work that never comes back is never finished.
+Work holds only values, so it can run on a different thread than the engine. The driver passes the result to
+`Engine.finish`; until then the work stays unfinished.
 """
 
 from __future__ import annotations
@@ -42,14 +42,14 @@ from kruntimes_core.model.snapshot import Snapshot
 
 T = TypeVar("T")
 
-# So many calls of plugins end a batch: it must not take much longer than one plan may.
+# A batch ends after this many plugin calls, so that it takes little longer than one plan may.
 _BATCH_CALLS = 1_000
 
 
 class Runners:
     """One `Runner` for each profile, all of one worker.
 
-    With `rebuild=True` the worker has instances of its own of the plugins, not those that the profile names.
+    With `rebuild=True` the worker builds its own plugin instances instead of using the profile's.
     """
 
     def __init__(
@@ -59,7 +59,7 @@ class Runners:
         current: CurrentCall | None = None,
         wrap: HookWrapper | None = None,
     ) -> None:
-        """current: where the building of instances is noted. wrap: see `wrap_hooks`."""
+        """current: records which plugin is being built. wrap: see `wrap_hooks`."""
         self._wrap = wrap
         self._reuse = reuse
         self._rebuild = rebuild
@@ -67,7 +67,7 @@ class Runners:
         self._runners: dict[str, tuple[Profile, Runner]] = {}
 
     def of(self, profile: Profile) -> Runner:
-        """The runner of a profile; that of a former profile of the same name is forgotten.
+        """The runner of a profile. It replaces the runner of an earlier profile with the same name.
 
         Raises `PluginError` where an instance cannot be built.
         """
@@ -97,19 +97,19 @@ class Cycle:
     profile: Profile
     snapshot: Snapshot
     version: int
-    """Of the namespace when the snapshot was taken."""
+    """The version of the namespace when the snapshot was taken."""
     equivalence_class: EquivalenceClass | None = None
     """The class whose first Run this is, if it was taken from one."""
     before: PreFilterState | None = None
-    """What the prefilters made of a Run that waits, when it was planned last."""
+    """The prefilter state from the last plan of a waiting Run."""
     turned_down: Mapping[str, PodRejection] = NONE_TURNED_DOWN
     """Pods that refused the reservation in this cycle, by name."""
     steps: Generator[PlanWork | CheckWork | ReserveWork, Any, None] | None = None
-    """How the cycle goes on with the result of its last work; None until it has begun."""
+    """The generator that receives the result of each piece of work; None until the cycle begins."""
 
     @property
     def void(self) -> bool:
-        """Whether the Run has left its stage since."""
+        """Whether the cycle is obsolete, because something else moved the Run to another stage."""
         return self.entry.token != self.token
 
     def begin(self, steps: Generator[PlanWork | CheckWork | ReserveWork, Any, None]) -> None:
@@ -118,7 +118,7 @@ class Cycle:
         next(steps)
 
     def enter(self, stage: Stage) -> None:
-        """Let the Run go on to a stage."""
+        """Move the Run to a stage."""
         self.entry.enter(stage)
         self.token = self.entry.token
 
@@ -130,7 +130,7 @@ class Cycle:
         self.version = version
 
     def turn_down(self, plugin: str | None, rejects: Mapping[str, Reject]) -> None:
-        """Leave these Pods out from here on. plugin: the one that rejects the reservation; None: the host."""
+        """Exclude these Pods for the rest of the cycle. plugin: who rejected them; None for the host."""
         refused = {pod: PodRejection(plugin, reject) for pod, reject in rejects.items()}
         self.turned_down = {**self.turned_down, **refused}
 
@@ -147,7 +147,7 @@ class Cycle:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QueueKeyWork:
-    """Call `queue_key` for a Run. Void when the Run has left its stage since (`token`)."""
+    """Call `queue_key` for a Run. The result is ignored if the Run's `token` has changed meanwhile."""
 
     entry: RunEntry
     token: int
@@ -178,7 +178,7 @@ class QueueKeyWork:
         return _or_failure(queue_key)
 
     def decision(self, **what: Any) -> Decision:
-        """The decision where the plugin failed."""
+        """The decision to record if the plugin fails."""
         return Decision(run=self.run, profile=self.profile, **what)
 
 
@@ -200,7 +200,7 @@ class PlanWork(RunWork):
     """Pods that turned the reservation down in this cycle."""
 
     def execute(self, runners: Runners) -> PlanOutcome:
-        """What the plan came to."""
+        """The result of the plan."""
         return _or_failure(lambda: runners.of(self.profile).plan(self.run, self.snapshot, self.excluded))
 
 
@@ -220,18 +220,17 @@ class CheckWork(RunWork):
 class BatchRetryWork(RunWork):
     """Plan the first Runs of some classes on one snapshot, until one of them finds a Pod.
 
-    Most Pods that change are of no use to a waiting Run, and then a retry costs a few looks at the result
-    cache and no cycle of its own. The cycle of this work is that of the Run that comes next in the queue, if
-    that is planned in the same batch, else that of the first retry.
+    Most Pod changes help no waiting Run. A retry then costs a few lookups in the result cache instead of a
+    full cycle. The field `cycle` is the cycle of `next_plan` if there is one, else the first retry.
     """
 
     retries: tuple[Cycle, ...]
-    """They begin only where a Pod is found or a plugin fails."""
+    """One cycle per class. A cycle begins only if its plan finds a Pod or a plugin fails."""
     next_plan: PlanWork | None = None
-    """What comes after the classes in the queue."""
+    """The plan of the Run that follows the classes in the queue."""
 
     def execute(self, runners: Runners) -> list[PlanOutcome]:
-        """What came of the retries in order, and of what comes after them, as far as they were made."""
+        """The results of the retries in order, then of `next_plan`; fewer if the batch ends early."""
         runner = runners.of(self.profile)
         outcomes: list[PlanOutcome] = []
         limit = runner.calls + _BATCH_CALLS
@@ -261,7 +260,7 @@ class ReserveWork(RunWork):
     assumption: Assumption
 
     def execute(self, runners: Runners) -> ReserveAnswer:
-        """What they returned."""
+        """Call the plugins, and collect their answers."""
         pod, states = self.assumption.pod, self.assumption.prefilter_state.states
         called: list[ActivePlugin] = []
         built = runners.plugins(self.profile)
@@ -282,9 +281,9 @@ class ReserveWork(RunWork):
         return ReserveAnswer(tuple(called))
 
     def failed(self, error: PluginError) -> ReserveAnswer:
-        """The answer when it never comes back: all were called, up to the plugin that `error` names.
+        """The answer if this work hangs: plugins up to the one that `error` names count as called.
 
-        If it names none, none was called: `unreserve` is due only after a `reserve`.
+        If `error` names no `reserve` call, none counts as called, so none gets an `unreserve`.
         """
         calling = self.profile.implementing("reserve")
         names = [plugin.name for plugin in calling] if error.hook == "reserve" else []
@@ -346,7 +345,7 @@ class EvaluationInput:
     excluded: Set[str] = frozenset()
     """Pods that turned down a reservation."""
     verdicts: Mapping[str, Verdict] | None = None
-    """Answers that were kept, because they cannot be had again."""
+    """Answers that were kept, because they cannot be reproduced."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -364,7 +363,7 @@ class EvaluateWork:
 
 
 def _evaluate(profile: Profile, given: EvaluationInput) -> Evaluation:
-    """By a runner of its own: the result cache of the cycles is not led back to another snapshot."""
+    """Evaluate with a new runner, so that an old snapshot does not disturb the cycles' result cache."""
     runner, run, snapshot = Runner(profile), given.run, given.snapshot
     planned = runner.plan(run, snapshot, given.excluded)
     if isinstance(planned, InvalidRunResult):
@@ -413,7 +412,7 @@ def plugins_of(work: PluginWork) -> tuple[ActivePlugin, ...]:
 
 @contextmanager
 def _named(plugin: ActivePlugin, hook: str) -> Iterator[None]:
-    """Raise the `PluginError` that names the plugin, for whatever is raised inside."""
+    """Turn any exception in the block into a `PluginError` that names the plugin."""
     try:
         yield
     except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error

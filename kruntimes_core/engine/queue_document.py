@@ -77,7 +77,7 @@ def _counts_text(groups: Sequence[PendingGroup]) -> str:
 
 
 def needs_text(run: Run) -> str:
-    """What a Run requires, as in `cpu=2, with app=db, workspace w`. `runs=1` is named only by itself."""
+    """What a Run requires, as in `cpu=2, with app=db, workspace w`. `runs=1` appears only if that is all."""
     needs = [
         f"{name}={format_amount(amount)}"
         for name, amount in sorted(run.request.items())

@@ -1,4 +1,4 @@
-"""Reserve: Runs are assumed on their Pods until their binds are confirmed, or come to nothing.
+"""Reserve: Runs are assumed on their Pods until their binds are confirmed or dropped.
 
 A plugin's `unreserve` is called exactly once for each `reserve` that was called, however the reservation
 ends (semantics, Reserve).
@@ -40,14 +40,14 @@ class AssumedRuns:
         return assumption
 
     def allocate(self, entry: RunEntry, cause: WakeupSource) -> None:
-        """Let the cache hold what the Run holds: by its own status, else by its assumption."""
+        """Update the Run's allocation in the cache: from its status, else from its assumption."""
         held = entry.allocation() or _assumed_allocation(entry.assumption)
         self._cache.allocate(entry.key, held, cause)
 
     def end(self, entry: RunEntry, bound: bool, cause: WakeupSource) -> None:
-        """End the Run's assumption, if there is one: bound and seen in the snapshot, or not bound.
+        """End the Run's assumption, if any. bound: whether the Run was observed on the chosen Pod.
 
-        cause: what other Runs are woken by, if room or a target is gone or free by it.
+        cause: the wakeup source for other Runs, if this frees room or removes a target.
         """
         assumption = entry.assumption
         if assumption is None:
@@ -57,11 +57,11 @@ class AssumedRuns:
         self.give_back(assumption, bound)
 
     def release(self, entry: RunEntry) -> None:
-        """End an assumption that came to no bind."""
+        """End an assumption that did not lead to a bind."""
         self.end(entry, bound=False, cause=WakeupSource.RESERVATION_RELEASED)
 
     def give_back(self, assumption: Assumption, bound: bool) -> None:
-        """Let `unreserve` be called, in reverse order, for all whose `reserve` was called."""
+        """Queue `unreserve`, in reverse order, for each plugin whose `reserve` was called."""
         for plugin in reversed(assumption.take_reserved_by()):
             if "unreserve" in plugin.hooks:
                 self._unreserves.append(UnreserveWork(plugin=plugin, assumption=assumption, bound=bound))

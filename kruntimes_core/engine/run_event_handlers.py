@@ -1,4 +1,4 @@
-"""The event handlers of Runs: they take observations in, never back in time; the room of a Run follows."""
+"""The event handlers of Runs: they apply observations, ignore outdated ones, and update allocations."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from kruntimes_core.model.run import Phase, RunObservation
 
 @dataclass(slots=True, eq=False)
 class RunEventHandlers:
-    """Handles the events of Runs, and what became of their writes."""
+    """Handles the events of Runs, and the results of their writes."""
 
     _runs: Runs
     _cache: Cache
@@ -26,10 +26,13 @@ class RunEventHandlers:
     _calls: CallQueue
     _counters: Counters
 
-    # Events of Runs: never back in time, and a name belongs to one Run at a time
+    # Events of Runs: older versions are ignored, and a name belongs to one Run at a time
 
     def observed(self, observation: RunObservation, consistent: bool = False) -> None:
-        """One version of a Run. consistent: read from the API server, so it counts although unordered."""
+        """Apply one version of a Run.
+
+        If it comes from a `consistent` read, it counts even when the resourceVersions cannot be ordered.
+        """
         run = observation.run
         entry = self._runs.get((run.namespace, run.uid))
         if entry is None:
@@ -38,13 +41,13 @@ class RunEventHandlers:
             self._follow(entry, self._runs.observe(entry, observation))
 
     def gone(self, namespace: str, name: str, uid: str) -> None:
-        """A Run was deleted; its successor of the same name is not touched by it."""
+        """Remove a deleted Run. A newer Run of the same name stays."""
         entry = self._runs.get((namespace, uid)) if uid else self._runs.named(namespace, name)
         if entry is not None:
             self.forget(entry)
 
     def listed(self, observations: Iterable[RunObservation], version: str, namespace: str | None) -> None:
-        """A whole list: Runs that came in it together arrive in order of creation, then by name."""
+        """Apply a complete list. Its Runs arrive in order of creation, then by name."""
         seen = set()
         for observation in sorted(observations, key=_age):
             seen.add((observation.run.namespace, observation.run.uid))
@@ -77,10 +80,10 @@ class RunEventHandlers:
             return False
         return True
 
-    # What follows from what is known of a Run now
+    # Reacting to the new state of a Run
 
     def _follow(self, entry: RunEntry, before: RunObservation | None) -> None:
-        """A version of the Run was taken in; before: what was known of it until then."""
+        """React to a new version of the Run. before: the previous version, if any."""
         seen = entry.observation
         was_active = before is not None and before.active
         if seen.active:
@@ -91,7 +94,7 @@ class RunEventHandlers:
             self._pending(entry, before, was_active)
 
     def _active(self, entry: RunEntry) -> None:
-        """The Run holds room on a Pod: the one it was assumed on, and that is confirmed, or another."""
+        """The Run is active on a Pod. If it was assumed on that Pod, this confirms the bind."""
         assumption = entry.assumption
         self._stop(entry)
         entry.succeed()
@@ -100,18 +103,18 @@ class RunEventHandlers:
             return
         ours = _is_ours(assumption, entry.observation)
         if ours and not assumption.bound_version:
-            # Seen before its answer, or instead of it: a lost answer must not be a lost count.
+            # The watch showed the bind first. Count it now, because the answer may never arrive.
             self._counters.synced(SyncResult.SCHEDULED, entry.run.runtime)
         self._assumed.end(entry, bound=ours, cause=WakeupSource.TARGET)
 
     def _ended(self, entry: RunEntry, cause: WakeupSource) -> None:
-        """The Run has ended, or is in a phase that this version does not know, without a Pod."""
+        """The Run has ended, or has no Pod and is in a phase that this release does not know."""
         self._stop(entry)
         self._assumed.end(entry, bound=False, cause=cause)
         self._assumed.allocate(entry, cause)
 
     def _pending(self, entry: RunEntry, before: RunObservation | None, was_active: bool) -> None:
-        # The retry delay counts from now on, though a standby may try the Run much later.
+        # Start the retry delay now, even if this is a standby that tries the Run much later.
         self._queue.backoff.retry_due(entry)
         released = self._release_outlived(entry)
         self._assumed.allocate(entry, _released(was_active))
@@ -123,7 +126,7 @@ class RunEventHandlers:
             self._changed(entry)
 
     def _changed(self, entry: RunEntry) -> None:
-        """A Pending Run asks for something else now: what was begun for it is void."""
+        """A Pending Run changed in a way that affects scheduling: drop the work in progress."""
         if entry.stage is Stage.BINDING:
             pending = self._calls.pending(entry)
             if isinstance(pending, PendingBind) and not pending.assumption.outcome_unknown:
@@ -141,7 +144,7 @@ class RunEventHandlers:
         entry.stop()
 
     def _release_outlived(self, entry: RunEntry) -> bool:
-        """End an assumption that a Pending observation has outlived; whether there was one."""
+        """End the assumption if the Run is Pending in a version after the bind. Returns whether it did."""
         assumption = entry.assumption
         if assumption is None or not self._outlived(entry, assumption):
             return False
@@ -150,7 +153,7 @@ class RunEventHandlers:
         return True
 
     def _outlived(self, entry: RunEntry, assumption: Assumption) -> bool:
-        """Whether a Pending observation is newer than the bind: it was bound, ran, and is back.
+        """Whether a Pending observation is newer than the bind: the Run ran and is Pending again.
 
         An observation that is not newer is an echo from before the bind. While the bind is not answered, its
         answer decides.
@@ -166,7 +169,7 @@ class RunEventHandlers:
     # Written
 
     def written(self, entry: RunEntry, guard: str, version: str, phase: Phase, message: str) -> None:
-        """A write was applied to the version `guard`: the Run is known as it is now before it is observed."""
+        """Apply a successful write to the cached version `guard`, without waiting for the watch event."""
         if entry.observation.version != guard:
             return
         applied = replace(entry.observation, version=version, phase=phase, message=message)
@@ -175,14 +178,14 @@ class RunEventHandlers:
             self._ended(entry, WakeupSource.RESERVATION_RELEASED)
 
     def bound(self, entry: RunEntry, version: str) -> None:
-        """A bind was applied: nothing older counts any more, and what was seen may be newer."""
+        """A bind was applied: ignore older versions, and requeue the Run if it is already Pending again."""
         if newer(version, entry.floor):
             entry.raise_floor(version)
         if entry.observation.phase is Phase.PENDING and self._release_outlived(entry):
             self._queue.arrive(entry)
 
     def drop_bind(self, entry: RunEntry) -> None:
-        """A bind that was never sent is not wanted any more, or can never be applied: queue the Run again."""
+        """Drop a bind that is unsent or can no longer be applied, and queue the Run again."""
         self._calls.drop(entry)
         self._assumed.release(entry)
         self._queue.requeue(entry)

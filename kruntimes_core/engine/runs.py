@@ -110,7 +110,7 @@ class RunEntry:
     """Increased whenever the Run leaves a stage; results of work that began earlier are then ignored."""
     arrival: int = 0
     pending_since: int = 0
-    """When the Run became Pending, or was first seen as Pending, in ticks: how long a Run queues is measured.
+    """When the engine first saw the Run as Pending in this attempt, in ticks; queue time starts here.
     """
     attempts: int = 0
     """How often the scheduler tried to place the Run since then; not `run.attempt`, which counts executions.
@@ -121,7 +121,7 @@ class RunEntry:
     failures: int = 0
     """The number of failures in a row, which lengthen the backoff."""
     retry_delay_of: tuple[object, ...] | None = None
-    """The attempt, and when it stopped, for which `retry_delay_until` was computed."""
+    """The attempt number and stop time from which `retry_delay_until` was computed."""
     retry_delay_until: int = 0
     prefilter_state: PreFilterState | None = None
     """The prefilters' state of the last plan, which found no Pod."""
@@ -129,8 +129,7 @@ class RunEntry:
     """The class in which the Run waits; only the scheduling queue uses it."""
     assumption: Assumption | None = None
     refused_in: str = ""
-    """The newest known version, if a write was refused for it. That is no race, so the write is retried
-    later.
+    """The version for which a write last failed. A second failure on it is not a race, and backs off.
     """
     waiting_text: str | None = None
     """The text that the Run should show while it waits."""
@@ -138,7 +137,7 @@ class RunEntry:
     history: History = ()
     """Empty once the Run has ended: then the journal has it for a while."""
     woken_by: str | None = None
-    """The kind of change for which the Run is tried again; None on its arrival, or after its own change."""
+    """The kind of change that woke the Run; None if it just arrived, or changed itself."""
 
     @property
     def key(self) -> RunKey:
@@ -153,10 +152,9 @@ class RunEntry:
 
     @property
     def held_by_plugins(self) -> bool:
-        """Whether the Run is in a backoff that plugins caused, and that ends when other plugins are
-        configured.
+        """Whether plugins caused the Run's backoff. A reload ends such a backoff.
 
-        A backoff that the API server caused goes on in that case.
+        A backoff that the API server caused continues after a reload.
         """
         made = self.decision
         if self.stage is not Stage.BACKOFF or made is None:
@@ -211,7 +209,7 @@ class RunEntry:
         self.woken_by = cause
 
     def attempt_ended(self) -> None:
-        """Count one more try to place the Run, whatever came of it."""
+        """Count one more try to place the Run, whatever its result."""
         self.attempts += 1
 
     def fail(self) -> int:
@@ -263,7 +261,7 @@ class RunEntry:
         self.waiting_text = waiting_text
 
     def stop(self) -> None:
-        """Free what is only needed to decide: nothing is decided for the Run any more.
+        """Free the data that only scheduling needs, now that scheduling is over for this Run.
 
         A decision that is kept here keeps a snapshot of the Pods in memory, which takes twice as much as the
         Run itself, and most Runs have ended. The journal keeps the latest decisions anyway.
@@ -288,10 +286,10 @@ class RunEntry:
 
 
 def pending_since(entry: RunEntry, now: Now) -> datetime:
-    """Since when a Run is Pending: its creation, or the end of its former attempt.
+    """When a Run became Pending: its creation, or the end of its former attempt.
 
-    The object says that, so a failover does not make a Run younger. Where it does not, or names a later
-    time: since this scheduler saw the Run Pending.
+    The time comes from the object, so a failover does not reset it. If the object has no such time, or this
+    scheduler saw the Run Pending earlier, that observation counts.
     """
     seen = now.wall - timedelta(seconds=(now.ticks - entry.pending_since) / SECOND)
     written = entry.run.created if entry.run.attempt == 1 else entry.observation.stopped_at
@@ -299,7 +297,7 @@ def pending_since(entry: RunEntry, now: Now) -> datetime:
 
 
 class Runs:
-    """All Runs by namespace and UID, and by name, which one Run has at a time.
+    """All Runs, indexed by namespace and UID, and by name. Only one Run has a given name at a time.
 
     There is a table for each namespace, because pairs as keys would double the memory of the tables.
     """

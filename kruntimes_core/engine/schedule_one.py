@@ -1,6 +1,6 @@
-"""Schedule one: what is tried next, a Run from the queue or a class of waiting ones, and what came of it.
+"""Schedule one: picks the next Run or class of waiting Runs to try, and handles the result.
 
-This is what kube-scheduler's ScheduleOne does, cut where plugins are called: there the driver takes the work.
+This is kube-scheduler's ScheduleOne, split at each plugin call so that the driver can execute the call.
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ from kruntimes_core.engine.scheduling_queue import EquivalenceClass, SchedulingQ
 from kruntimes_core.framework.runtime import PluginFailure
 from kruntimes_core.model.run import Phase
 
-# Even if the queue is never empty, one cycle out of this number belongs to the sweep.
+# The sweep gets one in this many cycles, even if the queue is never empty.
 _SWEEP_SHARE = 16
 CANCELLED_MESSAGE = "cancelled before it was assigned to a runtime pod"
 
 
 @dataclass(slots=True, eq=False)
 class ScheduleOne:
-    """Hands out work for one Run after another, and hands on what came of it."""
+    """Hands out work for one Run after another, and passes the results on."""
 
     _clock: EngineClock
     _profiles: CurrentProfiles
@@ -54,7 +54,7 @@ class ScheduleOne:
         return self._cycle.next() or self._take_queue_key() or self._take_run()
 
     def sweep(self) -> None:
-        """Let every class be looked at once, between other work: a lost wakeup ends here."""
+        """Retry every sleeping class once, between other work, to recover from any lost wakeup."""
         classes = self._queue.unschedulable.classes()
         self._sweeping.extend(waiting for waiting in classes if not waiting.awake and not waiting.in_cycle)
 
@@ -109,7 +109,7 @@ class ScheduleOne:
         return work
 
     def _start(self, entry: RunEntry, equivalence_class: EquivalenceClass | None = None) -> PlanWork | None:
-        """Begin a cycle for a Run, unless there is nothing to plan: then do what is due instead."""
+        """Begin a cycle for a Run, or else ignore, cancel, delay or fail it, as its state requires."""
         seen = entry.observation
         if seen.deleting:
             self._queue.enter(entry, Stage.IDLE)
@@ -138,7 +138,7 @@ class ScheduleOne:
     # Finish
 
     def finish(self, work: Work, result: WorkResult) -> None:
-        """Handle what came of a piece of work."""
+        """Handle the result of a piece of work."""
         if isinstance(work, UnreserveWork):
             if isinstance(result, PluginFailure):
                 self._failures.count_error(result.error)

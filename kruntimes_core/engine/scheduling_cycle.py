@@ -101,7 +101,7 @@ class SchedulingCycle:
     def finish(self, work: CycleWork, result: PlanOutcome | ReserveAnswer | None) -> None:
         """Continue a cycle with the result of its work. None: plan again."""
         cycle = work.cycle
-        # Even if the cycle is void, each `reserve` that was called needs its `unreserve`.
+        # Even if the cycle is obsolete, each `reserve` that was called needs its `unreserve`.
         if cycle.steps is None or (cycle.void and not isinstance(work, ReserveWork)):
             self.end(cycle)
             return
@@ -120,7 +120,7 @@ class SchedulingCycle:
     # The steps of a cycle
 
     def _schedule(self, cycle: Cycle, plan: PlanWork) -> Steps:
-        """Plan until a plan still holds at its end and, if it chose a Pod, that Pod is reserved."""
+        """Plan, and reserve the chosen Pod. Repeat if the result is outdated or the Pod is refused."""
         while True:
             outcome: PlanOutcome | None = yield plan
             if isinstance(outcome, PluginFailure):
@@ -195,7 +195,7 @@ class SchedulingCycle:
     def _no_room(self, cycle: Cycle, pod: RuntimePod) -> None:
         """Exclude the Pod from the next plan. If it is the second one without room, exclude all such Pods.
 
-        Two such Pods show that no active filter checks the room. Otherwise there would be a plan for each.
+        Two such Pods show that no active filter checks the room. Excluding them all saves one plan per Pod.
         """
         run, pods = cycle.run, [pod]
         if any(by.plugin is None for by in cycle.turned_down.values()):

@@ -98,8 +98,8 @@ class StateDump:
             unavailable=pod.unavailable, usage=dict(pod.usage), lastProbeTime=encode_time(seen.probed_at)
         )
         if seen.probed_at is not None:
-            # As the engine judges it: else a plan would trust a dead Pod whose clock was ahead. The age of a
-            # time near the year 1 is rounded, and must not lead before that year.
+            # Write the age that the engine counts, or a plan would trust a dead Pod whose clock was ahead.
+            # Cap the age, because rounding could push a very old time before the year 1.
             age = min(timedelta(seconds=cached.heartbeat_age / SECOND), self.now.wall - _EARLIEST)
             seen = replace(seen, probed_at=self.now.wall - age)
         return {**encode_pod(seen, self.now.wall), "scheduler": notes}

@@ -43,7 +43,7 @@ AnswerDocument = dict[str, Any]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AnswerOptions:
-    """pod: list only this Pod as a candidate. all_pods: list every Pod, and not only the best."""
+    """Options of an answer. pod: list only this Pod. all_pods: list every Pod, not only the best."""
 
     pod: str | None = None
     all_pods: bool = False
@@ -92,10 +92,12 @@ class Answer:
             raise InputError(f"cannot try changes on the Run {changed.run.name}: {why}")
 
     def advance(self, instances: Profile, pause: Callable[[], bool]) -> AnswerDocument | None:
-        """Go on until `pause` says so; the document once it is complete. Call it where plans run.
+        """Compute until `pause` returns True.
 
-        instances: the question's profile as this thread built it; with other instances than the last time,
-        the computation begins again. Raises `PluginError` for a call that was interrupted.
+        Returns the complete document, or None after a pause. Call it on the thread that runs plans.
+
+        instances: the question's profile as this thread built it. If the instances differ from those of the
+        last call, the computation starts over. Raises `PluginError` for a call that was interrupted.
         """
         if self._begun is None or self._begun[0] is not instances:
             self._begun = instances, self._compute(Surveyor(instances))
@@ -109,7 +111,7 @@ class Answer:
             return document
 
     def without_plugins(self, problem: str) -> AnswerDocument:
-        """The document with what the engine knows alone. problem: why the plugins could not be asked."""
+        """A document from the engine's records only. problem: why the plugins could not be called."""
         plain = Answer(self._question, AnswerOptions(), self._uid)
         document = plain._document(_Findings(self._question.decision, plain._situation, complete=False))
         document["help"]["notes"] = [f"the plugins could not be asked: {problem}"]
@@ -141,7 +143,7 @@ class Answer:
         return made.outcome not in (Outcome.CANCELLED, Outcome.IGNORED)
 
     def _survey(self, surveyor: Surveyor, found: _Findings) -> Pausing[list[PluginError]]:
-        """Survey the Pods without the plugins that fail, and return the errors of these."""
+        """Survey the Pods, leaving out plugins that fail. Returns their errors."""
         error = found.decision.error
         errors = [error] if error and error.plugin not in self._options.what_if.without else []
         recorded = {} if self._changes else self._question.recorded
@@ -155,7 +157,7 @@ class Answer:
         return errors
 
     def _decide(self, survey: Survey, errors: list[PluginError]) -> Decision:
-        """The decision that stands; for a waiting Run or a what-if, the one that a cycle makes now."""
+        """The recorded decision; for a waiting Run or a what-if, the decision that a cycle would make now."""
         made, run, snapshot = self._question.decision, self._situation.run, self._situation.snapshot
         open_now = bool(self._changes) or made.outcome is Outcome.WAITING
         new = Decision(run=run, snapshot=snapshot, outcome=Outcome.WAITING, reason=QUEUED)
@@ -235,7 +237,7 @@ class Answer:
         }
 
     def _missing(self, found: _Findings) -> Iterator[str]:
-        """What a waiting Run names and the namespace lacks: often a typo, or a Run that comes later."""
+        """Notes about a Runtime or affinity target that does not exist: a typo, or not created yet."""
         run, snapshot, runtimes = found.situation.run, found.situation.snapshot, self._question.runtimes
         if found.decision.outcome is not Outcome.WAITING:
             return

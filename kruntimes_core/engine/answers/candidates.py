@@ -1,4 +1,4 @@
-"""The candidates of a Run: what was said of each Pod, and groups of Pods of which the same was said."""
+"""The candidates of a Run: the plugins' results for each Pod, and groups of Pods with equal results."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from kruntimes_core.framework.profile import PluginError
 CandidateDocument = Mapping[str, Any]
 MOST_GROUPS = 20
 _NAMED_PODS = 5
-# A figure in a detail. Bounded: a plugin may write any text.
+# A number in the detail of a rejection. Its length is limited, because a plugin may write any text.
 _NUMBER = re.compile(r"[0-9]{1,40}(?:\.[0-9]{1,40})?")
 
 
@@ -51,7 +51,7 @@ def _filter(survey: Survey, pod: str, plugin: str) -> dict[str, Any]:
 
 
 def candidate_groups(candidates: Iterable[CandidateDocument]) -> Pausing[list[dict[str, Any]]]:
-    """The first groups of Pods of which the same was said. Many different scores crowd out no rejection."""
+    """The first groups of Pods with equal results. At most half the places go to Pods that passed."""
     by_key: dict[object, list[CandidateDocument]] = {}
     for candidate in candidates:
         by_key.setdefault(_what_was_said(candidate), []).append(candidate)
@@ -67,7 +67,7 @@ def candidate_groups(candidates: Iterable[CandidateDocument]) -> Pausing[list[di
 
 
 def alike(candidates: Iterable[CandidateDocument]) -> list[list[CandidateDocument]]:
-    """Pods of which the same was said. Rejections are the same when they differ in figures alone."""
+    """Group Pods with equal results. Rejections that differ only in their numbers count as equal."""
     groups: dict[object, list[CandidateDocument]] = {}
     for candidate in candidates:
         groups.setdefault(_what_was_said(candidate), []).append(candidate)
@@ -100,7 +100,7 @@ def _why(group: Sequence[CandidateDocument]) -> str:
 
 
 def _with_ranges(details: Sequence[str]) -> str:
-    """Details that differ in their figures alone as one: `least..most` for a figure that differs."""
+    """Merge details that differ only in their numbers; a number that differs becomes `least..most`."""
     figures = zip(*(_NUMBER.findall(detail) for detail in set(details)), strict=True)
     ranges = (sorted(set(each), key=Fraction) for each in figures)
     return _NUMBER.sub(lambda _: "..".join(dict.fromkeys((each := next(ranges))[:1] + each[-1:])), details[0])

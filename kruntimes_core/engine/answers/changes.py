@@ -206,7 +206,7 @@ class SetWorkspace(RunChange):
 
 @dataclass(frozen=True)
 class WithoutTerm(RunChange):
-    """The Run does without one required term. Of several, apply the one with the highest index first.
+    """The Run drops one required term. To drop several, start with the highest index.
 
     half: `runAffinity` or `runAntiAffinity`. selector: that of the term, for the text.
     """

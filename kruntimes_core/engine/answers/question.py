@@ -44,10 +44,10 @@ class Question:
     now: datetime
     seen: RunObservation
     decision: Decision
-    """The decision that stands. Where the engine has none, one that says what the Run's status says."""
+    """The current decision. If the engine has none, it is derived from the Run's status."""
     profile: Profile
     situation: Situation
-    """That of the decision for a placement whose record is kept; else the present one."""
+    """The situation at the time of the placement, if its record is still kept; else the present one."""
     history: History
     tried: bool
     """Whether this engine tried to place the Run."""

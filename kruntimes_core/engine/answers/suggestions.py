@@ -40,12 +40,12 @@ from kruntimes_core.model.pod import RuntimePod, Unavailability
 from kruntimes_core.model.workspace import WorkspacePhase
 
 MOST_PODS = 24
-"""On so many Pods the changes are tried."""
+"""The search tries changes on at most this many Pods."""
 MOST_TRIALS = 5_000
-"""After so many trials of a set of changes on a Pod, the search ends."""
+"""The search ends after this many trials. A trial tests one set of changes on one Pod."""
 MOST_SUGGESTIONS = 8
 _FURTHER_CHANGES = 2
-"""By so many changes a suggestion may be larger than the smallest."""
+"""A suggestion may have this many more changes than the smallest one."""
 
 Changes = tuple[Change, ...]
 
@@ -59,7 +59,7 @@ class Suggestion:
 
     @property
     def rank(self) -> tuple[int, ...]:
-        """The fewest changes first; then waiting, repairs, the least effort. To disable a plugin is last."""
+        """Sort key: fewest changes, then waiting, repairs, least effort. Disabling a plugin comes last."""
         kinds = set(map(type, self.changes))
         efforts = [list(Job).index(change.job) for change in self.changes]
         repairs = bool(kinds & {RepairPod, BindWorkspace})
@@ -79,7 +79,7 @@ class Suggestion:
 
 @dataclass(frozen=True, slots=True)
 class _Move:
-    """A kind of change. on: the change for a Pod of that name; None where it would change nothing."""
+    """A kind of change. on: returns the change for a named Pod, or None if it would have no effect."""
 
     kind: type[Change]
     on: Callable[[str], Change | None]
@@ -175,7 +175,7 @@ class HelpSearch:
         return False
 
     def _takers(self, changed: Situation, name: str) -> list[RuntimePod]:
-        """The Pods that a change of one Pod may open: when its last target ends, a Run may seed anywhere."""
+        """The Pods that may take the Run after a change; once no target is left, affinity allows any."""
         fewer_targets = changed.snapshot.targets is not self._situation.snapshot.targets
         names = self._nearest if fewer_targets and changed.run.affinity.required else [name]
         return [changed.snapshot.pods[one] for one in names]
@@ -199,7 +199,7 @@ class HelpSearch:
         return changes
 
     def _confirmed(self, changes: Changes) -> Pausing[Suggestion | None]:
-        """A plugin may still fail on another Pod, or in `score`."""
+        """Confirm the changes with a full survey: a plugin may still fail on another Pod, or in `score`."""
         try:
             survey = yield from self._surveyor.survey(self._situation.after(*changes))
         except PluginError as error:
@@ -211,7 +211,7 @@ class HelpSearch:
     # What is tried
 
     def _nearest_pods(self) -> Pausing[list[str]]:
-        """Of each set of Pods rejected alike the one that lacks least, then the second, and so on."""
+        """The Pods to try: the closest fit from each group of similar rejections, then the next closest."""
         lacks = {name: self._lacks(self._pods[name]) for name in self._survey.answers}
         seen: Counter[object] = Counter()
         ranks = {}
@@ -268,7 +268,7 @@ class HelpSearch:
         return IdlePod(name) if name in self._pods and self._pods[name].usage else None
 
     def _idle_but_for_targets(self, name: str) -> Change | None:
-        """An idle Pod meets no affinity: keep the smallest Run that each required term selects there."""
+        """End the Pod's Runs, but keep the smallest target of each required affinity term."""
         if (pod := self._pods.get(name)) is None:
             return None
         held = [one for one in self._allocations if one.is_on(pod)]
@@ -289,7 +289,7 @@ class HelpSearch:
         return RepairPod(name, why.value) if why and why is not Unavailability.TERMINATING else None
 
     def _bind(self, name: str) -> Change | None:
-        """A workspace that is bound to a Pod has its data there: it is never suggested to move."""
+        """Bind the Run's workspace to this Pod, unless it is already bound: its data cannot move."""
         if self._run.workspace is None or self._situation.snapshot.workspaces_forbidden:
             return None
         known = self._situation.snapshot.workspaces.get(self._run.workspace)
@@ -305,7 +305,7 @@ class HelpSearch:
 def _outdoes(known: Suggestion, moves: Sequence[_Move]) -> bool:
     """Whether a known suggestion makes these moves needless: the same people can help with fewer changes.
 
-    To disable a plugin concerns all Runs: any smaller suggestion is better, and it hides no other way.
+    Disabling a plugin affects all Runs, so any smaller suggestion beats it, and it never beats another.
     """
     if len(known.changes) >= len(moves):
         return False

@@ -1,4 +1,6 @@
-"""A survey: every filter on every Pod, and the scores of the Pods that pass. A plan stops at the first no.
+"""A survey: every filter on every Pod, and the scores of the Pods that pass.
+
+A plan, in contrast, stops filtering a Pod at its first rejection.
 
 A survey pauses after each Pod, so that its driver can place Runs in between. It shares no cache with plans.
 """
@@ -90,7 +92,7 @@ class Surveyor:
     ) -> Pausing[Survey]:
         """Ask every filter about every Pod. Raises `PluginError` where a plan would fail.
 
-        recorded: by Pod, rejections of the last cycle that cannot be asked for again.
+        recorded: by Pod, rejections of the last cycle that a survey cannot reproduce.
         """
         state = self.prefilter(situation)
         if isinstance(state, InvalidRunResult):
@@ -152,7 +154,7 @@ class Surveyor:
 
 
 def in_time(error: PluginError) -> PluginError:
-    """The error of a plugin. Raises it if the call was interrupted: then no further call may follow."""
+    """Return the error, or raise it if the call timed out: no plugin may be called after that."""
     if error.overtime:
         raise error
     return error

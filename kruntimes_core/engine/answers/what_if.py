@@ -41,7 +41,7 @@ class WhatIf:
         return (*self.of_run, *map(WithoutPlugin, self.without), *self.pods)
 
     def check(self, profiles: Collection[Profile], pods: Collection[str]) -> None:
-        """Raises `InputError` for a plugin or Pod that is not among these, or that a scheduler needs."""
+        """Raises `InputError` for an unknown plugin or Pod, or if no capacity filter would be left."""
         active = {plugin.name for profile in profiles for plugin in profile.plugins}
         for name in self.without:
             check_known(name, active, "--without: there is no active plugin")

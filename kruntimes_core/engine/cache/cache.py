@@ -1,4 +1,4 @@
-"""The cache of the cluster: what is known of each namespace, snapshots of it, and who is told of changes."""
+"""The cache of the cluster: the state of each namespace, its snapshots, and change notifications."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from kruntimes_core.model.workspace import Workspace, WorkspaceObservation
 
 
 class CacheEventHandler(Protocol):
-    """Told of each change of a value, at once. The scheduling queue implements it."""
+    """Notified of each change of a value, at once. The scheduling queue implements it."""
 
     def pod_changed(self, namespace: str, runtime: str, cause: WakeupSource) -> None:
         """A Pod of the Runtime is new, changed or gone."""
@@ -55,10 +55,10 @@ class NamespaceInfo:
 
 
 class Cache:
-    """Immutable values by namespace, replaced when they change. Every change is told to the handler.
+    """Immutable values by namespace, replaced when they change. The handler hears of every change.
 
-    Namespaces and Runtimes come and go, so what is empty is not kept; those without Pods share one object.
-    Versions grow over all namespaces, so that no version comes twice.
+    Namespaces and Runtimes come and go, so empty ones are dropped; Runtimes without Pods share one empty
+    object. All namespaces share one version counter, so no version is ever reused.
     """
 
     def __init__(self, handler: CacheEventHandler, heartbeat_staleness: int) -> None:
@@ -110,7 +110,7 @@ class Cache:
 
     @property
     def namespaces(self) -> int:
-        """How many namespaces something is known of."""
+        """The number of namespaces in the cache."""
         return len(self._infos)
 
     @property
@@ -129,7 +129,7 @@ class Cache:
     # Changing
 
     def allocate(self, run: RunKey, allocation: Allocation | None, cause: WakeupSource) -> None:
-        """Set what a Run holds: as observed, as assumed, or nothing. cause: what wakes others by it."""
+        """Set what a Run holds: as observed, as assumed, or nothing. cause: the source of any wakeups."""
         for changed, sign in self._allocations.replace(run, allocation):
             self.pods.allocation_changed(changed, cause)
             self._change_targets(changed.namespace, changed.labels, sign, cause)
@@ -171,7 +171,7 @@ class Cache:
         self._handler.targets_changed(namespace, labels, before, info.targets, cause)
 
     def _of(self, namespace: str) -> NamespaceInfo:
-        """What is known of one namespace, to be read: that makes no entry."""
+        """Look up a namespace for reading, without creating an entry."""
         return self._infos.get(namespace, self._nothing)
 
     def _changed(self, namespace: str, info: NamespaceInfo) -> None:
@@ -205,7 +205,7 @@ class WorkspaceCache:
             self._publish(*key, workspace)
 
     def gone(self, namespace: str, name: str, uid: str, version: str = "") -> None:
-        """A workspace was deleted; its successor of the same name is not touched by it."""
+        """Remove a deleted workspace. A newer workspace of the same name stays."""
         known = self._known.get((namespace, name))
         if known is None or (uid and known.workspace.uid and known.workspace.uid != uid):
             return
@@ -216,7 +216,7 @@ class WorkspaceCache:
     def listed(
         self, observations: Iterable[WorkspaceObservation], version: str, namespace: str | None
     ) -> None:
-        """A whole list was seen: those that are missing in it are gone."""
+        """Apply a complete list: workspaces that it does not contain are removed."""
         present = set()
         for observation in observations:
             present.add((observation.workspace.namespace, observation.workspace.name))

@@ -26,13 +26,13 @@ def next_heartbeat(before: Heartbeat | None, probed_at: datetime | None, now: No
     """The heartbeat after an observation; the same object when the probe time is the same.
 
     A probe time is judged by the wall clock when that value is first seen for a Pod UID, then by the
-    monotonic clock. Judged again at each relist or edit, a dead Pod with a fast clock would be
-    trusted anew each time (semantics, Heartbeat). limit: in ticks.
+    monotonic clock. If each relist or edit judged it again, a dead Pod with a fast clock would look fresh
+    every time (semantics, Heartbeat). limit: in ticks.
     """
     if before is not None and before.probed_at == probed_at:
         return before
     if probed_at is None:
-        # Nothing to wait for: what the Pod object itself says already makes it unavailable.
+        # The deadline does not matter: a Pod without a probe time is already unavailable.
         return Heartbeat(None, now.ticks + limit)
     age = max(0.0, (now.wall - probed_at).total_seconds())
     return Heartbeat(probed_at, now.ticks + limit - ticks(age))

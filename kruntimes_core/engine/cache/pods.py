@@ -33,7 +33,7 @@ PodChanged = Callable[[str, str, str, RuntimePod | None, WakeupSource], None]
 
 @dataclass(frozen=True, slots=True)
 class Allocation:
-    """The room that one Run holds on one Pod, and the labels by which it is a target."""
+    """The room that one Run holds on one Pod, and the labels that affinity terms match."""
 
     namespace: str
     pod_name: str
@@ -44,7 +44,7 @@ class Allocation:
 
     @property
     def place(self) -> Place:
-        """Where it counts: by Pod UID; by name where the Run names no UID."""
+        """The Pod that it counts against: by UID, or by name if the Run has no Pod UID."""
         if self.pod_uid is not None:
             return (self.namespace, "uid", self.pod_uid)
         return (self.namespace, "name", self.pod_name)
@@ -62,7 +62,7 @@ class PodAllocations:
     targets: Targets = field(default_factory=Targets)
 
     def changed_by(self, allocation: Allocation, sign: int) -> PodAllocations:
-        """The sum with an allocation more (`sign` 1) or less (-1)."""
+        """The sum after adding (`sign` 1) or removing (-1) an allocation."""
         usage = dict(self.usage.items())
         for resource, amount in allocation.request.items():
             total = usage.get(resource, 0) + sign * amount
@@ -179,7 +179,7 @@ class PodCache:
         ]
 
     def without_load(self, namespace: str, name: str) -> RuntimePod | None:
-        """A Pod as it is now, without what it carries: what a bind that waits depends on."""
+        """The current Pod without usage and targets. A queued bind is dropped if this value changes."""
         known = self._pods.get((namespace, name))
         return _available(known.observation.pod, known.stale) if known is not None else None
 
@@ -213,7 +213,7 @@ class PodCache:
         self._arm(key)
 
     def gone(self, namespace: str, name: str, uid: str, version: str = "") -> None:
-        """A Pod was deleted; its successor of the same name is not touched by it."""
+        """Remove a deleted Pod. A newer Pod of the same name stays."""
         known = self._pods.get((namespace, name))
         if known is None or (uid and known.observation.pod.uid != uid):
             return
@@ -223,7 +223,7 @@ class PodCache:
     def listed(
         self, observations: Iterable[PodObservation], version: str, namespace: str | None, now: Now
     ) -> None:
-        """A whole list of Pods was seen: those that are missing in it are gone."""
+        """Apply a complete list: Pods that it does not contain are removed."""
         present = set()
         for observation in observations:
             present.add((observation.pod.namespace, observation.pod.name))
@@ -233,7 +233,7 @@ class PodCache:
                 self._forget(key)
 
     def allocation_changed(self, allocation: Allocation, cause: WakeupSource) -> None:
-        """An allocation on a Pod began or ended: the Pod, if it is known, carries something else."""
+        """Update a Pod, if it is known, after an allocation on it began or ended."""
         name: str | None = allocation.pod_name
         if allocation.pod_uid is not None:
             name = self._names.get((allocation.namespace, allocation.pod_uid))
@@ -242,7 +242,7 @@ class PodCache:
             self._publish(known, self._compose(known), cause)
 
     def expire(self, now: Now) -> None:
-        """Take note of heartbeats that ran out by `now`: no event tells of them."""
+        """Mark heartbeats that expired by `now` as stale; no watch event reports that."""
         while self._expiries and self._expiries[0][0] <= now.ticks:
             at, key = heapq.heappop(self._expiries)
             if self._armed.get(key) != at:
@@ -260,9 +260,9 @@ class PodCache:
     # Inside
 
     def _arm(self, key: PodKey) -> None:
-        """One timer a Pod: a refreshed heartbeat is looked at when the old one would run out.
+        """Keep one timer per Pod: a refreshed heartbeat is checked when the old one would have expired.
 
-        An earlier end (a successor, a clock set back) takes the place of a later one.
+        An earlier expiry (a new Pod of the same name, a clock set back) replaces a later one.
         """
         known = self._pods[key]
         at = known.heartbeat.fresh_until + 1
@@ -299,7 +299,7 @@ class PodCache:
 
 
 def carrying(pod: RuntimePod, carried: PodAllocations) -> RuntimePod:
-    """The Pod with these allocations. Written out, this takes a third of `replace`, at each placement."""
+    """The Pod with these allocations. Each placement calls this, and `replace` is three times slower."""
     return RuntimePod(
         namespace=pod.namespace,
         name=pod.name,

@@ -1,4 +1,4 @@
-"""The active queue: Runs to schedule next, and classes of waiting Runs that may place one of theirs."""
+"""The active queue: Runs to schedule next, and classes of waiting Runs that a change has woken."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ ClassKey = tuple[str, str, str, Hashable]
 """(namespace, Runtime, profile, key of the states)."""
 
 _Member = tuple[Order, int, int, RunEntry]
-"""Order, arrival, token, and the Run: no two that differ are alike before the Run, which has no order."""
+"""(order, arrival, token, Run). The first three are unique, so the heap never compares two Runs."""
 
 
 @dataclass(slots=True, eq=False)
@@ -32,17 +32,17 @@ class EquivalenceClass:
     message: WaitingMessage
     """The latest answer; its Runs may show the texts of earlier ones."""
     token: int = 0
-    """Void queue entries bear an older one."""
+    """Queue entries with an older token are stale."""
     awake: bool = False
-    """Something changed that was not evaluated for it yet."""
+    """Something changed, and the class has not been retried since."""
     in_cycle: bool = False
     """Its first Run is being scheduled."""
     swept: bool = False
     """Tried by the sweep, and not because it was woken."""
     retry_alone: bool = False
-    """Not to be part of a batch: one with it did not come back."""
+    """Retry this class outside a batch, because a plugin hung in a batch that included it."""
     retry_at: int | None = None
-    """When a rejection may turn by itself, in ticks."""
+    """When a rejection may expire (`Reject.retry_at`), in ticks."""
     woken_by: str | None = None
     """The kind of change that woke it last, or `sweep`."""
     size: int = 0
@@ -83,14 +83,14 @@ class EquivalenceClass:
         return None
 
     def _drop_void(self) -> None:
-        """While its first Run waits on, Runs that are gone must not stay in memory."""
+        """Drop stale entries, which would keep deleted Runs in memory as long as the first Run waits."""
         self._members = [(entry.order, entry.arrival, entry.token, entry) for entry in self.members()]
         heapq.heapify(self._members)
 
     # Its way through the queue
 
     def void(self) -> None:
-        """Its queue entries are void from here on."""
+        """Mark the queue entries of this class as stale."""
         self.token += 1
 
     def wake(self, cause: str | None = None) -> None:
@@ -104,7 +104,7 @@ class EquivalenceClass:
         self.message = message
 
     def sleep(self) -> None:
-        """Its answer is known to hold until something changes."""
+        """Stop retrying: the last answer holds until something changes."""
         self.awake = False
 
     def begin_cycle(self, first: RunEntry) -> None:
@@ -122,18 +122,18 @@ class EquivalenceClass:
         self.woken_by = "sweep"
 
     def rescued(self) -> bool:
-        """Whether the sweep placed one of its Runs while it slept; then it goes on with the next one."""
+        """Call after a placement. If only the sweep led to it, wake the class and return True."""
         if not self.swept or self.awake:
             return False
         self.awake = True
         return True
 
     def keep_apart(self) -> None:
-        """Let it be tried by itself next time."""
+        """Retry this class outside a batch next time."""
         self.retry_alone = True
 
     def arm(self, at: int, now: int) -> bool:
-        """Set when a rejection may turn, in ticks; False if an earlier time is set already."""
+        """Set when a rejection may expire, in ticks; False if an earlier time is set already."""
         if self.retry_at is not None and now < self.retry_at <= at:
             return False
         self.retry_at = at
@@ -141,11 +141,11 @@ class EquivalenceClass:
 
 
 _Item = tuple[Order, int, "RunEntry | EquivalenceClass", int]
-"""Order, a number of its own (so that nothing behind it is compared), the target and its token."""
+"""(order, serial number, target, token). The unique number keeps the heap from comparing targets."""
 
 
 class ActiveQueue:
-    """A heap by the order of Runs; a class stands where its first Run stands."""
+    """A heap in the order of Runs; a class takes the position of its first Run."""
 
     def __init__(self) -> None:
         self._heap: list[_Item] = []
@@ -203,6 +203,6 @@ class ActiveQueue:
             self._drop_void()
 
     def _drop_void(self) -> None:
-        """Where nothing is popped, as in a standby, Runs that are gone must not stay in memory."""
+        """Drop stale entries. A standby never pops, so they would keep deleted Runs in memory."""
         self._heap = [item for item in self._heap if item[3] == item[2].token]
         heapq.heapify(self._heap)

@@ -6,7 +6,7 @@ from kruntimes_core.engine.clock import EngineClock, ticks
 from kruntimes_core.engine.runs import RunEntry
 
 _MAX_RETRY_DELAY_SECONDS = 60.0
-# As many bring a nanosecond, the shortest backoff, past the longest delay; an attempt has no bound.
+# Attempts are unbounded, but this many doublings take even a nanosecond past the longest delay.
 _MAX_DOUBLINGS = 36
 
 
@@ -22,7 +22,7 @@ class RunBackoff:
     def until(self, failures: int, at_least: float | None = None) -> int:
         """When to try again after this number of failures in a row, in ticks: the backoff doubles.
 
-        at_least: seconds that the API server asked for; no more than the longest backoff counts.
+        at_least: seconds that the API server asked for, capped at the longest backoff.
         """
         pause = min(self._initial << min(max(failures, 1) - 1, 30), self._longest)
         if at_least is not None and at_least > 0:
@@ -36,8 +36,8 @@ class RunBackoff:
     def retry_due(self, entry: RunEntry) -> int:
         """When the retry delay of a re-queued Run ends, in ticks (API contract, Retry delay).
 
-        Computed once, when this attempt is first seen; never longer than the delay from then,
-        whatever clock wrote the time.
+        Computed once, when this attempt is first seen. The Run never waits longer than the full delay from
+        then, even if a wrong clock wrote its stop time.
         """
         seen, now = entry.observation, self._clock.now
         if seen.run.attempt <= 1 or seen.stopped_at is None:

@@ -1,4 +1,4 @@
-"""The Pending Runs, indexed by what holds them back, so that counting them costs no look at each Run."""
+"""The Pending Runs, indexed by what holds them back, so that counting them does not visit each Run."""
 
 from __future__ import annotations
 
@@ -54,14 +54,14 @@ class BucketMember(NamedTuple):
     entry: RunEntry
     bucket: Bucket
     held_since: int
-    """Since when causes of one tier hold the Run back, in ticks."""
+    """When the Run entered its current tier, in ticks."""
     until: int | None
     """When its backoff ends, in ticks."""
 
 
 @dataclass(slots=True, eq=False)
 class Bucket:
-    """Pending Runs that need the same and are held back by the same. Only `PendingIndex` changes it."""
+    """Pending Runs with the same needs and the same cause. Only `PendingIndex` changes a bucket."""
 
     key: BucketKey
     size: int = 0
@@ -76,7 +76,7 @@ class Bucket:
 
     @property
     def next_try(self) -> int | None:
-        """When a timer has the oldest Run tried again, in ticks; the time may be over."""
+        """When a timer retries the oldest Run, in ticks; may be in the past."""
         held_by = self.key.held_by
         return self.heap[0].until if isinstance(held_by, Cause) else held_by.retry_at
 
@@ -131,7 +131,7 @@ class PendingIndex:
         heapq.heappush(bucket.heap, member)
 
     def requeued(self, entry: RunEntry) -> None:
-        """A Run is queued. If a cause with a tier held it back, that holds until the Run was tried."""
+        """Mark a Run as queued. A Run whose cause has a tier keeps that cause until it has been tried."""
         bucket = self.bucket_of(entry)
         if bucket is None or bucket.cause.tier is None:
             self.put(entry, PendingState.QUEUED)

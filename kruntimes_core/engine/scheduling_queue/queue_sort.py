@@ -10,7 +10,7 @@ from kruntimes_core.framework.runtime.plugin_calls import can_be_ordered, descri
 
 
 def by_arrival(arrival: int) -> Order:
-    """The place of a Run that no plugin orders; before all Runs that one does."""
+    """The place of a Run without a queue key: ahead of all Runs that have one."""
     return (0, arrival)
 
 
@@ -37,7 +37,7 @@ def check_key(plugin: ActivePlugin, key: Any, *samples: Any) -> None:
         ordered = can_be_ordered(key)
         for sample in samples:
             if sample is not None:
-                # By their values: libraries of numbers have truth values of their own.
+                # Test by equality: numeric libraries have their own boolean types.
                 ordered = ordered and all(less in (True, False) for less in (key < sample, sample < key))
     except Exception as error:  # noqa: BLE001 - the comparison is the plugin author's
         raise plugin.error("queue_key", f"gave {safe_repr(key)}: {describe(error)}") from None

@@ -19,14 +19,14 @@ from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import Unschedulable
 from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
 
-# At a KiB for each, the keys of at least the 8,192 Runtimes that placed a Run most recently.
+# At 1 KiB per key, enough for the 8,192 Runtimes that placed a Run most recently.
 _KEYS_BYTES = 16 * MIB
 SMALLEST_PAUSE = SECOND // 10
-"""In ticks. A plugin that names the next moment each time must not keep the host busy."""
+"""In ticks. Stops a plugin from keeping the host busy with one immediate `retry_at` after another."""
 
 
 class SchedulingQueue:
-    """Every Pending Run that is not being scheduled or bound stands in it, once."""
+    """Holds each Pending Run exactly once, unless the Run is being scheduled or bound."""
 
     def __init__(
         self,
@@ -67,7 +67,7 @@ class SchedulingQueue:
         self.requeue(entry)
 
     def requeue(self, entry: RunEntry, cause: WakeupSource | None = None) -> None:
-        """Queue a Run. `queue_key` is called for it first if it has no key for what it is now."""
+        """Queue a Run. If its queue key is missing or outdated, `queue_key` is called first."""
         self.index.requeued(entry)
         if not self._needs_key(entry):
             self.unschedulable.activate(entry, cause)
@@ -76,7 +76,7 @@ class SchedulingQueue:
             self._awaiting_key[entry] = None
 
     def _needs_key(self, entry: RunEntry) -> bool:
-        """Whether a plugin orders the queue, and has given this Run no key for what it is now."""
+        """Whether a plugin orders the queue, and the Run lacks a key for its current attempt and labels."""
         if self._profiles.queue_plugin is None:
             return False
         return entry.keyed_for != _keyed_for(entry) and self.eligible(entry)
@@ -92,7 +92,7 @@ class SchedulingQueue:
         return waiting
 
     def enter(self, entry: RunEntry, stage: Stage) -> None:
-        """Take a Run out of its class, if it waits, and let it go on to a stage."""
+        """Take a Run out of its class, if it waits, and move it to a stage."""
         self.unschedulable.remove(entry)
         entry.enter(stage)
         if stage is Stage.IDLE:
@@ -124,12 +124,12 @@ class SchedulingQueue:
         return None
 
     def give_key(self, entry: RunEntry, key: object) -> None:
-        """Place a Run by the key that the plugin gave for what it is now."""
+        """Order a Run by the key that the plugin returned for its current attempt and labels."""
         self.last_key = key
         entry.set_order(by_key(key, entry.arrival), _keyed_for(entry))
 
     def placed(self, entry: RunEntry) -> None:
-        """A Run was placed: `queue_key` is told of the greatest key so far."""
+        """Note a placement, and update the greatest keys, which later calls of `queue_key` receive."""
         self.index.put(entry, PendingState.BINDING)
         key = key_of(entry.order)
         if key is not None:
@@ -142,7 +142,7 @@ class SchedulingQueue:
         return self._greatest_keys.get((entry.run.namespace, entry.run.runtime))
 
     def forget_keys(self, entries: Iterable[RunEntry]) -> None:
-        """Place Runs by their arrival again: another plugin orders the queue, or none."""
+        """Order Runs by arrival again: another plugin orders the queue, or none."""
         self.greatest_key = self.last_key = None
         self._greatest_keys = BoundedCache(_KEYS_BYTES, KIB)
         for entry in entries:
@@ -157,14 +157,14 @@ class SchedulingQueue:
         return not barred and self.backoff.retry_due(entry) <= self._clock.now.ticks
 
     def delay(self, entry: RunEntry, cause: Cause, until: int) -> None:
-        """Let a Run wait for a time, in ticks."""
+        """Put a Run in backoff until the time `until`, in ticks."""
         self.enter(entry, Stage.BACKOFF)
         self.index.put(entry, PendingState.BACKOFF, cause, until)
         token = entry.token
         self._timers.at(until, lambda: entry.token == token, lambda: self.requeue(entry, WakeupSource.TIMER))
 
     def back_off(self, entry: RunEntry, cause: Cause, at_least: float | None = None) -> int:
-        """Let a Run wait longer after each failure. Returns until when, in ticks.
+        """Put a Run in a backoff that grows with each failure. Returns its end, in ticks.
 
         at_least: seconds that the API server asked for (see `RunBackoff.until`).
         """
@@ -173,13 +173,13 @@ class SchedulingQueue:
         return until
 
     def retry_class_at(self, waiting: EquivalenceClass, moment: datetime) -> None:
-        """Wake a class when a rejection may turn by itself (`Reject.retry_at`)."""
+        """Wake a class when a rejection may expire (`Reject.retry_at`)."""
         now = self._clock.now.ticks
         at = max(self._clock.tick_of(moment), now + SMALLEST_PAUSE)
         if waiting.arm(at, now):
             self._timers.at(
                 at,
-                # While its only Run is being scheduled the class is empty, and the timer is as due as before.
+                # The class is empty while its only Run is being scheduled, but still needs the timer.
                 lambda: waiting.retry_at == at and (waiting.size > 0 or waiting.in_cycle),
                 lambda: self.unschedulable.wake(waiting, WakeupSource.TIMER),
             )

@@ -1,4 +1,4 @@
-"""Unschedulable Runs, and what wakes them: a change finds the Runs whose answers were given from it.
+"""Unschedulable Runs, and what wakes them: a change wakes the Runs whose answers depend on it.
 
 Changes are noted as they happen and turned into queue entries when the next work is taken, so a
 hundred changes of one Runtime's Pods wake each class once (semantics, Waiting and waking).
@@ -22,7 +22,7 @@ _Entries = dict[RunEntry, None]
 
 
 class UnschedulableRuns:
-    """All unschedulable Runs: their classes, and indexes by what their answers were given from.
+    """All unschedulable Runs: their classes, and indexes by what their answers depend on.
 
     It handles the events of the cache (`cache.CacheEventHandler`).
     """
@@ -47,7 +47,7 @@ class UnschedulableRuns:
         dependencies: ProfileDependencies,
         current: bool,
     ) -> EquivalenceClass:
-        """Let a Run wait, or wait on, in its class. current: nothing changed that it was not answered for.
+        """Add a Run to its class, or keep it there. current: `outcome` covers all changes so far.
 
         The class goes to sleep when its answer is known to hold, else it stays in the queue.
         """
@@ -113,7 +113,7 @@ class UnschedulableRuns:
     def targets_changed(
         self, namespace: str, labels: LabelSet, before: Targets, after: Targets, cause: WakeupSource
     ) -> None:
-        """Requeue the Runs to whose prefilter the targets would give another answer now."""
+        """Requeue the Runs whose prefilters would now get a different answer from the targets."""
         self._namespace_changed(namespace, cause)
         for entry in self._dependencies.answered_otherwise(namespace, labels, before, after):
             self.activate(entry, WakeupSource.TARGET)
@@ -153,8 +153,8 @@ class UnschedulableRuns:
     def activate_all(self, cause: WakeupSource) -> None:
         """Queue every waiting Run by itself: its profile, or the right to read workspaces, has changed.
 
-        A class whose first Run is being scheduled goes too: no Run may join it by what the former
-        profile depended on.
+        A class whose first Run is being scheduled is dropped too, so that no Run joins a class with the
+        dependencies of the old profile.
         """
         for waiting in self.classes():
             for entry in waiting.members():
@@ -210,13 +210,13 @@ class DependencyIndex:
     """Waiting Runs by what their prefilters read of a namespace's targets, and by their workspace."""
 
     def __init__(self) -> None:
-        # Nearly all of very many selectors have one Run each: then that stands in the place of its row.
+        # Most selectors belong to a single Run. To save memory, that Run is stored without a set.
         self._by_selector: dict[str, dict[LabelSelector, RunEntry | _Entries]] = {}
         self._by_all_targets: dict[str, _Entries] = {}
         self._by_workspace: dict[tuple[str, str], _Entries] = {}
 
     def add(self, entry: RunEntry, state: PreFilterState) -> None:
-        """Note what a waiting Run was answered from."""
+        """Index a waiting Run by what its prefilters read."""
         namespace = entry.run.namespace
         for selector in _selectors(state):
             rows = self._by_selector.setdefault(namespace, {})
@@ -230,7 +230,7 @@ class DependencyIndex:
             self._by_workspace.setdefault((namespace, state.workspace.name), {})[entry] = None
 
     def remove(self, entry: RunEntry, state: PreFilterState) -> None:
-        """The Run does not wait any more, or was answered from something else."""
+        """Remove the index entries that `add` made for this Run and state."""
         namespace = entry.run.namespace
         rows = self._by_selector.get(namespace, {})
         for selector in _selectors(state):
@@ -248,7 +248,7 @@ class DependencyIndex:
     def answered_otherwise(
         self, namespace: str, labels: LabelSet, before: Targets, after: Targets
     ) -> list[RunEntry]:
-        """The Runs to which the targets would give another answer now that `labels` came or went."""
+        """The Runs whose prefilters may see a difference after a target with `labels` came or went."""
         found: _Entries = dict(self._by_all_targets.get(namespace, {}))
         for selector, row in self._by_selector.get(namespace, {}).items():
             if labels.satisfies(selector):
@@ -263,7 +263,7 @@ class DependencyIndex:
 
 
 def _discard(index: dict[Any, dict[Any, Any]], key: object, member: object) -> None:
-    """Take a member out of an index, and a row that is empty then: tables must shrink again."""
+    """Remove a member from an index, and drop its row if that leaves the row empty."""
     row = index.get(key)
     if row is not None:
         row.pop(member, None)
