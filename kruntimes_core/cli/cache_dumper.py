@@ -83,7 +83,7 @@ class DumpFiles:
             with os.fdopen(descriptor, "wb") as file:
                 async for chunk in self._chunks():
                     await asyncio.to_thread(file.write, chunk.encode())
-        except BaseException:  # also the end of the scheduler: half a dump is of no use
+        except BaseException:  # including shutdown: half a dump is of no use
             Path(path).unlink(missing_ok=True)
             raise
         return path

@@ -75,7 +75,7 @@ class ClusterAnswers:
         return self._compared(answer, None)
 
     def _planned(self, namespace: str, name: str) -> AnswerDocument:
-        # Plugins may change the working directory and more: the cluster is read before there are any.
+        # Plugins may change the working directory and more, so read the cluster before loading them.
         world = self._access.read(namespace).world
         run = world.find(namespace, name)
         planner = self._here.planned(world, namespace)
@@ -92,7 +92,7 @@ class ClusterAnswers:
         return plugins_document(describe_plugins(*here)), effective_document(*here)
 
     def _compared(self, answer: AnswerDocument, theirs: _Setup | None) -> AnswerDocument:
-        """The answer, with a note if what decides here is not what decides in the scheduler."""
+        """The answer, with a note if the local plugins or configuration differ from the scheduler's."""
         notes = answer["basis"]["notes"]
         if theirs is None:
             if answer["basis"]["source"] != BasisSource.HOST:

@@ -24,7 +24,7 @@ PROGRAM = "kruntimes"
 COMPLETION = "_KRUNTIMES_COMPLETE"
 """The variable by which the script of a shell asks for completions."""
 DEBUG = "KRUNTIMES_DEBUG"
-"""The variable with which errors have a traceback, and calls of plugins no time limit. Any value sets it."""
+"""If this variable has any value, errors show a traceback and plugin calls have no time limit."""
 
 
 class Exit(IntEnum):
@@ -117,7 +117,7 @@ def with_time_limit(current: CurrentCall) -> AttendedCalls | UnlimitedCalls:
 
 
 def run_loop(main: Coroutine[Any, Any, T]) -> T:
-    """Run `main` on a loop of Python's own kind, whatever kind a plugin has chosen for the process."""
+    """Run `main` on a standard asyncio loop, even if a plugin installed another loop policy."""
     import asyncio
 
     asyncio.set_event_loop_policy(None)

@@ -36,7 +36,7 @@ from kruntimes_core.model.messages import quoted
 
 REPORT_PATH = "/dry-run"
 _MOST_CHANGES = 32
-"""Of one what-if: the scheduling loop applies them without a pause."""
+"""The limit for one what-if, because the scheduling loop applies its changes without a pause."""
 _HEADINGS = ("KIND", "PLUGIN", "REASON", "RUNS", "CLEAR", "LAST")
 InForce = Callable[[], tuple[Configuration, PluginRegistry, Profiles]]
 """Gives the present configuration, its plugins, and the profiles built from it."""

@@ -24,7 +24,7 @@ _END_SECONDS = 10
 
 
 class Breakpoints:
-    """The breakpoints of one command. They share one pdb, which so remembers `b` and `display`."""
+    """The breakpoints of one command. They share one pdb, so it remembers `b` and `display`."""
 
     def __init__(self, terminal: Terminal) -> None:
         streams = _terminal_streams()
@@ -42,10 +42,10 @@ class Breakpoints:
 
 
 class PluginDebugger(pdb.Pdb):
-    """Has the terminal and the streams of `sys` from a stop until `continue`."""
+    """Owns the terminal and the streams of `sys` from a breakpoint until `continue`."""
 
     def __init__(self, terminal: Terminal, keys: TextIO, screen: TextIO) -> None:
-        # Signals belong to the command. By `input`, the prompt has readline's history.
+        # Signals belong to the command. Using `input` gives the prompt readline's history.
         super().__init__(stdin=keys, stdout=screen, nosigint=True)
         self.use_rawinput = True
         self._terminal = terminal
@@ -60,11 +60,11 @@ class PluginDebugger(pdb.Pdb):
         if os.environ.get("PYTHONBREAKPOINT", "") in ("", "pdb.set_trace"):
             self.set_trace(frame)
         else:
-            # It does not say when it continues, so it keeps the terminal.
+            # Another debugger does not tell us when it continues, so it keeps the terminal.
             sys.__breakpointhook__()
 
     def interaction(self, frame: FrameType | None, traceback: Any) -> None:
-        """Prompt. A step out of the plugin into the host continues."""
+        """Show the prompt. Stepping out of the plugin into the host resumes the command."""
         if not _in_plugin(frame):
             self.set_continue()
             return
@@ -109,7 +109,7 @@ def _in_plugin(innermost: FrameType | None) -> bool:
 
 
 def _terminal_streams() -> tuple[TextIO, TextIO] | None:
-    """Keyboard and screen, also where manifests come through a pipe; None without a terminal."""
+    """Keyboard and screen, even if manifests come through a pipe; None without a terminal."""
     keys, screen = _INPUT, _OUTPUT
     if not (os.isatty(keys) and os.isatty(screen)):
         try:

@@ -66,7 +66,7 @@ def version(form: str) -> Exit:
     if form == "text":
         click.echo(f"{PROGRAM} {__version__} (Python {python})")
         return Exit.DONE
-    # Only here: help needs neither YAML nor the framework.
+    # Imported late: help needs neither YAML nor the framework.
     from kruntimes_core.cli.output.documents import write_json, write_yaml
     from kruntimes_core.framework.plugin_registry.errors import HOST_API
 
@@ -78,7 +78,7 @@ def version(form: str) -> Exit:
 def main(arguments: Sequence[str] | None = None, end: ProcessEnd | None = None) -> int:
     """Run the command with `arguments` (those of the process when None). Returns its exit code.
 
-    end: of this process, for a command that says itself how that is told; None where the process goes on.
+    end: lets a command control how the process exits; None if the process keeps running.
     """
     # Kept here, because plugins may replace the streams in `sys`.
     out, errors = streams = _prepared_streams()

@@ -27,7 +27,7 @@ def _read_plugin_files(
 ) -> tuple[PluginFile, ...]:
     if not given or ctx.resilient_parsing:
         return ()
-    # Only here: help and completion need nothing of the framework.
+    # Imported late: help and completion need nothing of the framework.
     from kruntimes_core.framework.plugin_registry import PluginFile
 
     return tuple(map(PluginFile.read, given))
@@ -79,7 +79,7 @@ def output_option(forms: Sequence[str], explained: str) -> Callable[[Command], C
 
 
 MOST = 1_000_000
-"""The most of anything that is counted: a larger number would fill the memory before it is refused."""
+"""The upper limit for counts: a larger number would exhaust memory before anything refused it."""
 
 
 class Count(click.IntRange):
@@ -113,7 +113,7 @@ def number_option(
 
 
 class NameType(click.ParamType[str]):
-    """A DNS label of at most `longest` letters. problem: what a usage error says of another text."""
+    """A DNS label of at most `longest` letters. problem: the usage error for an invalid name."""
 
     name = "name"
 
@@ -147,7 +147,7 @@ def kubeconfig_options(command: Callable[..., Any]) -> Callable[..., Any]:
     @click.option(
         "--kubeconfig",
         metavar="FILE",
-        help="How to reach the cluster. Default: $KUBECONFIG, else ~/.kube/config, else as a Pod of it.",
+        help="How to reach the cluster. Default: $KUBECONFIG, else ~/.kube/config, else in-cluster config.",
     )
     @click.option(
         "--context", metavar="NAME", help="The context of the kubeconfig. Default: the current one."

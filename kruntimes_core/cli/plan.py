@@ -141,7 +141,7 @@ def plan(
         raise click.UsageError("--pod is about one Run: give --explain RUN too")
     if question.all_pods and not explain:
         raise click.UsageError("--all-pods says how to explain: give --explain too")
-    # Only here, as below: help needs neither YAML nor the engine.
+    # Imported late, as below: help needs neither YAML nor the engine.
     from kruntimes_core.cli import plan_output
 
     options = question.parsed()
@@ -227,7 +227,7 @@ def _planned(
 
     given = _given_time(now)
     configuration = configuration_from(config)
-    # Plugins may change the working directory, the limit of recursion and more: all is read before.
+    # Read all input first: plugins may change the working directory, the recursion limit and more.
     reading = read(namespace)
     registry = PluginRegistry(files=plugin_files)
     calls = with_time_limit(registry.current)
@@ -250,7 +250,7 @@ def _planned(
 
 @contextmanager
 def _without_garbage_collection() -> Iterator[None]:
-    """Nearly all that a plan makes lives until its end.
+    """Switch the collector off: nearly every object of a plan lives until the plan ends.
 
     The cyclic collector, which looks through it again and again, took a fifth of the time of 10,000 Runs.
     """
@@ -306,7 +306,7 @@ def _read_all(reader: Reader, filenames: Sequence[str], recursive: bool) -> Iter
 
 
 def _check_not_foreign(reading: Reading) -> None:
-    """Raises: `InputError` for an input of which no object counts: it cannot say that all is placed."""
+    """Raises: `InputError` if the input has no relevant object, since success would be misleading."""
     from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND
 
     world = reading.world

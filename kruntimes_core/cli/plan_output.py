@@ -75,7 +75,7 @@ def show_answers(
     form: str,
     asked: QuestionOptions,
 ) -> None:
-    """Write the whole answers for some Runs. In a document they are the decisions, whose fields they have."""
+    """Write the full answers for some Runs. In a document they replace the decisions, which they extend."""
     if form in ("json", "yaml"):
         show(head, answers, None, screen, form=form)
         return
@@ -108,9 +108,9 @@ def _value(value: object) -> object:
 
 
 def _explanation(decisions: Iterable[DecisionDocument], screen: Screen, *, all_pods: bool) -> Iterator[str]:
-    """A heading for each Run, and below it the Pods of its Runtime by name, with what was said of each.
+    """A heading for each Run, and below it the Pods of its Runtime by name, with the result for each.
 
-    Pods of which the same was said share a line, at the place of the first, unless all_pods.
+    Unless `all_pods` is set, Pods with the same result share the line of the first one.
     """
     for decision in decisions:
         yield ""
@@ -162,7 +162,7 @@ def outlived(time: DumpTime, limit: int) -> Iterator[str]:
 
 
 def stale(found: PodStates | None) -> Iterator[str]:
-    """One line when Pods count for nothing because their heartbeat is of another time than the plan."""
+    """One line if Pods are unavailable because their heartbeats are stale at the time of the plan."""
     if found is not None and found.stale:
         have = "has" if found.stale == 1 else "have"
         pods = f"{found.stale} of {counted(found.ready, 'ready Runtime Pod')} {have} no heartbeat"
@@ -171,7 +171,7 @@ def stale(found: PodStates | None) -> Iterator[str]:
 
 
 def _moment(at: datetime) -> str:
-    """With its fraction, unlike a time of the API: that may be what makes a heartbeat stale."""
+    """Format a time with fractional seconds, which may be what makes a heartbeat stale."""
     return at.astimezone(UTC).isoformat().replace("+00:00", "Z")
 
 
@@ -230,7 +230,7 @@ def what_waits(decisions: Sequence[DecisionDocument], states: PodStates | None) 
         waiting.items(),
         key=lambda row: (row[0][2] != Unavailability.HEARTBEAT_STALE, not row[0][3], -row[1], row[0]),
     )
-    # As in the table of the Runs, one namespace is not named.
+    # As in the table of Runs, omit the namespace if there is only one.
     start = 0 if len({made["namespace"] for made in decisions}) > 1 else 1
     shown = [(*map(_value, cause[start:]), runs) for cause, runs in rows[:_SHOWN_CAUSES]]
     yield from table(_CAUSE_HEADINGS[start:], shown, Screen(), _INDENT)

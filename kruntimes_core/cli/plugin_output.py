@@ -24,10 +24,10 @@ from kruntimes_core.cli.process_end import ProcessEnd
 
 _PLUGIN_OUTPUT = "kruntimes.plugin_output"
 _LONGEST_LINE = 8_192
-"""Characters of a line that never ends."""
+"""How many characters are buffered for a line without a newline."""
 
 Tell = Callable[[int, str | None, str], None]
-"""Says a line: its level as `logging` counts it, where it comes from (a function, a logger), and its text."""
+"""Reports a line: its `logging` level, where it comes from (a function, a logger), and its text."""
 
 
 class PluginOutput:
@@ -39,7 +39,7 @@ class PluginOutput:
         self._records = Records(self._say)
 
     def install(self) -> ExitStack:
-        """Replace `sys.stdout` and `sys.stderr`, and take records and warnings. Returns what undoes that."""
+        """Replace `sys.stdout` and `sys.stderr`, and capture logs and warnings. Returns an undo function."""
         undo, root = ExitStack(), logging.getLogger()
         undo.callback(vars(sys).update, stdout=sys.stdout, stderr=sys.stderr)
         self.reset_streams()
@@ -51,7 +51,7 @@ class PluginOutput:
 
     @contextmanager
     def redirected(self, tell: Tell, level: int = logging.WARNING) -> Iterator[None]:
-        """Pass the lines to `tell` for a while. level: the lowest of records, as `logging` counts it."""
+        """Pass the lines to `tell` for a while. level: the lowest `logging` level to pass on."""
         root = logging.getLogger()
         former_tell, former_level = self._tell, root.level
         self._tell = tell
@@ -99,7 +99,7 @@ def _breakpoint_hook(terminal: Terminal) -> Callable[..., None]:
 
     def hook(*_: object, **__: object) -> None:
         nonlocal breakpoints
-        # Only here: importing pdb takes as long as a small plan.
+        # Imported late: importing pdb takes as long as a small plan.
         from kruntimes_core.cli.debugger import Breakpoints
 
         breakpoints = breakpoints or Breakpoints(terminal)
@@ -124,7 +124,7 @@ def _noted(level: int, source: str | None, text: str) -> str:
 
 
 class PrintedLines(io.TextIOBase, TextIO):
-    """Stands in for `sys.stdout` or `sys.stderr`: says whole lines, with the plugin that printed them."""
+    """Stands in for `sys.stdout` or `sys.stderr`: reports whole lines, with the plugin that printed them."""
 
     encoding = "utf-8"
 
@@ -157,7 +157,7 @@ class PrintedLines(io.TextIOBase, TextIO):
         return True
 
     def write(self, text: str) -> int:
-        """Say the lines that end in `text`."""
+        """Report each line that `text` completes."""
         with self._lock:
             *lines, self._begun = (self._begun + text).split("\n")
             if len(self._begun) > _LONGEST_LINE:
@@ -167,7 +167,7 @@ class PrintedLines(io.TextIOBase, TextIO):
         return len(text)
 
     def flush(self) -> None:
-        """Say a line that has not ended."""
+        """Report an unfinished line."""
         if sys.is_finalizing():  # Python has stopped the other threads, with whatever locks they held
             return
         with self._lock:
@@ -183,21 +183,21 @@ class PrintedLines(io.TextIOBase, TextIO):
 
 
 class Records(logging.Handler):
-    """Says each record of the standard library's loggers, whatever level and formatters those have."""
+    """Reports each record of the standard library's loggers, whatever level and formatters those have."""
 
     def __init__(self, tell: Tell) -> None:
         super().__init__()
         self._tell = tell
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Say one; a record that cannot be formatted is said as far as it can."""
+        """Report a record, even if its arguments cannot be formatted."""
         try:
             text = record.getMessage()
         except Exception as error:  # noqa: BLE001 - the arguments are a plugin's
             said = record.msg if isinstance(record.msg, str) else "a record"
             text = f"{said} ({type(error).__name__} in its arguments)"
         if record.exc_info and record.exc_info[1] is not None:
-            # Only here: help needs nothing of the framework.
+            # Imported late: help needs nothing of the framework.
             from kruntimes_core.framework.runtime.plugin_calls import describe
 
             text += f" ({describe(record.exc_info[1])})"

@@ -21,7 +21,7 @@ class PluginOwners:
     """The installed plugins, by the packages of their entry points."""
 
     def __init__(self) -> None:
-        # Only here: most processes end in time.
+        # Imported late: most processes exit in time and never need it.
         from kruntimes_core.framework.plugin_registry.discovery import discover
 
         self._claims: dict[str, list[DiscoveredPlugin]] = {}
@@ -44,7 +44,7 @@ class PluginOwners:
         return next(filter(None, (self._named(module, function) for module, function in stack)), None)
 
     def _named(self, module: str, function: str) -> str | None:
-        """A function with its plugin, or those of its package; None where it is of none."""
+        """Name a function with its plugin, or its package's plugins; None if it belongs to no plugin."""
         claims = [
             claim
             for claim in self._claims.get(package_of(module), ())

@@ -76,7 +76,7 @@ class _KubectlOutput(threading.Thread):
 
 @contextmanager
 def _ended_by_signals(process: subprocess.Popen[str]) -> Iterator[None]:
-    """A signal that ends this process at once must not leave a port open that shows all namespaces."""
+    """Stop kubectl on a fatal signal, or it would leave a port open that shows all namespaces."""
 
     def end(number: int, _: object) -> None:
         process.kill()

@@ -1,7 +1,7 @@
 """The end of the process: what plugins left running gets a few seconds, and is named if it does not end then.
 
-When a process ends, Python waits for threads that are no daemons, for pools, for the processes of
-`multiprocessing` and for the handlers of `atexit`, for each of them without a limit.
+When a process ends, Python waits for non-daemon threads, for pools, for the processes of `multiprocessing`
+and for the handlers of `atexit`, all without a time limit.
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ if TYPE_CHECKING:
 
 
 GRACE_SECONDS = 3.0
-"""How long what was left may take to end."""
+"""How long leftover threads, processes and handlers get to finish."""
 _TELL_SECONDS = 1.0
-"""For the line that names what was left: standard error may block."""
+"""The time limit for reporting the leftovers, because standard error may block."""
 LAST_RESORT_SECONDS = 15
 """After this time the kernel ends the process. Longer than Python needs to free the largest plan."""
 _POOLS = ("concurrent.futures.process.", "concurrent.futures.thread.")
@@ -41,7 +41,7 @@ Tell = Callable[[Sequence[str]], None]
 class ProcessEnd:
     """Ends the process some time after its work is done, with the exit code of that work.
 
-    Until then, all ends as Python does it, handlers of `atexit` included.
+    Until then Python shuts down as usual, including `atexit` handlers.
     """
 
     def __init__(self) -> None:
@@ -50,7 +50,7 @@ class ProcessEnd:
         self._told = threading.Event()
 
     def begin(self, code: int, tell: Tell | None = None) -> None:
-        """The work is done, and all output was written. Of two calls, the first one begins the time.
+        """Start the grace period, once all output is written. A second call does not restart it.
 
         code: the exit code; that of the last call counts. tell: None for a line on standard error.
         """
@@ -58,7 +58,7 @@ class ProcessEnd:
         if self._begun:
             return
         self._begun = True
-        # Both now: a process that ends starts no threads. There may be no more of them, though.
+        # Start both threads now, because Python starts none during shutdown. Even now that may fail.
         with suppress(RuntimeError):
             for work in (lambda: self._tell(tell or _note), self._end):
                 threading.Thread(target=work, name="kruntimes-end", daemon=True).start()
@@ -102,7 +102,7 @@ def left_running() -> list[str]:
         for thread in threading.enumerate()
         if thread is not main and _is_awaited(thread)
     ]
-    # What a process was started with is not known any more.
+    # A started process no longer knows its target function.
     left += [f"process {process.pid} ({process.name})" for process in _processes()]
     doing = [one for one in _stack(frames.get(main.ident or 0)) if one[0] != "threading"]
     handler = owners.place(doing)
@@ -114,7 +114,7 @@ def left_running() -> list[str]:
 
 
 def _is_awaited(thread: threading.Thread) -> bool:
-    """Whether Python waits for a thread: those of pools are daemons where a daemon made the pool."""
+    """Whether Python waits for a thread at exit. It waits for pool threads even if they are daemons."""
     return not thread.daemon or _target(thread).startswith(_POOLS)
 
 
@@ -133,7 +133,7 @@ def _target(thread: threading.Thread) -> str:
 
 def _stack(innermost: FrameType | None) -> Iterator[Function]:
     """The functions that a thread is in, the innermost first, and those of the tasks of its loop."""
-    # Without a frame it would walk its own.
+    # Given no frame, `walk_stack` would walk our own stack.
     for frame, _ in traceback.walk_stack(innermost) if innermost is not None else ():
         function = function_of(frame)
         if function == _LOOP:
@@ -142,7 +142,7 @@ def _stack(innermost: FrameType | None) -> Iterator[Function]:
 
 
 def _tasks(loop: asyncio.AbstractEventLoop) -> Iterator[Function]:
-    """What the tasks of a loop were made of."""
+    """The coroutine functions of a loop's tasks."""
     for task in sys.modules["asyncio"].all_tasks(loop):
         if (frame := getattr(task.get_coro(), "cr_frame", None)) is not None:
             yield function_of(frame)

@@ -41,7 +41,7 @@ class QuestionOptions(NamedTuple):
 
     def parsed(self) -> AnswerOptions:
         """The options for an answer. Raises `InputError`."""
-        # Only here: help does not need the engine.
+        # Imported late: help does not need the engine.
         from kruntimes_core.engine.answers import AnswerOptions, WhatIf
 
         what_if = WhatIf.parse(self.ifs, self.without, self.added_pods)
@@ -83,7 +83,7 @@ def question_options(command: Callable[..., Any]) -> Callable[..., Any]:
 def run_reference(text: str, namespace: str | None) -> tuple[str | None, str]:
     """Namespace and name of `NAME`, `NAMESPACE/NAME` or `run/NAME`. Raises `click.UsageError`.
 
-    namespace: that of `-n`; the result where the text names none.
+    namespace: the value of `-n`, used if the text names no namespace.
     """
     named, slash, name = text.removeprefix(_KIND).removeprefix("run/").rpartition("/")
     if not name:

@@ -38,10 +38,10 @@ def start() -> int:
 
 
 def _open_own_streams() -> None:
-    """Give the command a descriptor of its own for its output, and lead descriptor 1 to standard error.
+    """Give the command a descriptor of its own for its output, and point descriptor 1 at standard error.
 
-    So tables and documents stay whole whatever plugins, their libraries and the programs that these start
-    write to it. The streams are new objects, because a plugin may close `sys.__stderr__`.
+    This keeps tables and documents intact, whatever plugins, their libraries or their child processes print.
+    The streams are new objects, because a plugin may close `sys.__stderr__`.
     """
     _open_what_the_caller_closed()
     own = os.dup(_OUTPUT)
@@ -56,7 +56,7 @@ def _open_own_streams() -> None:
 
 
 def _open_what_the_caller_closed() -> None:
-    """Let standard descriptors lead somewhere: the next file that is opened would get the number of one."""
+    """Open closed standard descriptors on the null device, or the next file would take their number."""
     for descriptor in (_INPUT, _OUTPUT, _ERRORS):
         try:
             os.fstat(descriptor)

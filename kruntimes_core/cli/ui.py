@@ -59,7 +59,7 @@ def ui(
 
     Exit codes: 0 the page was reached, 2 it cannot be reached.
     """
-    # Only here: help needs no API client.
+    # Imported late: help needs no API client.
     from kruntimes_core.cli.cluster_access import ClusterAccess
     from kruntimes_core.cli.web.rendering import link
 

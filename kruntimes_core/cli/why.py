@@ -67,7 +67,7 @@ def why(
 
     Exit codes: 0 the Run is placed (or would be), 1 it waits or has failed, 2 no such Run, or bad input.
     """
-    # Only here: help needs neither the API client nor the engine.
+    # Imported late: help needs neither the API client nor the engine.
     from kruntimes_core.cli.answer_output import answer_lines
     from kruntimes_core.cli.cluster_access import ClusterAccess
     from kruntimes_core.cli.cluster_answers import ClusterAnswers

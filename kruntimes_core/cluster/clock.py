@@ -15,7 +15,7 @@ from kruntimes_core.engine.clock import Now
 _ONWARD = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 
 SLICE_TICKS = 5_000
-"""5 ms (semantics: slices of a sweep, and of everything else that takes long)."""
+"""5 ms: the time slice for a sweep and any other long task (semantics)."""
 
 
 class Clock(Protocol):
@@ -64,7 +64,7 @@ class RetryBackoff:
     """Exponential backoff with jitter. Pauses stay short, so that work soon goes on after an outage."""
 
     def __init__(self, random: Random, first: float = 0.25, longest: float = 4.0) -> None:
-        """first, longest: seconds, before jitter takes up to half of them."""
+        """first, longest: seconds, before jitter shortens them by up to half."""
         self._random = random
         self._first = first
         self._longest = longest
@@ -85,5 +85,5 @@ class RetryBackoff:
         return max(pause, min(retry_after, LONGEST_RETRY_AFTER_SECONDS))
 
     def reset(self) -> None:
-        """Begin with the shortest pause again: what failed has worked."""
+        """Go back to the shortest pause after a success."""
         self._failures = 0

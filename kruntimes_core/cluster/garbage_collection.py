@@ -19,9 +19,9 @@ THRESHOLDS = (5_000, 4, 1_000)
 _YOUNG = 1
 _PAUSE_SECONDS = 60.0
 _FULL_SECONDS = 600.0
-"""From one full collection to the next at least."""
+"""The shortest time between two full collections."""
 _FULL_SHARE = 10_000
-"""How many times as long as it took the next full collection is put off."""
+"""The next full collection waits this many times as long as the last one took."""
 
 
 def collect_young_objects() -> None:
@@ -60,7 +60,7 @@ def release_free_memory() -> None:
 
 
 async def freeze_regularly(deciding: Callable[[], bool]) -> None:
-    """Freeze what is known as soon as it is listed, and then every minute what was learned since."""
+    """Freeze all objects once the first lists are in, and then new objects every minute."""
     collect_young_objects()
     while not deciding():
         await asyncio.sleep(1.0)

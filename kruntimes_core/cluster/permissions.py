@@ -55,7 +55,7 @@ REQUIRED = (
 
 _VERBS = {"POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
 _UNSEEN = (READ_RUN, WRITE_STATUS)
-"""Permissions whose lack no other health check shows: without them each Run is tried again and again."""
+"""No other health check notices if these permissions are missing: each Run is just retried for ever."""
 _RBAC_MESSAGE = re.compile(r"\bcannot \S+ resource ")
 """How API servers word a 403 of RBAC. A webhook's denial of one object has other words."""
 _NO_VERDICT = (401, 408, 429)

@@ -26,8 +26,9 @@ T = TypeVar("T")
 LIMIT_SECONDS = 5.0
 """For how long a call may run. A plan on thousands of Pods takes milliseconds; this ends what hangs."""
 _LOOKS = 20
-"""How often a call is looked at within its limit. Looks are counted, not seconds: a process that was stopped
-and continued has lost none of its time."""
+"""How often the watchdog checks a call within its limit. It counts checks rather than seconds, so time that
+the process spends stopped does not count.
+"""
 _DEBUGGERS = frozenset({"bdb", "debugpy", "ipdb", "pdb", "pudb", "pydevd"})
 
 Culprit = tuple[ActivePlugin, str]
@@ -57,7 +58,7 @@ class PluginThread:
         ended: Callable[[PluginThread, BaseException | None], None] | None = None,
         name: str = "kruntimes-plugin-worker",
     ) -> None:
-        """ended: called on this thread with what escaped, once, at the very end."""
+        """ended: called once on this thread as it exits, with any exception that escaped."""
         self._ended = ended
         self._jobs: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
         self._retired = False
@@ -169,7 +170,7 @@ def _give_up(thread: PluginThread, current: CurrentCall, limit_seconds: float) -
 
 
 class AttendedCalls:
-    """All plugin calls of one command that ends, such as `plan`, on one thread: it built the instances.
+    """Runs all plugin calls of a one-off command, such as `plan`, on the thread that built the plugins.
 
     The main thread watches the calls. Where one hangs, it names the plugin and ends the command.
     """
@@ -181,14 +182,14 @@ class AttendedCalls:
         self._thread = PluginThread(name="kruntimes-plan")
 
     def call(self, action: Callable[[], T]) -> T:
-        """Do what imports, builds or calls plugins, and return what that returns.
+        """Run an action that imports, builds or calls plugins, and return its result.
 
         Raises what it raises; `InputError` that names the plugin where a call takes too long.
         """
         return call_on(self._thread, action, self._current, self._limit)
 
     def values(self, values: Iterator[T]) -> Iterator[T]:
-        """The same values, each made on the thread when it is taken. Raises as `call` does."""
+        """Iterate over `values`, computing each on the plugin thread. Raises as `call` does."""
         while made := self.call(lambda: tuple(islice(values, 1))):
             yield made[0]
 
@@ -201,7 +202,7 @@ class AttendedCalls:
 
 
 def overdue(thread: PluginThread, current: CurrentCall, limit_seconds: float) -> PluginError:
-    """The error of the call that a thread is in, which is abandoned."""
+    """The error for the thread's current call, which is being abandoned."""
     problem = f"did not return within {limit_seconds:g} s: the call is abandoned"
     loading = current.loading
     if loading is not None:
@@ -217,12 +218,12 @@ def failure(culprit: Culprit | None, problem: str) -> PluginError:
 
 
 def culprit_in_frame(frame: FrameType | None, plugins: Sequence[ActivePlugin]) -> Culprit | None:
-    """The one of these plugins in whose code a thread is now, by its innermost frame."""
+    """The plugin whose code a thread is running, given the thread's innermost frame."""
     return _culprit((entry.f_code for entry, _ in traceback.walk_stack(frame)), plugins)
 
 
 def culprit_in_error(error: BaseException, plugins: Sequence[ActivePlugin]) -> Culprit | None:
-    """The one of these plugins whose code an exception came through."""
+    """The plugin whose code appears in an exception's traceback."""
     return _culprit((entry.f_code for entry, _ in traceback.walk_tb(error.__traceback__)), plugins)
 
 

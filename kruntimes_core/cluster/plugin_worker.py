@@ -61,7 +61,7 @@ MOMENT_SECONDS = 0.002
 more.
 """
 UNATTENDED = 16
-"""When a plan took longer, the loop does not wait for this number of further plans: they may take long, too.
+"""After a slow plan, the loop skips the wait for this many plans, which may be slow too.
 """
 
 
@@ -202,7 +202,7 @@ class ThreadPluginWorker:
         return profiles
 
     def keep(self, profiles: Collection[Profile]) -> None:
-        """See `PluginWorker`. The current call and each `unreserve` that is due still end."""
+        """See `PluginWorker`. The current call and each `unreserve` that is due still complete."""
         kept = {*profiles, *self._deferred.profiles}
         if self._call is not None:
             kept.add(self._call.place.profile)
@@ -370,9 +370,7 @@ class ThreadPluginWorker:
             self._resume_soon()
 
     def _escaped(self, error: BaseException | None, work: PluginWork) -> PluginError:
-        """The error for an exception that ended the thread, although a call catches all exceptions of
-        plugins.
-        """
+        """The error for an exception that escaped the call's own handlers and ended the thread."""
         culprit: Culprit | None = culprit_in_error(error, plugins_of(work)) if error is not None else None
         problem = plugin_calls.describe(error) if error is not None else "the worker ended"
         if culprit is None and not isinstance(error, InterruptedCallError):

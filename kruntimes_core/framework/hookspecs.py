@@ -70,7 +70,7 @@ class SchedulerHooks:
     def queue_key(self, run: Run, now: datetime, last: Any, last_of_runtime: Any) -> Any:
         """Give the place of a Run in the queue: smaller keys leave it first.
 
-        Called once for each attempt of a Run, when the attempt first may be scheduled, in order of arrival,
+        Called once for each attempt of a Run, when the attempt first becomes eligible, in order of arrival,
         on one thread; called again only if the Run's labels change. The Run keeps its key while it waits, and
         after wakeups and errors. At most one plugin of a host may implement this hook, and may keep state.
 
@@ -144,7 +144,7 @@ class SchedulerHooks:
     @hookspec
     def unreserve(self, pod: RuntimePod, state: Any, run: Run, bound: bool) -> None:
         """Give back what `reserve` took. Called when the reservation ends, in reverse order of plugins,
-        exactly once for each `reserve` that was called, also if that `reserve` raised. Must be idempotent.
+        exactly once for each `reserve` that was called, even if that `reserve` raised. Must be idempotent.
 
         bound: True when the Run is bound, and the snapshot shows it on its Pod; False when the bind was
         refused, the Run or its Pod went away, leadership was lost, or the host stops.

@@ -88,15 +88,15 @@ class LoadingStep:
     origin: str
     """Distribution and version."""
     step: str
-    """`import` or `constructor`, where errors name a hook."""
+    """`import` or `constructor`; errors show it in place of a hook's name."""
 
 
 class CurrentCall:
-    """What a thread runs of plugins now, noted by that thread and read by the one that limits its time."""
+    """The plugin code that a thread is running. Another thread reads this to enforce the time limit."""
 
     def __init__(self) -> None:
         self.number = 0
-        """Of the last call; it grows with each one."""
+        """The serial number of the last call."""
         self.plugins: Sequence[ActivePlugin] = ()
         """Those whose hooks the current call may run; none between two calls."""
         self.loading: LoadingStep | None = None
@@ -108,7 +108,7 @@ class CurrentCall:
         return bool(self.plugins) or self.loading is not None
 
     def call(self, plugins: Sequence[ActivePlugin], action: Callable[[], T]) -> T:
-        """Do what calls hooks of these plugins, and note so meanwhile."""
+        """Run `action`, and record for its duration that it calls hooks of these plugins."""
         self.number += 1
         self.plugins = plugins
         result = action()
@@ -155,7 +155,7 @@ class Profiles:
     queue_plugin: ActivePlugin | None = field(init=False, repr=False, compare=False)
     """The plugin that orders the host's one queue, or None for the order of arrival.
 
-    One instance for all Runs, that of the first profile with it: its keys must be comparable.
+    The instance of the first profile that has it serves all Runs, because all keys must be comparable.
     """
     queue_profile: Profile | None = field(init=False, repr=False, compare=False)
     """The profile whose instance that is."""

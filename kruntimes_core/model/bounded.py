@@ -1,4 +1,4 @@
-"""A cache with a budget in bytes: users decide how large a Run is, so a number of entries is no bound."""
+"""A cache with a budget in bytes: users decide how large a Run is, so counting entries is not enough."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ KIB = 1_024
 MIB = 1_024 * KIB
 
 LARGE = KIB
-"""Bytes of the text of a selector. Answers for a larger selector are not kept, but found out each time."""
+"""A selector size in bytes. Matches of a larger selector are computed each time instead of cached."""
 
 
 class BoundedCache(Generic[K, V]):
-    """What was made from something that users write; where there is too much, the older half goes.
+    """Caches values derived from user input. When it is over budget, it drops the older half.
 
-    More than one thread may use it: what they count wrong ends with the next half that goes.
+    Several threads may use it. A race can miscount the size, but only until the next eviction.
     """
 
     def __init__(self, budget: int, largest: int) -> None:
@@ -39,7 +39,7 @@ class BoundedCache(Generic[K, V]):
         return found[0] if found is not None else None
 
     def keep(self, key: K, value: V, size: int) -> None:
-        """Keep a value that takes `size` bytes, with its key, if one entry may be as large as that."""
+        """Cache a value, unless it is too large. size: the bytes that the value and its key take."""
         if size > self.largest:
             return
         _, before = self._entries.pop(key, (None, 0))

@@ -31,7 +31,7 @@ _NANO = 10**9
 
 
 def encode_run(seen: RunObservation, now: datetime) -> Object:
-    """A Run that decodes to `seen`, but for `invalid`: the field that made it invalid is not kept.
+    """A Run that decodes to `seen`, except for `invalid`: the field that made it invalid is not kept.
 
     now: stands for the time of a deletion, which is not kept either.
     """

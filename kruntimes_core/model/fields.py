@@ -54,7 +54,7 @@ def texts(value: object) -> dict[str, str]:
 
 
 def is_whole(value: object, readable: Mapping[str, str]) -> bool:
-    """Whether `readable` is all of a map of strings that may be absent."""
+    """Whether `readable` has every entry of `value`, an optional map of strings."""
     return value is None or (isinstance(value, _OBJECT) and len(value) == len(readable))
 
 

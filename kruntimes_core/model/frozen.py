@@ -24,10 +24,10 @@ V = TypeVar("V")
 M = TypeVar("M")
 
 REMEMBERED_TEXTS_BYTES = 8 * MIB
-"""Of the JSON texts of one kind whose compiled values are kept, with these."""
+"""The memory budget of one `CompileCache`, for JSON texts and their compiled values."""
 LONGEST_TEXT = 4 * KIB
 """Bytes. What is longer is compiled each time."""
-# What a text and its compiled value take: at least, and for each byte of the text.
+# The estimated size of a cache entry: a fixed part, and a part per byte of text.
 _ENTRY_BYTES = 512
 _COMPILED_FACTOR = 4
 
@@ -105,7 +105,7 @@ class InternedMaps(Generic[V, M]):
 
     def __init__(self, build: Callable[[Mapping[str, V]], M]) -> None:
         self._build = build
-        # A key says all that the map says, and does not refer to the map, which would keep it alive.
+        # The key copies the map's contents. A reference to the map would keep it alive.
         self._maps: WeakValueDictionary[Hashable, M] = WeakValueDictionary()
         self._empty = build({})
 
@@ -122,7 +122,7 @@ class InternedMaps(Generic[V, M]):
     def find(self, items: Mapping[str, object]) -> M | None:
         """The map with these items if there is one, for items of unchecked types.
 
-        Only fit for maps of strings, which are equal to nothing else.
+        Safe only for maps of strings, because a string never equals a value of another type.
         """
         try:
             return self._maps.get(frozenset(items.items())) if items else self._empty
@@ -133,8 +133,8 @@ class InternedMaps(Generic[V, M]):
 class CompileCache(Generic[A, V]):
     """What was compiled from a JSON value, remembered by the text of that value.
 
-    The text is marshal's, version 2: the same for the same value, `1`, `1.0` and `true` apart, and
-    five times faster than JSON's. Values of very long texts are compiled each time.
+    The text comes from marshal, version 2, which is deterministic, tells `1`, `1.0` and `true` apart, and is
+    five times faster than JSON. Values of very long texts are compiled each time.
     """
 
     def __init__(self, compile_value: Callable[[A], V]) -> None:

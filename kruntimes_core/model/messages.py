@@ -1,4 +1,4 @@
-"""What messages to a user are made of: the error that carries one, quotes, numbers with nouns, hints."""
+"""Building blocks of messages to users: `InputError`, quoting, plurals and hints."""
 
 from __future__ import annotations
 
@@ -44,17 +44,17 @@ def quoted(value: object) -> str:
 
 
 def counted(number: int, noun: str) -> str:
-    """A number and its noun, as in `1 Run` and `2 Runs`. noun: one of which the plural ends in s."""
+    """A number and its noun, as in `1 Run` and `2 Runs`. noun: one whose plural ends in s."""
     return f"{number} {plural(number, noun)}"
 
 
 def plural(number: float, noun: str) -> str:
-    """The noun as it stands after that number."""
+    """The noun in the singular or plural, to match the number."""
     return noun if number == 1 else f"{noun}s"
 
 
 def did_you_mean(word: str, known: Iterable[str]) -> str:
-    """How a message about an unknown name ends, from the names that are known.
+    """The hint that ends a message about an unknown name.
 
     `: write X` for another spelling of a known name, `: did you mean X?` for a similar one, else
     `: known are A, B`, or nothing when no name is known.

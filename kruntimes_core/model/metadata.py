@@ -9,7 +9,7 @@ from kruntimes_core.model.frozen import FrozenMap, InternedMaps, interned
 from kruntimes_core.model.selectors import LabelSet
 
 _LONGEST_VERSION = 40
-"""Digits; more than any store counts to. To read a number of thousands of digits would take long."""
+"""In digits, more than any store needs. Parsing a number with thousands of digits would be slow."""
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _MAX_ANNOTATION_BYTES = 4_096
 _MAX_UTF8 = 4  # bytes that a character can take

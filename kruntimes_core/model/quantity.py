@@ -35,9 +35,8 @@ _GRAMMAR = re.compile(
 class QuantityError(ValueError):
     """A value that cannot be used as an amount; the text says what to write instead.
 
-    unreadable: True when it is not a quantity at all, or too large to be kept (`1K`, `1e`,
-    `1e999999999`, a wrong type); False when it was read and is not allowed where it stands
-    (`-1`, `500m`, more than 2^63-1).
+    unreadable: True when it is not a quantity at all, or too large to be kept (`1K`, `1e`, `1e999999999`, a
+    wrong type); False when it was read and is not allowed in this field (`-1`, `500m`, more than 2^63-1).
     """
 
     def __init__(self, message: str, *, unreadable: bool) -> None:

@@ -60,7 +60,7 @@ class Phase(StrEnum):
 ACTIVE_PHASES = frozenset({Phase.SCHEDULED, Phase.RUNNING, Phase.READY})
 TERMINAL_PHASES = frozenset({Phase.SUCCEEDED, Phase.FAILED, Phase.TIMEOUT, Phase.CANCELLED})
 DISCARDED_AFFINITY = Affinity()
-"""By its identity, an affinity that is not kept (see `RunObservation.without_affinity`)."""
+"""A sentinel, compared with `is`, for a dropped affinity (see `RunObservation.without_affinity`)."""
 
 
 class Request(FrozenMap[str, int]):
@@ -226,7 +226,7 @@ class _Resources(NamedTuple):
 
 
 class RunDecoder:
-    """Decodes Runs. Runs with equal requests share one `Request`, and so with affinities."""
+    """Decodes Runs. Runs with equal requests share one `Request`, and equal affinities are shared too."""
 
     def __init__(self, metadata: SharedMetadata) -> None:
         self._metadata = metadata

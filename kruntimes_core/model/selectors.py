@@ -1,7 +1,8 @@
 """Label sets, label selectors as Kubernetes matches them, affinity terms, and the decoding of these.
 
-Selectors follow the rules of apimachinery's `labels.NewRequirement`. An API server refuses what breaks
-these rules, and it cannot match what its author meant, so the Run that carries it fails, and no other.
+Selectors follow the rules of apimachinery's `labels.NewRequirement`. An API server refuses a selector that
+breaks these rules, and such a selector cannot match what its author meant. So the Run that has it fails;
+other Runs are not affected.
 """
 
 from __future__ import annotations
@@ -38,10 +39,10 @@ RUNTIME_POD_TOPOLOGY = "kruntimes.io/runtime-pod"
 """The only topology that v1alpha1 of the API knows: the Runtime Pod itself."""
 
 ANSWER_BYTES = 16 * MIB
-"""Of the answers that all label sets remember together."""
+"""The memory budget for the cached matches of all label sets."""
 COMPILED_BYTES = 16 * MIB
-"""Of the selectors that are kept compiled."""
-# What an answer takes beside the text of its selector, and a compiled selector: at least, and for each byte.
+"""The memory budget for compiled selectors."""
+# Estimated sizes: a cached match without its selector, and a compiled selector (fixed part, per byte).
 _ANSWER_ENTRY = 128
 _COMPILED_ENTRY = 256
 _COMPILED_FACTOR = 8
@@ -109,7 +110,7 @@ class Requirement:
     values: frozenset[str] = frozenset()
 
     def __post_init__(self) -> None:
-        """Take an operator by its text too. Raises: `TypeError`, `ValueError` for what could never match."""
+        """Also accept the operator as a string. Raises: `TypeError`, `ValueError` if it could never match."""
         check_text("Requirement.key", self.key)
         operator = member("Requirement.operator", self.operator, Operator)
         values = frozenset(members_of("Requirement.values", self.values, str))
@@ -136,12 +137,13 @@ _Compiled = tuple[tuple[str, frozenset[str | None], bool], ...]
 class LabelSelector(bytes):
     """A label selector: a set of requirements, all of which must match.
 
-    Equality is by meaning as far as order and repetition go: `matchLabels` and the same requirements
-    as `matchExpressions` are equal selectors.
+    Equality ignores order and repetition: `matchLabels` and the same requirements as `matchExpressions` are
+    equal selectors.
 
-    It is its own text, so `len` is its size. The text takes a fifth of the objects that it stands for, of
-    which waiting Runs may have hundreds of thousands, and a bytes keeps its hash and compares without Python
-    code. Selectors that are looked at often are kept compiled; a large one is matched from its text.
+    A selector is stored as `bytes`, so `len` is its size. That takes a fifth of the memory of separate
+    objects, which matters because waiting Runs may have hundreds of thousands. `bytes` also caches its hash
+    and compares in C. Selectors that are looked at often are kept compiled; a large one is matched from its
+    text.
     """
 
     # The text: requirements in order, each ended by a newline; in each the key, the operator and the values
@@ -214,7 +216,7 @@ class LabelSelector(bytes):
         for key, operator, values in map(_split, self.split(b"\n")[:-1]):
             value = labels.get(_decoded(key))
             if operator in (b"In", b"NotIn"):
-                # A value stands between two NULs; the one before the first was the operator's.
+                # Each value lies between two NULs; the first value follows the NUL that ends the operator.
                 listed = value is not None and b"\0%b\0" % _encoded(value) in b"\0" + values
                 met = listed is (operator == b"In")
             else:
@@ -367,8 +369,8 @@ def _term(value: object, path: str) -> AffinityTerm:
 def compile_selector(value: object) -> LabelSelector:
     """Compile a metav1.LabelSelector.
 
-    In: its JSON. Raises `DecodeError`, with the path below the selector: `unreadable` when it cannot
-    be compiled, not so when it is empty (it would match every Run; the API does not allow it).
+    value: its JSON. Raises `DecodeError` with a path relative to the selector. The error is `unreadable`
+    unless the selector is merely empty, which would match every Run and which the API forbids.
     """
     if not isinstance(value, Mapping):
         raise DecodeError("labelSelector", f"{quoted(value)} is not a selector: write matchLabels")

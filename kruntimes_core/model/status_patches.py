@@ -16,7 +16,7 @@ from kruntimes_core.model.run import Phase, RunObservation
 from kruntimes_core.model.times import format_time
 
 WAITING_PREFIX = "waiting for"
-"""How every waiting text begins. A message of a Pending Run that begins so is the scheduler's own."""
+"""How every waiting text begins. A message of a Pending Run that begins with this is the scheduler's own."""
 
 _MAX_MESSAGE = 4_096
 _MAX_CONDITION_MESSAGE = 32_768
@@ -95,7 +95,7 @@ def condition(kind: str, status: str, reason: str, message: str, now: datetime) 
 
 
 def with_conditions(standing: Iterable[object], wanted: Iterable[Mapping[str, str]]) -> list[object]:
-    """The standing conditions with the wanted ones in their places or at the end.
+    """The existing conditions, with each wanted one replacing its type or appended.
 
     A type occurs once, so a second entry of a wanted type is dropped. The API allows 16 conditions and
     would refuse a patch with more, so a new type beyond that is left out.

@@ -1,7 +1,7 @@
 """Affinity targets: the active and assumed Runs, counted by their label sets.
 
-Labels come in few distinct sets, so a term is matched once against each distinct set and not once
-against each Run. Where there are many sets, counts of the Runs that a selector matches follow the changes.
+Labels come in few distinct sets, so a term is matched once against each distinct set and not once against
+each Run. Where there are many sets, the match count of each selector is updated incrementally.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from kruntimes_core.model.validation import check_instance, mapping, whole
 _REMEMBERED_LABEL_SETS = 4_096
 # For how many selectors one multiset keeps counts. Above that it discards all counts.
 _COUNTED_SELECTORS = 512
-# So few label sets, as a Pod has, are matched faster than counts can follow the changes.
+# Up to this many label sets, typical for a Pod, matching them all is faster than maintaining counts.
 _FEW_SETS = 8
 
 
@@ -33,7 +33,7 @@ class SelectorIndex:
 
     def __init__(self) -> None:
         self.selectors: dict[LabelSelector, None] = {}
-        """In the order in which they came, none is ever removed: one thread may add while another reads."""
+        """Append-only, so that one thread may add while another reads."""
         self._found: dict[LabelSet, tuple[int, list[LabelSelector]]] = {}
 
     def matching(self, labels: LabelSet) -> list[LabelSelector]:

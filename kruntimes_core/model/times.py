@@ -30,7 +30,7 @@ _MAX_NANOSECONDS = 2**63 - 1
 
 _MINUTE, _HOUR, _DAY, _YEAR = 60, 3600, 86400, 365 * 86400
 _STEPS = (
-    # (below, unit, its sign, the smaller unit shown beside it or none, its sign)
+    # (upper bound, unit, its symbol, the smaller unit or 0, its symbol)
     (2 * _MINUTE, 1, "s", 0, ""),
     (10 * _MINUTE, _MINUTE, "m", 1, "s"),
     (3 * _HOUR, _MINUTE, "m", 0, ""),

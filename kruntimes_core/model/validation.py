@@ -1,6 +1,6 @@
 """What the constructors of public values accept: a wrong type is refused there, where its author can see it.
 
-A value of a wrong type would not fail later: it would match nothing or hold no amount, and decide in silence.
+A value of the wrong type would not raise later: it would match nothing and silently change decisions.
 """
 
 from __future__ import annotations
@@ -27,26 +27,26 @@ def refuse(what: str, value: object, wanted: str) -> NoReturn:
 
 
 def check_text(what: str, value: object) -> None:
-    """Raises `TypeError` for what is not a text."""
+    """Raises `TypeError` unless the value is a string."""
     if not isinstance(value, str):
         refuse(what, value, "a text")
 
 
 def check_optional_text(what: str, value: object) -> None:
-    """Raises `TypeError` for what is neither a text nor None."""
+    """Raises `TypeError` unless the value is a string or None."""
     if value is not None:
         check_text(what, value)
 
 
 def check_texts(what: str, items: Mapping[Any, Any]) -> None:
-    """Raises `TypeError` for keys and values that are not texts."""
+    """Raises `TypeError` for keys and values that are not strings."""
     for key, value in items.items():
         check_text(f"a key of {what}", key)
         check_text(f"{what}[{quoted(key)}]", value)
 
 
 def check_instance(what: str, value: object, kind: type) -> None:
-    """Raises `TypeError` for what is not of that class."""
+    """Raises `TypeError` unless the value is an instance of `kind`."""
     if not isinstance(value, kind):
         refuse(what, value, f"a {kind.__name__}")
 
@@ -66,10 +66,10 @@ def whole(
     most: int | None = None,
     wanted: str = "a whole number",
 ) -> int:
-    """A whole number by its value (an `IntEnum`, an integer of numpy), as an `int`.
+    """Convert any integer (such as an `IntEnum` or a numpy integer) to an `int`.
 
-    What has an `__index__` is one, but for truth values: Python gives one only to exact integers. Raises
-    `TypeError` for anything else (floats, `Decimal`, `Fraction` and texts too), `ValueError` out of bounds.
+    Anything with `__index__` counts as an integer, except booleans. Raises `TypeError` for anything else
+    (floats, `Decimal`, `Fraction` and strings too), `ValueError` out of bounds.
     """
     if isinstance(value, bool):
         refuse(what, value, wanted)
@@ -84,7 +84,7 @@ def whole(
 
 
 def amounts(what: str, items: Mapping[Any, Any], *, least: int = 1, exact: bool = False) -> dict[str, Any]:
-    """Amounts by resource name. least: of each. exact: a `Fraction` is one too, a whole one becomes int."""
+    """Amounts by resource name. least: the minimum. exact: allow a `Fraction`; a whole one becomes int."""
     checked: dict[str, Any] = {}
     for resource, amount in items.items():
         check_text(f"a resource of {what}", resource)
@@ -112,7 +112,7 @@ def mapping(what: str, value: object) -> Mapping[Any, Any]:
 
 
 def member(what: str, value: object, kind: type[E]) -> E:
-    """A member of an enumeration, also by its text. Raises `ValueError` for another text, `TypeError`."""
+    """An enum member, given as itself or as its string. Raises `ValueError` or `TypeError` otherwise."""
     if isinstance(value, kind):
         return value
     check_text(what, value)
@@ -124,7 +124,7 @@ def member(what: str, value: object, kind: type[E]) -> E:
 
 
 def members_of(what: str, values: object, kind: type[T]) -> Iterable[T]:
-    """The values, each of that class. Raises `TypeError`: a text or a mapping is no list of values either."""
+    """The values, all instances of `kind`. Raises `TypeError` otherwise, and for a string or mapping."""
     if isinstance(values, str | bytes | Mapping) or not isinstance(values, Iterable):
         refuse(what, values, f"a list or a set of {kind.__name__}")
     listed = tuple(values)

@@ -42,7 +42,7 @@ class Workspace:
     bound_pod: str | None = None
 
     def __post_init__(self) -> None:
-        """Take a phase by its text too. Raises: `TypeError`, `ValueError` for another phase."""
+        """Also accept the phase as a string. Raises: `TypeError`, `ValueError` for an unknown phase."""
         for name in ("namespace", "name", "uid", "runtime", "mode"):
             check_text(f"Workspace.{name}", getattr(self, name))
         object.__setattr__(self, "phase", member("Workspace.phase", self.phase, WorkspacePhase))

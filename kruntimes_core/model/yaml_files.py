@@ -28,7 +28,7 @@ except ImportError:  # pragma: no cover - depends on how PyYAML was built
 # Reading that as YAML too would take minutes, only to complain in other words.
 _LARGEST_BY_HAND = 1 << 20
 _BYTE_ORDER_MARKS = {b"\xff\xfe": "utf-16", b"\xfe\xff": "utf-16"}
-# Files that were put together keep theirs at the start of each document; kubectl skips it, as YAML 1.2 says.
+# Concatenated files may have a byte order mark before each document; kubectl skips it, as YAML 1.2 says.
 _LATER_MARK = re.compile(r"^\ufeff?(---[^\S\n]*(?:#[^\n]*)?\n)\ufeff|^\ufeff(?=---\s)", re.MULTILINE)
 
 SETTINGS_BYTES = 16 << 20
@@ -37,7 +37,7 @@ MANIFEST_BYTES = 2 << 30
 """Bound of manifests in one file: 100,000 Runs of twenty kilobytes each, ten times what such Runs have."""
 _STEP_BYTES = 1 << 20
 _WIDE = (b"\xff\xfe", b"\xfe\xff")
-"""How UTF-16 begins. In no other text is there a null byte."""
+"""The byte order marks of UTF-16, the only accepted encoding that contains null bytes."""
 
 
 class YamlError(InputError):
@@ -58,12 +58,12 @@ def read_file(path: str | Path, most: int) -> bytes:
 def read_stream(stream: BinaryIO, name: str, most: int) -> bytes:
     """The rest of a stream, at most `most` bytes. name: how errors name the stream.
 
-    Raises `InputError` above `most` bytes, and `YamlError` at the first null byte: a device would give
-    them up to the bound.
+    Raises `InputError` above `most` bytes, and `YamlError` at the first null byte, so that a device such as
+    /dev/zero fails early.
     """
     steps: list[bytes] = []
     left = most
-    # A short step is the last one: in a terminal, the user would have to end the text twice.
+    # Stop after a short read, or a user at a terminal would have to press Ctrl-D twice.
     while not steps or len(steps[-1]) == _STEP_BYTES:
         step = stream.read(_STEP_BYTES)
         steps.append(step)
@@ -107,7 +107,7 @@ def locate(text: str | bytes, path: Sequence[str | int]) -> int | None:
     try:
         decoded = decode(text, "")
         if looks_like_json(decoded):
-            # A tab in JSON is space between tokens, where libyaml takes it and PyYAML does not.
+            # JSON allows tabs between tokens. libyaml accepts them there, but PyYAML does not.
             decoded = decoded.replace("\t", " ")
         root = next(iter(yaml.compose_all(decoded, YamlLoader)), None)
     except (InputError, RecursionError, yaml.YAMLError):
@@ -152,7 +152,7 @@ def _with_lines(text: str, documents: list[tuple[int, object]]) -> Iterator[tupl
 
 
 def _is_yaml(text: str, error: JsonError) -> bool:
-    """Whether to read a text as YAML that is not JSON: YAML accepts it, or refuses it with a line."""
+    """Whether to read invalid JSON as YAML: if it is valid YAML, or does not start the way JSON does."""
     try:
         for _ in yaml.compose_all(text, YamlLoader):
             pass
@@ -290,7 +290,7 @@ _TAG = "tag:yaml.org,2002:"
 _MERGE = _TAG + "merge"
 _LEFT_AS_TEXT = frozenset({_TAG + "timestamp", _TAG + "value"})
 _NARROWED = {
-    # PyYAML's own, without the forms to the base of 60.
+    # PyYAML's own patterns, without the base-60 forms.
     _TAG + "int": re.compile(r"[-+]?(?:0b[01_]+|0[0-7_]+|0|[1-9][0-9_]*|0x[0-9a-fA-F_]+)$"),
     _TAG + "float": re.compile(
         r"(?:[-+]?[0-9][0-9_]*\.[0-9_]*(?:[eE][-+][0-9]+)?|\.[0-9][0-9_]*(?:[eE][-+][0-9]+)?"
@@ -300,12 +300,11 @@ _NARROWED = {
 
 
 class YamlLoader(BaseLoader):
-    """PyYAML's safe loader, but it reads no value that the text does not mean.
+    """PyYAML's safe loader, without its surprising conversions.
 
-    A bare timestamp stays text (Kubernetes' times are strings), and so does `12:30`, which YAML 1.1
-    takes for a number to the base of 60 and kubectl does not; `=` stays text. A key that stands twice
-    is refused, rather than the last one taken, and so is a value that contains itself. Merge keys
-    (`<<`) work, and cannot grow a mapping beyond its distinct keys.
+    A bare timestamp stays text (Kubernetes' times are strings), and so does `12:30`, which YAML 1.1 takes for
+    a base-60 number and kubectl does not; `=` stays text. A duplicate key is refused, and so is a value that
+    contains itself. Merge keys (`<<`) work, and cannot grow a mapping beyond its distinct keys.
 
     Raises `yaml.YAMLError` and `RecursionError`, nothing else.
     """
@@ -358,7 +357,7 @@ def _identity(key: yaml.Node) -> object:
 
 
 def _checked(construct: Callable[[Any, Any], object]) -> Callable[[Any, Any], object]:
-    """`construct`, with a place in the text for the errors that Python's own types raise."""
+    """Wrap `construct`, so that errors from Python's own types get a position in the text."""
 
     def construct_scalar(loader: YamlLoader, node: yaml.Node) -> object:
         try:
@@ -377,10 +376,10 @@ YamlLoader.add_constructor(_TAG + "bool", _checked(YamlLoader.construct_yaml_boo
 YamlLoader.add_constructor(_TAG + "timestamp", YamlLoader.construct_scalar)  # type: ignore[type-var]
 
 
-# Values in a document with its aliases written out: a text without aliases has no more than it has
-# characters, and a dump of ten thousand Runs has about a million.
+# The limit on values in a document after expanding aliases. Without aliases a text has at most one value per
+# character, and a dump of ten thousand Runs has about a million.
 _LARGEST = 1_000_000
-# An anchored value may be named here: a `*` where an alias could stand.
+# Matches a `*` that could start an alias.
 _ALIAS = re.compile(r"(?:^|[\s,\[{:-])\*[^\s,\[\]{}*]", re.MULTILINE)
 
 
@@ -391,7 +390,7 @@ def is_bomb(document: object, length: int) -> bool:
     aliases of aliases are cheap to read. The code that walks through the value afterwards pays for each.
     """
     left = max(_LARGEST, length)
-    todo = [document]  # without the recursion that Python bounds
+    todo = [document]  # iterative, because Python limits recursion
     while todo and left > 0:
         value = todo.pop()
         parts = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()

@@ -87,7 +87,7 @@ def serve_api(folder: Path) -> Iterator[ServedApi]:
 
 @contextmanager
 def in_thread(server: AbstractAsyncContextManager[T]) -> Iterator[T]:
-    """Enter a server on a loop in a thread, and leave it there at the end of the block."""
+    """Run a server's async context on a background thread for the duration of the block."""
     started: Future[tuple[T, asyncio.AbstractEventLoop]] = Future()
     ended = asyncio.Event()
 

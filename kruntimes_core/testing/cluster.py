@@ -89,7 +89,7 @@ class Cluster:
     # Plugins
 
     def enable(self, plugin: object, *, arguments: Mapping[str, Any] | None = None, weight: int = 1) -> None:
-        """Add a plugin after the others, or replace the one of its name.
+        """Add a plugin after the others, or replace the one with the same name.
 
         plugin: the name of an installed plugin; or a class, a module or an object with hooks. arguments,
         weight: as in a configuration. Raises `InputError` with the line that the scheduler would print.

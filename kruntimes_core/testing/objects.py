@@ -120,9 +120,9 @@ def run_object(
 ) -> Object:
     """A Run that executes an inline task: Pending, or Running on `pod` when one is named.
 
-    requests: whole numbers by their values, all else as it is, so that a test can break it. pod_uid:
-    `uid-<pod>` unless given. phase: overrides Pending or Running. metadata, spec, status:
-    further fields, or other values of those above.
+    requests: integer types become `int`; other values pass unchanged, so that a test can give bad ones.
+    pod_uid: `uid-<pod>` unless given. phase: overrides Pending or Running. metadata, spec, status: further
+    fields, or other values of those above.
     """
     run_spec: Object = {
         "runtime": runtime,
@@ -148,7 +148,7 @@ def run_object(
 
 
 def _number(amount: object) -> object:
-    """What JSON has for an amount of a class of its own; other values stay as they are."""
+    """Convert a custom number type to a JSON value; other values stay as they are."""
     return amount if isinstance(amount, bool) or not hasattr(amount, "__index__") else index(amount)
 
 

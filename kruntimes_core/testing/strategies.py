@@ -1,6 +1,6 @@
 """Strategies of hypothesis for the objects that the API allows, and for histories of a `Cluster`.
 
-Keys and values come mostly from a few, so that selectors match and Runs compete for the same resources.
+Keys and values come mostly from a small set, so that selectors match and Runs compete for the same resources.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""`kruntimes bench`: its options. What it does is imported when it is called."""
+"""`kruntimes bench`: its options. The implementation is imported only when the command runs."""
 
 from __future__ import annotations
 
@@ -24,16 +24,16 @@ ONLY_IN: Mapping[str, tuple[str, ...]] = {"runs": ("drain", "burst"), "rate": ("
 _COUNT = Count(0)
 _AT_LEAST_ONE = Count(1)
 _SECONDS = FiniteRange(min=0, min_open=True)
-# Each window is a line, and a second of a bench would be a thousand million lines of a nanosecond.
+# Each window prints a line, so a tiny window would flood the output.
 _WINDOW = FiniteRange(min=0.1)
 _PROCESS = Count(1, 2**31 - 1)
 
 
 class StayType(DurationType):
-    """How long a Run is on its Pod: as a duration, or 0 for good."""
+    """How long a Run stays on its Pod: a duration, or 0 for ever."""
 
     def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> Any:
-        """The range, None for good; or a usage error."""
+        """The range, None for ever; or a usage error."""
         return None if value in ("0", "0s") else super().convert(value, param, ctx)
 
 

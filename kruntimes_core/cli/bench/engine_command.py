@@ -1,6 +1,6 @@
-"""`kruntimes bench engine`: what a decision costs without an API server, and which plugin costs it.
+"""`kruntimes bench engine`: what a decision costs without an API server, and each plugin's share.
 
-What it does is imported when it is called.
+The implementation is imported only when the command runs.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ WORKLOADS = (
     "pauses",
     "memory",
 )
-"""The names of the workloads, here because help must not import them; a test holds them to the catalogue."""
+"""The workload names, repeated so that `--help` need not import them; a test keeps the lists equal."""
 _DEFAULT = Shape()
 
 

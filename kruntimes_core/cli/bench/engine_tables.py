@@ -20,14 +20,14 @@ from kruntimes_core.lab.bench.figures import MICROSECONDS
 from kruntimes_core.model.messages import counted
 
 _A_SECOND = 1_000_000
-# Microseconds: how many of something shorter fit in a second is no news.
+# In microseconds. A rate per second means little for anything shorter.
 _SHORTEST = 0.5
 FIGURES = ("WORKLOAD", "FIGURE", "MEDIAN", "LOWEST", "HIGHEST", "UNIT", "A SECOND")
 HOOKS = ("WORKLOAD", "PLUGIN", "HOOK", "CALLS", "MICROSECONDS", "NANOSECONDS A CALL")
 GROWTH = ("WORKLOAD", "GROWS WITH", "FROM", "TO", "FIGURE", "FIRST", "LAST", "UNIT", "EXPONENT", "OF CALLS")
-# A hook is shown where it grows, by time or by calls, and takes more than next to nothing.
+# Show a hook only if its time or number of calls grows, and its cost is not negligible.
 _GROWS, _COUNTS_MICROSECONDS = 0.2, 1.0
-# The figures of a quiet machine scatter by as much.
+# Figures vary by this much even on a quiet machine.
 _WAITED = 0.1
 _PLACING = frozenset(one.name for one in WORKLOADS if isinstance(one, Timed) and one.places)
 
@@ -81,7 +81,7 @@ def tables(bench: EngineBench, screen: Screen) -> Iterator[str]:
 
 
 def notes(bench: EngineBench) -> Iterator[str]:
-    """What has to be known to read the figures."""
+    """Notes that help to interpret the figures."""
     for one in bench.measured:
         if one["name"] in _PLACING and one["placed"] < one["units"]:
             others = "other waits" if one["units"] - one["placed"] == 1 else "others wait"

@@ -65,13 +65,13 @@ def settings_of(options: Mapping[str, Any]) -> BenchSettings:
 
 
 def _made_of(kind: type[T], values: Mapping[str, Any]) -> T:
-    """A dataclass of those of its fields that are given."""
+    """Build a dataclass from the values that were given for its fields."""
     names = [field.name for field in fields(kind)]  # type: ignore[arg-type]
     return kind(**{name: values[name] for name in names if values.get(name) is not None})
 
 
 async def _measured(settings: BenchSettings, folder: Path) -> Results:
-    """Measure until the end or a signal, which lets it clean up; a second one ends it at once."""
+    """Measure until done. A first signal stops it and cleans up; a second one exits at once."""
     log = Log(sys.stderr, SystemClock(), Level.WARNING)
     work = asyncio.create_task(measure(settings, folder, print_note, log), name="bench")
 
@@ -109,7 +109,7 @@ ROWS: Mapping[str, tuple[str, Callable[[float], str]]] = {
     "benchProcessorSeconds": ("processor time of the bench", _milliseconds),
     "lateSeconds": ("the bench saw events late by", _milliseconds),
 }
-"""How each figure of the document is called here, and written."""
+"""The label and the formatter for each figure of the document."""
 
 
 def report(results: Results, window_seconds: float, screen: Screen) -> Iterator[str]:
@@ -168,7 +168,7 @@ def _windows(results: Results, window_seconds: float) -> Iterator[tuple[object, 
 
 
 def verdict(results: Results) -> list[str]:
-    """What is wrong, a line each; or that nothing is."""
+    """One line for each problem, or a line saying that there is none."""
     expected, placed = (sum(getattr(one, name) for one in results.rounds) for name in ("expected", "placed"))
     lines = [f"placed: {placed} of {counted(expected, 'Run')}"]
     for invariant in Invariant:
@@ -184,14 +184,14 @@ def verdict(results: Results) -> list[str]:
     return lines
 
 
-# The picture: one HTML file that needs no other, in the light and in the dark
+# The picture: a self-contained HTML file, with light and dark modes
 
 WIDTH, HEIGHT = 720, 220
 _LEFT, _RIGHT, _TOP, _BOTTOM = 64, 16, 14, 30
 _TICKS = 5
 _NICE = (1, 2, 2.5, 5, 10)
 _MOST_PIECES, _SHORTEST_SECONDS = 60, 0.1
-"""How many pieces of time a chart shows at most, and how long one is at least."""
+"""The most intervals that a chart shows, and the shortest interval."""
 Points = Sequence[tuple[float, float]]
 """Seconds, and the value from there on."""
 
@@ -212,7 +212,7 @@ def write_page(path: Path, results: Results) -> None:
 
 def page(results: Results) -> str:
     """The whole file."""
-    # Only where a page is made: Jinja2 takes as long to import as all else that a bench imports of its own.
+    # Imported late: Jinja2 takes as long to import as the rest of the bench.
     from kruntimes_core.cli.web.rendering import render
 
     command = " ".join(results.command) if results.command is not None else "one that ran already"
@@ -266,7 +266,7 @@ def _chart(
         return round(HEIGHT - _BOTTOM - value / highest * (HEIGHT - _TOP - _BOTTOM), 1)
 
     def steps(points: Points) -> str:
-        """A line in steps: what was measured of a piece of time holds for all of it."""
+        """A step line: each value holds for its whole interval."""
         path = [f"M{x(points[0][0])} {y(points[0][1])}"]
         path += [f"H{x(at)}V{y(value)}" for at, value in points[1:]]
         return f"{''.join(path)}H{x(seconds)}"

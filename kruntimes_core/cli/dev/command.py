@@ -37,7 +37,7 @@ class CapacityType(click.ParamType[Mapping[str, str]]):
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> Mapping[str, str]:
         """The quantities by resource; or a usage error."""
-        # Only here: help needs no quantities.
+        # Imported late: help needs no quantities.
         from kruntimes_core.model.quantity import capacity_amount
 
         if isinstance(value, Mapping):
@@ -145,7 +145,7 @@ def dev(**options: object) -> Exit:
     """
     if options["exit_when_done"] and options["runs"] is None:
         raise click.UsageError("--exit-when-done needs an end: add --runs N")
-    # Only here: help needs no cluster.
+    # Imported late: help needs no cluster.
     from kruntimes_core.cli.dev.session import DevOptions, serve
 
     return serve(DevOptions(**options))  # type: ignore[arg-type]

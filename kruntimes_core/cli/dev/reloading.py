@@ -50,7 +50,7 @@ class PluginFileWatcher:
             await self.poll(use)
 
     async def poll(self, use: Callable[[Profiles], None]) -> None:
-        """Load a text that two polls in a row have seen: half of a file may be a valid plugin too."""
+        """Load a file once two polls in a row agree, because a half-written file may also be valid."""
         before, self._seen = self._seen, self._read()
         if self._seen != before or self._seen == self._tried:
             return

@@ -22,7 +22,7 @@ from kruntimes_core.model.pod import RuntimePod
 
 _KEPT_NOTICES = 3
 _SILENT_LOOKS = 4
-"""Overviews that `Lines` lets pass between two lines."""
+"""How many overviews `Lines` skips between two lines."""
 
 _COLOURS = {
     "Pending": "yellow",
@@ -41,7 +41,7 @@ _DECISIONS = 8
 _OTHER_LINES = 8
 _FEWEST_LINES = 3
 _GAP = 3
-# From this width on the decisions are beside the Pods, which then take so many columns.
+# From the first width on, decisions appear beside the Pods, which then get the second width.
 _WIDE, _PODS_BESIDE = 110, 64
 
 
@@ -49,7 +49,7 @@ class Display:
     """Shows overviews while it is entered."""
 
     seconds: float
-    """How often it wants one."""
+    """The interval between overviews."""
     redraws: bool
     """Whether an overview takes the place of the one before, and the last one stays."""
     notices: TextIO
@@ -62,21 +62,21 @@ class Display:
         """End the display."""
 
     def show(self, overview: Overview) -> None:
-        """Show one. Raises: `BrokenPipeError` when the output has lost its reader."""
+        """Show an overview. Raises: `BrokenPipeError` when the output has lost its reader."""
         raise NotImplementedError
 
     def erase(self) -> None:
-        """Take what is redrawn off the terminal, until the next `show`."""
+        """Erase the live picture until the next `show`."""
 
     def announce(self, line: str, failed: bool) -> None:
-        """Say what became of a saved plugin."""
+        """Report the result of reloading a plugin."""
         click.echo(printable(line), file=self.notices)
 
 
 class Lines(Display):
     """A line now and then, if something happened."""
 
-    # Often, because only a look finds out that the reader went away.
+    # Short, because only `show` notices that the reader went away.
     seconds = 1.0
     redraws = False
 
@@ -112,7 +112,7 @@ class Notices(io.StringIO):
 
 
 class LivePicture(Display):
-    """A picture on a terminal that changes in its place."""
+    """A picture on a terminal that is redrawn in place."""
 
     seconds = 0.25
     redraws = True
@@ -122,7 +122,7 @@ class LivePicture(Display):
         self._out = out
         self._shown: tuple[Overview, list[str], Text | None] | None = None
         self._announced: Text | None = None
-        # That of the user: a plugin may choose another one for the process.
+        # Remember the user's time zone, because a plugin may change that of the process.
         self._zone = datetime.now(UTC).astimezone().tzinfo
         console = Console(file=out, highlight=False)
         self._live = Live(console=console, auto_refresh=False, vertical_overflow="crop")
@@ -156,7 +156,7 @@ class LivePicture(Display):
 
 
 def can_be_redrawn(out: TextIO) -> bool:
-    """Whether this is a terminal on which a picture can change in its place."""
+    """Whether this is a terminal on which a picture can be redrawn in place."""
     return out.isatty() and os.environ.get("TERM", "") not in ("", "dumb", "unknown")
 
 
@@ -181,7 +181,7 @@ class Picture:
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[RenderableType]:
         overview, width, unicode = self._overview, options.max_width, not options.ascii_only
-        # A decision's own line is cut off before the place of an error.
+        # Show errors separately: a decision's line is truncated before the error's location.
         errors = [Text(printable(one.error), "red") for one in overview.decisions[-1:]]
         whole = [line for text in (self._announced, *errors) if text for line in text.wrap(console, width)]
         room = max(console.height - _OTHER_LINES - len(self._notices) - len(whole), 2 * _FEWEST_LINES)

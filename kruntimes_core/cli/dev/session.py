@@ -91,7 +91,7 @@ def serve(options: DevOptions) -> Exit:
     """Run the cluster, and sum up. Raises: `InputError` for whatever keeps it from starting."""
     require_descriptors(_DESCRIPTORS)
     configuration = configuration_from(options.config)
-    # Before there is code of plugins, which may change the working directory and the environment.
+    # Resolve this before loading plugins, which may change the working directory and the environment.
     out = options.kubeconfig_out and os.path.abspath(options.kubeconfig_out)
     options, environment = replace(options, kubeconfig_out=out), dict(os.environ)
     clock, display = SystemClock(), _display(options)
@@ -228,7 +228,7 @@ def _kubeconfig_path(options: DevOptions, environment: Mapping[str, str], cluste
     return default_path(urlsplit(cluster.server.url).port or 0, environment)
 
 
-# What is said before and after
+# Messages at the start and the end
 
 
 def _introduction(cluster: DevCluster, path: Path, debug: str, profiles: Profiles) -> Iterator[str]:

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from rich.progress import Progress
 
 _GONE = select.POLLERR | select.POLLHUP | select.POLLNVAL
-# A pipe without a reader answers EPIPE, a closed terminal EIO, as a broken disk does too.
+# A pipe without a reader gives EPIPE. A closed terminal gives EIO, but so does a broken disk.
 _CAN_MEAN_NO_READER = (errno.EPIPE, errno.EIO)
 _SECONDS_WITHOUT_BAR = 1.0
 _USUAL_COLUMNS = 80
@@ -68,7 +68,7 @@ def write_output(text: str | bytes, end: bool = True, color: bool | None = None)
 
 
 def _columns() -> int:
-    """The width of the terminal, unless COLUMNS says another. Descriptor 1 may be another one (`start`)."""
+    """COLUMNS, or else the width of the terminal. Descriptor 1 may be redirected (see `start`)."""
     try:
         return int(os.environ["COLUMNS"])
     except (KeyError, ValueError):
@@ -99,7 +99,7 @@ def print_notes(lines: Iterable[str]) -> int:
 
 
 def note_waiting(what: str) -> None:
-    """Say that standard input is read, where it is a terminal: the command would only seem to hang."""
+    """If standard input is a terminal, say that the command is reading it, so it does not look hung."""
     if sys.stdin.isatty():
         print_note(f"reading {what} from the terminal: end them with Ctrl-D, or name a file")
 
@@ -123,7 +123,7 @@ def lost_its_reader(error: OSError, streams: Iterable[IO[str]]) -> bool:
 
 
 class Terminal:
-    """Keeps what a command draws off the terminal while a debugger, on a plugin's thread, has it."""
+    """Stops a command from drawing while a debugger on a plugin's thread is using the terminal."""
 
     def __init__(self) -> None:
         self.lent = False
@@ -149,7 +149,7 @@ class Terminal:
 
 
 def own_terminal() -> Terminal:
-    """The one of the command that is running."""
+    """The `Terminal` of the running command."""
     context = click.get_current_context(silent=True)
     kept: dict[str, Terminal] = context.meta if context is not None else {}
     return kept.setdefault("kruntimes.terminal", Terminal())
@@ -195,7 +195,7 @@ class LateBar:
         with self._lock:
             if self._erased:
                 return
-            # Only here: importing rich costs more than most plans.
+            # Imported late: importing rich costs more than most plans.
             from rich.console import Console
             from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
 

@@ -13,7 +13,7 @@ from kruntimes_core.cli.output.text import printable, width, wrapped
 NONE = "<none>"
 _GAP = "   "
 _BELOW = "  "
-# A text that wraps in less than this is hard to read.
+# Text wrapped to fewer columns than this is hard to read.
 _LEAST_COLUMNS = 20
 
 
@@ -32,7 +32,7 @@ def table(
 ) -> Iterator[str]:
     """The lines of a table. rows: of values; None or an empty text where a value does not apply.
 
-    colours: by heading, and by the values that have one. keep: the headings of columns that move last.
+    colours: by heading, then by value. keep: the headings of the columns that are the last to move below.
 
     Nothing is cut or left out. On a narrow screen the last column wraps between words. If that is not enough,
     the widest columns move below their rows, as `heading: value`.

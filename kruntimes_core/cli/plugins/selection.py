@@ -26,7 +26,7 @@ def select_plugins(wanted: str | None) -> tuple[PluginRegistry, tuple[str, ...]]
         raise InputError(f"no plugin {wanted!r} is installed{did_you_mean(wanted, registry.names)}")
     folder = Path(wanted)
     registry = PluginRegistry([_SourceTree(folder)])
-    # First on the path: the folder is meant, also if a copy of the package is installed.
+    # First on the path: the folder must win, even if a copy of the package is installed.
     sys.path.insert(0, os.path.abspath(folder / "src" if (folder / "src").is_dir() else folder))
     return registry, registry.names
 

@@ -14,7 +14,7 @@ from kruntimes_core.engine.queue_document import QUEUE_API_VERSION, QueueDocumen
 from kruntimes_core.model.messages import InputError
 
 _SECONDS_AFTER_ANSWER = 2.0
-# A plan lists all Runs and Pods, and to name Runs the scheduler looks at each.
+# Poll less often when it is costly: a plan lists all Runs and Pods, and naming Runs visits each one.
 _SECONDS_AFTER_EFFORT = 15.0
 _MANY_RUNS = 10_000
 _FOLLOW_THE_CLOCK = ("ageSeconds", "nextTry", "since")
@@ -41,7 +41,7 @@ class ClusterQueue:
         return document
 
     def by_plan(self) -> QueueDocument:
-        """The queue as the plugins and the configuration here make it. Raises `InputError`."""
+        """The queue according to the local plugins and configuration. Raises `InputError`."""
         planner = self.planner.planned(self.access.read(self.namespace).world, self.namespace)
         document = planner.queue(self.runs)
         notes = document["basis"]["notes"]

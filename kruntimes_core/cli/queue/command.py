@@ -60,15 +60,15 @@ def queue(
 ) -> Exit:
     """Show which Runs wait, and for what.
 
-    A row stands for the Runs that need the same and wait for the same; what needs an operator comes first.
-    The command asks the leading scheduler through a port-forward. If it cannot, it plans on live objects. It
+    Each row groups Runs with the same needs and the same reason; rows that need an operator come first. The
+    command asks the leading scheduler through a port-forward. If it cannot, it plans on live objects. It
     never writes to the cluster.
 
     Exit codes: 0 the queue was shown, whether Runs wait or not, 2 bad input, or the cluster cannot be read.
     """
     if all_namespaces and namespace is not None:
         raise click.UsageError("-n and -A exclude each other: choose one")
-    # Only here: help needs neither the API client nor the engine.
+    # Imported late: help needs neither the API client nor the engine.
     from kruntimes_core.cli.cluster_access import ClusterAccess
     from kruntimes_core.cli.live_planner import LivePlanner
     from kruntimes_core.cli.queue.cluster_queue import ClusterQueue, changes

@@ -1,4 +1,4 @@
-"""The options of `kruntimes scheduler`. What it does is imported when it is called."""
+"""The options of `kruntimes scheduler`. The implementation is imported only when the command runs."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class SchedulerOptions:
 
     leader_elect: bool = False
     leader_elect_lease_duration: float = 15.0
-    """Seconds, as the next two."""
+    """In seconds, like the next two fields."""
     leader_elect_renew_deadline: float = 10.0
     leader_elect_retry_period: float = 2.0
     lease_namespace: str | None = None
@@ -76,7 +76,7 @@ class GoCommand(PluginCommand):
     """A command whose long options may have one dash: `-leader-elect`, `-leader-elect=true`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Parse the arguments, with the second dash where Go needs none."""
+        """Parse the arguments, adding a second dash to Go-style long options."""
         return super().parse_args(ctx, list(self._dashed(args)))
 
     def _dashed(self, args: Iterable[str]) -> Iterator[str]:
@@ -165,7 +165,7 @@ def _address(name: str, default: str, about: str) -> Callable[[Command], Command
 @click.option(
     "--kubeconfig",
     metavar="FILE",
-    help="How to reach the cluster. Default: as a Pod of it, else $KUBECONFIG, else ~/.kube/config.",
+    help="How to reach the cluster. Default: in-cluster config, else $KUBECONFIG, else ~/.kube/config.",
 )
 @click.option("--context", metavar="NAME", help="The context of the kubeconfig. Default: the current one.")
 @click.option(

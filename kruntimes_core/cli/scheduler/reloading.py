@@ -20,7 +20,7 @@ from kruntimes_core.framework.runtime.plugin_calls import describe
 from kruntimes_core.model.messages import InputError
 
 _AT_ONCE = frozenset({"plugins", "profiles", "allow_no_capacity_filter"})
-"""What a reload changes; all else counts from the next start."""
+"""The fields that a reload applies; all others need a restart."""
 _HOST = "kruntimes-core"
 _PAUSE_SECONDS = 0.1
 """Between two readings of the file, which must be equal."""
@@ -29,7 +29,7 @@ _PAUSE_SECONDS = 0.1
 class Reloading:
     """Reads on a thread beside the loop, so that a plugin that hangs while it is built holds up no Run.
 
-    It is named after the same time as a call of a hook, and the last good configuration goes on deciding.
+    A hanging constructor is reported after the time limit of a hook, and the last good configuration stays.
     """
 
     def __init__(
@@ -70,7 +70,7 @@ class Reloading:
         loop = asyncio.get_running_loop()
         try:
             Thread(target=self._read, args=(loop,), name="kruntimes-reloading", daemon=True).start()
-        except RuntimeError as error:  # there may be no more threads
+        except RuntimeError as error:  # the process may be out of threads
             self._end(partial(self._refused, _described(error), None))
 
     def _read(self, loop: asyncio.AbstractEventLoop) -> None:
@@ -97,7 +97,7 @@ class Reloading:
             return Configuration()
         self._require_readable_again(self._path)
         first = configuration_from(self._path)
-        # Half of a file that is being written may be valid: it would switch off plugins in silence.
+        # A half-written file may be valid, and would silently switch off plugins.
         sleep(_PAUSE_SECONDS)
         second = configuration_from(self._path)
         if first.origin.text != second.origin.text:
@@ -105,7 +105,7 @@ class Reloading:
         return second
 
     def _require_readable_again(self, path: str) -> None:
-        with suppress(OSError):  # to be told by who opens it
+        with suppress(OSError):  # opening the file reports this
             mode = os.stat(path).st_mode
             if not stat.S_ISREG(mode) and not stat.S_ISDIR(mode):
                 raise InputError(
@@ -113,7 +113,7 @@ class Reloading:
                 )
 
     def _changed_packages(self, registry: PluginRegistry) -> str | None:
-        """What a restart would load in another version than is in memory: `acme-plugin 1.0 -> 1.1`."""
+        """Packages whose version on disk differs from the loaded one: `acme-plugin 1.0 -> 1.1`."""
         changed, host = dict(registry.changed), registry.version_of(_HOST)
         if host != self._host_version:
             changed[_HOST] = f"{self._host_version} -> {host}"
@@ -150,7 +150,7 @@ class Reloading:
 
 
 def _described(error: BaseException) -> str:
-    """What a user can correct, or what a defect is and where."""
+    """The message of a user error, or the description and location of a defect."""
     if isinstance(error, InputError):
         return str(error)
     place = extract_tb(error.__traceback__)[-1]

@@ -64,7 +64,7 @@ _Addresses = tuple[ListenAddress | None, ListenAddress | None, ListenAddress | N
 def serve(options: SchedulerOptions, end: ProcessEnd | None = None) -> Exit:
     """Run the scheduler. Raises `InputError` for whatever keeps it from starting.
 
-    end: of the process, which begins when the scheduler has stopped; None where the process goes on.
+    end: ends the process once the scheduler has stopped; None if the process keeps running.
     """
     durations_of(options)
     addresses = addresses_of(options)
@@ -82,8 +82,8 @@ def serve(options: SchedulerOptions, end: ProcessEnd | None = None) -> Exit:
             end.begin(Exit.DONE, _tell_of_rest(options, clock))
 
     try:
-        # Plugins may change the working directory, the environment and more: all that leads to the API server
-        # is read before there are any. Its errors are told after those of plugins.
+        # Plugins may change the working directory, the environment and more, so read the connection settings
+        # before loading them. Errors in those settings are reported after plugin errors.
         read = asyncio.run(_read_connection(options, environment, clock))
         with plugin_output().redirected(PluginLines(log, clock), _records_wanted(log)):
             profiles = plugin_worker.build(configuration, registry)
@@ -131,12 +131,12 @@ async def _read_connection(
 
 
 def _records_wanted(log: Log) -> int:
-    """The level of the plugins' records that the log takes, as `logging` counts it."""
+    """The lowest `logging` level of plugin records that the log accepts."""
     return logging.DEBUG if log.speaks(Level.DEBUG) else logging.INFO
 
 
 def _tell_of_rest(options: SchedulerOptions, clock: Clock) -> Tell:
-    """Says in a line of the log what the process does not wait for. The log's own writer is closed then."""
+    """Logs what the process abandons at exit. The log's own writer is already closed by then."""
     out = open(2, "w", encoding="utf-8", errors="backslashreplace", closefd=False)  # noqa: SIM115 - to the end
     log = Log(out, clock, options.verbosity, Format(options.log_format))
     return lambda left: log.warning(
@@ -204,7 +204,7 @@ async def _run(host: Scheduler, log: Log) -> None:
 
 
 def _first(error: BaseException) -> BaseException:
-    """The defect that ended the host: what else is in the group are parts that ended with it."""
+    """The defect that ended the host; the other exceptions in the group are its consequences."""
     while isinstance(error, BaseExceptionGroup):
         error = error.exceptions[0]
     return error
@@ -219,7 +219,7 @@ class SchedulerArguments:
 
     options: SchedulerOptions
     environment: Mapping[str, str]
-    """Of the process, before there was code of plugins in it."""
+    """The environment of the process before any plugin was loaded."""
     configuration: Configuration
     profiles: Profiles
     plugin_worker: ThreadPluginWorker
@@ -338,7 +338,7 @@ async def _elector(
 
 
 def _gate(options: SchedulerOptions, elector: LeaderElector | None) -> Gate | None:
-    """Called before the body of a request leaves. A dry run lets none leave, whatever part sends it."""
+    """Checked before a request body is sent. In a dry run it blocks every body."""
     if options.dry_run:
         return lambda: False
     return elector.term.lasts if elector is not None else None

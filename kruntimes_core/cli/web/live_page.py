@@ -19,7 +19,7 @@ from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 
 UPDATE_SECONDS = 1.0
 FULL_RATE_VIEWERS = 5
-"""More viewers share the updates of this many, so that open pages cannot take the scheduler's processor."""
+"""Beyond this many viewers, updates slow down, so that open pages cannot hog the scheduler's CPU."""
 
 
 class LivePage:

@@ -42,7 +42,7 @@ class View(ABC):
     """One view with the filters of its address, for one request or one stream of events."""
 
     name: ClassVar[str]
-    """Also that of its template."""
+    """Also the name of its template."""
     path: ClassVar[str]
     title: ClassVar[str]
     fields: ClassVar[Mapping[str, str]] = {"namespace": "Namespace", "runtime": "Runtime", "search": "Search"}
@@ -62,7 +62,7 @@ class View(ABC):
 
     @abstractmethod
     async def read(self, now: Now) -> Callable[[], Values]:
-        """Read the scheduler, on its loop. Any thread may call the result for the template's values."""
+        """Read the scheduler, on its loop. Returns a thread-safe function that gives the template values."""
 
     def _wants(self, name: str, value: str | None) -> bool:
         return self.filters[name] in ("", value)
@@ -71,7 +71,7 @@ class View(ABC):
         return self._wants("namespace", namespace) and self._wants("runtime", runtime)
 
     def _found(self, rows: Iterable[T], texts: Callable[[T], Iterable[str | None]]) -> list[T]:
-        """The rows that have the searched text in one of their `texts`, in any case."""
+        """The rows that have the searched text in one of their `texts`, ignoring case."""
         search = self.filters["search"].lower()
         return [row for row in rows if not search or search in "\n".join(filter(None, texts(row))).lower()]
 

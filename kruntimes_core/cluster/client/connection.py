@@ -24,7 +24,7 @@ HOST, PORT = "KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"
 DEBUG_EXTENSION = "kruntimes.io/debug"
 """The extension of a kubeconfig's context whose `address` leads to the scheduler's debug pages."""
 _ORIGIN = "in-cluster"
-# The kubelet replaces a token long before it ends; client-go looks as often.
+# The kubelet replaces a token long before it expires; client-go rereads it just as often.
 _TOKEN_TICKS = 10 * SECOND
 _CALL_SECONDS = 5.0
 _PAUSE_SECONDS = 0.5
@@ -33,7 +33,7 @@ PATIENCE_SECONDS = 5.0
 _NO_API_SERVER = (400, 404)
 """No API server answers GET /version with these; a TLS port that is addressed without TLS does."""
 _QUOTED = 80
-"""How many bytes of an unexpected answer an error quotes."""
+"""How many bytes of an unexpected answer to quote in an error."""
 
 
 class Credentials(Protocol):
@@ -216,8 +216,8 @@ async def try_connection(
 ) -> None:
     """Ask the server for its version; a server that is still starting gets `patience_seconds`.
 
-    A refusal such as 403 or 503 will do. Raises `ServerAwayError` after that time, and `InputError` for a
-    server that is not trusted, does not accept the credentials, or is no API server.
+    A refusal such as 403 or 503 counts as reachable. Raises `ServerAwayError` after that time, and
+    `InputError` for a server that is not trusted, does not accept the credentials, or is not an API server.
     """
     where = f"the API server at {connection.server} ({connection.origin})"
     response = await _version_response(transport, where, clock, patience_seconds)
@@ -269,7 +269,7 @@ def choose_proxy(server: str, environment: Mapping[str, str], given: str | None 
         return None
     if "://" not in proxy:
         proxy = f"http://{proxy}"
-    # It may hold a password, for the proxy itself: no error quotes anything of it.
+    # The address may contain a proxy password, so errors never quote it.
     if not _is_address(proxy):
         raise InputError(f"{named} is not a valid address: write http://HOST:PORT")
     if urlsplit(proxy).scheme not in ("http", "https"):

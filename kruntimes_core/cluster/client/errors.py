@@ -16,7 +16,7 @@ from kruntimes_core.cluster.client.transport import Response, TransportError
 _SECONDS = re.compile(r"[0-9]{1,9}", re.ASCII)
 _LONGEST_MESSAGE = 300
 _TERMINATING = "NamespaceTerminating"
-"""The cause of a refusal: nothing new is taken in a namespace that is being deleted."""
+"""The cause in a refusal to create an object in a namespace that is being deleted."""
 _TERMINATING_MESSAGE = "because it is being terminated"
 
 
@@ -131,7 +131,7 @@ _EXPLANATIONS = {
 }
 
 
-class ApiFailure(Exception):  # noqa: N818 - what failed is the API, as often as not for good reason
+class ApiFailure(Exception):  # noqa: N818 - often a legitimate refusal, not an error
     """A list, a watch or a write failed. `str()` is one line, with the namespace if there is one."""
 
     def __init__(
@@ -146,7 +146,7 @@ class ApiFailure(Exception):  # noqa: N818 - what failed is the API, as often as
 
     @property
     def without_names(self) -> str:
-        """What failed, for those who may not know the names of namespaces."""
+        """What failed, without the namespace, for readers who are not allowed to see names."""
         if isinstance(self.__cause__, TransportError):
             return f"cannot {self._what}: the API server cannot be reached"
         why = _EXPLANATIONS.get(self.kind, "the API server does not answer as it should")
@@ -173,7 +173,7 @@ def unavailable(verb: str, resource: str, problem: object) -> ApiFailure:
 
 
 def outdated(verb: str, resource: str) -> ApiFailure:
-    """The failure of an answer from the past. Without versions, the text stays the same while this lasts."""
+    """The failure for an outdated answer. The text omits versions, so it stays the same across retries."""
     why = "the API server answered from the past"
     advice = "restart the scheduler if the cluster was restored from a backup"
     return ApiFailure(FailureKind.OUTDATED, verb, resource, f"{why}: {advice}")

@@ -166,10 +166,10 @@ def _limit(seconds: float) -> aiohttp.ClientTimeout:
 
 
 def _without_frames(error: Exception) -> Exception:
-    """The same error, without the frames that it came through, and so for what caused it.
+    """The same error, with the tracebacks of it and of its causes removed.
 
-    aiohttp keeps the error of a connection with the connection, to which the frames refer: a circle that is
-    never freed once it is frozen (`garbage_collection`).
+    aiohttp stores the error on the connection, and the frames refer to that connection. Ordinary collections
+    do not free this reference cycle once it is frozen (see `garbage_collection`).
     """
     link: BaseException | None = error
     while link is not None:

@@ -32,7 +32,7 @@ _RENEW_TICKS = 5 * SECOND
 _PLUGIN_SECONDS = 60.0
 """How long a program that fetches credentials may take."""
 _ENCODED = "-data"
-"""How the keys end whose values are base64."""
+"""The suffix of keys whose values are base64."""
 _LONGEST_PROBLEM = 300
 _SERVER_NAME = re.compile(r"[A-Za-z0-9_.:*-]{1,253}", re.ASCII)
 _PLAIN_ERRORS = (
@@ -44,7 +44,7 @@ _PLAIN_ERRORS = (
     "oidc: ",
     "[Errno ",
 )
-"""How messages of the official client begin that repeat nothing of a program's standard output."""
+"""Prefixes of the official client's messages that never quote a credential program's output."""
 _ERRORS: ContextVar[list[str] | None] = ContextVar("errors of the official client", default=None)
 
 
@@ -94,7 +94,7 @@ class KubeconfigCredentials:
         return loaded
 
     async def authorization(self) -> str | None:
-        """The header as it is valid now, without a wait for a program: a task fetches a new token in time."""
+        """The current header. It never waits for a credential program: a task refreshes the token early."""
         now = self._clock.now().ticks
         if getattr(self._loader, "exec_plugin_expiry", None) and now - self._looked_at >= _LOOK_TICKS:
             self._looked_at = now
@@ -112,7 +112,7 @@ class KubeconfigCredentials:
                 await self.load()
             except InputError as error:
                 _not_renewed(error)
-            # Counted from its end: callers that waited at the lock do not start a slow program again.
+            # Count from the end, so that callers that waited at the lock do not start a slow program again.
             self._read_at = self._clock.now().ticks
 
     async def _fetch(self) -> None:
@@ -165,7 +165,7 @@ def existing_files(path: str | None, environment: Mapping[str, str]) -> str:
 
 @contextmanager
 def _logged_errors() -> Iterator[list[str]]:
-    """Errors that the official client only logs: that a program for credentials failed."""
+    """Collect errors that the official client only logs, such as a failed credential program."""
     from kubernetes.aio.config import kube_config
 
     said: list[str] = []
@@ -181,8 +181,8 @@ def _logged_errors() -> Iterator[list[str]]:
 class _ClientLogger:
     """Stands in for the official client's logger, and gives its errors to the task that called the client.
 
-    Plugins can disable any logger of `logging`. A program that failed would then count as one that gave no
-    credentials, and none would replace those in use.
+    Plugins can disable any logger of `logging`. A failed program would then seem to have returned empty
+    credentials, which would replace the working ones.
     """
 
     def error(self, message: str) -> None:
@@ -191,7 +191,7 @@ class _ClientLogger:
             said.append(_without_output(" ".join(message.split())))
 
     def warning(self, *_: object) -> None:
-        """Say nothing."""
+        """Ignore a warning."""
 
     debug = info = warning
 
@@ -211,7 +211,7 @@ def _bounded(text: str) -> str:
 
 def _not_renewed(why: object) -> None:
     """The last credentials stay in use; the API server answers 401 when they have expired."""
-    # Plugins may have replaced what makes records, and what takes them.
+    # Plugins may have replaced the log record factory or the handlers.
     with suppress(Exception):
         logging.getLogger(__name__).debug("credentials were not renewed: %s", why)
 
@@ -220,7 +220,7 @@ def _not_renewed(why: object) -> None:
 class _MergedFiles:
     """The kubeconfig files as one, merged as kubectl does it.
 
-    Of entries with one name, and of `current-context`, the first one counts.
+    For duplicate names and for `current-context`, the first file wins.
     """
 
     paths: Sequence[str]
@@ -320,7 +320,7 @@ def _check_server(merged: _MergedFiles, cluster: str, server: str) -> None:
 
 
 def _check_server_name(merged: _MergedFiles, cluster: str, name: object) -> None:
-    """An error about the server's certificate quotes the name, so it must be one."""
+    """Check that `tls-server-name` is a host name, because certificate errors quote it."""
     if name and not (isinstance(name, str) and _SERVER_NAME.fullmatch(name)):
         raise merged.error(
             f"the tls-server-name of the cluster {cluster} is not a valid name:"
@@ -331,7 +331,7 @@ def _check_server_name(merged: _MergedFiles, cluster: str, name: object) -> None
 def address_problem(address: str) -> str:
     """Why this cannot be the address of an API server; empty if it can.
 
-    It quotes nothing of it, and errors quote what can be an address: so that holds no user and no token.
+    The result never quotes the address. Other errors quote an accepted one, so it must have no credentials.
     """
     if "@" in address:
         return "holds a user, a password or a token, which belong into `users`"
@@ -355,14 +355,14 @@ def _check_encoded(merged: _MergedFiles, owner: str, entry: Mapping[str, Any]) -
 
 
 def _check_program(merged: _MergedFiles, user: str, program: Mapping[str, Any] | None) -> None:
-    """A program that logs in must be installed; the client itself looks for one with a path."""
+    """Check that the credential program is installed; the client itself checks one given by path."""
     command = str(program["command"]) if program else ""
     if command and "/" not in command and shutil.which(command) is None:
         raise merged.error(f"the user {user} logs in with {command}, which is not installed: install it")
 
 
 def _check_token_file(merged: _MergedFiles, user: str, named: str | None) -> None:
-    """The client reads a token file to its end, and a device has none. The client reports a missing file."""
+    """Refuse a device or a huge file, which the client would read in full. It reports missing files."""
     for path in merged.paths:
         file = Path(path).parent / (named or "")
         if named and file.exists() and (not file.is_file() or file.stat().st_size > SETTINGS_BYTES):

@@ -53,7 +53,7 @@ class MaybeSentError(TransportError):
 
 
 class StreamRefusedError(Exception):
-    """The server answered a stream with another status than 200."""
+    """The server answered a stream with a status other than 200."""
 
     def __init__(self, response: Response) -> None:
         super().__init__(f"refused with {response.status}")

@@ -1,4 +1,4 @@
-"""Why the running scheduler chose another Pod: the plugins are called again, and what they say is judged."""
+"""Explains why the running scheduler chose another Pod, by calling the plugins again."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class DivergentPlacement:
 
     run: Run
     decision: Decision
-    """What was decided here, last."""
+    """The dry run's last decision."""
     decided_by_plugins: bool
     """Whether plugins decided; else the host did, by the Run alone."""
     profile: Profile
@@ -50,10 +50,10 @@ class DivergentPlacement:
     snapshot: Snapshot
     """What was known when the running scheduler's choice was observed."""
     contended: bool
-    """Whether another Run, not placed there by the running scheduler, holds room on that Pod here."""
+    """Whether the dry run holds room on that Pod for a Run that the running scheduler did not put there."""
 
     def work(self) -> EvaluateWork:
-        """Evaluate by what was known when the choice was observed, and by what the decision here knew."""
+        """Evaluate on two snapshots: when the placement was observed, and when the dry run decided."""
         inputs = [EvaluationInput(run=self.run, snapshot=self.snapshot)]
         decision = self.decision
         if decision.outcome is Outcome.SCHEDULED and decision.snapshot is not None:
@@ -198,7 +198,7 @@ def _placed_invalid(placed: DivergentPlacement, seen: Evaluation) -> Difference 
 
 
 def _placed_elsewhere(placed: DivergentPlacement, decided: Evaluation, seen: Evaluation) -> Difference:
-    """Both placed the Run. decided, seen: by the snapshot of the decision, and of the observation."""
+    """Both placed the Run. decided, seen: evaluations at the time of decision and of observation."""
     if seen.best == placed.pod:
         placed = replace(placed, hints=(*placed.hints, Hint.TIMING))
     decision, name = placed.decision, placed.pod
@@ -218,7 +218,7 @@ def _outscored(placed: DivergentPlacement, decided: Evaluation) -> Difference:
     chosen, other = decided.scored.get(ours(placed.decision)), decided.scored.get(placed.pod)
     scores = _score_pairs(placed.profile, chosen, other)
     if chosen is None or other is None or other.total > chosen.total:
-        # The choice was made a moment before the snapshot on record, or a plugin answers otherwise now.
+        # The choice was made a moment before the snapshot on record, or a plugin answers differently now.
         return placed.difference(DifferenceKind.UNEXPLAINED, scores=scores)
     if other.total == chosen.total:
         return placed.difference(DifferenceKind.POD_TIED, scores=scores)

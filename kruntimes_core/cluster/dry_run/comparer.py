@@ -1,7 +1,7 @@
 """Compares each decision of this scheduler with the running scheduler's, when that one is observed.
 
-A Run is looked at before the engine takes an event in, because a difference must be judged by what was known
-then, and after, when it is sure that the event counted.
+The comparer inspects a Run twice: before the engine handles an event, to judge a difference by what was known
+then, and afterwards, to be sure that the engine accepted the event.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ _ENDS = {Phase.FAILED: Outcome.FAILED, Phase.CANCELLED: Outcome.CANCELLED}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DryRunSettings:
-    """How a scheduler runs dry."""
+    """The settings of a dry run."""
 
     patience_seconds: float = PATIENCE_SECONDS
     """For how long a decision is held before it counts as not followed."""
@@ -54,7 +54,7 @@ class DryRunSettings:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ComparedRun:
-    """What was known of a Pending Run before the engine took in what is observed of it now."""
+    """The state of a Pending Run just before the engine handled its latest event."""
 
     entry: RunEntry
     former: RunObservation
@@ -66,9 +66,9 @@ class ComparedRun:
     same_pod: bool
     """Whether the Run is observed on the Pod that was chosen here."""
     snapshot: Snapshot
-    """What was known, without a reservation of this Run on another Pod than it is observed on."""
+    """The snapshot then, without this Run's reservation if that was on a different Pod."""
     follows_divergence: bool
-    """Whether another Run counted here, when this one was decided, on a Pod on which it was not placed."""
+    """Whether this decision counted another Run on a Pod where that Run did not end up."""
     contended: bool
     """Whether another Run is held on the Pod on which this one is observed."""
 
@@ -79,13 +79,13 @@ class ComparedRun:
 
     @property
     def counted(self) -> bool:
-        """Whether the engine took in what is observed."""
+        """Whether the engine accepted the observation."""
         known = self.entry.observation
         return known is not self.former and known.version == self.seen.version
 
     @property
     def same_request(self) -> bool:
-        """Whether the Run still is what was decided on."""
+        """Whether the Run is unchanged since the decision."""
         return all(
             getattr(self.former, name) == getattr(self.seen, name)
             for name in ("run", "cancel_requested", "deleting", "invalid")
@@ -93,7 +93,7 @@ class ComparedRun:
 
 
 class DryRunComparer:
-    """Called before and after the engine takes an event in; an idle scheduling loop calls `process_next`."""
+    """Called before and after the engine handles an event; an idle scheduling loop calls `process_next`."""
 
     def __init__(
         self,
@@ -114,7 +114,7 @@ class DryRunComparer:
         )
         self._placements = PlacementEvaluator(report=self.report, plugin_worker=plugin_worker, wake=wake)
         self._compared: ComparedRun | None = None
-        """The Run of the event that the engine is taking in."""
+        """The Run of the event that the engine is handling."""
 
     @property
     def held(self) -> int:
@@ -137,11 +137,11 @@ class DryRunComparer:
         self._held.review()
 
     def stop(self) -> None:
-        """Hold nothing any more."""
+        """Release all held decisions."""
         self._held.stop()
 
     def before(self, event: events.Event) -> None:
-        """The engine is about to take an event in."""
+        """The engine is about to handle an event."""
         self._compared = None
         if isinstance(event, events.RunObserved):
             entry = pending_run(self._engine, event)
@@ -149,7 +149,7 @@ class DryRunComparer:
                 self._compared = self._look_at(entry, event.observation)
 
     def after(self, event: events.Event) -> None:
-        """The engine has taken an event in."""
+        """The engine has handled an event."""
         compared, self._compared = self._compared, None
         if compared is not None and compared.counted:
             self._observed(compared)
@@ -186,7 +186,7 @@ class DryRunComparer:
         )
 
     def _observed(self, compared: ComparedRun) -> None:
-        """The event counted: compare what the running scheduler did, if it did anything."""
+        """The engine accepted the event: compare what the running scheduler did, if it did anything."""
         if compared.seen.phase is Phase.PENDING:
             if not compared.same_request:
                 self._changed(compared)
@@ -198,7 +198,7 @@ class DryRunComparer:
             self._held.release(held, NOT_SENT, followed=compared.same_pod)
 
     def _changed(self, compared: ComparedRun) -> None:
-        """The Run was changed, so what is held for it would not be done any more."""
+        """The Run changed, so its held decision is obsolete."""
         late = self._held.forget(compared.entry.key)
         if compared.held is not None:
             self._held.release(compared.held, _CONFLICT)
@@ -265,7 +265,7 @@ class DryRunComparer:
 
 
 def pending_run(engine: Engine, event: events.RunObserved) -> RunEntry | None:
-    """The known Run of an event that the engine will take in, if the Run is Pending until then."""
+    """The entry of the event's Run, if that Run is still Pending and the engine will accept the event."""
     seen = event.observation
     entry = engine.find(seen.run.namespace, seen.run.name)
     if entry is None or entry.run.uid != seen.run.uid or not is_pending(entry):
@@ -275,7 +275,7 @@ def pending_run(engine: Engine, event: events.RunObserved) -> RunEntry | None:
 
 
 def current_decision(entry: RunEntry, held: HeldDecision | None) -> Decision | None:
-    """What was decided here on the Run as it was; None if nothing yet, or not anew after a change."""
+    """The dry run's decision for the Run; None if there is none yet, or none since the Run changed."""
     decision = entry.decision
     if decision is None or decision.run != entry.run or entry.stage in _UNDECIDED:
         return None

@@ -45,7 +45,7 @@ class HeldDecision:
 
     write: Write
     at: int
-    """Since when it is held, in ticks."""
+    """When the hold began, in ticks."""
 
     @property
     def key(self) -> RunKey:
@@ -66,7 +66,7 @@ class HeldDecisions:
         self._patience = ticks(patience_seconds)
         self._held: dict[RunKey, HeldDecision] = {}
         self._diverged: deque[tuple[str, int, int]] = deque(maxlen=_REMEMBERED)
-        """Binds that were not followed: namespace, and from when until when they counted."""
+        """Binds that were not followed: namespace, and the start and end of the hold."""
         self._reported: set[RunKey] = set()
 
     def __len__(self) -> int:
@@ -82,7 +82,7 @@ class HeldDecisions:
         self._held[held.key] = held
 
     def release(self, held: HeldDecision, answer: WriteAnswer, *, followed: bool = False) -> None:
-        """Hold a decision no more, and tell the engine what came of its write.
+        """Release a held decision, and give the engine an answer to its write.
 
         followed: the Run is where the write would have placed it.
         """
@@ -93,7 +93,7 @@ class HeldDecisions:
         self._engine.written(write, answer, now)
 
     def follows_divergence(self, held: HeldDecision) -> bool:
-        """Whether a bind of the namespace counted when this was decided, and was not followed."""
+        """Whether this decision counted a bind in its namespace that was later not followed."""
         namespace = held.write.namespace
         return any(where == namespace and begin <= held.at <= end for where, begin, end in self._diverged)
 
@@ -110,11 +110,11 @@ class HeldDecisions:
     # Expiry
 
     def reported(self, key: RunKey) -> bool:
-        """Whether a Run was reported as left, and nothing has become of it since."""
+        """Whether a Run was reported as left undecided, and has not changed since."""
         return key in self._reported
 
     def forget(self, key: RunKey) -> bool:
-        """The Run was decided or changed. True if it was reported as left."""
+        """The Run was decided or changed. True if it was reported as left undecided."""
         known = key in self._reported
         self._reported.discard(key)
         return known
@@ -155,7 +155,7 @@ class HeldDecisions:
     # Inside
 
     def _pending_entry(self, held: HeldDecision) -> RunEntry | None:
-        """The Run of a decision, while the running scheduler has still to decide on it."""
+        """The Run of a decision, while the running scheduler has yet to decide on it."""
         entry = self._engine.find(held.write.namespace, held.write.name)
         if entry is None or self._engine.in_flight(entry) is not held.write or not is_pending(entry):
             return None
@@ -173,7 +173,7 @@ class HeldDecisions:
                     kind=DifferenceKind.LEFT_WAITING if bind else DifferenceKind.LEFT_UNENDED,
                     ours=ours(decision),
                     theirs="pending",
-                    # This scheduler's own text was never written: what stands in its place is not known here.
+                    # The dry run's own text was never written, so the real message is unknown.
                     detail=message if message != entry.waiting_text else "",
                     hints=(Hint.FOLLOWS,) if self.follows_divergence(held) else (),
                 )

@@ -17,7 +17,7 @@ from kruntimes_core.model.times import format_time
 
 
 class DifferenceKind(StrEnum):
-    """What the running scheduler did otherwise."""
+    """What the running scheduler did differently."""
 
     POD_REJECTED = "pod_rejected"
     """It placed the Run on a Pod that a plugin here rejected."""
@@ -49,19 +49,20 @@ class Hint(StrEnum):
     """Why a difference may come from timing and not from rules."""
 
     TIMING = "timing"
-    """By what was known when its choice was seen, the same Pod would be chosen here."""
+    """The dry run would choose the same Pod, given what it knew when it saw the placement."""
     FOLLOWS = "follows"
-    """When this Run was decided here, another Run counted on a Pod on which it was then not placed, or now
-    holds the room for which a Pod is rejected: this may only follow from an earlier difference."""
+    """An earlier difference may be the cause: the dry run counted another Run on a Pod where that Run did not
+    end up, or holds the missing room for another Run now.
+    """
 
 
 class NotCompared(StrEnum):
-    """Why what the running scheduler did with a Run was not compared."""
+    """Why the running scheduler's decision for a Run was not compared."""
 
     BEFORE = "before"
     """The running scheduler was first: this one had not decided, or not again after a change."""
     LATE = "late"
-    """The Run had been reported as left already."""
+    """The Run had already been reported as left undecided."""
     CHANGED = "changed"
     """The Run changed while its decision was held, so the dry run decided again."""
     GONE = "gone"
@@ -82,7 +83,7 @@ class Score:
 
 @dataclass(frozen=True, slots=True)
 class ScorePair:
-    """What one scorer gave the Pod that was chosen here, and the one that was chosen there."""
+    """One scorer's scores for the dry run's Pod and for the running scheduler's Pod."""
 
     plugin: str
     weight: int
@@ -97,7 +98,7 @@ class ScorePair:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Difference:
-    """What was done otherwise with one Run, and which plugin makes the difference."""
+    """How the two schedulers differed on one Run, and which plugin causes the difference."""
 
     run: Run
     kind: DifferenceKind
@@ -155,7 +156,7 @@ class DryRunReport:
     """Counts what was compared, and logs each difference."""
 
     def __init__(self, *, began: datetime, log: Log) -> None:
-        """began: since when it counts."""
+        """began: when counting started."""
         self._log = log
         self.began = began
         self.agreed = 0

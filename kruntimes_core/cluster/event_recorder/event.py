@@ -26,19 +26,19 @@ class EventReason(StrEnum):
     """`reason` of an Event: a closed set, with the names of kube-scheduler where it has one."""
 
     FAILED_SCHEDULING = "FailedScheduling"
-    """The Run has waited for a Pod for long."""
+    """The Run has waited a long time for a Pod."""
     NEVER_FITS = "NeverFits"
     """The same, and no Pod of its Runtime advertises the room that it requests."""
     HEARTBEAT_STALE = "HeartbeatStale"
-    """The same, and of the ready Pods of its Runtime none has a fresh heartbeat."""
+    """The same, and no ready Pod of its Runtime has a fresh heartbeat."""
     PLUGIN_ERROR = "PluginError"
-    """A plugin has failed for the Run for long."""
+    """A plugin has kept failing for the Run."""
     FAILED_UPDATE_STATUS = "FailedUpdateStatus"
-    """What was decided for the Run could not be written for long."""
+    """Writes of the Run's status have kept failing."""
     INVALID_RUN = "InvalidRun"
     """The Run was ended as Failed."""
     RUNTIME_POD_OVERSOLD = "RuntimePodOversold"
-    """A Pod was seen to hold more than it has."""
+    """A Pod's usage was seen to exceed its capacity."""
     SCHEDULED = "Scheduled"
     """The Run was bound; only if placements are configured."""
 
@@ -49,7 +49,7 @@ class EventReason(StrEnum):
 
     @property
     def urgent(self) -> bool:
-        """Whether somebody must see to it: waiting alone does not help."""
+        """Whether a person must act: waiting alone does not help."""
         return self not in (EventReason.FAILED_SCHEDULING, EventReason.SCHEDULED)
 
     @property
@@ -70,7 +70,7 @@ class EventOutcome(StrEnum):
 
     CREATED = "created"
     UPDATED = "updated"
-    """It exists already; its series was counted on."""
+    """It already existed, and the count of its series was increased."""
     REFUSED = "refused"
     """The API server does not want it."""
     FAILED = "failed"
@@ -153,13 +153,13 @@ class EventContent:
         }
 
     def name(self, number: int) -> str:
-        """A name for its Event that starts as the object's does. number: makes it unique."""
+        """A name for the Event, prefixed with the object's name. number: makes it unique."""
         suffix = f".{number:0{_SUFFIX_DIGITS}x}"
         return self.regarding.name[: _NAME_LENGTH - len(suffix)].rstrip("-.") + suffix
 
 
 def shared_note(note: str, more: int) -> str:
-    """The note of an Event that stands for more Runs than the one that it regards. more: how many."""
+    """The note of an Event that also covers other Runs. more: how many others."""
     if not more:
         return note
     added = f" (the same holds back {counted(more, 'more run')} of this runtime)"

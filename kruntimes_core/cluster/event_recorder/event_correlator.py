@@ -1,4 +1,4 @@
-"""Which Events are one series, where none can be written, and the pace of all Events."""
+"""Groups Events into series, tracks namespaces that refuse them, and limits their rate."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class EventCorrelator:
     def of(self, content: EventContent, now: int, wall_number: int) -> CorrelatedEvent:
         """The Event with this content, with a new name if there is none yet.
 
-        now: in ticks. wall_number: grows with time, also over hosts and restarts.
+        now: in ticks. wall_number: grows with time, even across hosts and restarts.
         """
         event = self._events.get(content)
         if event is None or now - event.at >= _KEPT:
@@ -51,7 +51,7 @@ class EventCorrelator:
         return event
 
     def written(self, content: EventContent, event: CorrelatedEvent, now: int) -> None:
-        """An Event was created, or counted on."""
+        """Note that an Event was created, or that its count was increased."""
         event.count += 1
         event.at = now
         self._events[content] = event
@@ -86,7 +86,7 @@ _ENDING_FOR = 60 * SECOND
 class EndingNamespaces:
     """Namespaces that take no Event any more because they are being deleted, as the API server has said.
 
-    Each is believed to be for a minute: deleting one takes time, and another one may get its name.
+    Each is remembered for a minute: deletion takes time, but a new namespace may reuse the name.
     """
 
     def __init__(self) -> None:

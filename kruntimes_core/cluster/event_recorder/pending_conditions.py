@@ -1,6 +1,6 @@
-"""What holds Runs back for long; those of one Runtime that one cause holds back share an Event.
+"""Causes that hold Runs back for a long time. Runs with the same Runtime and cause share an Event.
 
-Runs that wait for a Pod come from the engine, in groups. A failure is followed for each Run, as a condition,
+Runs that wait for a Pod come from the engine, in groups. A failure is tracked for each Run, as a condition,
 because only a failure that repeats is worth an Event.
 """
 
@@ -22,12 +22,12 @@ from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.pending_runs import PendingGroup
 
 _MOST_CONDITIONS = 20_000
-# In the time for which a condition must last. A round over 20,000 conditions takes about 0.1 s.
+# Rounds per `EventSettings.after`. A round over 20,000 conditions takes about 0.1 s.
 _ROUNDS_AT_LEAST, _ROUNDS_AT_MOST = 4, 20
 
 
 class ConditionKind(Enum):
-    """What holds a Run back; the value is the reason under which a condition is counted that was dropped."""
+    """What holds a Run back. A dropped condition is counted under this value as its reason."""
 
     BROKEN = EventReason.PLUGIN_ERROR
     UNWRITTEN = EventReason.FAILED_UPDATE_STATUS
@@ -39,7 +39,7 @@ class NoEvent(Enum):
     OVER = "over"
     """The Run is not held back any more."""
     EARLY = "early"
-    """It is, but the next try may well place it."""
+    """The Run is held back, but the next try may well place it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,11 +60,11 @@ class PendingCondition:
     name: str
     kind: ConditionKind
     since: int
-    """Since when it is of this kind, in ticks."""
+    """When the condition took on this kind, in ticks."""
     last: int
     """When it was observed last."""
     refusal: str = ""
-    """UNWRITTEN only: what came of the last write."""
+    """UNWRITTEN only: the result of the last write."""
     arrival: int = 0
     """The place of the Run in the order of arrival; known once its cause is."""
     shares: SharedCause | None = None
@@ -82,7 +82,7 @@ class SharedCause:
     found_at: int = 0
     """When a round last found Runs with this cause, in ticks."""
     next_at: int = 0
-    """Until then it is not recorded again, in ticks."""
+    """The earliest time to record it again, in ticks."""
 
     @property
     def count(self) -> int:
@@ -114,8 +114,8 @@ WaitingGroups = Callable[[Now], Iterable[tuple[PendingCause, PendingGroup]]]
 class PendingConditions:
     """At most one condition for each Run. Now and then a round looks at all of them, one after the other.
 
-    The causes that a round has found, and how many Runs share each, are those of one moment, nearly. At its
-    end, the causes that are due to be recorded are queued.
+    A round gives a nearly consistent view of the causes and of how many Runs share each. At its end, the
+    causes that are due to be recorded are queued.
     """
 
     def __init__(self, after: int, repeat: int, waiting: WaitingGroups, most: int = _MOST_CONDITIONS) -> None:
@@ -163,7 +163,7 @@ class PendingConditions:
         if condition is not None:
             self.early(condition)
         if (shared := self._regarded.pop(key, None)) is not None:
-            shared.groups = []  # the next round finds the Run that its Event is to regard
+            shared.groups = []  # the next round picks another Run for the Event
 
     def of(self, key: RunKey) -> PendingCondition | None:
         """The condition of a Run."""
@@ -172,7 +172,7 @@ class PendingConditions:
     # Looking
 
     def next_at(self, now: int) -> int:
-        """When there is something to look at or to record, in ticks; it may be over by then."""
+        """When there is something to look at or to record, in ticks; its cause may be gone by then."""
         if self._urgent or self._others or self._round:
             return now
         return self._round_at
@@ -208,7 +208,7 @@ class PendingConditions:
     # Recording
 
     def take(self, *, urgent: bool) -> SharedCause | None:
-        """The next cause to record. urgent: of those that somebody must see to, or of the others."""
+        """The next cause to record. urgent: whether to take an urgent cause or an ordinary one."""
         queue = self._urgent if urgent else self._others
         while queue:
             shared = queue.popleft()
@@ -217,7 +217,7 @@ class PendingConditions:
         return None
 
     def recorded(self, shared: SharedCause, now: int, *, written: bool) -> None:
-        """The Event of a cause was written, or was not: then it is due again sooner."""
+        """Schedule the next Event for a cause; sooner if this one could not be written."""
         shared.next_at = now + (self._repeat if written else self._after)
 
     # Inside
@@ -239,7 +239,7 @@ class PendingConditions:
                 del self._causes[shared.cause]
 
     def _end_round(self, now: int) -> None:
-        """Queue what is due: outages first, then the longest due. What was not recorded is due still."""
+        """Queue due causes: outages first, then the most overdue. Unrecorded causes stay due."""
         self._round = None
         self._forget_causes(now)
         due_at = {shared: shared.due_at(self._after) for shared in self._causes.values() if shared.count}

@@ -50,7 +50,7 @@ _TRIES = 5
 
 @dataclass(slots=True)
 class QueuedEvent:
-    """An Event to send. `shared`: what it is about, if that may be over by then."""
+    """An Event to send. `shared`: its cause, if that may end before the Event is sent."""
 
     content: EventContent
     lane: Lane
@@ -61,8 +61,8 @@ class QueuedEvent:
 class EventQueue:
     """Events in three lanes: two are bounded queues, the third has the causes of the pending conditions.
 
-    What somebody must see to goes first: the lane AT_ONCE and the urgent causes in turn. Then come the
-    other causes and the placements, in turn.
+    Events that need action go first: the lane AT_ONCE and the urgent causes in turn. Then come the other
+    causes and the placements, in turn.
     """
 
     def __init__(
@@ -158,7 +158,7 @@ _OF_CREDENTIALS = (401, 403)
 
 @dataclass(frozen=True, slots=True)
 class SendResult:
-    """What came of a request."""
+    """The result of a request."""
 
     outcome: EventOutcome
     failure: ApiFailure | None = None
@@ -167,12 +167,12 @@ class SendResult:
 
 
 class EventSender:
-    """Creates an Event, or counts on the Event with the same content."""
+    """Creates an Event, or increases the count of the one with the same content."""
 
     def __init__(
         self, *, transport: Transport, clock: Clock, instance: str, gate: Gate, timeout_seconds: float
     ) -> None:
-        """instance: what reports. gate: called when bytes are handed over."""
+        """instance: the reporting instance. gate: called when bytes are handed over."""
         self._transport = transport
         self._clock = clock
         self._instance = instance
@@ -199,7 +199,7 @@ class EventSender:
         status = await self._request("create", namespace, None, "application/json", body)
         if isinstance(status, ApiFailure):
             return SendResult(EventOutcome.FAILED, status)
-        # No other scheduler takes this name: if it is taken, a request without an answer had arrived.
+        # No other scheduler uses this name, so 409 means that an unanswered request of ours arrived.
         if status.code in (200, 201, 409):
             self._correlator.written(content, event, self._clock.now().ticks)
             return SendResult(EventOutcome.CREATED)
@@ -271,11 +271,11 @@ class EventSettings:
     """Durations in ticks of the monotonic clock."""
 
     after: int = 60 * SECOND
-    """For how long something must last."""
+    """How long a problem must last before it gets an Event."""
     repeat: int = 1_800 * SECOND
     """After how long it is recorded again, if it still lasts."""
     per_second: float = 5.0
-    """Events at most; 0 for none at all."""
+    """The most Events per second; 0 disables them."""
     placements: bool = False
     """Whether each bind makes an Event."""
 
@@ -298,7 +298,7 @@ class EventSink:
     transport: Transport
     """For Events alone, so that no bind waits behind one."""
     instance: str
-    """What reports them: the identity of an election, where there is one."""
+    """The reporting instance: the leader election identity, if there is one."""
     settings: EventSettings = EventSettings()
 
 
@@ -363,7 +363,7 @@ class EventRecorder:
         return self._queue.lengths
 
     def checks(self) -> list[HealthCheck]:
-        """For a probe: a scheduler whose Events are refused is as ready as any."""
+        """For a probe. Refused Events never make a scheduler unready."""
         problem = self._problem
         if problem is None:
             return [HealthCheck("events")]
@@ -384,7 +384,7 @@ class EventRecorder:
     # Inside
 
     async def _wait(self, seconds: float) -> None:
-        """Rest for so long, or until an Event was queued."""
+        """Sleep for `seconds`, or until an Event is queued."""
         timer = asyncio.get_running_loop().call_later(seconds, self._woken.set)
         await self._woken.wait()
         timer.cancel()
@@ -443,7 +443,7 @@ class EventRecorder:
             self._log.warning(str(failure), verbs_needed=needed, meanwhile="runs are placed without events")
 
     def _requeue(self, event: QueuedEvent, outcome: EventOutcome) -> None:
-        """Record a cause again later, and send again what failed."""
+        """Schedule the next Event for a cause, and retry an Event that failed."""
         if event.shared is not None:
             written = outcome in (EventOutcome.CREATED, EventOutcome.UPDATED)
             self._conditions.recorded(event.shared, self._clock.now().ticks, written=written)
@@ -460,7 +460,7 @@ class EventRecorder:
 
 
 def register_event_metrics(metrics: Metrics, recorder: EventRecorder) -> None:
-    """Add the metrics of Events; every series stands from the beginning."""
+    """Add the metrics of Events; every series exists from the start."""
     events: Samples = {
         (reason.value, outcome.value): 0.0 for reason in EventReason for outcome in EventOutcome
     }

@@ -47,12 +47,12 @@ from kruntimes_core.model.run import Phase, Run
 
 _NOT_FOUND = 404
 _OF_TIER = {Tier.NOW: EventReason.FAILED_SCHEDULING, Tier.NEVER: EventReason.NEVER_FITS}
-# Whether these hold is known when they were written, and that may fail for long.
+# These outcomes take effect only once they are written, and the write may keep failing.
 _TO_BE_WRITTEN = (Outcome.SCHEDULED, Outcome.FAILED, Outcome.CANCELLED)
 
 
 class EventSources:
-    """Called for what happens in a scheduler. Each call costs no more than a look into a table."""
+    """Called for what happens in a scheduler. Each call costs no more than a table lookup."""
 
     def __init__(
         self,
@@ -98,12 +98,12 @@ class EventSources:
             self._held_back(key, request.name, ConditionKind.UNWRITTEN, _refusal(answer))
 
     def observed(self, event: events.Event) -> None:
-        """The engine took an event in."""
+        """The engine handled an event."""
         if isinstance(event, events.RunGone):
             self._conditions.end((event.namespace, event.uid))
 
     def oversold(self, pod: RuntimePod, run: Run | None) -> None:
-        """A Pod was observed to hold more than it has. run: with which it was, if it was with one."""
+        """A Pod's usage exceeds its capacity. run: the Run whose event showed it, if any."""
         if self._may_record():
             note = "its runs request more than it advertises"
             related = run_reference(run) if run is not None else None
@@ -155,7 +155,7 @@ class ConditionEvents:
         if entry.observation.phase is not Phase.PENDING or entry.observation.deleting:
             return _ended(condition, entry, entry.decision)
         if condition.last - condition.since < self._after:
-            # One failure of a Run that has waited for long, or then queues for long, does not last.
+            # A single failure is not a lasting one, however long the Run waited before or after it.
             return NoEvent.EARLY
         cause = self._cause(condition, entry.decision)
         return HeldBack(cause, entry.arrival) if cause is not None else NoEvent.OVER
@@ -193,7 +193,7 @@ def _invalid(namespace: str, name: str, uid: str, reason: str) -> EventContent:
 
 
 def _refusal(answer: WriteAnswer | ReadAnswer) -> str:
-    """Why a status is not as was decided."""
+    """Why the status write failed."""
     if isinstance(answer, Refused) and answer.status:
         return f"{WRITE_FAILED.message}: the API server answers {answer.status}"
     return f"{WRITE_FAILED.message}: the API server gives no clear answer"

@@ -37,7 +37,7 @@ class ResourceEventHandler:
     reached: Callable[[str], None] = lambda version: None
     """Called with the version of each bookmark: the watch has shown all up to it."""
     behind: Callable[[], bool] = lambda: False
-    """Whether more must be known than the watch has shown until its end, so that a list is needed."""
+    """Whether the watch ended too far behind, so that a list is needed."""
 
     @property
     def title(self) -> str:
@@ -110,7 +110,7 @@ def resource_event_handlers(
 
 
 def _run_decoder(decoder: Decoder, known_run: KnownRun) -> Callable[[Object], RunObservation]:
-    """Decodes each Run beside what is known of it."""
+    """Decodes each Run, reusing the unchanged parts of its last observation."""
 
     def decode(obj: Object) -> RunObservation:
         metadata = obj.get("metadata")

@@ -97,11 +97,11 @@ class ListerWatcher:
     # List
 
     async def list(self) -> ResourceList:
-        """The list as it stands now, read consistently. Raises `ApiFailure`, and then nothing counts.
+        """The list as it stands now, read consistently. Raises `ApiFailure`; partial results are dropped.
 
-        After a failure midway the next call starts from the first page, after the second one
-        without a limit. The token that a 410 offers is never used: it goes on at another version,
-        and what changed between is in neither the list nor the watch (semantics, Lists).
+        After a failure midway the next call starts from the first page, after the second one without a limit.
+        The continue token in a 410 is never used: it resumes at another version, so changes in between would
+        appear in neither the list nor the watch (semantics, Lists).
         """
         unlimited = self._breaks >= _BREAKS_BEFORE_UNLIMITED
         pages = _Pages(None if unlimited else _FIRST_PAGE)

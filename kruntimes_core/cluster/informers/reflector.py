@@ -1,4 +1,4 @@
-"""Reflectors: each lists and watches one resource, and lists again when only that helps."""
+"""Reflectors: each lists and watches one resource, and lists again when the watch cannot resume."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ WITHOUT_OPTIONAL = "only runs that name one wait"
 _LIST_AGAIN_SECONDS = 60.0
 """After how long a resource that the server does not serve is listed again."""
 _STEADY_TICKS = 5 * SECOND
-"""A watch that was open for so long has worked: what fails next is a new failure."""
+"""A watch that stays open this long counts as a success, so the next failure is a new one."""
 _BEHIND_SECONDS = 10.0
 """For how long a server may be behind. A server that was restored to an older state has another history: what
 was seen of the former history stays wrong, even when the versions have caught up."""
@@ -47,39 +47,39 @@ class Liveness:
         self._tried_at = self._worked_at = asyncio.get_running_loop().time()
 
     def failed(self, *, outdated: bool) -> None:
-        """A list or watch failed. outdated: because the server answered from the past."""
+        """A list or watch failed. outdated: because the server returned an older version than before."""
         self._tried_at = asyncio.get_running_loop().time()
         if outdated and self._outdated_at is None:
             self._outdated_at = self._tried_at
 
     def caught_up(self) -> None:
-        """The server answered from the present."""
+        """The server no longer returns outdated versions."""
         if self.outdated_seconds < _BEHIND_SECONDS:
             self._outdated_at = None
 
     @property
     def tried_seconds(self) -> float:
-        """Since a list or watch last worked or failed. Both have time limits, so this number stays small."""
+        """Time since a list or watch last worked or failed. Both have time limits, so this stays small."""
         return _seconds_since(self._tried_at)
 
     @property
     def worked_seconds(self) -> float:
-        """Since the server last answered as it should."""
+        """Time since the server last answered as it should."""
         return _seconds_since(self._worked_at)
 
     @property
     def outdated_seconds(self) -> float:
-        """Since the server began to answer from the past; 0 while it does not, or if it soon stopped."""
+        """How long the server has been returning outdated versions; 0 if it is not."""
         return _seconds_since(self._outdated_at)
 
 
 def _seconds_since(moment: float | None) -> float:
-    """0 before the beginning."""
+    """Seconds since `moment`; 0 if there is none yet."""
     return asyncio.get_running_loop().time() - moment if moment is not None else 0.0
 
 
 class Reflector:
-    """Lists and watches one resource. `problem` shows a failure until what failed has worked."""
+    """Lists and watches one resource. `problem` shows a failure until a retry succeeds."""
 
     def __init__(
         self,
@@ -97,9 +97,9 @@ class Reflector:
         """Whether all is listed and a watch is open."""
         self.problem: str | None = f"{handler.title}: not listed yet"
         self.problem_without_names = "not listed yet"
-        """Why it does not follow, in one line; None while it does."""
+        """Why the resource is not being watched, in one line; None while it is."""
         self.forbidden: ApiFailure | None = None
-        """The refusal for which the scheduler does without an optional resource, which counts as followed."""
+        """The 403 for an optional resource. The scheduler goes on, and counts the resource as followed."""
         self.relisted = True
         """Whether the resource was listed after `expect_relist`, if that was called."""
         self.heard_at: int | None = None
@@ -110,7 +110,7 @@ class Reflector:
         self._changed = changed
         self._backoff = RetryBackoff(random)
         self._expiry_backoff = RetryBackoff(random)
-        """Apart from the other: a server that calls a version too old is up again after an outage."""
+        """A separate backoff: a server that reports an expired version has recovered from its outage."""
         self._forbidden_backoff = RetryBackoff(random, 1.0, _LIST_AGAIN_SECONDS)
         """Longer than the others: the right may stay missing for good."""
         self._lister_watcher = ListerWatcher(transport, handler, clock, self.liveness.worked)
@@ -125,7 +125,7 @@ class Reflector:
             await self._follow()
 
     def expect_relist(self) -> None:
-        """What was listed may be outdated: it counts again once the next `run` has listed."""
+        """Mark the last list as possibly outdated, until the next `run` has listed again."""
         self.relisted = False
 
     # List
@@ -136,7 +136,8 @@ class Reflector:
             try:
                 listed = await self._lister_watcher.list()
                 if self.forbidden is not None:
-                    # With the right to list alone, the objects would come and go at each try.
+                    # With permission to list but not to watch, the objects would appear and vanish on each
+                    # try.
                     await self._lister_watcher.try_watch(listed.version)
                 self._commit(listed)
                 return
@@ -170,7 +171,7 @@ class Reflector:
             self._log.info(f"can list and watch {self.handler.title} again")
 
     async def _do_without_permission(self, failure: ApiFailure) -> None:
-        """An optional resource is forbidden: none is known, and all else goes on (semantics, Lists)."""
+        """An optional resource is forbidden: treat it as empty, and carry on (semantics, Lists)."""
         if self.forbidden is None:
             self.handler.on_forbidden()
             self._log.warning(str(failure), verbs_needed="list,watch", meanwhile=WITHOUT_OPTIONAL)
@@ -297,7 +298,7 @@ class Informers:
     def relist(self) -> None:
         """List everything now, by lists that begin after this moment.
 
-        The watches end first, so nothing newer than the list is known when it is taken in.
+        The watches end first, so nothing newer than the list is known when it is applied.
         """
         if not self._tasks:
             return
@@ -307,7 +308,7 @@ class Informers:
         self.start(self._spawn)
 
     def stop(self) -> None:
-        """List and watch nothing any more."""
+        """Stop listing and watching."""
         for task in self._tasks:
             task.cancel()
         self._tasks = []

@@ -45,7 +45,7 @@ class LeaseDurations:
     """How often it renews."""
 
     def check(self) -> None:
-        """Raises `InputError` for durations with which two could lead, or none would for long."""
+        """Raises `InputError` for durations that would allow two leaders, or no stable leader."""
         if self.retry <= 0:
             raise InputError("--leader-elect-retry-period must be longer than 0")
         if self.deadline <= self.retry * JITTER:
@@ -103,7 +103,7 @@ class LeaseTerm:
         return max(self._until - self._clock.now().ticks, 0) / SECOND
 
     def renewed(self, sent: int) -> None:
-        """A record was applied that was sent at this moment, in ticks. That never makes a term shorter."""
+        """Extend the term after a successful renewal sent at `sent`, in ticks. Never shortens it."""
         self._until = max(self._until, sent + ticks(self.durations.deadline))
 
     def end(self) -> None:
@@ -152,7 +152,7 @@ class LeaderElector:
         self.term = term
         self._observed = ObservedLease(ticks(durations.lease), durations.absent_ticks)
         self._lease: Lease | None = None
-        """The Lease as it stands for certain; None when it has to be read first."""
+        """The Lease, if its current state is known; None if it must be read first."""
         self._renewal_due = 0
         self._held = False
         self._closing = False
@@ -160,7 +160,7 @@ class LeaderElector:
 
     @property
     def leading(self) -> bool:
-        """See `Leadership`: by the own clock, at this very moment."""
+        """See `Leadership`: by the local clock, at this very moment."""
         return self._held and self.term.lasts()
 
     def checks(self) -> list[HealthCheck]:
@@ -304,11 +304,11 @@ class LeaderElector:
         return lease
 
     async def _renew(self) -> str:
-        """Write the own record anew. Returns why the Lease is lost; empty if it was renewed.
+        """Renew our record. Returns why the Lease is lost; empty if it was renewed.
 
         Raises `LeaseConflictError` if the Lease changed meanwhile, and `ApiFailure`.
         """
-        # Until the answer is here, the Lease does not stand for certain.
+        # The state of the Lease is unknown until the answer arrives.
         before, self._lease = self._lease or await self._read(), None
         if before is None:
             return "the lease is gone"
@@ -330,7 +330,7 @@ class LeaderElector:
             lease = await self.lock.replace(before, spec, gate)
         self._lease = lease
         self._observed.see(lease, self._clock.now().ticks)
-        # Others cannot have seen the record before it was sent, so all counts from then.
+        # Others cannot have seen the record before it was sent, so the term counts from then.
         self.term.renewed(sent.ticks)
         self._renewal_due = sent.ticks + ticks(self._durations.retry)
         return lease
@@ -364,10 +364,10 @@ class ElectionLog:
         self._leader = ""
         """The other leader that was logged last."""
         self._idle_because = ""
-        """The last logged reason for which the Lease was left alone."""
+        """The last logged reason for not acquiring or renewing the Lease."""
 
     def standing_by(self, observed: ObservedLease) -> None:
-        """Another may hold the Lease: a standby logs nothing else while all is well."""
+        """Log that this process stands by. A healthy standby logs nothing else."""
         if observed.holder in ("", self._identity, self._leader):
             return
         self._log.info(
@@ -411,7 +411,7 @@ class ElectionLog:
 
 
 def register_election_metrics(metrics: Metrics, elector: LeaderElector) -> None:
-    """Add the metrics of an election; every series stands from the beginning."""
+    """Add the metrics of an election; every series exists from the start."""
     requests: Samples = {(verb, outcome): 0.0 for verb in LEASE_VERBS for outcome in OUTCOMES}
     metrics.gauge("leading", "Whether this scheduler leads.", (), lambda: {(): elector.leading})
     metrics.counter("lease_terms", "How often this scheduler began to lead.", (), lambda: {(): elector.terms})

@@ -41,7 +41,7 @@ class Lease:
 
     @property
     def key(self) -> tuple[str, Json]:
-        """What changes with each write of the record, by its holder or another; labels do not count."""
+        """A value that changes with every write of the record, but not with the labels."""
         return (str(self.object["metadata"].get("uid")), self.spec)
 
     @property
@@ -104,7 +104,7 @@ def released(before: Lease, now: datetime) -> dict[str, Any]:
 
 
 class LeaseConflictError(Exception):
-    """Another process wrote the Lease, or created it, before."""
+    """Another process updated or created the Lease first."""
 
 
 class LeaseLock:
@@ -210,7 +210,7 @@ class LeaseLock:
 
 
 class ObservedLease:
-    """The record as it was last observed, and since when it is unchanged: whether the Lease may be acquired.
+    """The last observed record, and how long it has been unchanged: decides whether the Lease is free.
 
     Judged by this machine's clock alone: clocks of two machines are never compared. A record counts as alive
     until it was unchanged for its whole duration, whatever times are written in it.
@@ -229,7 +229,7 @@ class ObservedLease:
     def see(self, lease: Lease | None, now: int) -> None:
         """Take note of a Lease as it was read or written. now: in ticks, after the answer.
 
-        A Lease that is gone changes nothing: its holder may still lead until he reads it again.
+        A Lease that is gone changes nothing: its holder may still lead until it reads it again.
         """
         if lease is None:
             self._absent_since = now if self._absent_since is None else self._absent_since
@@ -240,7 +240,7 @@ class ObservedLease:
         self._last = lease
 
     def free(self, identity: str, now: int) -> bool:
-        """Whether `identity` may take it: it has no holder, or this one, or it stood still long enough."""
+        """Whether `identity` may take the Lease: it has no holder, is already ours, or has expired."""
         last = self._last
         if last is None:
             return self._absent_since is not None and now - self._absent_since >= self._absent

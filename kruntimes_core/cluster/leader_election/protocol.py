@@ -17,12 +17,13 @@ class WriteLimits:
     write_seconds: float
     """The most that a write may take, here and at the server."""
     unknown_outcome_seconds: float
-    """Another leads no earlier than this after a Lease that was not released: a write whose outcome is
-    unknown for longer need not keep the Lease from being released."""
+    """The least time until another scheduler takes over an unreleased Lease. A write whose outcome has been
+    unknown for longer than this need not block the release.
+    """
 
 
 class LeaderCallbacks(Protocol):
-    """What a leadership calls of its scheduler."""
+    """The callbacks through which a leadership talks to its scheduler."""
 
     def changed(self) -> None:
         """Called whenever `leading` changed."""
@@ -56,7 +57,7 @@ class Leadership(Protocol):
         """Run until cancelled, and call back at each change."""
 
     async def release(self) -> None:
-        """Let another lead at once. Called at a clean stop, if every write is known to be applied or not."""
+        """Let another lead at once. Called at a clean stop, if the outcome of every write is known."""
 
 
 class AlwaysLeading:

@@ -29,10 +29,10 @@ class HealthCheck:
     why: str = ""
     """Why it does not hold, in one line; empty while it holds."""
     note: str = ""
-    """What there is to say while it holds, in one line."""
+    """A one-line remark for a check that passes."""
     without_names: str = ""
-    """What a probe shows in the place of `why` or `note`, to whoever reaches it: counts and kinds, and no
-    name of a namespace, a Run or a Pod. Empty where `why` and `note` have none.
+    """What a probe shows to unauthenticated clients instead of `why` or `note`: counts and kinds, and no name
+    of a namespace, a Run or a Pod. Empty where `why` and `note` have none.
     """
 
     @property
@@ -86,7 +86,7 @@ class PageError(InputError):
 class Endpoints:
     """Serves `/healthz`, `/livez` and `/readyz` on one address and `/metrics` on another, or on the same.
 
-    Whoever reaches these is told counts and kinds. What has names of Runs and namespaces is on the debug
+    These endpoints show only counts and kinds. Pages with names of Runs and namespaces are on the debug
     address, which is on loopback.
     """
 

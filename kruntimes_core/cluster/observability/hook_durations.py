@@ -13,7 +13,7 @@ from kruntimes_core.cluster.observability.metrics import PREFIX
 from kruntimes_core.framework.profile import ActivePlugin, Hook
 
 SAMPLED_EVERY = 61
-"""Recording a call costs more than a usual filter. A prime, so that the turn moves through a list of Pods."""
+"""Recording a call costs more than a usual filter. A prime, so that samples fall on different Pods."""
 _BUCKETS = (0.000_001, 0.000_01, 0.000_1, 0.001, 0.01, 0.1, 1)
 
 

@@ -1,6 +1,6 @@
 """An HTTP server on a port that anybody may reach: connections, silence and log lines are bounded.
 
-aiohttp speaks HTTP. What is here keeps a port scanner, a broken client or a scraper that never reads from
+aiohttp speaks HTTP. This module keeps a port scanner, a broken client or a scraper that never reads from
 taking the descriptors, the processor or the log of a scheduler.
 """
 
@@ -24,7 +24,7 @@ CONNECTIONS = 64
 SILENCE_SECONDS = 30.0
 """For how long a connection may be open without a whole request: the first one, or the next one."""
 _ACCEPTED_AT_ONCE = 16
-"""Also how many errors one turn of the loop meets when the process has no descriptors left."""
+"""This also limits the errors per loop iteration when the process runs out of descriptors."""
 _LINGER_SECONDS = 1.0
 _ERROR_CHARACTERS = 120
 
@@ -70,9 +70,9 @@ class BoundedServer(web.Server):
 
 
 async def listen(server: BoundedServer, host: str | None, port: int) -> web.ServerRunner:
-    """Serve on an address; None for all interfaces. Gives what knows the address and ends the service.
+    """Serve on an address; None for all interfaces. Returns aiohttp's runner.
 
-    Raises: `OSError` for an address that cannot be had.
+    Raises: `OSError` for an address that cannot be bound.
     """
     runner = web.ServerRunner(server, handle_signals=False, shutdown_timeout=1.0)
     await runner.setup()
@@ -85,12 +85,12 @@ async def listen(server: BoundedServer, host: str | None, port: int) -> web.Serv
 
 
 class RequestProblems(logging.Handler):
-    """Takes what aiohttp logs of requests, and says it in one line a minute at most."""
+    """Reduces aiohttp's log records about requests to at most one line a minute."""
 
     def __init__(self, log: Log, clock: Clock) -> None:
         super().__init__()
         self._warn = RareWarning(log, clock)
-        # Of no tree: what others do to the logging of the process does not change what is said here.
+        # Outside the logger hierarchy, so that changes to the process's logging do not affect it.
         self.logger = logging.Logger("kruntimes.http", logging.WARNING)
         self.logger.addHandler(self)
 
@@ -110,7 +110,7 @@ def _one_line(error: BaseException) -> str:
 
 
 def foreign_page(request: web.BaseRequest) -> str:
-    """Why a page in a browser may have sent this request to a server on loopback; empty if none can.
+    """Why this request seems to come from a foreign web page; empty if it does not.
 
     A foreign name that resolves to loopback shows in `Host`, and a foreign page in `Origin`.
     """

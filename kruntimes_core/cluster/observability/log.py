@@ -21,7 +21,7 @@ from kruntimes_core.engine.decisions import Decision
 
 _PAUSE = ticks(60.0)
 PLUGIN_LINES = 600
-"""A minute, of all plugins together."""
+"""The limit per minute, for all plugins together."""
 _PLAIN = re.compile(r"[A-Za-z0-9_.:/@+-]+", re.ASCII)
 
 
@@ -29,7 +29,7 @@ class Level(IntEnum):
     """How much is logged: everything up to the chosen level."""
 
     ERROR = -2
-    """Of plugins alone: what the host cannot do is a warning, because it tries again."""
+    """Only for plugins. The host logs its own failures as warnings, because it retries."""
     WARNING = -1
     INFO = 0
     DEBUG = 1
@@ -55,10 +55,10 @@ class Log:
         level: int = Level.INFO,
         form: Format = Format.TEXT,
     ) -> None:
-        """out: a stream is written to at once."""
+        """out: where lines go; a plain stream is written synchronously."""
         self._out = out if isinstance(out, BackgroundWriter) else StreamWriter(out)
         self._lost = 0
-        """Of the lines that were lost, how many the log speaks of."""
+        """How many lost lines the log has already reported."""
         self._clock = clock
         self._level = level
         self._form = form
@@ -108,7 +108,7 @@ class Log:
 
 
 class RareWarning:
-    """A warning of what may happen a thousand times a second: one line a minute, with how often since."""
+    """A rate-limited warning: at most one line a minute, with the count since the last line."""
 
     def __init__(self, log: Log, clock: Clock) -> None:
         self.count = 0
@@ -119,7 +119,7 @@ class RareWarning:
         self._quiet_until = 0
 
     def __call__(self, message: str, **fields: object) -> None:
-        """It happened."""
+        """Count an occurrence, and log it if a line is due."""
         self.count += 1
         now = self._clock.now().ticks
         if now < self._quiet_until:
@@ -130,7 +130,7 @@ class RareWarning:
 
 
 def log_loop_problems(loop: asyncio.AbstractEventLoop, log: Log, clock: Clock) -> None:
-    """Say what the loop meets in one line a minute at most: without descriptors, every accept is an error."""
+    """Log the event loop's errors at most once a minute: without descriptors, every accept fails."""
     warn = RareWarning(log, clock)
 
     def handle(_: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
@@ -159,7 +159,7 @@ def log_decision(log: Log, decision: Decision) -> None:
 
 
 class PluginErrorLog:
-    """Says at the default level what plugins fail with: once a minute for each plugin and hook at most."""
+    """Logs plugin errors at the default level, at most once a minute for each plugin and hook."""
 
     def __init__(self, log: Log, clock: Clock) -> None:
         self._log = log
@@ -180,7 +180,7 @@ class PluginErrorLog:
 
 
 class PluginLines:
-    """What plugins print and log: so many lines a minute at most, and then how many there were besides."""
+    """Logs what plugins print and log, up to `PLUGIN_LINES` a minute, and reports how many it dropped."""
 
     def __init__(self, log: Log, clock: Clock) -> None:
         self._log = log
@@ -191,7 +191,7 @@ class PluginLines:
         self._count = 0
 
     def __call__(self, level: int, source: str | None, text: str) -> None:
-        """Say one. level: as `logging` counts it. source: the function or logger that it comes from."""
+        """Log one line. level: a `logging` level. source: the function or logger that it comes from."""
         with self._lock:
             unsaid = self._unsaid()
             self._count += 1
@@ -202,7 +202,7 @@ class PluginLines:
             self._log.write(_level(level), text, logger=source or "stdout")
 
     def _unsaid(self) -> int:
-        """How many lines were too many in a minute that has ended; the next one begins."""
+        """If the minute is over, start the next one, and return how many lines were dropped."""
         now = self._clock.now().ticks
         if now < self._until:
             return 0
@@ -227,7 +227,7 @@ def _texts(fields: dict[str, object]) -> dict[str, object]:
 def _value(value: object) -> object:
     if isinstance(value, bool | int) or (isinstance(value, float) and math.isfinite(value)):
         return value
-    return _sound(str(value))  # JSON knows finite numbers alone
+    return _sound(str(value))  # JSON has only finite numbers
 
 
 def _sound(text: str) -> str:

@@ -1,6 +1,6 @@
-"""Where lines of the log go: to a stream at once, or to a descriptor on a thread that may be held up.
+"""Log writers: one writes to a stream directly, the other to a descriptor on a background thread.
 
-A pipe whose reader stopped, a full disk and a closed standard error hold up or lose lines, never a scheduler.
+A stalled pipe, a full disk or a closed standard error may delay or lose lines, but never stops the scheduler.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class BackgroundWriter:
     """Writes to a descriptor on a thread of its own. What finds no room in the buffer is lost."""
 
     def __init__(self, descriptor: int, buffer_bytes: int = BUFFER_BYTES) -> None:
-        """descriptor: may block, may be in non-blocking mode, and may be of something that is gone."""
+        """descriptor: may be blocking or non-blocking, and its other end may be gone."""
         self._descriptor = descriptor
         self._limit = buffer_bytes
         self._lines: SimpleQueue[bytes | None] = SimpleQueue()
@@ -64,7 +64,7 @@ class BackgroundWriter:
         return True
 
     def close(self, seconds: float = _CLOSE_SECONDS) -> None:
-        """Wait until all is written, for so long at most."""
+        """Wait at most `seconds` for all lines to be written."""
         self._lines.put(None)
         self._thread.join(seconds)
 

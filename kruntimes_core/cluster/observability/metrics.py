@@ -66,13 +66,13 @@ class Metrics(Collector):
         )
         self._registry.register(self)
         self.know(profiles)
-        # Every series stands from the beginning: their number is that of what is installed.
+        # Every series exists from the start, so their number depends only on what is installed.
         self._register_cycles(counters)
         self._register_plugins(counters)
         self._register_versions()
 
     def know(self, profiles: Profiles) -> None:
-        """Show the series of these plugins from now on; those of others that were known stay."""
+        """Show the series of these plugins from now on; the series of earlier plugins stay."""
         self._profiles = profiles
         self.plugins |= {plugin.name: plugin for profile in profiles.all for plugin in profile.plugins}
 
@@ -102,7 +102,7 @@ class Metrics(Collector):
         self._sources.append(lambda: map(_without_created, collect()))
 
     def register_process(self) -> None:
-        """Add memory, processor time and open files of this process: for its only scheduler."""
+        """Add memory, processor time and open files of this process, if it runs only one scheduler."""
         self._sources.append(ProcessCollector(registry=None).collect)
 
     def exposition(self) -> bytes:
@@ -116,7 +116,7 @@ class Metrics(Collector):
         """
         try:
             encode, content_type = choose_encoder(accept)
-        except TypeError:  # so the library answers to a version that is no number
+        except TypeError:  # the library raises this for a non-numeric version
             return self.exposition(), CONTENT_TYPE_PLAIN_0_0_4
         return encode(self._registry), content_type
 
@@ -245,7 +245,7 @@ def _by_name(counts: Mapping[str, int]) -> Samples:
 
 
 def _without_created(family: Metric) -> Metric:
-    """The library shows when each histogram was made, as one more series that nobody asks for."""
+    """Drop the `_created` series that the library adds to each histogram."""
     family.samples = [sample for sample in family.samples if not sample.name.endswith("_created")]
     return family
 

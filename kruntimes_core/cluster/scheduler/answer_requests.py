@@ -19,10 +19,10 @@ from kruntimes_core.framework.runtime import PluginFailure
 
 _SLICE = SECOND // 1000
 _PLANS_PER_SLICE = 9
-"""While Runs are queued, plans get so many times as long as the last slice took: answers get a tenth."""
+"""While Runs are queued, plans get this many times as long as the last slice took: answers get a tenth."""
 _AT_A_TIME = 4
 LIMIT_SECONDS = 30.0
-"""After so long, an answer has only what the engine knows."""
+"""After this long, the answer falls back to the engine's records."""
 
 
 class AnswerRequests:
@@ -80,7 +80,7 @@ class AnswerRequests:
             return defect
 
     def overdue(self, now: Now) -> bool:
-        """Whether the next slice comes before the next plan: a queue may never become empty."""
+        """Whether the next slice must run before the next plan, so that a busy queue cannot starve it."""
         return bool(self._due) and now.ticks >= self._overdue_at
 
     def submit_next(self, now: Now) -> bool:

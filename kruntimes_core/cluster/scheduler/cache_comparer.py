@@ -38,7 +38,7 @@ _Versions = dict[ObjectKey, str]
 
 class CacheComparer:
     """Compares the resourceVersions in the cache with those of the API server, as kube-scheduler's debugger
-    compares names. What changes during the comparison is no difference.
+    compares names. Changes during the comparison do not count.
     """
 
     def __init__(

@@ -14,20 +14,21 @@ from kruntimes_core.framework.profile import Profile
 from kruntimes_core.model.messages import counted
 
 _BLOCKED_SECONDS = 60.0
-"""For how long calls that do not return may keep all pending Runs from being placed."""
+"""How long hung plugin calls may block all pending Runs before the check fails."""
 _HUNG_SECONDS = 150.0
-"""Lists, watches and pauses all end by themselves long before."""
+"""Far longer than any list, watch or pause can legitimately take."""
 _OUTDATED_SECONDS = 60.0
-"""For how long an API server may answer from the past. One that was restored from a backup always will;
-only a restart of the scheduler forgets what was known before."""
+"""How long an API server may return outdated versions. One that was restored from a backup always will; only
+a restart of the scheduler forgets what was known before.
+"""
 _LOST_SECONDS = 90.0
 """For how long a leader may fail to list or watch: then another should try. A page may take 60 s."""
 
 
 class BlockedProfiles:
-    """Tells when calls of plugins that do not return have kept all pending Runs from being placed for long.
+    """Detects when hung plugin calls have blocked all pending Runs for too long.
 
-    From then on it says so until one of these calls returns, or a reload replaces the profile: another leader
+    It keeps reporting this until one of these calls returns, or a reload replaces the profile: another leader
     that places the pending Runs does not make this one fit to lead.
     """
 
@@ -78,7 +79,7 @@ class HealthChecks:
         self._blocked = BlockedProfiles(engine, plugin_worker)
 
     def alive(self) -> list[HealthCheck]:
-        """What a restart would repair. An API server that does not answer is no part of it."""
+        """Liveness checks: problems that a restart would fix. An unresponsive API server is not one."""
         hung = [one for one in self._reflectors if one.liveness.tried_seconds > _HUNG_SECONDS]
         past = [one for one in self._reflectors if one.liveness.outdated_seconds > _OUTDATED_SECONDS]
         overdue = self._dispatcher.overdue
@@ -92,7 +93,7 @@ class HealthChecks:
         ]
 
     def ready(self) -> list[HealthCheck]:
-        """What keeps Runs from being placed, or from being placed by the present state."""
+        """Readiness checks: problems that stop placements, or make them rely on outdated state."""
         names = ", ".join(sorted({block.error.plugin for block in self._blocked.blocks()}))
         return [
             *self._followed(),
@@ -100,7 +101,7 @@ class HealthChecks:
         ]
 
     def unfit(self) -> str:
-        """Why it cannot do a leader's work, in one line; empty if it can, or may soon again."""
+        """Why this scheduler cannot lead, in one line; empty if it can, or may soon recover."""
         for check in self.alive():
             if not check.holds:
                 return check.why
@@ -134,7 +135,7 @@ def _holding(name: str, reflectors: Sequence[Reflector]) -> HealthCheck:
 
 
 def _of_resources(name: str, problem: str, reflectors: Sequence[Reflector]) -> HealthCheck:
-    """A check of lists and watches: these have the problem."""
+    """A check of lists and watches. reflectors: those that have the problem."""
     if not reflectors:
         return HealthCheck(name)
     titles = ", ".join(one.handler.title for one in reflectors)

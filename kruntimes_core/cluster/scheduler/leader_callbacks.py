@@ -1,4 +1,4 @@
-"""Leadership callbacks: a scheduler decides while it leads, and all that it knows was listed since."""
+"""Leadership callbacks: a scheduler decides only while it leads, and only after it has relisted."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class SchedulerLeadership:
         self.deciding = False
         self.stopping = False
         self.catch_up_seconds = 0.0
-        """From when it began to lead until it decided, the last time."""
+        """The time from gaining leadership to deciding, at the last takeover."""
         self._leadership = leadership
         self._informers = informers
         self._health = health
@@ -72,12 +72,12 @@ class SchedulerLeadership:
     # Calls of the scheduler
 
     def look(self) -> None:
-        """Leading ends by the clock alone, whether or not the leadership could call back."""
+        """Check the clock: leadership can expire before the elector gets to call back."""
         if self._leadership.leading != self._leading:
             self.changed()
 
     def stop(self) -> None:
-        """Decide nothing any more."""
+        """Stop deciding."""
         self.stopping = True
         self.changed()
 

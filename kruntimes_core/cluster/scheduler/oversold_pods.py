@@ -1,7 +1,7 @@
 """Pods that hold more than they advertise are counted, and named in the log.
 
 No fence stops a write of a former leader that a network held back for longer than the Lease (semantics,
-Leading), and the owner of a Pod may lower what it advertises. The watches show what came of it.
+Leading), and the owner of a Pod may lower what it advertises. The watches show the result.
 """
 
 from __future__ import annotations
@@ -28,19 +28,19 @@ class _Suspect:
     """A Pod that looks oversold and was not before, or the other way round."""
 
     version: int
-    """All that makes it look so happened up to this version."""
+    """The version by which all changes behind the suspicion had happened."""
     over: tuple[str, ...]
     run: Run | None
-    """The Run with which that was seen, if it was with one."""
+    """The Run whose event raised the suspicion, if any."""
 
 
 class OversoldPods:
     """Counts how often a Pod became oversold.
 
     The watches of Runs and of Pods are seldom at the same version, and a Run that was read alone is ahead of
-    both. What is true of a mixture of versions was perhaps never true. So only what lists and watches show
-    counts here, and a Pod that looks oversold counts when both watches have reached the version at which it
-    began to look so. Until then its capacity stays the same: at that version it was oversold.
+    both. A mixture of versions can show a state that never existed. So this class uses only lists and
+    watches, and counts a Pod only once both watches have reached the version at which it first looked
+    oversold. If its capacity has not changed by then, it really was oversold at that version.
 
     A watch in which nothing happens may stay behind for long: its bookmarks are then of an old version. So
     while a Pod is suspected, `behind` says that a list is needed.
@@ -52,9 +52,9 @@ class OversoldPods:
         namespaces: Sequence[str] | None = None,
         begins: Callable[[RuntimePod, Run | None], None] | None = None,
     ) -> None:
-        """namespaces: those that have watches of their own; None where each watch is of all.
+        """namespaces: those that have watches of their own; None where the watches are cluster-wide.
 
-        begins: called when a Pod becomes oversold, with the Run with which that was seen, if any.
+        begins: called when a Pod becomes oversold, with the Run whose event showed it, if any.
         """
         self._log = log
         self._call_back = begins
@@ -64,7 +64,7 @@ class OversoldPods:
         self.count = 0
 
     def after(self, event: events.Event) -> None:
-        """Take in an event of a list or a watch. It costs a look at the Pods that it changes, and no more."""
+        """Handle an event of a list or a watch. This checks only the Pods that the event changes."""
         match event:
             case events.RunObserved(seen):
                 self._of(seen.run.namespace).run_observed(seen)
@@ -85,7 +85,7 @@ class OversoldPods:
             self._of(namespace).bookmark(resource, version)
 
     def behind(self, resource: ApiResource, namespace: str | None) -> bool:
-        """Whether a watch has not shown yet what tells if a Pod is oversold, so that a list is needed."""
+        """Whether a watch is too far behind to confirm an oversold Pod, so that a list is needed."""
         return resource in (RUNS, PODS) and self._of(namespace).behind(resource)
 
     def _of(self, namespace: str | None) -> _WatchedNamespaces:
@@ -113,7 +113,7 @@ class _WatchedNamespaces:
         """What active Runs hold, by namespace and name of the Run."""
         self._pods: dict[PodKey, RuntimePod] = {}
         self._reached: dict[ApiResource, int | None] = {RUNS: None, PODS: None}
-        """None before the first list, and after a version that cannot be ordered until the next list."""
+        """None before the first list. A version that cannot be ordered resets it to None until the next."""
         self._suspects: dict[PodKey, _Suspect] = {}
         """In the order of their versions."""
         self._oversold: set[PodKey] = set()
@@ -134,7 +134,7 @@ class _WatchedNamespaces:
             self._judge()
 
     def runs_listed(self, observations: Iterable[RunObservation], version: str) -> None:
-        """A whole list: what happened since the version before is not known, only what came of it."""
+        """Apply a complete list, which shows the resulting state but not the steps that led there."""
         missing = set(self._allocations)
         changed: list[PodKey] = []
         newest: dict[PodKey, int] = {}
@@ -156,7 +156,7 @@ class _WatchedNamespaces:
         return self._allocate((run.namespace, run.name), held)
 
     def _allocate(self, run: tuple[str, str], held: Allocation | None) -> list[PodKey]:
-        """Set what a Run holds. Returns the Pods that hold more or less by it."""
+        """Set what a Run holds. Returns the Pods whose usage changed."""
         changes = self._allocations.replace(run, held)
         return [(changed.namespace, changed.pod_name) for changed, _ in changes]
 
@@ -190,7 +190,7 @@ class _WatchedNamespaces:
         self._listed(PODS, version, changed, newest)
 
     def _put(self, key: PodKey, pod: RuntimePod | None) -> list[PodKey]:
-        """Set or remove a Pod. Returns it if another Pod has the name, or it advertises something else."""
+        """Set or remove a Pod. Returns its key if the Pod is new, or its capacity changed."""
         before = self._pods.get(key)
         if pod is None:
             self._pods.pop(key, None)
@@ -213,7 +213,7 @@ class _WatchedNamespaces:
             self._judge()
 
     def _advance(self, resource: ApiResource, version: str) -> bool:
-        """An event comes, and none comes between this one and the one before. False for one from the past."""
+        """Advance a watch to the version of its next event. False if that event is outdated."""
         number, reached = version_number(version), self._reached[resource]
         if number is None or reached is None:
             self._reached[resource] = None
@@ -235,10 +235,10 @@ class _WatchedNamespaces:
     def _listed(
         self, resource: ApiResource, version: str, changed: Iterable[PodKey], newest: Mapping[PodKey, int]
     ) -> None:
-        """A whole list was taken in.
+        """A whole list was applied.
 
-        newest: of each suspect, the newest version of what is listed of it. What has not changed since the
-        suspicion was so then, too; all else is suspected anew.
+        newest: for each suspect, the newest listed version that concerns it. A suspicion stays if nothing
+        changed since it arose; all other Pods are examined again.
         """
         self._reached[resource] = version_number(version)
         suspects, self._suspects = self._suspects, {}
@@ -263,7 +263,7 @@ class _WatchedNamespaces:
                 self._suspects[key] = _Suspect(self._newest(), over, run)
 
     def _over(self, key: PodKey) -> tuple[str, ...]:
-        """The resources of which the Runs that are known hold more than the Pod that is known has."""
+        """The resources whose known usage exceeds the Pod's known capacity."""
         pod = self._pods.get(key)
         if pod is None:
             return ()
@@ -274,7 +274,7 @@ class _WatchedNamespaces:
         return max(_NEVER if reached is None else reached for reached in self._reached.values())
 
     def _judge(self) -> None:
-        """Judge the Pods that looked so at a version that both watches have reached, and look so still."""
+        """Confirm the suspicions that still hold, once both watches have reached their version."""
         while self._suspects:
             key, suspect = next(iter(self._suspects.items()))
             if any(reached is None or reached < suspect.version for reached in self._reached.values()):

@@ -74,13 +74,13 @@ class Scheduler:
     ) -> None:
         """Make the parts and join them.
 
-        random: for jitter. namespaces: those that are followed, with permissions in them alone; None for all.
-        permissions: learns from all answers, also from those about the Lease; None for one of its own.
-        in_flight: writes and reads at a time. events: where Events go; None for none. dry_run: given, the
-        scheduler writes nothing, and compares what it would do with what the running one does.
+        random: for jitter. namespaces: those that are followed, which need only namespaced permissions; None
+        for all. permissions: learns from all answers, also from those about the Lease; None for one of its
+        own. in_flight: writes and reads at a time. events: where Events go; None for none. dry_run: if given,
+        the scheduler writes nothing, and compares what it would do with what the running one does.
         runtime_label: see `Metrics`.
         """
-        if dry_run is not None:  # no part gets hold of a way to write, of a Lease or of Events
+        if dry_run is not None:  # a dry run gets no way to write, no Lease and no Events
             transport, leadership, events = ReadOnlyTransport(transport), AlwaysLeading(), None
         self._clock, self._log, self._wakeup = clock, log, asyncio.Event()
         self._election, self._plugin_worker = leadership, plugin_worker
@@ -173,7 +173,7 @@ class Scheduler:
         self._register_metrics()
 
     def _listen_to_decisions(self) -> None:
-        """Let decisions be logged, and Events be recorded of them."""
+        """Subscribe the log and the Event recorder to decisions."""
         listeners = self.engine.journal.listeners
         listeners.append(PluginErrorLog(self._log, self._clock).decided)
         if self._log.speaks(Level.DEBUG):
@@ -208,7 +208,7 @@ class Scheduler:
             comparer.before(event)
         self.engine.handle(event, self._clock.now())
         if comparer is not None:
-            # What it holds is reserved beside what really runs: a Pod may well hold more than it has.
+            # A dry run reserves room on top of the real Runs, so its Pods may well look oversold.
             comparer.after(event)
         else:
             self.oversold_pods.after(event)
@@ -243,7 +243,7 @@ class Scheduler:
             self.metrics.bound(_queue_ticks(entry, self._clock.now()), entry.attempts, entry.run.runtime)
 
     def _known(self, namespace: str, name: str) -> RunObservation | None:
-        """What was last seen of the Run that bears the name."""
+        """The last observation of the Run with this name."""
         entry = self.engine.find(namespace, name)
         return entry.observation if entry is not None else None
 
@@ -262,7 +262,7 @@ class Scheduler:
         return pending.groups(now, runs, namespace) if runs else pending.recent_groups(now, namespace)
 
     async def run(self) -> None:
-        """Follow, decide and write until `stop`; then no new cycle, and what is in flight settles.
+        """Watch, decide and write until `stop`; then start no new cycle, and finish requests in flight.
 
         A defect in any part ends the whole scheduler.
         """
@@ -302,7 +302,7 @@ class Scheduler:
         self._wakeup.set()
 
     async def _settle(self) -> None:
-        """Let writes in flight be answered, and plugins be called for reservations that ended."""
+        """Wait for writes in flight, and call `unreserve` for reservations that ended."""
         try:
             async with asyncio.timeout(_SETTLE_SECONDS):
                 if self.comparer is not None:
@@ -319,11 +319,11 @@ class Scheduler:
     # Probes
 
     def alive(self) -> list[HealthCheck]:
-        """What a restart would repair."""
+        """Liveness checks: problems that a restart would fix."""
         return self._health.alive()
 
     def ready(self) -> list[HealthCheck]:
-        """What keeps Runs from being placed, or from being placed by the present state."""
+        """Readiness checks: problems that stop placements, or make them rely on outdated state."""
         return [
             *self._health.ready(),
             self._permissions.check(),

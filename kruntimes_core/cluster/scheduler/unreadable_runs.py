@@ -23,11 +23,11 @@ class UnreadableRuns:
     def __init__(self, log: Log) -> None:
         self._log = log
         self._named: dict[tuple[str, str], str] = {}
-        """What was said of each Run, by namespace and name."""
+        """What was logged for each Run, by namespace and name."""
         self._full = False
 
     def after(self, event: events.Event) -> None:
-        """Name the Runs of an event that cannot be read, and forget those that are gone or can be."""
+        """Log the unreadable Runs of an event, and forget those that are gone or readable again."""
         match event:
             case events.RunObserved(seen):
                 self._look(seen)

@@ -1,6 +1,6 @@
 """The plugins of each profile: which installed ones are active, in which order, and why the others are not.
 
-The order is the configuration's, then this file's, then the alphabet's; never that of installation.
+The order comes from the configuration, then `SUPPLIED`, then the alphabet; never from installation order.
 """
 
 from __future__ import annotations
@@ -48,16 +48,16 @@ SUPPLIED = (
     "PreferredRunAffinity",
     "LeastLoaded",
 )
-"""The specification's plugins in its order: cheap and telling filters first, then the scorers."""
+"""The specification's plugins in its order: cheap and informative filters first, then the scorers."""
 
 _DOCUMENT_VERSION = "kruntimes.io/plugins/v1"
 BuildAttempts = dict[tuple[str, str], ActivePlugin | InputError]
-"""What became of each plugin that was built: by the names of its profile and its own.
+"""The result of building each plugin, by (profile name, plugin name).
 
-A constructor may open a file or a port: it is called once, also by a command that builds and describes.
+A constructor may open a file or a port, so it runs only once, even if a command also lists the plugins.
 """
 
-# What pydantic says of an argument that is not there, or should not be, as the rest of a sentence.
+# Our wording for pydantic's errors about a missing or unknown argument.
 _PROBLEMS = {"missing": "is required: add it", "extra_forbidden": "unknown argument: correct or remove it"}
 
 
@@ -89,10 +89,9 @@ class ActivationState(StrEnum):
 class PluginState:
     """One claim of a distribution to a plugin name, in one profile, as `kruntimes plugins list` shows it.
 
-    profile: whose state it is; None when the configuration cannot be read.
-    hooks: in the order of a cycle; empty where the plugin was not or could not be imported.
-    weight: of an active scorer; None for a plugin that does not score, to which a weight means nothing.
-    why: why it is not active, in one line; empty when it is.
+    profile: the profile that this state applies to; None when the configuration cannot be read. hooks: in the
+    order of a cycle; empty where the plugin was not or could not be imported. weight: of an active scorer;
+    None for a plugin that does not score. why: why it is not active, in one line; empty when it is.
     """
 
     profile: str | None
@@ -147,10 +146,10 @@ def build_profiles(
 ) -> Profiles:
     """Load and build every plugin that is active in `configuration`.
 
-    build_on: builds each profile, on the thread that will call its plugins. attempts: filled with what
-    became of each plugin, up to the first that cannot be built. Raises `ConfigurationError` for names,
-    arguments and combinations that are not valid, and `LoadError` for an active plugin that is broken; no
-    plugin is silently skipped.
+    build_on: builds each profile, on the thread that will call its plugins. attempts: filled with the result
+    for each plugin, up to the first that cannot be built. Raises `ConfigurationError` for names, arguments
+    and combinations that are not valid, and `LoadError` for an active plugin that is broken; no plugin is
+    silently skipped.
     """
     check_consistency(configuration)
     builders = _builders(configuration, registry, attempts)
@@ -173,10 +172,10 @@ def describe_plugins(
     """The state of every installed plugin in each profile; works when the host would not start.
 
     configuration: None when it cannot be read; then there are no profiles. attempts: of `build_profiles` with
-    the same configuration; each active plugin that is not among them is built, so that "active" means it.
-    decides: the profiles built from it, in a host that runs: then nothing is imported or built here.
-    Out: profile by profile, first what is active, in the order in which it is called, then the rest by name.
-    Raises nothing, and imports no plugin that every profile disables by its name.
+    the same configuration; each active plugin that is not among them is built, to prove that it works.
+    decides: the profiles built from it, in a running host: then nothing is imported or built here. Returns,
+    for each profile, the active plugins in call order, then the rest by name. Raises nothing, and imports no
+    plugin that every profile disables by its name.
     """
     if configuration is None:
         why = "the configuration cannot be read: correct it first"
@@ -285,7 +284,7 @@ class _ProfileBuilder:
         return active + sorted(rest, key=lambda state: state.name)
 
     def _attempt(self, plugin: ConfiguredPlugin) -> ActivePlugin:
-        """Build a plugin, and note what became of it. Raises as `_build`."""
+        """Build a plugin, and record the result. Raises as `_build`."""
         key = (self.profile.name, plugin.name)
         try:
             loaded = self.registry.load(plugin.name)
@@ -298,7 +297,7 @@ class _ProfileBuilder:
         return built
 
     def _check_single(self, loaded: LoadedPlugin) -> None:
-        """Raises `LoadError` for one class as two plugins of a profile, or one object in two profiles."""
+        """Raises `LoadError` if a profile uses one class twice, or if two profiles share one object."""
         for (other_profile, name), built in self.attempts.items():
             if isinstance(built, InputError) or self.registry.load(name).value is not loaded.value:
                 continue

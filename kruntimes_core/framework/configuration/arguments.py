@@ -1,7 +1,7 @@
-"""A plugin's configured arguments beside its model: what they may not say, and what of them is never shown.
+"""Checks a plugin's configured arguments against its model, and masks the secrets among them.
 
 The walk follows the types of the model. Where these cannot be followed (a union, a validator that takes
-another shape), all that lies below counts as secret if any of it may be.
+another shape), the whole subtree counts as secret if any part of it may be secret.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _EMPTY = (dict, list, set, frozenset, tuple)
 
 
 def unusual_value(value: object, path: Path = ()) -> tuple[Path, str] | None:
-    """The first part that JSON has no value for, with what to do; None where `config show` can print all."""
+    """The first part that JSON cannot represent, with advice; None if `config show` can print it all."""
     if isinstance(value, dict | list):
         for key, item in value.items() if isinstance(value, dict) else enumerate(value):
             if isinstance(value, dict) and not isinstance(key, str):
@@ -50,7 +50,7 @@ def unusual_value(value: object, path: Path = ()) -> tuple[Path, str] | None:
 
 
 def unknown_argument(model: Any, value: object) -> Path | None:
-    """The first key that no field takes, of models that do not say (`extra`) what they do with such keys."""
+    """The first key that matches no field. Models that set `extra` handle such keys themselves."""
     model = _unwrapped(model)
     if _is_model(model) and isinstance(value, Mapping) and refuses_unknown(model):
         fields = model.model_fields.items()
@@ -70,7 +70,7 @@ def refuses_unknown(model: type[BaseModel]) -> bool:
 
 
 def known_arguments(model: Any, path: Path, value: object) -> list[str]:
-    """The names of the fields beside the key at `path`."""
+    """The field names of the model that contains the key at `path`."""
     for step in path[:-1]:
         model, value = _below(model, value, step) or (None, None)
     model = _unwrapped(model)
@@ -166,7 +166,7 @@ def may_be_secret(annotation: Any, seen: frozenset[int] = frozenset()) -> bool:
 
 
 def _inside(annotation: Any) -> Iterator[Any]:
-    """The types that a type is made of: of its fields, its arguments, or what it is another name for."""
+    """The types inside a type: those of its fields, its type arguments, or the target of an alias."""
     if _is_model(annotation):
         yield from (field.annotation for field in annotation.model_fields.values())
     elif isinstance(annotation, type) and (
@@ -203,7 +203,7 @@ def _parts(annotation: Any, value: object) -> list[tuple[str | int, Any, Any]] |
 
 
 def _unwrapped(annotation: Any) -> Any:
-    """The type itself where it is annotated or optional."""
+    """The type without `Annotated` and `Optional` around it."""
     origin, arguments = typing.get_origin(annotation), typing.get_args(annotation)
     if origin is typing.Annotated:
         return _unwrapped(arguments[0])
@@ -212,7 +212,7 @@ def _unwrapped(annotation: Any) -> Any:
 
 
 def _names(model: type[BaseModel], name: str, field: FieldInfo) -> list[str]:
-    """The keys under which a field may be given, that of the documentation first."""
+    """The keys under which a field may be given, the documented one first."""
     alias = field.validation_alias
     choices = alias.choices if isinstance(alias, AliasChoices) else [] if alias is None else [alias]
     names = [str(one.path[0]) if isinstance(one, AliasPath) else str(one) for one in choices]
@@ -221,7 +221,7 @@ def _names(model: type[BaseModel], name: str, field: FieldInfo) -> list[str]:
 
 
 def _takes_other_shapes(model: type[BaseModel]) -> bool:
-    """Whether a validator of the whole model, or a root model, may read keys that are no fields."""
+    """Whether a validator of the whole model, or a root model, may read keys that are not fields."""
     validators = model.__pydantic_decorators__.model_validators.values()
     return issubclass(model, RootModel) or any(one.info.mode != "after" for one in validators)
 
@@ -235,7 +235,7 @@ def _is_model(annotation: Any) -> bool:
 
 
 def _origin(annotation: type) -> type:
-    """The class of a generic one as `list[int]`, which is a type and no class."""
+    """The class behind a generic alias, such as `list` for `list[int]`."""
     origin = typing.get_origin(annotation)
     return origin if isinstance(origin, type) else annotation
 

@@ -1,7 +1,7 @@
-"""The configuration with every default filled in: what holds, and which line of which file says so.
+"""The configuration with every default filled in, and the file and line that set each value.
 
-`effective_document` is a configuration file again and means the same. A host that is started with it decides
-the same after defaults have changed or further plugins were installed.
+`effective_document` is an equivalent configuration file. A host that starts with it makes the same decisions
+even after defaults change or more plugins are installed.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class ActiveEntry:
     """One active plugin of one profile.
 
     runtimes: None for all that no other profile names. weight: None for a plugin that does not score.
-    arguments: as configured, without secrets; None where the plugin's own defaults hold. origin: as of a
+    arguments: as configured, without secrets; None where the plugin's own defaults hold. origin: as in
     `Setting`.
     """
 
@@ -59,7 +59,7 @@ class ActiveEntry:
     arguments: Mapping[str, Any] | None
     origin: str
     masked: bool = False
-    """Whether a secret among the arguments is replaced by `MASK`: read back, it is refused."""
+    """Whether `MASK` replaces a secret in the arguments. The host refuses to load a masked value."""
 
 
 def effective_settings(configuration: Configuration) -> Iterator[Setting]:
@@ -122,7 +122,7 @@ def _entry(
 
 
 def _written(entry: ActiveEntry) -> dict[str, Any]:
-    """An entry of `enabled` that says all that was decided about the plugin."""
+    """An entry of `enabled` that spells out every setting of the plugin."""
     said = {"name": entry.name, "weight": entry.weight, "arguments": entry.arguments}
     return {key: value for key, value in said.items() if value is not None}
 

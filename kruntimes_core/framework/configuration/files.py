@@ -25,7 +25,7 @@ from kruntimes_core.framework.configuration.models import (
 from kruntimes_core.model.messages import did_you_mean
 from kruntimes_core.model.yaml_files import SETTINGS_BYTES, load_documents, read_file
 
-# How pydantic begins its sentences, and how this host's errors go on after a path.
+# The openings of pydantic's messages, and what replaces each after the field path in our errors.
 _OPENINGS = (("Input should ", "must "), ("String should ", "must "), ("Tuple should ", "must "))
 _PLAINER = {"too_short": "must have at least one entry", "dict_type": "must be a mapping"}
 _ADVICE = "name a readable configuration file"
@@ -96,7 +96,7 @@ def _first_mistake(error: ValidationError, origin: Origin) -> ConfigurationError
 
 
 def worded(message: str, value: object, kind: str = "", *, hidden: bool = False) -> str:
-    """The message of pydantic as the rest of a sentence, with the value that it is about.
+    """Reword a message of pydantic to follow a field path, and add the offending value.
 
     kind: pydantic's name of the error; ours, which name the value themselves, stay as they are. hidden: the
     value may be secret, and a validator may quote it in its message: neither is shown.

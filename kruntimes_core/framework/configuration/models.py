@@ -1,4 +1,4 @@
-"""The configuration file as typed models: what each field accepts, its default, and where a mistake stands.
+"""The configuration file as typed models: what each field accepts, its default, and where a mistake is.
 
 `kruntimes config schema` prints them.
 """
@@ -59,7 +59,7 @@ class Origin:
         return f"{self.source}:{line}" if line is not None else self.source
 
     def complaint(self, path: Path, problem: str) -> ConfigurationError:
-        """The error for a problem that names its own subject: the path only leads into a file."""
+        """The error for a problem that is a whole sentence. It shows the path only if there is a file."""
         return self.error(path if self.source else (), problem)
 
 
@@ -89,7 +89,7 @@ Name = Annotated[str, StringConstraints(strict=True, min_length=1, max_length=25
 
 
 class Section(BaseModel):
-    """The common ground: camelCase keys, no unknown ones, null means absent, frozen when read."""
+    """The base of all sections: camelCase keys, no unknown keys, null means absent, immutable."""
 
     model_config = ConfigDict(
         alias_generator=to_camel,
@@ -121,7 +121,7 @@ def what(value: object) -> str:
 
 
 def _listed(value: Any) -> Any:
-    """A list as it is; a bare string would be taken for its letters, so it is refused by name."""
+    """Pass a list through, but refuse a bare string, which would be read as a list of letters."""
     if isinstance(value, list | tuple):
         return tuple(value)
     shown = value if isinstance(value, str) else "Name"
@@ -145,9 +145,10 @@ class EnabledPlugin(Section):
     """The plugin's name, as `kruntimes plugins list` shows it."""
 
     weight: int = Field(default=1, ge=1, le=1_000)
-    """Factor of the plugin's normalized score (0..100) in a Pod's total; no effect on plugins that do
-    not score. 1, the default, makes all scorers equal. At 1,000 one point of this scorer outweighs
-    the full score of nine others at 1, so that more could not change an order."""
+    """Factor of the plugin's normalized score (0..100) in a Pod's total; no effect on plugins that do not
+    score. 1, the default, makes all scorers equal. At 1,000 one point of this scorer outweighs the full score
+    of nine others at 1, so a higher weight would change nothing.
+    """
 
     arguments: dict[str, Any] | None = Field(default=None, repr=False)
     """What the plugin is built with, checked against its own `Arguments`. Default: the plugin's."""
@@ -165,8 +166,9 @@ class PluginSet(Section):
     their order. Empty by default: what is installed is meant to be used."""
 
     enabled: Annotated[tuple[NameOrPlugin, ...], Listed] = ()
-    """Plugins with their weight and arguments. An entry for a plugin that is on by default takes its
-    place without moving it; others follow the supplied ones in this order."""
+    """Plugins with their weight and arguments. An entry for a plugin that is on by default configures it
+    without moving it; others follow the supplied ones in this order.
+    """
 
 
 class ProfileSection(Section):
@@ -200,17 +202,20 @@ class Events(Section):
     """Which Events (events.k8s.io/v1) are written, and how many."""
 
     after_seconds: float = Field(default=60.0, ge=1, le=86_400, allow_inf_nan=False)
-    """Seconds for which a Run must wait, or fail to be placed, before an Event says so. 60: as long as
-    the longest delay between two tries, and longer than most Pods take to start, so that what mends
-    itself makes no Event."""
+    """Seconds for which a Run must wait, or fail to be placed, before an Event says so. 60: as long as the
+    longest delay between two tries, and longer than most Pods take to start, so that a passing problem makes
+    no Event.
+    """
 
     repeat_seconds: float = Field(default=1_800.0, ge=1, le=3_600, allow_inf_nan=False)
-    """Seconds after which an Event is counted on while what it says is still so. 1,800, as in Kubernetes'
-    own recorder: twice in the hour for which an API server keeps an Event."""
+    """Seconds after which the count of an Event is increased if its cause persists. 1,800, as in Kubernetes'
+    own recorder: twice in the hour for which an API server keeps an Event.
+    """
 
     per_second: float = Field(default=5.0, ge=0, le=100, allow_inf_nan=False)
-    """Events a second at most, with a burst of five seconds' worth; 0 for none at all. 5: a fiftieth of
-    what a small API server takes, and enough to tell of 9,000 waiting Runs each half hour."""
+    """The most Events per second, with a burst of five seconds' worth; 0 for none at all. 5: a fiftieth of
+    what a small API server takes, and enough to report 9,000 waiting Runs every half hour.
+    """
 
     placements: bool = False
     """Whether each bind makes an Event too. False: the condition `Scheduled` of the Run says as much, and
@@ -240,20 +245,21 @@ class Configuration(Section):
     """Delays after failures."""
 
     sweep_interval_seconds: float = Field(default=30.0, ge=1, le=3_600, allow_inf_nan=False)
-    """Seconds between two looks at every class of waiting Runs, a safety net that should find nothing.
-    30: seldom enough to cost nothing, soon enough to help."""
+    """Seconds between two retries of every class of waiting Runs, a safety net that should find nothing. 30:
+    seldom enough to cost nothing, soon enough to help.
+    """
 
     allow_no_capacity_filter: bool = False
-    """Whether to schedule although no active plugin provides capacity. False: without one
-    nothing looks at a Pod's readiness, and the host's own check at its room comes only when a Run is
-    reserved there."""
+    """Whether to schedule although no active plugin provides capacity. False: without one nothing checks a
+    Pod's readiness, and the host checks its room only when it reserves a Run there.
+    """
 
     requests_in_flight: int = Field(default=32, ge=1, le=256)
     """Binds, other status writes and reads at a time; each is a connection. 32: enough to keep an API
     server busy (with one that answers in 30 ms, a thousand a second), and too few to crowd others out."""
 
     events: Events = Events()
-    """Events about what lasts or needs an operator."""
+    """Events about problems that persist or need an operator."""
 
     metrics_runtime_label: bool = False
     """Whether the reference scheduler's four metrics have its label `runtime`, for at most 100 Runtimes.
@@ -268,7 +274,7 @@ class Configuration(Section):
 
     @property
     def sets_nothing(self) -> bool:
-        """Whether all of it is defaults: it was an empty file, or names its kind alone."""
+        """Whether every value is a default, because the file is empty or only names its kind."""
         return self.model_fields_set <= {"api_version", "kind"}
 
     def read_from(self, origin: Origin) -> Configuration:

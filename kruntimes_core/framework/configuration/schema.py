@@ -1,7 +1,7 @@
 """The JSON Schema of the configuration file, with the installed plugins' names and `Arguments`.
 
-Editors complete and check by it. It refuses what no single field may say; contradictions between
-fields are found by `kruntimes config validate` alone.
+Editors use it to complete and check the file. It validates each field by itself; only
+`kruntimes config validate` finds contradictions between fields.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ Schema = dict[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class ConfigurationSchema:
-    """The schema, and which plugins' arguments it cannot tell and therefore does not check."""
+    """The schema, and the plugins whose arguments it cannot describe and so does not check."""
 
     document: Schema
     problems: tuple[str, ...]
@@ -81,7 +81,7 @@ def _arguments(loaded: LoadedPlugin, definitions: Schema) -> Schema:
         return {"type": ["object", "null"], "maxProperties": 0}
     schema = _schema_of(model, loaded)
     definitions |= {f"{loaded.name}.{key}": value for key, value in schema.pop("$defs", {}).items()}
-    # In lower case, so that it is the name of no section, no plugin and no model of one.
+    # Lower case, so that it cannot clash with the name of a section, a plugin or a plugin's model.
     key = f"arguments.{loaded.name}"
     definitions[key] = schema
     reference = {"$ref": f"{_DEFINITIONS}{key}"}
@@ -101,7 +101,7 @@ def _schema_of(model: type[BaseModel], loaded: LoadedPlugin) -> Schema:
 
 
 def _rule(name: str, arguments: Mapping[str, Any]) -> Schema:
-    """What an entry with this name may say."""
+    """The schema rule for the arguments of the entry with this name."""
     then: Schema = {"properties": {"arguments": arguments}}
     if "$ref" in arguments:
         then["required"] = ["arguments"]
@@ -109,12 +109,12 @@ def _rule(name: str, arguments: Mapping[str, Any]) -> Schema:
 
 
 def _name_plugins(definitions: Schema, rules: list[Schema], installed: tuple[str, ...]) -> None:
-    """Name the plugins wherever one may be named, and say what each takes."""
+    """Add the plugin names to every field that takes one, with the rules for their arguments."""
     entry, plugins = definitions["EnabledPlugin"], definitions["PluginSet"]["properties"]
     entry["properties"]["name"] |= {"enum": list(installed)}
     if rules:
         entry["allOf"] = rules
-    # A plugin that needs arguments cannot be named alone.
+    # A plugin that needs arguments cannot be given as a bare name.
     needy = [rule["if"]["properties"]["name"]["const"] for rule in rules if "required" in rule["then"]]
     bare = {"enum": [name for name in installed if name not in needy]}
     plugins["enabled"]["items"]["anyOf"][0] |= bare

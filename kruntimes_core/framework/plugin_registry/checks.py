@@ -68,8 +68,8 @@ class HookImplementation:
 
 def _marked(plugin: object) -> list[HookImplementation]:
     """What a plugin (a class, a module or an object) marked, by hook name."""
-    # A manager without specifications accepts everything, so that more can be said about a misspelt name
-    # than that it is unknown.
+    # A manager without specifications accepts everything, so that we can explain a misspelt hook name better
+    # than pluggy would.
     manager = pluggy.PluginManager(PROJECT)
     manager.register(plugin)
     found = [
@@ -87,8 +87,8 @@ def _marked(plugin: object) -> list[HookImplementation]:
 def check_plugin(plugin: object) -> tuple[Declaration, dict[str, Hook]]:
     """What a class, a module or an object declares, and its hooks; those of a class take `self` first.
 
-    Raises `InvalidPlugin` for the first thing that is wrong with it, which may be that looking at it
-    runs code of its own (a `__dir__`, a property, a mapping) that fails.
+    Raises `InvalidPlugin` for the first problem. Inspecting the plugin may run its code (a `__dir__`, a
+    property, a mapping), and a failure there counts too.
     """
     with plugin_code("it fails when it is looked at", advice="correct it"):
         hooks = _check_hooks(plugin)
@@ -129,7 +129,7 @@ def _check_hooks(plugin: object) -> dict[str, Hook]:
 
 @contextmanager
 def _about(function: Callable[..., Any]) -> Iterator[None]:
-    """Let a refusal in the block say which function it is about."""
+    """Attach `function` to any `InvalidPlugin` that the block raises."""
     try:
         yield
     except InvalidPlugin as invalid:
@@ -224,7 +224,7 @@ def _parameters(hook: str, function: Callable[..., Any]) -> list[inspect.Paramet
 
 
 def _is_method(owner: object, hook: str) -> bool:
-    """Whether a function of an unbuilt class will get the instance first."""
+    """Whether a function of an unbuilt class will receive `self`."""
     return inspect.isclass(owner) and inspect.isfunction(inspect.getattr_static(owner, hook, None))
 
 
@@ -303,7 +303,7 @@ def _may_be_both(one: Any, other: Any) -> bool:
         return True  # a type variable, a literal: it may be both
     try:
         return issubclass(one, other) or issubclass(other, one)
-    except TypeError:  # a protocol that no issubclass takes
+    except TypeError:  # a protocol that issubclass does not accept
         return True
 
 

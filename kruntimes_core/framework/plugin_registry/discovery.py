@@ -1,7 +1,8 @@
 """The claims of installed distributions to plugin names, read from their metadata without an import.
 
-The environment is full of other people's distributions, some of them broken. Their metadata stops nothing:
-what cannot be a plugin is left out, and what may be one is a claim with a problem that names its folder.
+The environment is full of other people's distributions, some of them broken. Broken metadata never stops
+discovery: a distribution that cannot contain a plugin is skipped, and one that might becomes a claim whose
+problem names its folder.
 """
 
 from __future__ import annotations
@@ -31,9 +32,9 @@ _LEFTOVER = "~"
 class DiscoveredPlugin:
     """One claim of a distribution to a plugin name.
 
-    problem: why it cannot be loaded whatever it names, or None. entry_point is None only then, and for
-    a `PluginFile`.
-    shadowed_by: the distribution of the same name, first on the path, that counts instead of this one.
+    problem: why the metadata makes it unloadable, or None. entry_point: None only with a problem, or for a
+    `PluginFile`. shadowed_by: the distribution of the same name, first on the path, that counts instead of
+    this one.
     """
 
     name: str
@@ -52,7 +53,7 @@ class DiscoveredPlugin:
 
 @dataclass(frozen=True, slots=True)
 class _Metadata:
-    """What is known of a distribution. problem: why its own word is not enough; name is then its folder's."""
+    """A distribution's metadata. problem: why it is unusable; `name` then comes from the folder."""
 
     distribution: Distribution
     folder: str
@@ -64,9 +65,9 @@ class _Metadata:
 def discover(installed: Iterable[Distribution] | None = None) -> tuple[DiscoveredPlugin, ...]:
     """Every claim in the group `kruntimes.plugins`, by plugin name and then by distribution.
 
-    installed: the distributions to look at; all of this environment when None. Of several with one name the
-    first on the path counts, as for `import`, and in one folder the newest version; what the others claim
-    beyond or otherwise is `shadowed_by` it. Distributions without a name are different ones.
+    installed: the distributions to look at; all of this environment when None. If several have the same name,
+    the first on the path wins, as for `import`; within a folder the newest version wins. Extra or different
+    claims of the losers are `shadowed_by` the winner. Distributions without a name all count as distinct.
     """
     found: list[DiscoveredPlugin] = []
     counting: dict[str, tuple[_Metadata, list[DiscoveredPlugin]]] = {}
@@ -86,7 +87,7 @@ def discover(installed: Iterable[Distribution] | None = None) -> tuple[Discovere
 def changed_owners(before: Iterable[DiscoveredPlugin], after: Iterable[DiscoveredPlugin]) -> dict[str, str]:
     """What was installed, upgraded or removed between two discoveries, by distribution: `1.0 -> 1.1`.
 
-    Of shadowed claims nothing was imported, so they do not count.
+    Shadowed claims were never imported, so they do not count.
     """
     then, now = _owners(before), _owners(after)
     return {
@@ -97,10 +98,10 @@ def changed_owners(before: Iterable[DiscoveredPlugin], after: Iterable[Discovere
 
 
 def other_owner(entry_point: EntryPoint, installed: Iterable[Distribution] | None = None) -> str | None:
-    """Whose module an import of `entry_point` gave, where that is another distribution's of the same name.
+    """The other distribution whose module of the same name was imported for `entry_point`, if any.
 
-    Both are known by the lists of their files. Where the owner of the entry point lists no such module (it is
-    an editable install, or names what another package exports), there is no verdict, and None.
+    This compares their file lists. If the owner of the entry point lists no such module (it is an editable
+    install, or names what another package exports), the result is None.
     """
     owner, path = entry_point.dist, _imported_file(entry_point.module)
     if owner is None or path is None:
@@ -119,14 +120,14 @@ def other_owner(entry_point: EntryPoint, installed: Iterable[Distribution] | Non
 # Owners
 
 OTHER_FILES = " with other files"
-"""How a change of a distribution ends that kept its version."""
+"""The suffix in the description of a distribution that changed but kept its version."""
 
 _Owner = tuple[str, frozenset[tuple[str, str | None]]]
 """The version of a distribution, and what it names in its entry points."""
 
 
 def owner_key(claim: DiscoveredPlugin) -> str:
-    """The name of a claim's distribution, in the spelling in which equal names are equal."""
+    """The normalized name of a claim's distribution."""
     return str(canonicalize_name(claim.distribution))
 
 
@@ -156,7 +157,7 @@ def _in_order(installed: Iterable[Distribution]) -> Iterator[_Metadata]:
 
 
 def _metadata(distribution: Distribution) -> _Metadata:
-    # The folder is in no public attribute; a distribution that is not a folder has its class's name.
+    # No public attribute has the folder. A distribution without a folder goes by its class name.
     folder = str(getattr(distribution, "_path", type(distribution).__name__))
     name, version, problem = "", "", None
     try:
@@ -166,7 +167,7 @@ def _metadata(distribution: Distribution) -> _Metadata:
             name, version = (headers[key] or "" if key in headers else "" for key in ("Name", "Version"))
     except UnicodeDecodeError:
         problem = "its METADATA is not UTF-8"
-    except Exception as error:  # noqa: BLE001 - whatever others' metadata make the standard library raise
+    except Exception as error:  # noqa: BLE001 - broken metadata can raise anything
         problem = f"its METADATA cannot be read ({error})"
     if problem is None and not name:
         problem = "its METADATA has no name"
@@ -201,7 +202,7 @@ def _claims(metadata: _Metadata) -> Iterator[DiscoveredPlugin]:
             return
         entry_points = metadata.distribution.entry_points.select(group=ENTRY_POINT_GROUP)
         found = [(one, one.name) for one in entry_points if one.module is not None]
-    except Exception as error:  # noqa: BLE001 - as above; each version of Python raises others
+    except Exception as error:  # noqa: BLE001 - as above; the errors vary by Python version
         problem = (
             f"its {_ENTRY_POINTS} (in {metadata.folder}) cannot be read ({_why_unreadable(error)}): reinstall"
             f" {metadata.name}"
@@ -216,9 +217,9 @@ def _claims(metadata: _Metadata) -> Iterator[DiscoveredPlugin]:
 
 
 def _entry_points_text(metadata: _Metadata) -> str:
-    """The text of the file, empty where there is none. Raises what keeps it from being read.
+    """The text of the file, or empty if it is missing. Raises if it cannot be read.
 
-    What is not UTF-8 and does not mention our group in plain letters is not a plugin: no error.
+    A file that is not UTF-8 and does not mention our group declares no plugin, so that is not an error.
     """
     try:
         text = metadata.distribution.read_text(_ENTRY_POINTS)
@@ -232,7 +233,7 @@ def _entry_points_text(metadata: _Metadata) -> str:
 
 
 def _check_absent(metadata: _Metadata) -> None:
-    """Raises `OSError` for a file that is there: the standard library says "none" if it may not read one."""
+    """Raises `OSError` for an unreadable file, which the standard library reports as missing."""
     folder = getattr(metadata.distribution, "_path", None)
     if isinstance(folder, Path) and folder.is_dir():
         try:
@@ -248,7 +249,7 @@ def _named(claims: Iterable[DiscoveredPlugin]) -> set[tuple[str, str | None]]:
 
 
 def _why_unreadable(error: Exception) -> str:
-    """What is wrong with the file; of a line without `=`, each version of Python says something else."""
+    """What is wrong with the file. Python versions differ in how they report a line without `=`."""
     if isinstance(error, OSError):
         return error.strerror or type(error).__name__
     return "it is not UTF-8" if isinstance(error, UnicodeError) else "a line of it is not `name = value`"
@@ -273,7 +274,7 @@ def _imported_file(module: str) -> tuple[Path, tuple[str, ...]] | None:
         file = getattr(sys.modules.get(".".join(parts[:length])), "__file__", None)
         if isinstance(file, str):
             return Path(file).resolve(), parts[:length]
-    # Its import failed. To look for a module without a dot imports nothing.
+    # Its import failed. Looking up a top-level module imports nothing.
     with suppress(ImportError, ValueError):
         spec = find_spec(parts[0])
         if spec is not None and spec.has_location and spec.origin is not None:
@@ -289,7 +290,7 @@ def _located(distribution: Distribution, prefix: tuple[str, ...]) -> frozenset[P
             for file in distribution.files or ()
             if _belongs(file.parts, prefix)
         )
-    except Exception:  # noqa: BLE001 - a list that cannot be read is no list
+    except Exception:  # noqa: BLE001 - treat an unreadable list as empty
         return frozenset()
 
 

@@ -15,7 +15,7 @@ from kruntimes_core.model.messages import InputError
 HOST_API = "1.0"
 """The version of the hooks and value types. A plugin may restrict it: `host_api = ">=1,<2"`."""
 HOST_API_RANGE = ">=1,<2"
-"""What a plugin declares that is written for this version."""
+"""The range that a plugin written for this version declares."""
 
 HOST = f"kruntimes-core {__version__}"
 """What this host is called in errors about plugins."""
@@ -33,8 +33,8 @@ class InvalidPlugin(Exception):  # noqa: N818 - as `InvalidRun`: an answer, not 
 class LoadError(InputError):
     """A plugin cannot be loaded.
 
-    name: the plugin's. origin: its distribution and version. cause: what is wrong.
-    off_by_default: the plugin said so before it failed, so it is needed only where a configuration names it.
+    name: the plugin's. origin: its distribution and version. cause: what is wrong. off_by_default: the plugin
+    declared this before it failed, so it is needed only where a configuration names it.
     """
 
     def __init__(
@@ -47,7 +47,7 @@ class LoadError(InputError):
         self.off_by_default = off_by_default
 
     def advising(self, advice: str) -> LoadError:
-        """The same error, with what to do about it at the place where the plugin is wanted."""
+        """The same error, with advice that fits the caller's context."""
         return LoadError(
             self.name, self.origin, self.cause, advice=f"; {advice}", off_by_default=self.off_by_default
         )
@@ -63,8 +63,8 @@ def plugin_code(
 ) -> Iterator[None]:
     """Turn whatever a plugin's code raises in the block, `SystemExit` included, into `InvalidPlugin`.
 
-    The text is `problem: what was raised and where: advice`. passes: an exception that goes through, as
-    `InvalidPlugin` does, and `KeyboardInterrupt`, which is the user's own.
+    The text is `problem: what was raised and where: advice`. passes: an exception to let through unchanged,
+    in addition to `InvalidPlugin` and the user's `KeyboardInterrupt`.
     """
     try:
         yield

@@ -78,7 +78,7 @@ class PluginFile:
 
     @property
     def version(self) -> str:
-        """A digest of the text, by which a decision tells which save made it."""
+        """A digest of the text, which shows which saved version made a decision."""
         return hashlib.sha256(self.source).hexdigest()[:_DIGEST_LENGTH]
 
     def load(self) -> object:
@@ -131,7 +131,8 @@ def _only_plugin(tree: ast.Module, file: str) -> str | None:
 def _plugin_classes(tree: ast.Module) -> list[str]:
     """The classes that have or inherit hooks, without their bases.
 
-    If no class has a marked function, those with a function of a hook's name: the checks say what is missing.
+    If no class has a marked function, take those with a function named like a hook, so that the checks can
+    report the missing marker.
     """
     classes = [node for node in tree.body if isinstance(node, ast.ClassDef)]
     for is_hook in (_is_marked, lambda node: getattr(node, "name", None) in hook_names()):

@@ -70,7 +70,7 @@ class PluginRegistry:
     ) -> None:
         """distributions: where to look; the environment of this process when None.
 
-        files: each takes the place of an installed plugin of its name. Raises `InputError` for two of a name.
+        files: each replaces an installed plugin of the same name. Raises `InputError` for duplicate names.
         """
         # The path as it is now: a plugin may change it.
         self._path = list(sys.path)
@@ -87,16 +87,16 @@ class PluginRegistry:
         """Claims that do not count: another version of their distribution comes first on the path."""
         self._loaded: dict[str, LoadedPlugin | LoadError] = {}
         self.current = CurrentCall()
-        """What is being imported or built now: for a thread that limits the time of that."""
+        """What is being imported or built now, for the thread that enforces the time limit."""
         self.changed: Mapping[str, str] = {}
-        """Distributions that a restart would load otherwise: `1.0 -> 1.1` by name. See `again`."""
+        """Distributions that a restart would load differently: `1.0 -> 1.1` by name. See `again`."""
 
     @property
     def _installed(self) -> Iterable[Distribution]:
         return distributions(path=self._path) if self._given is None else self._given
 
     def version_of(self, distribution: str) -> str:
-        """The version of a distribution that lies on the disk now; `none` where there is none to be read."""
+        """The version of a distribution on disk now; `none` if it cannot be read."""
         try:
             return next(iter(Distribution.discover(name=distribution, path=self._path))).version
         except Exception:  # noqa: BLE001 - not installed, or with broken metadata
@@ -106,8 +106,8 @@ class PluginRegistry:
         """The same plugins for a reload, and which distributions changed on the disk meanwhile.
 
         Python does not load a module twice. So what is loaded stays, under the version that it had; what
-        failed is tried again; and a plugin of a changed distribution that is not loaded yet is refused: its
-        version would be known wrongly, or its modules be of two versions.
+        failed is tried again; and a plugin of a changed distribution that is not loaded yet is refused: it
+        would report the wrong version, or mix modules of two versions.
         """
         invalidate_caches()
         claims = [claim for claims in self._discovered.values() for claim in claims]
@@ -177,7 +177,7 @@ class PluginRegistry:
         return outcome
 
     def register(self, name: str, value: object) -> None:
-        """Add a class, module or object that is imported already, as a test has it. Raises `LoadError`."""
+        """Add a class, module or object that is already imported, for tests. Raises `LoadError`."""
         claim = DiscoveredPlugin(name, "module", getattr(value, "__module__", name))
         try:
             declaration, hooks = _checked(value)
@@ -205,7 +205,7 @@ def build_plugin(
 ) -> ActivePlugin:
     """Build one plugin for one profile, and resolve its hooks.
 
-    arguments: as configured; None when nothing is. current: where that is noted. Raises
+    arguments: as configured; None when nothing is. current: records which plugin is being built. Raises
     `pydantic.ValidationError` for arguments that the plugin's `Arguments` refuses, and `LoadError` for
     everything else.
     """
@@ -216,7 +216,7 @@ def build_plugin(
             noting.load(loaded.name, f"{loaded.distribution} {loaded.version}", "constructor"),
         ):
             plugin = _instance(loaded, arguments)
-            # Attributes may be set while it is built, so what was checked of the class is checked again.
+            # The constructor may set attributes, so repeat the checks of the class on the instance.
             declaration, hooks = check_plugin(plugin)
             check_specification(plugin)
     except InvalidPlugin as invalid:
@@ -247,7 +247,7 @@ def _by_name(files: Iterable[PluginFile]) -> dict[str, PluginFile]:
 
 @contextmanager
 def _interpreter_kept() -> Iterator[None]:
-    """Undo what would break the host's code: filters of warnings, and a `sys.path` without its libraries."""
+    """Undo changes by a plugin that would break the host: to warning filters, and to `sys.path`."""
     path = list(sys.path)
     try:
         with warnings.catch_warnings():
@@ -261,8 +261,7 @@ def _interpreter_kept() -> Iterator[None]:
 def _import(discovered: DiscoveredPlugin, installed: Iterable[Distribution] | None) -> object:
     """What the entry point names: a class, a module or an object.
 
-    Raises `InvalidPlugin`, also where the module is another distribution's, which may fail, or may lack what
-    the entry point names.
+    Raises `InvalidPlugin`, including when another distribution's module of the same name was imported.
     """
     entry_point = discovered.entry_point
     if discovered.problem is not None or entry_point is None:
@@ -312,7 +311,7 @@ def _load(
 
 def _checked(value: object) -> tuple[Declaration, dict[str, Hook]]:
     declaration, hooks = check_plugin(value)
-    # The Arguments of an object are its class's: it is built already, and what is configured would be lost.
+    # An object is already built, so ignore the `Arguments` of its class: configured values would be lost.
     return declaration if inspect.isclass(value) else replace(declaration, arguments=None), hooks
 
 

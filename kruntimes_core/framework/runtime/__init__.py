@@ -1,7 +1,7 @@
 """Running a profile's plugins on a snapshot: prefilter, filter, score, normalize, choose.
 
 Pure: nothing here knows of queues, binds or clocks. What makes it fast is the result cache, whose one rule is
-that an answer holds until an argument that it was given from changes.
+that an answer holds until an argument of its hook changes.
 """
 
 from kruntimes_core.framework.runtime.plan_results import (

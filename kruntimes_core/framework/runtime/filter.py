@@ -21,8 +21,8 @@ from kruntimes_core.framework.runtime.waiting_message import (
     choose_waiting_message,
 )
 
-# Answers of one filter that are kept, over all states and Pods: some 20 MB of bits at the most, or 25 MB
-# where each answer is kept whole.
+# How many answers of one filter are kept, over all states and Pods: at most about 20 MB as bits, or 25 MB if
+# whole answers are kept.
 KEPT_ANSWERS = 40_000_000
 KEPT_WHOLE = 250_000
 
@@ -65,7 +65,7 @@ class FilterAnswers(PodAnswers):
         return answers
 
     def knows(self, position: int, answer: Reject | None) -> bool:
-        """See `PodAnswers`. Only what was checked is known."""
+        """See `PodAnswers`. An answer that was not checked yet counts as unknown."""
         if answer is None:
             return bool(self.passed >> position & 1)
         return answer is self._last and self._has(_kind(answer), 1 << position)
@@ -105,7 +105,7 @@ def _kind(answer: Reject | None) -> RejectionKind | None:
 def _alike(
     positions: Sequence[int], taken: int, answers: list[Reject | None]
 ) -> dict[RejectionKind | None, int]:
-    """The positions as sets by kind of rejection, None for Pods that pass; often all but a few are alike."""
+    """Group positions by kind of rejection (None: passed). Fast if most answers are the same object."""
     usual = answers[len(answers) // 2]
     others = [place for place, answer in enumerate(answers) if answer is not usual]
     if not others:
@@ -121,7 +121,7 @@ def _alike(
 
 
 class WholeFilterAnswers(FilterAnswers):
-    """The same with the rejections themselves, by position, for a record."""
+    """`FilterAnswers` that also keeps each Pod's rejection, for the record of a decision."""
 
     __slots__ = ("rejections",)
 
@@ -150,7 +150,7 @@ class Rejecting:
     """A filter that rejected some of the Pods that came to it."""
 
     place: int
-    """Of the plugin among the filters."""
+    """The index of the plugin among the filters."""
     answers: FilterAnswers
     came: int
     """The set of the Pods that all filters before it had let pass."""
@@ -164,7 +164,7 @@ class FilterResult:
     rejecting: list[Rejecting]
 
     def verdicts(self, pods: PodSet) -> dict[str, Verdict]:
-        """Each Pod's first rejection, or None, by name; of filters whose answers are kept whole."""
+        """Each Pod's first rejection, or None, by name. Needs `WholeFilterAnswers`."""
         verdicts: dict[str, Verdict] = dict.fromkeys(
             [pods.pod(position).name for position in members(pods.present)]
         )
@@ -175,7 +175,7 @@ class FilterResult:
         return verdicts
 
     def made_from(self) -> tuple[Hashable, ...]:
-        """What decides how many Pods each filter rejects and why, besides which Pods there are."""
+        """A cache key: for the same Pods, equal keys mean equal counts and reasons of rejections."""
         return (self.feasible, *[(step.place, step.answers.version) for step in self.rejecting])
 
 
@@ -183,7 +183,7 @@ class Filters:
     """The filters of one profile."""
 
     def __init__(self, profile: Profile, reuse: bool = True, whole: bool = False) -> None:
-        """whole: keep each rejection, so that verdicts can be had."""
+        """whole: keep each rejection, for `FilterResult.verdicts`."""
         new = WholeFilterAnswers if whole else FilterAnswers
         self._plugins = profile.implementing("filter")
         self.caches = tuple(HookCache(profile, plugin, "filter", new, reuse) for plugin in self._plugins)
@@ -214,7 +214,7 @@ class Filters:
         return counts
 
     def retry_times(self, result: FilterResult) -> list[tuple[datetime, str]]:
-        """When rejections may turn by themselves, each with the plugin that names the time."""
+        """When rejections may expire, each with the plugin that names the time."""
         return [
             (retry_at, self._plugins[step.place].name)
             for step in result.rejecting

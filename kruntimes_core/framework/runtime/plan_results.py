@@ -1,4 +1,4 @@
-"""What a plan comes to. Rejected, invalid and failed are three different things."""
+"""The results of a plan. Rejected, invalid and failed are three different things."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ Verdict = tuple[int, Reject] | None
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PlanResult:
-    """The common part of what comes of planning one Run on one snapshot."""
+    """The common part of the results of planning one Run on one snapshot."""
 
     prefilter_state: PreFilterState
     rejections: Mapping[tuple[str, str], int] = field(default_factory=dict)
@@ -40,7 +40,7 @@ class Unschedulable(PlanResult):
 
     waiting_message: WaitingMessage
     retry_at: datetime | None = None
-    """The earliest time at which a rejection may turn, besides any change."""
+    """The earliest time at which a rejection may expire without any other change."""
     retry_by: str | None = None
     """The plugin that named this time."""
 

@@ -26,9 +26,9 @@ from kruntimes_core.model.validation import whole
 
 MAX_SCORE = 100
 _LONGEST_PROBLEM = 500
-# So Python words it for `signal.signal`, `signal.set_wakeup_fd` and the signal handlers of a loop.
+# Python's error text for `signal.signal`, `signal.set_wakeup_fd` and the signal handlers of a loop.
 _OF_SIGNALS = "only works in main thread"
-# Types of which each value has its place among the others.
+# Types whose values can always be ordered.
 _ORDERED = frozenset({int, str, Ratio})
 # A reason: what a metav1.Condition accepts as one, in the CamelCase that Kubernetes uses.
 CAMEL_CASE = re.compile(r"[A-Z][A-Za-z0-9]{0,1023}")
@@ -83,7 +83,7 @@ def _short_path(filename: str, module: str) -> str:
 
 
 def check_invalid_run(plugin: ActivePlugin, invalid: InvalidRun) -> tuple[str, str]:
-    """The reason and the message of what a prefilter raised, as plain texts."""
+    """The reason and the message of what a prefilter raised, as plain strings."""
     try:
         reason, message = invalid.reason, invalid.message
     except BaseException as error:  # noqa: BLE001 - a subclass may have left them out
@@ -98,8 +98,8 @@ def check_invalid_run(plugin: ActivePlugin, invalid: InvalidRun) -> tuple[str, s
 def check_rejection(plugin: ActivePlugin, answer: Any, hook: str = "filter") -> Reject | None:
     """A filter's or reserve's answer: None, or a `Reject` with a declared reason.
 
-    The host compares, counts and prints its parts later, where a failure would not name the
-    plugin. So they are of plain types from here on, an enum's text or a time of another zone included.
+    The host compares, counts and prints its parts later, where a failure would not name the plugin. So they
+    are converted to plain types here: an enum to its string, a time to UTC.
     """
     if answer is None:
         return None
@@ -167,7 +167,7 @@ def _scores(plugin: ActivePlugin, hook: str, values: list[Any], problem: str) ->
 
 
 def can_be_ordered(value: Any) -> bool:
-    """Whether a raw score or queue key, or a part of one, is neither None nor a `nan`, which has no place."""
+    """Whether a raw score or queue key is free of None and `nan`, which cannot be ordered."""
     if value is None or value != value:
         return False
     return not isinstance(value, (tuple, list)) or all(map(can_be_ordered, value))
@@ -176,7 +176,7 @@ def can_be_ordered(value: Any) -> bool:
 def _plain_time(plugin: ActivePlugin, hook: str, value: Any) -> datetime:
     """An aware time in UTC. A library's own "not a time" is a `datetime` that is not equal to itself."""
     if isinstance(value, datetime) and value == value and value.utcoffset() is not None:
-        with suppress(OverflowError):  # as that of year 1 in a zone east of Greenwich
+        with suppress(OverflowError):  # for example the year 1 in a zone east of Greenwich
             moment = value.astimezone(UTC)
             plain = type(moment) is datetime
             return moment if plain else datetime.combine(moment.date(), moment.time(), UTC)
@@ -186,7 +186,7 @@ def _plain_time(plugin: ActivePlugin, hook: str, value: Any) -> datetime:
 def describe(error: BaseException) -> str:
     """One bounded line about an exception, whatever its `__str__` does.
 
-    Of pydantic's, without the values that were refused: they may be secrets.
+    For pydantic errors it omits the refused values, which may be secrets.
     """
     if isinstance(error, ValidationError):
         first = error.errors(include_url=False, include_context=False, include_input=False)[0]
@@ -211,7 +211,7 @@ def safe_str(value: object) -> str:
 
 
 def _text(show: Callable[[object], str], value: object, otherwise: str) -> str:
-    """A plugin's `__str__` or `__repr__` may do what any other call may do."""
+    """Call a plugin's `__str__` or `__repr__`, which can fail like any other plugin code."""
     try:
         return str.__str__(show(value))
     except KeyboardInterrupt:

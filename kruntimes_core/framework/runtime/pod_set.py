@@ -13,7 +13,7 @@ from itertools import compress
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.snapshot import Pods
 
-# Bits for each member, from where on taking members out one by one is faster than a look at each bit.
+# With this many bits per member, extracting members one by one beats scanning every bit.
 _SPARSE = 16
 _FLAGS = bytes.maketrans(b"01", b"\0\1")
 
@@ -29,7 +29,7 @@ def bits_of(positions: Iterable[int]) -> int:
 def members(bits: int) -> list[int]:
     """The members of a set in ascending order."""
     length, number = bits.bit_length(), bits.bit_count()
-    if number == 1:  # one Pod changed: so it is nearly always
+    if number == 1:  # the usual case: one Pod changed
         return [length - 1]
     if number * _SPARSE > length:
         return list(compress(range(length), _flags(bits, length)))
@@ -80,7 +80,7 @@ class PodSet:
         return len(self._positions)
 
     def follow(self, pods: Pods) -> None:
-        """Bring the positions up to a snapshot's Pods: the next ones, or any others of this Runtime."""
+        """Update the positions to match a snapshot's Pods. Any snapshot of this Runtime will do."""
         if pods is self._followed:
             return
         for name in self._to_look_at(pods):

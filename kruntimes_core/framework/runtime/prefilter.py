@@ -1,4 +1,4 @@
-"""PreFilter: what a Run asks for, as one state of each plugin. Runs that ask the same share the states."""
+"""PreFilter: turns a Run into one state per plugin. Runs with equal inputs share their states."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ from kruntimes_core.model.workspace import Workspace
 # The hooks whose answers decide whether a waiting Run may be placed.
 _DECIDING = ("prefilter", "filter", "reserve")
 ANSWER_BYTES = 8 * MIB
-"""Of the answers of one plugin's prefilter that are kept, with what they were given from."""
+"""The memory budget for the cached answers of one prefilter, including their inputs."""
 STATE_BYTES = 16 * MIB
-"""Of the states of a profile that are kept though no Run has them now."""
+"""The memory budget for a profile's cached states that no Run uses now."""
 LARGEST_RUN = 16 * KIB
 """Bytes. What prefilters answered for a larger Run is kept with the Run alone."""
 _ENTRY_BYTES = 1 * KIB
@@ -35,8 +35,9 @@ _ENTRY_BYTES = 1 * KIB
 class TargetReads:
     """What prefilters read of the namespace's targets: their answers hold until that changes.
 
-    Most Runs have no affinity, and a prefilter that names `targets` does not look at them. So not the
-    argument is kept but what was read of it, and a placement wakes the Runs that something else was read for.
+    Most Runs have no affinity, and a prefilter that names `targets` does not look at them. So the cache
+    records what a prefilter read rather than the whole argument, and a placement wakes only the Runs for
+    which those reads would now differ.
     """
 
     __slots__ = ("any_of", "count_of", "whole")
@@ -94,7 +95,7 @@ class ReadTargets(Targets):
 
     @property
     def _sets(self) -> Map[LabelSet, int]:  # type: ignore[override]
-        """What all other methods look at."""
+        """The underlying sets; all other methods read the targets through this."""
         self.reads.whole = self._targets
         return self._targets._sets
 
@@ -107,7 +108,7 @@ class ReadTargets(Targets):
 class PreFilterState:
     """A Run after prefilter: each plugin's state, and what the states were made from.
 
-    It outlives a cycle: Runs that ask the same share it, and a waiting Run goes on from it.
+    It outlives a cycle: Runs with equal inputs share it, and a waiting Run reuses it when retried.
     """
 
     states: tuple[Any, ...]
@@ -120,9 +121,9 @@ class PreFilterState:
     """Equal for Runs of one Runtime that every filter answers alike."""
     workspace: Workspace | None = None
     reads_by_plugin: tuple[TargetReads, ...] = field(default=(), compare=False, repr=False)
-    """What each prefilter has read so far; a state may keep `targets`, and a filter read more of it."""
+    """What each prefilter has read so far; a state may keep `targets`, and a filter may read more of it."""
     inputs: tuple[Any, ...] = field(default=(), compare=False, repr=False)
-    """The parts of the Run, and the workspace, that it was made from, where other Runs may share it."""
+    """The parts of the Run and the workspace that it was made from, if other Runs may share it."""
     own_results: dict[Any, Any] = field(default_factory=dict, compare=False, repr=False)
     """The results of the Runs with this state, where it is too large for the result cache to keep."""
 
@@ -133,7 +134,7 @@ class PreFilterState:
 
     def holds(self, targets: Targets) -> bool:
         """Whether the prefilters would read in these targets what they read before."""
-        # A loop: this is called for each class of waiting Runs and each change.
+        # A plain loop, for speed: this is called for each class of waiting Runs and each change.
         for reads in self.reads_by_plugin:  # noqa: SIM110
             if not reads.hold(targets):
                 return False
@@ -155,9 +156,9 @@ class InvalidRunResult:
 class PreFilters:
     """The prefilters of one profile, with the answers that still hold.
 
-    The whole state is kept by the identity of its inputs: equal parts of Runs are one object, if the decoder
-    made them; for other Runs it is a lookup that finds nothing. A state is found while a Run has it, and the
-    latest are kept for Runs to come.
+    The whole state is cached by the identity of its inputs. That works because the decoder makes equal parts
+    of Runs the same object; for other Runs the lookup just misses. A state stays cached while a Run uses it,
+    and the latest states are also kept for future Runs.
     """
 
     def __init__(self, profile: Profile, reuse: bool = True) -> None:
@@ -172,8 +173,8 @@ class PreFilters:
         active = [prefilter for prefilter in self._prefilters if prefilter is not None]
         self._reusable = not self._own_class and all(prefilter.reusable for prefilter in active)
         names = {"namespace", "request"}.union(*[prefilter.of_the_run for prefilter in active])
-        self._of_the_run = attrgetter(*sorted(names))  # a tuple: there are two at the least
-        # A state holds its inputs: while it is there, no other object can get the identity of one.
+        self._of_the_run = attrgetter(*sorted(names))  # returns a tuple: there are at least two names
+        # A state keeps its inputs alive, so their ids cannot be reused while it exists.
         self._known: WeakValueDictionary[tuple[int, ...], PreFilterState] = WeakValueDictionary()
         self._latest: BoundedCache[tuple[int, ...], PreFilterState] = BoundedCache(STATE_BYTES, LARGEST_RUN)
 
@@ -210,7 +211,7 @@ class PreFilters:
                 return answer
             answers.append(answer)
         keys = tuple([answer.key if answer is not None else None for answer in answers])
-        # What only scores cannot make a Pod feasible: Runs that differ in it wait for the same.
+        # A scorer cannot make a Pod feasible, so Runs that differ only in scorer states share a class.
         deciding = tuple([key for key, decides in zip(keys, self._deciding, strict=True) if decides])
         return PreFilterState(
             states=tuple([answer.state if answer is not None else None for answer in answers]),
@@ -274,7 +275,7 @@ class _PluginPreFilter:
 
 
 def _own_class(profile: Profile) -> bool:
-    """Whether each waiting Run stands alone, because some answer may depend on the Run itself."""
+    """Whether each waiting Run gets its own class, because some answer may depend on the Run itself."""
     return any(
         plugin.stateful or "run" in hook.names
         for plugin in profile.plugins

@@ -42,7 +42,7 @@ class PlanInputs:
     state: PreFilterState
     pods: PodSet
     calls: int = 0
-    """How often this plan called hooks for one Pod."""
+    """How many per-Pod hook calls this plan made."""
 
 
 class PodAnswers(ABC):
@@ -170,7 +170,7 @@ class HookCache(Generic[A]):
         return self._size > self._new.most or self._state_bytes > STATE_BYTES or len(self._kept) > KEPT_STATES
 
     def evict(self) -> None:
-        """Discard the answers that were not used for the longest time."""
+        """Discard the least recently used answers."""
         by_use = sorted(self._kept.items(), key=lambda kept: kept[1].last_used, reverse=True)
         self._kept.clear()
         self._size = self._state_bytes = 0

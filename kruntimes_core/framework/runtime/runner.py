@@ -96,7 +96,7 @@ class Runner:
     ) -> tuple[dict[str, Verdict], dict[str, PodScores]]:
         """For a record: the first rejection of each Pod, and the scores of the feasible Pods.
 
-        The place in a verdict counts the filters of the profile. Raises `PluginError`.
+        The place in a verdict is an index into the filters of the profile. Raises `PluginError`.
         """
         if not self._records:
             # Another runner, because the record may be of an older snapshot, and this cache is for the

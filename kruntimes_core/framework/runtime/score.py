@@ -18,14 +18,14 @@ from kruntimes_core.framework.runtime.result_cache import HookCache, PlanInputs,
 
 # Raw scores of one scorer that are kept, over all states and Pods: some 120 MB, if all of them differ.
 KEPT_ANSWERS = 250_000
-# How many more levels without Pods than with Pods are kept: a load that left often comes back.
+# Empty levels may outnumber used ones by this many, because a score often comes back.
 _VOID_LEVELS = 16
 
 _by_raw = attrgetter("raw")
 
 
 class _Level:
-    """The Pods with one raw score; none any more, if `pods` is 0."""
+    """The Pods with one raw score. The level is empty if `pods` is 0."""
 
     __slots__ = ("pods", "raw")
 
@@ -37,8 +37,8 @@ class _Level:
 class ScoreAnswers(PodAnswers):
     """One scorer's raw scores for one state, and the sets of Pods whose raw scores are equal.
 
-    Where one scorer alone tells the feasible Pods apart, and the best raw score stays the best, the best Pods
-    are the best set that has a feasible one: found without a look at the others.
+    If only one scorer distinguishes the feasible Pods, and normalizing keeps the best raw score best, then
+    the winners are in the highest level with a feasible Pod. The other levels need no visit.
     """
 
     __slots__ = ("_at", "_levels", "_live", "_ordered", "raw")
@@ -60,7 +60,7 @@ class ScoreAnswers(PodAnswers):
 
     @property
     def comparable(self) -> bool:
-        """Whether equal raw scores are known as such: all of them could be hashed."""
+        """Whether Pods are grouped by raw score, which requires all scores to be hashable."""
         return self._levels is not None
 
     @staticmethod
@@ -79,7 +79,7 @@ class ScoreAnswers(PodAnswers):
         self.size = size
 
     def learn(self, positions: Sequence[int], taken: int, answers: list[Any]) -> None:
-        """See `PodAnswers`. Raises what hashing or comparing the raw scores raises, but `TypeError`."""
+        """See `PodAnswers`. Raises what hashing or comparing the raw scores raises, except `TypeError`."""
         raw = self.raw
         changed = []
         for position, answer in zip(positions, answers, strict=True):
@@ -145,14 +145,14 @@ class ScoreAnswers(PodAnswers):
         return level
 
     def _in_order(self) -> list[_Level] | None:
-        """The levels in order, or None if they have none.
+        """The levels in order, or None if they cannot be sorted.
 
-        Pods among which the Run has no choice may have scores of another kind: that is no error.
+        That is not an error: only the scores of the Run's feasible Pods must be comparable.
         """
         if self._ordered is None and self._levels is not None:
             try:
                 self._ordered = sorted(self._levels.values(), key=_by_raw)
-            except Exception:  # noqa: BLE001 - what the Run does choose among is compared by itself then
+            except Exception:  # noqa: BLE001 - then only the feasible Pods are compared
                 return None
         return self._ordered
 
@@ -217,7 +217,7 @@ class Scorers:
             cache.update(answers, inputs, feasible)
 
     def _best_raw(self, place: int, scores: Sequence[ScoreAnswers], among: int) -> int:
-        """What comparing raw scores raises is an error of the scorer that gave them."""
+        """The Pods with the best raw score. If comparing fails, that is the scorer's error."""
         try:
             return scores[place].best(among)
         except BaseException as error:  # noqa: BLE001 - as above

@@ -1,4 +1,4 @@
-"""When two plugin states are the same state, so that Runs may share what was answered from it.
+"""When two plugin states are the same state, so that Runs may share cached answers.
 
 Equal is not enough: `1 == True` and `(1,) == (1.0,)`, but a plugin may tell them apart. A state is
 shared if its type defines equality and hash by value, and equal values have equal types throughout.
@@ -21,7 +21,7 @@ _PLAIN = (str, bytes, int, bool, type(None))
 _SEEN = (float, complex, range, date, datetime, time, timedelta, timezone)
 # Values of this project that are compared by value, and whose parts have one type each.
 _OURS = (LabelSelector, AffinityTerm, WeightedTerm)
-# What an object takes, and what each further member of a tuple or a set does.
+# The estimated size of an object, and of each further member of a tuple or set.
 _OBJECT_BYTES = 64
 _MEMBER_BYTES = 16
 
@@ -32,11 +32,11 @@ class StateKey:
     __slots__ = ("_hash", "_key", "size")
 
     def __init__(self, key: Hashable, unknown: int = _OBJECT_BYTES) -> None:
-        """unknown: bytes that a part is taken to have whose type tells no size."""
+        """unknown: the size in bytes to assume for a part whose size cannot be estimated."""
         self._key = key
         self._hash = hash(key)
         self.size = _size(key, unknown)
-        """About how many bytes it takes, with the state that it is the key of."""
+        """The approximate size in bytes of the key and its state."""
 
     def __eq__(self, other: object) -> bool:
         return self is other or (isinstance(other, StateKey) and self._key == other._key)
@@ -110,7 +110,7 @@ def _members(state: Any, made: Callable[[Iterable[Hashable]], Hashable]) -> tupl
 
 
 def _plain_type(values: Iterable[object]) -> type | None:
-    """The type of all of them, if there is one whose equal values are indistinguishable."""
+    """The common type of the values, if equal values of that type are indistinguishable."""
     kinds = set(map(type, values))
     return kinds.pop() if len(kinds) == 1 and not kinds.isdisjoint((*_PLAIN, *_OURS)) else None
 
@@ -143,7 +143,7 @@ def _by_value(kind: type) -> bool:
 
 
 def _declared(state: Any) -> Hashable:
-    """The key of a type that says itself what equality means, else one for this Run alone."""
+    """The key of a state whose type defines equality; otherwise a key that is not shared."""
     kind = type(state)
     own_hash = getattr(kind, "__hash__", None)
     own_equality = getattr(kind, "__eq__", None)

@@ -16,7 +16,7 @@ BASE_COMPLETION = 'available runtime pods for runtime "{runtime}"'
 NO_RUNTIME_PODS = "NoRuntimePods"
 
 RejectionKind = tuple[str, bool, datetime | None]
-"""Reason, whether the Run is pinned elsewhere, and when the rejection may turn by itself."""
+"""Reason, whether the Run is pinned elsewhere, and when the rejection may expire."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,8 +35,8 @@ def choose_waiting_message(
 ) -> WaitingMessage:
     """The rejection that a waiting Run shows: of the Pods that got furthest in the order of filters.
 
-    Pods that the Run is not tied to (`pinned_elsewhere`) count only if there are no others; among the
-    reasons of one plugin the first declared one wins, so that the text does not follow numbers.
+    Pods that the Run is not tied to (`pinned_elsewhere`) count only if there are no others; among the reasons
+    of one plugin the first declared one wins, so that the text does not change with Pod counts.
 
     rejections: the kinds that occurred, each with the place of its filter; none: there are no Pods.
     """
@@ -51,7 +51,7 @@ def choose_waiting_message(
 
 
 def waiting_text(completion: str, runtime: str) -> str:
-    """The status message for a reason's `completion` of "waiting for ...", as long as the API lets it be.
+    """The status message for a reason's `completion` of "waiting for ...", cut to the API's limit.
 
     It never names a Pod or a Run, so that it stays the same while nothing changes for the Run.
     """

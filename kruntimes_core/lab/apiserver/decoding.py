@@ -1,4 +1,4 @@
-"""From the body of a write, or from what a patch made, to an object of its resource."""
+"""Decodes the body of a write, or the result of a patch, into an object of its resource."""
 
 from __future__ import annotations
 
@@ -47,14 +47,14 @@ def _recognized(resource: Resource, body: Any) -> Object:
         given = found.get(name)
         if resource.typed and not given:
             found = {**found, name: wanted}
-        # A custom resource of another kind is an invalid one: its strategy says so.
+        # A custom resource with the wrong kind is invalid; its strategy reports that.
         elif given != wanted and not (given and name == "kind" and not resource.typed):
             raise bad_request(f"{name} must be {wanted}, not {given}" if given else f"{name} is required")
     return found
 
 
 def read_patched(resource: Resource, patched: Object, shown: Object, options: WriteOptions) -> Decoded:
-    """What a patch made of an object. Raises `ApiError` (422, 500) when it is of this resource no more."""
+    """Decode a patched object. Raises `ApiError` (422, 500) if it no longer fits this resource."""
     for name, wanted in (("kind", resource.kind), ("apiVersion", resource.api_version)):
         if not resource.typed and not patched.get(name):
             raise internal(f"the patch leaves the object without {name}")
@@ -81,12 +81,12 @@ def _complaints(decoded: Decoded, options: WriteOptions) -> tuple[str, ...]:
 
 
 def warnings_of(decoded: Decoded, options: WriteOptions) -> tuple[str, ...]:
-    """What a client is warned of: fields that are said twice, or unknown."""
+    """Warnings for the client about duplicate and unknown fields."""
     return () if options.field_validation == IGNORE else _complaints(decoded, options)
 
 
 def repeated_fields(body: bytes) -> tuple[str, ...]:
-    """The paths of the fields that a JSON text says again, in order. Raises `ValueError`."""
+    """The paths of the fields that a JSON text repeats, in order. Raises `ValueError`."""
     found: dict[int, list[str]] = {}
 
     def read_pairs(pairs: list[tuple[str, Any]]) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""What a deletion makes of an object that does not go at once: it has a grace, or finalizers."""
+"""Deletion of objects that do not disappear at once, because of a grace period or finalizers."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _POLICY_FINALIZERS = {"Foreground": "foregroundDeletion", "Orphan": "orphan"}
 
 
 def check_preconditions(resource: Resource, obj: Object, options: DeleteOptions) -> None:
-    """That the object is the one that is meant. Raises `ApiError` (409)."""
+    """Check the preconditions of a deletion. Raises `ApiError` (409)."""
     metadata = metadata_of(obj)
     for field, wanted in (("uid", options.uid), ("resourceVersion", options.resource_version)):
         if wanted is not None and wanted != metadata.get(field):
@@ -25,7 +25,7 @@ def check_preconditions(resource: Resource, obj: Object, options: DeleteOptions)
 
 
 def with_mark(resource: Resource, obj: Object, options: DeleteOptions, now: datetime) -> Object:
-    """The object as its deletion leaves it: it goes for good when `is_over` says so."""
+    """The object marked for deletion. It is removed once `is_over` is true."""
     obj = _with_policy(obj, options)
     grace = resource.strategy.grace_seconds(obj, options.grace_period_seconds)
     metadata = metadata_of(obj)
@@ -69,7 +69,7 @@ def _with_policy(obj: Object, options: DeleteOptions) -> Object:
 
 
 def with_finalizer(obj: Object, wanted: str | None) -> Object:
-    """With this finalizer of a policy and no other. None: as the garbage collector, for which they wait."""
+    """The object with only this policy finalizer. None removes both, as the garbage collector would."""
     standing = metadata_of(obj).get("finalizers", [])
     kept = [name for name in standing if name not in _POLICY_FINALIZERS.values() or name == wanted]
     if wanted is not None and wanted not in kept:

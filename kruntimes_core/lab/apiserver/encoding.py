@@ -109,7 +109,7 @@ class Form(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Renderer:
-    """Renders for one request. include: what a row of a table says of its object."""
+    """Renders for one request. include: how much of the object a table row contains."""
 
     resource: Resource
     form: Form
@@ -141,7 +141,7 @@ class Renderer:
         return encode_list(f"{self.resource.kind}List", self.resource.api_version, metadata, items)
 
     def event(self, event: Event, *, first: bool) -> bytes:
-        """One line of a watch; first: whether it is the first, which carries the heads of a table."""
+        """One line of a watch; first: whether it is the first, which carries a table's columns."""
         if self.form is not Form.TABLE:
             return encode_event(event.type, self.one(event.stored))
         metadata = {"resourceVersion": version_of(event.stored.object)}
@@ -149,7 +149,7 @@ class Renderer:
         return encode_event(event.type, encode(table))
 
     def bookmark(self, version: int, *, initial_end: bool = False) -> bytes:
-        """The line that says how far a watch is; initial_end: that all that was there has been told."""
+        """A bookmark line. initial_end: whether it marks the end of the initial events."""
         metadata: Object = {"resourceVersion": str(version)}
         if initial_end:
             metadata["annotations"] = {"k8s.io/initial-events-end": "true"}
@@ -158,7 +158,7 @@ class Renderer:
         if self.form is Form.METADATA:
             bare = self._metadata(bare)
         elif self.form is Form.TABLE:
-            # A row of nothing: clients pass over it.
+            # An empty row, which clients skip.
             bare = self._table(metadata, [self._row(Stored(bare, version))], heads=False)
         return encode_event("BOOKMARK", encode(bare))
 

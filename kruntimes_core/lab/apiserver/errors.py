@@ -58,7 +58,7 @@ class FieldError:
 
     @property
     def stops_rules(self) -> bool:
-        """Whether the rules of the schema are not evaluated beside this problem."""
+        """Whether this problem prevents the evaluation of the schema's rules."""
         return self.cause in _STOPS_RULES
 
     @property
@@ -96,7 +96,7 @@ def not_supported(field: str, value: Any, supported: Iterable[str]) -> FieldErro
 
 
 def duplicate(field: str, value: Any) -> FieldError:
-    """A value that must be unique stands there more than once."""
+    """A value that must be unique occurs more than once."""
     return FieldError(StatusCause.DUPLICATE, field, value)
 
 
@@ -219,7 +219,7 @@ STALE = "the object has been modified; please apply your changes to the latest v
 
 
 def conflict(group: str, plural: str, name: str, why: str = STALE) -> ApiError:
-    """409: the object is another than the request thinks."""
+    """409: the stored object is not the one that the request expects."""
     message = f'Operation cannot be fulfilled on {qualified(group, plural)} "{name}": {why}'
     return ApiError(409, "Conflict", message, details_of(group, plural, name))
 
@@ -258,7 +258,7 @@ def cannot_apply(problem: str) -> ApiError:
 
 
 def internal(message: str) -> ApiError:
-    """500: what came of a request makes no sense."""
+    """500: the request led to an invalid result."""
     details = {"causes": [{"message": message}]}
     return ApiError(500, "InternalError", f"Internal error occurred: {message}", details)
 

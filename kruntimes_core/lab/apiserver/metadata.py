@@ -144,7 +144,7 @@ def metadata_of_new(metadata: Mapping[str, Any], namespace: str, uid: str, now: 
 
 
 def metadata_of_changed(metadata: Mapping[str, Any], old: Mapping[str, Any]) -> Object:
-    """The metadata of an update, with what only the server sets taken from the standing object."""
+    """The metadata of an update, with what only the server sets taken from the stored object."""
     kept = {key: value for key, value in metadata.items() if key not in ("creationTimestamp", "generation")}
     kept.setdefault("uid", old.get("uid"))
     if "namespace" in old:
@@ -154,7 +154,7 @@ def metadata_of_changed(metadata: Mapping[str, Any], old: Mapping[str, Any]) -> 
 
 
 def check_place(obj: Mapping[str, Any], namespace: str, name: str | None) -> None:
-    """That an object says the name and namespace of the path. name: None where the path has none.
+    """Check that an object has the name and namespace of the path. name: None if there is none.
 
     Raises `ApiError` (400).
     """
@@ -173,7 +173,7 @@ def check_place(obj: Mapping[str, Any], namespace: str, name: str | None) -> Non
 def problems_of_new(metadata: Mapping[str, Any], name_problems: NameProblems) -> Iterator[FieldError]:
     """What is wrong with the metadata of an object that is to be created."""
     base = metadata.get("generateName", "")
-    # A dash at the end is what most bases have; it never stays the last character.
+    # Most prefixes end with a dash, which is fine because a suffix follows.
     masked = base[:-1] + "a" if len(base) > 1 and base.endswith("-") else base
     if base:
         yield from (invalid("metadata.generateName", base, problem) for problem in name_problems(masked))

@@ -1,4 +1,4 @@
-"""What the namespace controller of kube-controller-manager says of a namespace that ends: its conditions.
+"""The conditions that kube-controller-manager's namespace controller sets on a terminating namespace.
 
 The types and reasons are those of Kubernetes; `kubectl describe namespace` shows them.
 """
@@ -19,7 +19,7 @@ Remaining = Iterable[tuple[Resource, Object]]
 
 
 def waiting(namespace: Object, remaining: Remaining, now: datetime) -> Object:
-    """The namespace with conditions that say what its end waits for.
+    """The namespace with conditions that say what its deletion waits for.
 
     A condition that says what it said before stays as it is, with its time.
     """

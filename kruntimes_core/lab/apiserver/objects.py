@@ -3,7 +3,7 @@
 Every write makes a new object and shares with the old one whatever did not change. So what the store
 gives out is the object itself, not a copy: copy it before you change it.
 
-The two halves of an object, whatever a client wrote in their place.
+`spec_of` and `status_of` return a mapping, whatever a client wrote in those fields.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """The three forms of patches: JSON (RFC 6902), merge (RFC 7386), and strategic merge for built-in kinds.
 
 None of them changes what it is given. A strategic merge patch merges some lists by a key of their items:
-which lists these are is part of the Go types; here it is a table of those that this system can meet.
-Its directives are `$patch: delete|replace|merge`, `$deleteFromPrimitiveList/...`, `$setElementOrder/...`
-and `$retainKeys`.
+which lists these are is part of the Go types; here it is a table of those that matter to this system. Its
+directives are `$patch: delete|replace|merge`, `$deleteFromPrimitiveList/...`, `$setElementOrder/...` and
+`$retainKeys`.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ _DELETE, _ORDER, _RETAIN, _PATCH = "$deleteFromPrimitiveList/", "$setElementOrde
 
 
 def check_patch(patch: Patch, accepted: Sequence[str]) -> None:
-    """That the form is one that the resource takes, and the document fits it. Raises `ApiError`."""
+    """Check that the resource accepts this patch type, and that the document fits. Raises `ApiError`."""
     if patch.media_type not in accepted:
         raise unsupported_media_type(accepted)
     if patch.media_type != JSON_PATCH:
@@ -122,7 +122,7 @@ def _merge_field(result: dict[str, Any], name: str, value: Any) -> None:
         result.pop(name, None)
     elif isinstance(value, dict):
         if name not in result and _PATCH in value:
-            # Where there is nothing, a directive leaves nothing, whatever it is.
+            # No directive has an effect on a missing field.
             return
         result[name] = strategic_merged(result.get(name), value)
         if value.get(_PATCH) == "delete":
@@ -161,9 +161,9 @@ def _place(items: list[Any], key: str, value: Any) -> int | None:
 
 
 def _ordered(items: list[Any], wanted: Sequence[Any], standing: Sequence[Any], key: str | None) -> list[Any]:
-    """The items in the order of those that a patch names; others stay before what they stood before.
+    """Order the items as the patch names them; other items keep their relative positions.
 
-    key: by which items are known, None for texts. It is Kubernetes' `mergeSortedSlice`.
+    key: the field that identifies items; None for strings. This is Kubernetes' `mergeSortedSlice`.
     """
 
     def known(item: Any) -> Any:

@@ -29,7 +29,7 @@ _MATCH = "resourceVersionMatch"
 class WriteOptions:
     """field_validation: what happens to unknown and repeated fields, `Strict`, `Warn` or `Ignore`.
 
-    repeated: the paths of fields that the body said twice.
+    repeated: the paths of fields that the body repeats.
     """
 
     field_validation: str = WARN
@@ -46,7 +46,7 @@ class Patch:
 
 @dataclass(frozen=True, slots=True)
 class ApiResponse:
-    """What came of a write: the object or Status, the HTTP status, and warnings for the client."""
+    """The result of a write: the object or Status, the HTTP status, and warnings for the client."""
 
     object: Object
     code: int = 200
@@ -68,7 +68,7 @@ class ListOptions:
     timeout_seconds: int | None = None
 
     def check_list(self) -> None:
-        """That the options fit a list. Raises `ApiError`."""
+        """Check that the options fit a list. Raises `ApiError`."""
         match, version = self.resource_version_match, self.resource_version
         if self.continue_token and version not in ("", "0"):
             raise bad_request("resourceVersion and continue cannot be used together")
@@ -81,7 +81,7 @@ class ListOptions:
         )
 
     def check_watch(self) -> None:
-        """That the options fit a watch. Raises `ApiError`."""
+        """Check that the options fit a watch. Raises `ApiError`."""
         match, initial = self.resource_version_match, self.send_initial_events
         self._check(
             ("", "NotOlderThan"),
@@ -135,7 +135,7 @@ class DeleteOptions:
             policy = "Orphan" if options["orphanDependents"] else "Background"
         grace = options.get("gracePeriodSeconds")
         return cls(
-            # As short as can be, but not at once.
+            # A negative grace period means the shortest one, not immediate deletion.
             1 if grace is not None and grace < 0 else grace,
             policy,
             conditions.get("uid"),
@@ -144,13 +144,13 @@ class DeleteOptions:
 
 
 def no_dry_run() -> ApiError:
-    """400: a dry run is refused, so that it is not taken for one that was validated."""
+    """400: dry runs are refused, so that no client believes that its request was validated."""
     return bad_request("dry run is not supported by the embedded server: send the request without it")
 
 
 @dataclass(frozen=True, slots=True)
 class AcceptedWrite:
-    """One accepted write, for the observers of a server: what stood before and after.
+    """One accepted write, for the observers of a server: the object before and after.
 
     before is None for a creation, after for a deletion; `subresource` is `status` or empty.
     """
@@ -230,7 +230,7 @@ def _verb(
     resource: Resource, method: str, namespace: str, name: str, subresource: str, *, watch: bool
 ) -> str:
     if method == "HEAD" and not resource.typed:
-        # The answer to a GET without its body; of a watch there would be nothing to tell.
+        # HEAD is a GET without the body, so it never starts a watch.
         method, watch = "GET", False
     if not name:
         verb = _ON_COLLECTION.get(method)
@@ -243,7 +243,7 @@ def _verb(
     else:
         verb = _ON_OBJECT.get(method)
         if method == "POST" and not resource.typed and not subresource:
-            # Odd, but so it is: the body says the name.
+            # Odd, but a kube-apiserver does the same: the name comes from the body.
             verb = "create"
         if subresource and verb not in resource.subresources[subresource]:
             verb = None

@@ -153,8 +153,8 @@ _NOTHING = Node(types=frozenset())
 def prune(node: Node, value: Any, old: Any, path: str, unknown: list[str]) -> Any:
     """`value` without unknown fields and needless nulls; itself where nothing is to be dropped.
 
-    old: what stood here before; where it is the same object it was pruned then. unknown: takes the
-    paths of the unknown fields, in order.
+    old: the previous value; if it is the same object, it is already pruned. unknown: takes the paths of the
+    unknown fields, in order.
     """
     if value is old:
         return value
@@ -166,7 +166,7 @@ def prune(node: Node, value: Any, old: Any, path: str, unknown: list[str]) -> An
         changed = any(new is not item for new, item in zip(items, value, strict=True))
         return items if changed else value
     if type(value) is float and "integer" in node.types and value.is_integer():
-        # `2.0` is the integer 2, and told as such.
+        # `2.0` is the integer 2, and is returned as such.
         return int(value)
     return value
 

@@ -96,7 +96,7 @@ def field_requirements(text: str, readers: Readers) -> Iterator[Callable[[Object
         if match is None:
             raise bad_request(f"invalid field selector {text!r}: cannot read {part!r}")
         field, operator, value = match.groups()
-        # Nothing equals nothing: no condition.
+        # An empty field with an empty value is not a condition.
         if field or value:
             if field not in readers:
                 raise bad_request(f"field label not supported: {field}")

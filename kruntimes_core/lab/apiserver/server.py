@@ -166,7 +166,7 @@ class ApiServer:
         """(uid, name) for a new object; the name is generated if only `generateName` is given."""
         name = metadata.get("name") or ""
         if not name and metadata.get("generateName"):
-            # Among 4,500 generated names two are equal as likely as not. A kube-apiserver tries 8 times, too.
+            # With 4,500 generated names, a collision has even odds. A kube-apiserver also tries 8 times.
             for _ in range(8):
                 name = generated(metadata["generateName"], self._source)
                 if self.table(resource).get((namespace if resource.namespaced else "", name)) is None:
@@ -320,7 +320,7 @@ class ApiServer:
     ) -> ApiResponse:
         """Delete an object, at once or when its grace and finalizers are over.
 
-        Answers with the object while it stands (for Pods and Namespaces always), else with a Status.
+        Answers with the object while it still exists (for Pods and Namespaces always), else with a Status.
         Raises `ApiError`: 403, 404, 409 (preconditions), 405.
         """
         options = options or DeleteOptions()
@@ -361,7 +361,7 @@ class ApiServer:
         after = with_mark(resource, obj, options, self.now())
         if self._controllers:
             after = with_finalizer(after, None)
-        # An object of a kind with a grace period is marked first, even without one: watches see both steps.
+        # Kinds with grace periods are always marked first, even for a period of 0: watches see both steps.
         graceful = resource.strategy.grace_seconds(obj, options.grace_period_seconds) is not None
         if (graceful or not is_over(resource, after)) and after != obj:
             return self.accept(resource, "", obj, after).object

@@ -1,6 +1,6 @@
 """The stored objects: one table and history of changes for each kind, and one counter of versions for all.
 
-Nothing here knows what an object means. It is entered by one thread at a time and does no I/O.
+Nothing here knows what an object means. One thread at a time may call it, and it does no I/O.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ class Stored:
 
 @dataclass(frozen=True, slots=True)
 class StorageEvent:
-    """One accepted write: what stood before (None: created) and after it (None: deleted).
+    """One accepted write: the object before (None: created) and after it (None: deleted).
 
-    told: what watches are told, for a deletion the last state with the version of the deletion.
+    told: the object that watches receive; for a deletion the last state with the version of the deletion.
     """
 
     version: int
@@ -43,7 +43,7 @@ class History:
         self._changes: list[StorageEvent] = []
         self._versions: list[int] = []
         self.forgotten = 0
-        """Changes up to this version cannot be told any more; later ones can."""
+        """Changes up to this version are no longer available; later ones are."""
         self._cut = 0
         self.listeners: set[Callable[[], None]] = set()
         """Called after each change."""
@@ -54,7 +54,7 @@ class History:
         self._versions.append(change.version)
         if len(self._changes) > self._limit:
             self.forgotten = self._versions[-self._limit - 1]
-        # Cut now and then, not each time: a list's beginning is expensive to cut.
+        # Trim in batches, because removing from the front of a list is expensive.
         if len(self._changes) > 2 * self._limit:
             self._cut = self._versions[-self._limit - 1]
             del self._changes[: -self._limit]
@@ -94,7 +94,7 @@ class Table:
         return self._objects.get(key)
 
     def put(self, obj: Object) -> Stored:
-        """Keep an object under a new version, in place of the one of its key if there is one."""
+        """Store an object under a new version, replacing any object with the same key."""
         key = key_of(obj)
         before = self._objects.get(key)
         stored = self._versioned(obj)

@@ -1,7 +1,6 @@
 """Validation of an object against its schema: types, limits, patterns, required fields, keys and rules.
 
-What is the same object as before, or equal to it, is not judged again: an update is never refused for what
-it does not touch.
+Unchanged parts are not validated again, so an update is never refused for fields that it does not touch.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ if TYPE_CHECKING:
     from cel import Program
 
 ABSENT: Final = object()
-"""Stands for "nothing was here": a null may have been."""
+"""Marks a field that was absent, as opposed to null."""
 
 _CAUSES = {cause.value[0]: cause for cause in StatusCause}
 _INT_OR_STRING = frozenset({"integer", "string"})
@@ -45,7 +44,7 @@ _TIME = re.compile(r"([0-9]{2}):([0-9]{2}):([0-9]{2})(.[0-9]+)?(z|[+-][0-9]{2}:[
 class Checker:
     """One pass over one object; `errors` takes what is found.
 
-    root: where the part that is judged stands in its object: `status` for a write to that subresource.
+    root: the path of the validated part in its object: `status` for a write to that subresource.
     """
 
     def __init__(self, root: str = "") -> None:
@@ -84,11 +83,12 @@ class Checker:
             return
         if given == "number" and "integer" in node.types and value == int(value):
             return
-        # A text or a list where the schema has a format is left to the check of the format, as ever.
+        # If the schema has a format, the format check handles strings and lists.
         if not (node.format and given in ("string", "array") and not node.types & {"integer", "number"}):
             self._wrong_type(node, value, path)
             if node.types == _INT_OR_STRING:
-                # Such a node has `anyOf` beside its types on a kube-apiserver, which fails for the whole too.
+                # A kube-apiserver also gives such a node an `anyOf`, which adds an error for the whole
+                # object.
                 self.errors.append(invalid("", "", f"{path} must be an integer or a string"))
 
     def _check_limits(self, node: Node, name: str, size: float, value: Any, path: str) -> bool:
@@ -178,7 +178,7 @@ def _is_base64(text: str) -> bool:
 
 
 def partner_finder(node: Node, old: Any) -> Callable[[Any], Any]:
-    """Finds the item of the old list that a new one continues; only lists that are maps have such."""
+    """Finds the old item that corresponds to a new one. Only lists of type map have such pairs."""
     if not node.list_keys or not isinstance(old, list):
         return lambda _: None
     known = {_key(node, item): item for item in old if isinstance(item, dict)}

@@ -29,7 +29,7 @@ _TOO_OLD_TO_CONTINUE = (
     "token in this response, which may show or miss objects that changed meanwhile"
 )
 _INCONSISTENT = -1
-"""The version of a token that goes on at whatever is current then."""
+"""The version in a continue token that resumes from the latest state."""
 
 
 class Selection:
@@ -47,7 +47,7 @@ class Selection:
         return bool(self._labels or self._fields)
 
     def matches(self, obj: Object) -> bool:
-        """Whether a stored object is meant."""
+        """Whether a stored object is selected."""
         metadata = metadata_of(obj)
         if self._namespace is not None and metadata.get("namespace", "") != self._namespace:
             return False
@@ -150,7 +150,7 @@ class Watch:
         current: Callable[[], int],
         wake: Callable[[], None],
     ) -> None:
-        """since: tell what is later than this version; None: tell first what is there now, as added.
+        """since: send changes after this version; None: first send all current objects as ADDED.
 
         current: the version of the server's last write. wake: called when there may be something new.
         Raises `ApiError` (410) when `since` is out of reach.
@@ -160,7 +160,7 @@ class Watch:
         self._selection = selection
         self._wake = wake
         self.version = current() if since is None else since
-        """Everything up to this version has been told."""
+        """Everything up to this version has been sent."""
         self._initial = list(self._now()) if since is None else []
         if self.version < table.history.forgotten:
             raise self._lost()
@@ -180,7 +180,7 @@ class Watch:
             event = self._event(change)
             if event is not None:
                 events.append(event)
-        # What happened to other kinds has been told too: it was nothing.
+        # Writes to other kinds produce no events here, so the watch is up to date with them too.
         self.version = max(self.version, self._current())
         return events
 

@@ -12,7 +12,7 @@ MICROSECONDS, MILLISECONDS, BYTES, MEGABYTES = "microseconds", "milliseconds", "
 NANOSECONDS = {MICROSECONDS: 1_000, MILLISECONDS: 1_000_000}
 _INEXACT = 1e-9
 _SHORTEST_SECONDS = 0.1
-"""In less, a server answers one handful of requests: how close together says nothing of how many it takes."""
+"""A shorter span covers only a handful of requests, too few to show the server's throughput."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,7 +25,7 @@ class Spread:
 
 
 def rounded(value: Any, digits: int) -> Any:
-    """A document in which no number has more digits behind the point."""
+    """The document with all numbers rounded to `digits` decimal places."""
     if isinstance(value, dict):
         return {key: rounded(one, digits) for key, one in value.items()}
     if isinstance(value, list | tuple):
@@ -34,7 +34,7 @@ def rounded(value: Any, digits: int) -> Any:
 
 
 def spread(values: Iterable[float | None]) -> Spread | None:
-    """The spread of those that are known; None for none."""
+    """The spread of the values that are not None; None if there are none."""
     known = [value for value in values if value is not None]
     return Spread(median(known), min(known), max(known)) if known else None
 
@@ -69,7 +69,7 @@ def figures_of(samples: Iterable[Sample]) -> dict[Quantity, Spread]:
 
 @dataclass(frozen=True, slots=True)
 class Latency:
-    """How long Runs waited, in seconds. Each figure was measured of some Run: nothing is interpolated."""
+    """How long Runs waited, in seconds. Each figure is the wait of a real Run: nothing is interpolated."""
 
     p50: float
     p95: float
@@ -114,15 +114,16 @@ def windows(
     """Cut a round into windows of `length` seconds.
 
     created: moments. placed: moments, each with how long that Run had waited. end: of the round. All in
-    seconds from its beginning; what was before it, as the Runs that waited already, is in no window.
+    seconds from its beginning; earlier moments, such as the creation of Runs that already waited, are left
+    out.
     """
-    # A round that is cut evenly has no further window because its length cannot be divided exactly.
+    # Floating-point error must not add a window to a round that divides evenly.
     number = max(ceil(end / length - _INEXACT), 1)
     found = []
     for place in range(number):
         start, stop = place * length, (place + 1) * length
         if place == number - 1:
-            # What comes last is in the last one. A round without any length still has a window.
+            # The last window includes the final moment. Even a round of zero length has a window.
             stop = end if end > start else stop
             until = float("inf")
         else:

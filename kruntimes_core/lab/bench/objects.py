@@ -12,7 +12,7 @@ from kruntimes_core.model.times import format_time
 Object = dict[str, Any]
 
 BENCH_LABEL = "kruntimes.io/bench"
-"""On everything that a bench makes in a cluster; its value tells the bench."""
+"""On everything that a bench makes in a cluster; its value identifies the bench."""
 ROLE_LABEL = "kruntimes.io/bench-role"
 """On Runs: what they are there for."""
 COHORT_LABEL = "kruntimes.io/bench-cohort"

@@ -57,7 +57,7 @@ class DevSettings:
     port: int
     """0 for any free port."""
     stall_seconds: float = 10.0
-    """For how long all Runs may wait, until a cluster that is to end with its Runs gives up."""
+    """With `--exit-when-done`, give up once all Runs have waited this long."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -39,8 +39,8 @@ contexts:
 
 
 def default_path(port: int, environment: Mapping[str, str]) -> Path:
-    """Where the file goes by default: into a folder of the user alone, because a kubeconfig can make a client
-    run programs. Raises `InputError` for a user without a home.
+    """Where the file goes by default: into a private folder, because a kubeconfig can make a client run
+    programs. Raises `InputError` for a user without a home.
     """
     # https://specifications.freedesktop.org/basedir: a relative path does not count.
     named = (environment.get(name, "") for name in ("XDG_RUNTIME_DIR", "XDG_CACHE_HOME"))

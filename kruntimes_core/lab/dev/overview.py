@@ -30,7 +30,7 @@ class RunCounts:
         self.began = clock.now().ticks
         self.created = 0
         self.ended: Counter[str] = Counter()
-        """Runs that have ended, by phase, those included that were deleted since."""
+        """Runs that have ended, by phase, including deleted ones."""
         self.alive: Counter[str] = Counter()
         """Runs that exist and have not ended, by phase."""
         self.placements = 0
@@ -64,7 +64,7 @@ class RunCounts:
         self._moved = self._clock.now().ticks
 
     def stalled_seconds(self) -> float:
-        """For how long no Run has moved and all that have not ended wait; 0 while one is on a Pod."""
+        """How long all unfinished Runs have waited without any change; 0 while one is on a Pod."""
         if self.alive[Phase.PENDING] != self.unfinished:
             return 0.0
         return (self._clock.now().ticks - self._moved) / SECOND

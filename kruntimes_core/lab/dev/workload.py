@@ -90,7 +90,7 @@ def plain_runs(runtimes: Sequence[str]) -> Iterator[Arrival]:
 
 
 def first_runs(arrivals: Iterable[Arrival], number: int) -> Iterator[Arrival]:
-    """The arrivals up to the Run of this number, which is the last."""
+    """The arrivals, cut off after `number` Runs."""
     left = number
     for arrival in arrivals:
         objects = []

@@ -1,7 +1,7 @@
 """The moment at which a dump was taken, as its objects tell it, and the states of its Runtime Pods then.
 
-No object says when `kubectl get` ran. The newest heartbeat does, nearly, while at least one Runtime
-Pod has one. In an outage of all heartbeats it does not: then another object is newer.
+No object says when `kubectl get` ran. The newest heartbeat comes close, as long as any Runtime Pod still
+sends them. If all heartbeats have stopped, another object is newer.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ class NewestObject:
 
 
 class ObjectTimes:
-    """Collects the times that objects bear: creationTimestamp, and lastTransitionTime of conditions."""
+    """Collects the times in objects: creationTimestamp, and lastTransitionTime of conditions."""
 
     def __init__(self) -> None:
         # By its text: many objects share a time, and to parse one costs more than to look it up.
         self._titles: dict[str, str] = {}
 
     def note(self, content: Mapping[str, object]) -> None:
-        """Note the times of one object, of whatever kind. What is no text is left out."""
+        """Note the times of one object, of whatever kind. Values that are not strings are left out."""
         for text in _times(content):
             if text not in self._titles:
                 self._titles[text] = _title(content)
@@ -73,7 +73,7 @@ class DumpTime:
     """The moment itself, where it is known."""
 
     def outlived_by(self, limit: int) -> NewestObject | None:
-        """The newest object, if all heartbeats had ended before it. limit: of a fresh one's age, in ticks."""
+        """The newest object, if all heartbeats were stale by then. limit: the staleness limit, in ticks."""
         newest, heartbeat = self.newest, self.heartbeat
         if newest is None or heartbeat is None or self.taken is not None:
             return None
@@ -90,7 +90,7 @@ class DumpTime:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PodStates:
-    """The Runtime Pods of a plan by what keeps Runs from them at its time; None: nothing does."""
+    """The Runtime Pods of a plan, counted by why they are unavailable; None stands for available."""
 
     counts: Counter[Unavailability | None]
     at: datetime

@@ -24,7 +24,7 @@ Step = str | int
 
 @dataclass(slots=True)
 class Wanted:
-    """One field on the way to what is searched for; `line` is filled in by the search, from 1."""
+    """A field on the path to a wanted field. The search fills in `line`, counting from 1."""
 
     line: int | None = None
     below: dict[str, Wanted] = field(default_factory=dict)
@@ -166,7 +166,10 @@ def _find(source: Source, documents: dict[int, Wanted]) -> None:
 
 
 def steps(content: object, path: str) -> Iterator[Step]:
-    """The steps along `path`, as far as `content` has them. In: `spec.terms[0].labelSelector`."""
+    """The steps along `path`, as far as `content` has them.
+
+    A path looks like `spec.terms[0].labelSelector`.
+    """
     rest = path
     while rest:
         found = max(_written(content, rest), key=lambda way: len(way[0]), default=None)
@@ -178,7 +181,7 @@ def steps(content: object, path: str) -> Iterator[Step]:
 
 
 def _written(content: object, rest: str) -> Iterator[tuple[str, Step, object]]:
-    """Each way in which `rest` may begin with a step into `content`: the text, the step, what is there."""
+    """Each possible first step of the path `rest` into `content`: its text, the step, and the value."""
     if isinstance(content, dict):
         for key, value in content.items():
             for text in (str(key), f"[{quoted(key)}]"):

@@ -55,7 +55,7 @@ async def read_live(transport: Transport, namespace: str | None, clock: Clock) -
 
 
 async def _server_time(transport: Transport) -> datetime | None:
-    """The API server's time, if it tells it: by a laptop's wrong clock, every heartbeat would be stale."""
+    """The API server's time, if it sends one. A wrong local clock could make every heartbeat stale."""
     try:
         response = await transport.request(Call(method="GET", path="/version", timeout_seconds=_CALL_SECONDS))
         return parsedate_to_datetime(response.headers.get("date", "")).astimezone(UTC)

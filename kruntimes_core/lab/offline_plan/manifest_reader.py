@@ -28,7 +28,7 @@ Observation = RunObservation | PodObservation | WorkspaceObservation
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """One object: who it is, what the scheduler sees of it, and where it stands."""
+    """One object: its identity, what the scheduler sees of it, and its place in the input."""
 
     identity: Identity
     observation: Observation
@@ -41,7 +41,7 @@ class Known:
     @property
     def _version(self) -> object:
         version = self.observation.version
-        # What a file leaves out tells nothing: such an object equals only itself.
+        # Without a UID or a version there is nothing to compare, so the object equals only itself.
         return self if self.identity.invented or not version else (self.identity.uid, version)
 
 
@@ -97,13 +97,13 @@ class Unreadable:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reading:
-    """The world, what could not be read in it, and how many objects of which kinds do not count."""
+    """The objects for the plan, the unreadable Runs, and the number of skipped objects by kind."""
 
     world: PlanInput
     unreadable: tuple[Unreadable, ...]
     skipped: Counter[str]
     namespaces: frozenset[str]
-    """Those that any object is in, also one that does not count."""
+    """The namespaces of all objects, including skipped ones."""
 
 
 class Reader:
@@ -151,7 +151,7 @@ class Reader:
             runs=self._of(RunObservation),
             pods=pods,
             workspaces=self._of(WorkspaceObservation),
-            # Workspaces that are given beside such a dump say: plan as if the right were granted.
+            # If the user adds workspaces to such a dump, plan as if the permission were granted.
             workspaces_forbidden_in=() if self._of(WorkspaceObservation) else tuple(self._forbidden),
             time=DumpTime(
                 max((pod.probed_at for pod in pods if pod.probed_at), default=None),
@@ -202,7 +202,7 @@ class Reader:
             self._namespaces.add(namespace)
 
     def _decoded(self, manifest: Manifest) -> Observation | None:
-        """What the scheduler sees of an object; None for a Pod that is no Runtime Pod."""
+        """What the scheduler sees of an object; None for a Pod that is not a Runtime Pod."""
         if manifest.kind == RUN:
             return _as_dumped(self._decoder.run(manifest.content), manifest.content)
         if manifest.kind == POD:
@@ -211,7 +211,7 @@ class Reader:
 
 
 def _as_dumped(seen: RunObservation, content: Mapping[str, object]) -> RunObservation:
-    """A scheduler keeps why a Run is invalid, but not the field itself: its dump says so beside the Run."""
+    """Restore why a Run is invalid from the dump's notes, because the dump lacks the bad field."""
     invalid = members(members(content.get("scheduler")).get("invalid"))
     if not invalid or invalid.get("reason") not in list(InvalidReason):
         return seen

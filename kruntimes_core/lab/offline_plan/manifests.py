@@ -26,9 +26,9 @@ _WHAT_TO_GIVE = f"give manifests, as {DUMP_COMMAND} prints them"
 
 @dataclass(frozen=True, slots=True)
 class Manifest:
-    """One object: a Run, a Pod or a PersistentWorkspace, or one that nobody here asks for.
+    """One object: a Run, a Pod or a PersistentWorkspace, or a kind that plans ignore.
 
-    other: how one that does not count is counted; None for one that does.
+    other: the name under which a skipped object is counted; None if the object is used.
     """
 
     kind: str
@@ -40,8 +40,8 @@ class Manifest:
 def manifests_in(content: object, place: Place) -> Iterator[Manifest]:
     """The objects of one document, in their order.
 
-    Raises: `InputError` with file and line for what is no Kubernetes object, and for another version
-    of our API.
+    Raises: `InputError` with file and line for anything but a Kubernetes object, and for another version of
+    our API.
     """
     parts = [(content, place)]
     if isinstance(content, list):  # as `jq .items` prints it
@@ -77,7 +77,7 @@ def _objects(
 
 
 def _check_answer(content: dict[str, Any], place: Place) -> None:
-    """Raises: `InputError` for an answer of an API server that is something else than objects.
+    """Raises: `InputError` for an answer of an API server that is not an object or a list.
 
     Without it, an error in the place of a list would count as an input without Runs.
     """
@@ -95,7 +95,7 @@ def _check_answer(content: dict[str, Any], place: Place) -> None:
 
 
 def _check_complete(content: dict[str, Any], kind: str, place: Place) -> None:
-    """Raises: `InputError` for one page of a list: a plan without the others would be another plan."""
+    """Raises: `InputError` for one page of a list: without the other pages the plan would be wrong."""
     metadata = content.get("metadata")
     if isinstance(metadata, dict) and metadata.get("continue"):
         where = name_place(place.at("metadata", "continue"))
@@ -111,7 +111,7 @@ def _header_text(content: dict[str, Any], key: str, implied: str, place: Place) 
 
 
 def _other(kind: str, api_version: str, place: Place) -> str | None:
-    """How an object that does not count is counted, or None for one that does."""
+    """The name under which a skipped object is counted; None if the object is used."""
     group, _, version = api_version.rpartition("/")
     if (group, version, kind) == ("", "v1", POD):
         return None
@@ -138,10 +138,10 @@ class Identity:
 
 
 def identify(manifest: Manifest, namespace: str) -> Identity:
-    """Check and complete `metadata` in place, and say who the object is.
+    """Check and complete `metadata` in place, and return the object's identity.
 
-    namespace: for an object that names none. A missing uid becomes `name:<namespace>/<name>`, the
-    same at each reading. Raises: `InputError` with file and line for metadata that is none.
+    namespace: for an object that names none. A missing uid becomes `name:<namespace>/<name>`, the same at
+    each reading. Raises: `InputError` with file and line for invalid metadata.
     """
     metadata = manifest.content.get("metadata")
     if not isinstance(metadata, dict):

@@ -11,7 +11,7 @@ from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.yaml_files import MANIFEST_BYTES, read_file, read_stream
 
 DUMP_COMMAND = "kubectl get runs,pods,persistentworkspaces -A -o yaml"
-"""What prints all that a plan needs of a cluster."""
+"""The command that prints everything a plan needs from a cluster."""
 STANDARD_INPUT = "-"
 _ITS_NAME = "<stdin>"
 # What a folder is searched for, as kubectl does.

@@ -119,12 +119,12 @@ _NODE = "simulated"
 
 
 def runtime_stage(runtime: Object) -> Hashable:
-    """There is only one: what is missing is missing at once."""
+    """A Runtime has a single stage, because its steps need no delay."""
     return (runtime["metadata"]["uid"],)
 
 
 def runtime_step(seen: KnownObject, world: ObjectIndex) -> NextRequest | None:
-    """Make a Pod that is missing, take one away that is too many, or say how many are ready."""
+    """Create a missing Pod, delete a surplus one, or report how many are ready."""
     runtime = seen.object
     request = _next_request(runtime, world)
     return None if request is None else NextRequest(seen.since, lambda _: request)
@@ -213,7 +213,7 @@ def _phase(workspace: Object) -> str:
 
 
 def _quietest(workspace: Object, world: ObjectIndex) -> str | None:
-    """The ready Pod that the fewest workspaces lie on, then the first by name."""
+    """The ready Pod with the fewest workspaces, then the first by name."""
     namespace = workspace["metadata"]["namespace"]
     bound = Counter(
         other["status"]["boundPod"]

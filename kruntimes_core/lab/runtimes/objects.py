@@ -1,4 +1,4 @@
-"""The objects that the simulation knows, and what a rule says of one: the next request and when it is due."""
+"""The objects that the simulation knows, and the result of a rule: the next request and its due time."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class ObjectRef(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class KnownObject:
-    """An object as it is known, and since when (in ticks) it stands where it stands."""
+    """A known object, and when it entered its current stage, in ticks."""
 
     object: Object
     stage: Hashable
@@ -142,7 +142,7 @@ def runtime_of(pod: Object) -> str:
 
 
 def lean(resource: ApiResource, obj: Object) -> Object:
-    """The object without what is large and means nothing here: sources and environments of Runs."""
+    """The object without large fields that do not matter here: the sources and environments of Runs."""
     if resource is not RUNS:
         return obj
     spec = {name: value for name, value in obj["spec"].items() if name not in _UNUSED_SPEC}

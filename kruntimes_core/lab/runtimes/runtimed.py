@@ -43,12 +43,12 @@ def started(run: Object, now: datetime) -> WriteRequest:
 
 
 def succeeded(run: Object, now: datetime) -> WriteRequest:
-    """The Run did what it was for."""
+    """The Run completed successfully."""
     return _ended(run, now, "Succeeded", "Succeeded", "the run has succeeded", "True")
 
 
 def cancelled(run: Object, now: datetime) -> WriteRequest:
-    """Somebody asked for it."""
+    """The Run was cancelled on request."""
     return _ended(run, now, "Cancelled", *_CANCELLED)
 
 
@@ -73,7 +73,7 @@ def _is_retried(run: Object, reason: str) -> bool:
 
 
 def attempt(run: Object) -> int:
-    """The number of the attempt that stands, from 1 on."""
+    """The number of the current attempt, counting from 1."""
     return int(run.get("status", {}).get("attempt") or 1)
 
 
@@ -87,7 +87,7 @@ def _requeued(run: Object, now: datetime, reason: str, text: str) -> WriteReques
         "assignedPodUID": None,
         "message": f"attempt {number} of {run['spec']['retryPolicy']['maxAttempts']}: {text}",
     }
-    # Stated anew even if it stood: a Run that fails before it starts waits from its failure on.
+    # Rewrite the condition even if unchanged, so that the retry delay counts from this failure.
     standing = [one for one in _conditions(run) if one["type"] != "Running"]
     conditions = with_conditions(
         standing, [condition(kind, "False", reason, text, now) for kind in ("Running", "Scheduled")]

@@ -108,7 +108,7 @@ class SimulatedRuntimes:
         self._wakeup.set()
 
     def _take(self, request: WriteRequest, response: Response) -> bool:
-        """Observe what an answer shows; whether it shows anything."""
+        """Observe the object in an answer. Returns whether the answer showed a change."""
         resource, now = request.resource, self._clock.now()
         if response.status in (200, 201):
             body = from_json(response.body)
@@ -139,7 +139,7 @@ def _call(request: WriteRequest) -> Call:
 
 
 def _read(request: WriteRequest) -> Call:
-    """Read what a write was refused for."""
+    """Read the object for which a write was refused."""
     name = request.name or request.body["metadata"]["name"]
     return Call(
         method="GET", path=request.resource.path(request.namespace, name), timeout_seconds=_TIMEOUT_SECONDS

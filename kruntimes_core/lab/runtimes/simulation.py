@@ -40,7 +40,7 @@ _BACKOFF = 1 * SECOND
 Stage = Callable[[Object], Hashable]
 """Where an object stands; its step's time counts from when that was first seen."""
 Step = Callable[[KnownObject, ObjectIndex], NextRequest | None]
-"""What an object does next; None when only a change brings something."""
+"""What an object does next; None if it waits for a change."""
 
 
 class RuntimeSimulation:
@@ -80,7 +80,7 @@ class RuntimeSimulation:
             self._reconsider_all(self._dependants(resource, obj))
 
     def gone(self, resource: ApiResource, namespace: str, name: str) -> None:
-        """An object is there no more."""
+        """An object was deleted."""
         ref = ObjectRef(resource.plural, namespace, name)
         last = self._world.remove(ref)
         self._not_before.pop(ref, None)
@@ -102,7 +102,7 @@ class RuntimeSimulation:
     # What goes out
 
     def take(self, now: Now) -> tuple[ObjectRef, WriteRequest] | None:
-        """The next request that is due, after which `settled` or `failed` is; None when nothing is due."""
+        """The next due request, or None. The caller must then call `settled` or `failed`."""
         if self._unlisted:
             return None
         while self._queue and self._queue[0][0] <= now.ticks:
@@ -149,7 +149,7 @@ class RuntimeSimulation:
             self._reconsider(ref)
 
     def _dependants(self, resource: ApiResource, obj: Object) -> Iterator[ObjectRef]:
-        """The objects whose next step may be another after this one moved on."""
+        """The objects whose next step may change because this one did."""
         metadata = obj["metadata"]
         namespace = metadata["namespace"]
         if resource is PODS:

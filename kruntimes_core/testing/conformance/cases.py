@@ -61,7 +61,7 @@ class Vocabulary:
     @classmethod
     def of(cls, keys: Collection[tuple[type, str]], texts: Sequence[str], attributes: set[str]) -> Vocabulary:
         """keys: each with the type of the mapping in which it was looked up. attributes: those it reads."""
-        # A hook that searches all keys for a prefix, such as `acme.io/`, looks none of them up.
+        # A hook that scans keys for a prefix, such as `acme.io/`, makes no lookup that we could observe.
         searched = [f"{text}x" for text in texts if "/" in text and text[-1] in "/.-"]
         keys = [*keys, *((kind, key) for key in searched for kind in (LabelSet, FrozenMap))]
         legal = [(kind, key) for kind, key in keys if _KEY.fullmatch(key) and key not in ("runtime", "runs")]
@@ -83,7 +83,7 @@ def _names(texts: Iterable[str]) -> tuple[str, ...]:
 
 
 def _first(number: int, texts: Iterable[str]) -> tuple[str, ...]:
-    # Interned, a text is identical with the constant in a hook, and its copy is not: that exposes `is`.
+    # An interned string is the same object as a hook's constant, and its copy is not: that exposes `is`.
     return tuple(map(sys.intern, dict.fromkeys(texts)))[:number]
 
 

@@ -86,7 +86,7 @@ class PluginContract:
         self._expect(Check.SPEED)
 
     def test_reuse(self) -> None:
-        """Nothing keeps the host from reusing answers without need."""
+        """The plugin does not needlessly keep the host from reusing answers."""
         self._expect(Check.REUSE)
 
     def test_template(self) -> None:

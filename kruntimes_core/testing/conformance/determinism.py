@@ -35,7 +35,7 @@ def _copy(value: Any) -> Any:
 
 
 def check_determinism(trial: Trial, expected: Sequence[CaseAnswers]) -> None:
-    """Ask again with copies, backwards, and as the result cache does: Runs with equal states share one."""
+    """Repeat the calls on copies, in reverse order, sharing equal states as the result cache does."""
     # The Run is copied by itself, so that it shares no text with the Pods either.
     cases = [replace(_copy(one.case), run=_copy(one.case.run)) for one in reversed(expected)]
     states = [trial.call("prefilter", case) for case in cases]

@@ -18,7 +18,7 @@ from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Tri
 
 _LATER = timedelta(days=3, hours=12)
 _RESERVATIONS = 16
-"""How many are held at once at the most. A leak adds up over the cases, and so reaches a higher limit."""
+"""The most reservations held at once. A leak adds up across cases, so it hits higher limits too."""
 
 
 def check_queue_keys(trial: Trial, cases: Sequence[Case]) -> None:
@@ -45,7 +45,7 @@ def check_capacity(trial: Trial, answers: CaseAnswers) -> None:
 
 
 def check_retry_at(trial: Trial, answers: CaseAnswers) -> None:
-    """A rejection that time alone ends says when."""
+    """A rejection that expires with time must set `retry_at`."""
     case, plugin = answers.case, trial.plugin
     if plugin.stateful or not any("snapshot" in hook.names for hook in plugin.hooks.values()):
         return
@@ -130,7 +130,7 @@ class Reservations:
         self._case, self._state, self._pod = answers.case, answers.state, answers.feasible[0]
 
     def check(self) -> None:
-        """Release comes first: what a plugin never gives back would be used up by the other check."""
+        """Check release first: otherwise the other check would use up whatever the plugin leaks."""
         self._check_release()
         self._check_idempotence()
 

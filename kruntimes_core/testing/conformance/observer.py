@@ -65,7 +65,7 @@ _FUNCTIONS = {
     **dict.fromkeys(("posix.stat", "posix.lstat", "posix.access", "posix.read"), Effect.FILE),
     "time.sleep": Effect.SLEEP,
 }
-# These read the clock if they get so few arguments, and otherwise convert the time that they get.
+# These read the clock if they get exactly this many arguments; otherwise they convert a given time.
 _NOW_BY_DEFAULT = {
     "time.localtime": 0,
     "time.gmtime": 0,
@@ -99,7 +99,7 @@ class CallObserver:
         self._seeded: set[int] = set()
         """The generators that the current call seeded: they give the same numbers for the same arguments."""
         self.effects: list[SideEffect] = []
-        """Of the last call."""
+        """The side effects of the last call."""
         self.returned_at: tuple[str, int] | None = None
         """File and line at which the last call left the plugin's code."""
         self.keys: dict[tuple[type, str], None] = {}

@@ -58,7 +58,7 @@ class OwnCode:
             yield from ((file, number, text) for number, text in enumerate(linecache.getlines(file), 1))
 
     def place(self, file: str, line: int | None) -> str:
-        """`FILE:LINE`: from the working directory if the file is below it, unless it is an installed copy."""
+        """`FILE:LINE`, relative to the working directory for files below it that are not installed copies."""
         path = Path(file.rpartition("/site-packages/")[2])
         return f"{path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path}:{line}"
 

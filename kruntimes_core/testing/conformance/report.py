@@ -97,7 +97,7 @@ class ConformanceReport:
         return self._outcomes.get(check, (CheckStatus.SKIPPED, "correct the other findings first"))
 
     def passes(self, *checks: Check, strict: bool = False) -> bool:
-        """Whether none of these checks failed; without any, none of all. strict: a warning fails too."""
+        """Whether none of these checks (default: all) failed. strict: a warning fails too."""
         return not any(strict or one.status is CheckStatus.FAILED for one in self.findings(*checks))
 
     def document(self, *, strict: bool = False) -> dict[str, Any]:

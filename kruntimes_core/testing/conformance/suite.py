@@ -35,7 +35,7 @@ from kruntimes_core.testing.plugins import build_alone
 _TEMPLATE_MARK = "TODO(template)"
 _SLOW_IMPORT_SECONDS = 1.0
 _ROUNDS = 4
-"""Each round adds the keys that hooks look up only once the keys of the round before are there."""
+"""A hook may look up a key only if another is present, so each round can discover more keys."""
 
 
 def check_conformance(

@@ -22,7 +22,7 @@ from kruntimes_core.testing.conformance.own_code import OwnCode
 from kruntimes_core.testing.conformance.report import Check, ConformanceReport
 
 NO_ANSWER: Any = object()
-"""In the place of an answer: the call failed, and the report says so; or the Run is invalid."""
+"""Stands in for an answer if the call failed (the report says so), or if the Run is invalid."""
 _PATIENCE_SECONDS = 20.0
 """How long all calls of one instance may take together."""
 
@@ -30,7 +30,7 @@ _LONGEST_VALUE = 100
 _BLOCKING = frozenset({Effect.NETWORK, Effect.PROCESS, Effect.SLEEP, Effect.DEBUGGER})
 _RESERVING = ("reserve", "unreserve")
 _OF_RESERVING = frozenset({Effect.FILE, Effect.NETWORK, Effect.RANDOM})
-"""`reserve` exists to take what is outside of the process."""
+"""`reserve` may use files and the network: its purpose is to claim external resources."""
 _IMMUTABLE = re.compile(
     r"^FrozenInstanceError|support item (assignment|deletion)|'tuple' .* '(sort|reverse)'"
 )
@@ -55,7 +55,7 @@ class CaseAnswers:
 
 @dataclass(slots=True)
 class Trial:
-    """current: where calls are noted, for a time limit. observer: watches each call, if there is one."""
+    """One instance under test. current: records calls, for a time limit. observer: watches each call."""
 
     plugin: ActivePlugin
     own: OwnCode
@@ -63,7 +63,7 @@ class Trial:
     current: CurrentCall
     observer: CallObserver | None = None
     blamed: Check = Check.OBJECTS
-    """The check that an exception fails."""
+    """The check that fails if a hook raises."""
     _calls: int = 0
     _seconds: float = 0.0
 

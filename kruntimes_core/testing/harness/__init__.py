@@ -7,7 +7,7 @@
     assert host.pod_of("r1") == "py-0"
 
 One thread, no sleep, no randomness. The embedded API server judges what the scheduler writes; a write that
-breaks what no history may break raises `BrokenInvariantError`.
+breaks an invariant raises `BrokenInvariantError`.
 """
 
 from kruntimes_core.testing.harness.cluster import SimulatedCluster

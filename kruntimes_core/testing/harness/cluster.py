@@ -43,7 +43,7 @@ class SimulatedCluster:
         return self.server.create(workspace_object(name, **fields))
 
     def silence(self, name: str, namespace: str = NAMESPACE) -> None:
-        """Send no heartbeat of a Pod any more."""
+        """Stop the heartbeats of a Pod."""
         self._beating.discard((namespace, name))
 
     def beat(self, name: str, namespace: str = NAMESPACE, probed_at: datetime | None = None) -> None:

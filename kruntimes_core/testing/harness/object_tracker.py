@@ -1,4 +1,4 @@
-"""The objects of an embedded API server, as a test reads and changes them, and each write checked."""
+"""Lets a test read and change the objects of an embedded API server, and checks each write."""
 
 from __future__ import annotations
 
@@ -99,7 +99,7 @@ class ObjectTracker:
     def patch_status(self, write: Write) -> Applied | Refused:
         """A guarded merge patch of a Run's status, as the scheduler sends it.
 
-        Raises `BrokenInvariantError` once it was applied.
+        Raises `BrokenInvariantError` after applying a patch that breaks an invariant.
         """
         place = (self._resources[RUNS], write.namespace, write.name)
         try:
@@ -146,7 +146,7 @@ class ObjectTracker:
         return self._table(kind).history.after(since)
 
     def told(self, change: StorageEvent) -> Object:
-        """What a watch tells of a change: the object as it is then, or was at the end."""
+        """The object in the watch event for a change: its new state, or its last state if deleted."""
         return self._spelled(change.told.object)
 
     # Inside

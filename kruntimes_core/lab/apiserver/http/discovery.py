@@ -49,7 +49,7 @@ VERSION: Mapping[str, str] = {
     "compiler": "",
     "platform": "",
 }
-"""The API that is spoken here is that of Kubernetes 1.37; the suffix says that this is not it."""
+"""This server speaks the API of Kubernetes 1.37; the suffix shows that it is not the real one."""
 
 
 def api_versions(address: str) -> Object:
@@ -84,7 +84,7 @@ def resource_list(group_name: str, version: str, resources: Iterable[Resource]) 
     if not found:
         return None
     listed = [entry for resource in found for entry in _entries(resource)]
-    # The oldest of these documents says no version of itself.
+    # The oldest of these documents has no `apiVersion`.
     head = {"kind": "APIResourceList", **({"apiVersion": "v1"} if group_name else {})}
     return {**head, "groupVersion": found[0].api_version, "resources": listed}
 
@@ -158,7 +158,7 @@ V2_EMPTY = b"\x0a\x032.0"
 """A v2 document without any definition, as protocol buffers: older clients then check nothing."""
 V2_TYPE = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
 _V2_TYPE_BEFORE = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
-"""What clients ask for too, and cannot read in an answer: `@` has no place in a media type."""
+"""Clients also request this type, but cannot parse it in an answer: `@` is invalid in a media type."""
 
 _INFO = {"title": "Kubernetes", "version": "v1.37.2"}
 
@@ -272,7 +272,7 @@ def _openapi(resources: Resources, rest: list[str], accept: str) -> Sent:
     if rest == ["v2"]:
         return _openapi_v2(accept)
     if rest == ["v3"]:
-        # What a kube-apiserver says that it is, whatever a client asks for.
+        # A kube-apiserver sends this content type whatever the client asks for.
         return Sent(200, encode(openapi_index(resources)), "text/plain; charset=utf-8")
     if rest[:1] != ["v3"]:
         return sent_text(NOT_FOUND, 404)

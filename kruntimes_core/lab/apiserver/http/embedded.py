@@ -31,7 +31,7 @@ _SILENCE_SECONDS = 300.0
 class EmbeddedServer:
     """An async context manager: while it is entered, `url` is served.
 
-    `api` are the objects and verbs themselves, for use in the same process and on the same thread.
+    `api` is the `ApiServer` itself, for direct use in the same process and on the same thread.
     """
 
     def __init__(
@@ -47,8 +47,9 @@ class EmbeddedServer:
     ) -> None:
         """middleware: None for one that changes nothing. authorizer: None allows everything.
 
-        host: on loopback, pages of a browser are refused. port: 0 for any that is free. bookmark_seconds: how
-        often watches that want them get bookmarks. log: of requests without an answer; None: standard error.
+        host: on loopback, requests from web pages are refused. port: 0 for any that is free.
+        bookmark_seconds: how often watches that want them get bookmarks. log: for requests without an answer;
+        None: standard error.
         """
         self.api = api if api is not None else new_server()
         self._handler = Handler(

@@ -64,7 +64,7 @@ class Handler:
         await asyncio.gather(*self._working, return_exceptions=True)
 
     async def handle(self, http: web.BaseRequest) -> web.StreamResponse:
-        """One request. What is under way goes on when the client goes, as on a real server."""
+        """Handle one request. It continues even if the client disconnects, as on a real server."""
         await self._be_silent(http)
         request = ReceivedRequest(
             http.method,
@@ -179,7 +179,7 @@ async def _body_of(http: web.BaseRequest) -> bytes:
     size = 0
     while part := await http.content.readany():
         size += len(part)
-        # What is too much is read to its end all the same, or the client would not read the answer.
+        # Read an oversized body to its end anyway, or the client would not read the answer.
         if size <= _MAX_BODY_BYTES:
             parts.append(part)
     if size > _MAX_BODY_BYTES:

@@ -17,7 +17,7 @@ class Authorizer(Protocol):
         """The user of an `Authorization` header. Raises `ApiError` (401)."""
 
     def check(self, user: str, info: RequestInfo) -> None:
-        """That the user may do it. Raises `ApiError` (403)."""
+        """Check that the user may send this request. Raises `ApiError` (403)."""
 
 
 class ConnectionDropped(Exception):  # noqa: N818 - an order to the server, not an error
@@ -28,14 +28,14 @@ class Middleware:
     """Passes everything through; a subclass may refuse, delay, drop and change."""
 
     async def handle(self, request: ReceivedRequest, serve: Callable[[ReceivedRequest], Sent]) -> Sent:
-        """Answer a request. What stands for a watch is an answer of 200 without a body.
+        """Answer a request. For a watch, the answer is a 200 without a body.
 
         Raises `ConnectionDropped`.
         """
         return serve(request)
 
     def watch_began(self, watch: WatchHandler) -> None:
-        """A watch is about to be told."""
+        """A watch is about to start streaming."""
 
     def watch_ended(self, watch: WatchHandler) -> None:
         """A watch is over."""

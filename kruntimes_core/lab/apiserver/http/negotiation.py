@@ -1,7 +1,7 @@
 """What a request says in its query, its `Accept` and its body: options, the form of the answer, and objects.
 
-Bodies and answers are JSON or YAML, but for one: `kubectl create namespace` is built on a typed client, which
-sends protocol buffers whatever it is told.
+Bodies and answers are JSON or YAML, with one exception: `kubectl create namespace` is built on a typed
+client, which sends protocol buffers whatever it is told.
 """
 
 from __future__ import annotations

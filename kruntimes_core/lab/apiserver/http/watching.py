@@ -1,4 +1,4 @@
-"""A watch on its way to its client, line by line, until either of them has had enough."""
+"""Streams a watch to its client, line by line, until either side ends it."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class WatchHandler:
         options: ListOptions,
         bookmark_seconds: float,
     ) -> None:
-        """Raises `ApiError` for options that make no sense; a 410 is told in the stream."""
+        """Raises `ApiError` for options that make no sense; a 410 is sent in the stream."""
         self.info = info
         self._renderer = renderer
         self._options = options

@@ -48,23 +48,23 @@ class NamespaceStrategy(TypedStrategy):
         finalizers = [*obj["spec"].get("finalizers", ())]
         if "kubernetes" not in finalizers:
             finalizers.append("kubernetes")
-        # Once more, because a name may have been made only now.
+        # Set the label again, because the name may only just have been generated.
         return {**_with_label(obj), "spec": {"finalizers": finalizers}, "status": {"phase": "Active"}}
 
     def prepare_update(self, obj: Object, old: Object) -> Object:
-        """With the standing finalizers and status."""
+        """Keep the stored finalizers and status."""
         return {**obj, "spec": old["spec"], "status": old["status"]}
 
     def prepare_status(self, obj: Object, old: Object) -> Object:
-        """With the standing spec."""
+        """Keep the stored spec."""
         return {**without(obj, "spec"), "spec": old["spec"]}
 
     def prepare_finalize(self, obj: Object, old: Object) -> Object:
-        """With the standing status."""
+        """Keep the stored status."""
         return {**obj, "status": old["status"]}
 
     def is_held(self, obj: Object) -> bool:
-        """By the finalizers of its spec, which wait for what is in it."""
+        """Whether finalizers in its spec still wait for its contents to be deleted."""
         return bool(obj["spec"].get("finalizers"))
 
 
@@ -74,7 +74,7 @@ def is_terminating(namespace: Object) -> bool:
 
 
 def check_takes(namespace: Object, resource: Resource, name: str) -> None:
-    """That a namespace takes a new object. Raises `ApiError` (403) while it ends."""
+    """Check that a namespace accepts new objects. Raises `ApiError` (403) while it is terminating."""
     if not is_terminating(namespace):
         return
     ending = f"namespace {metadata_of(namespace)['name']} is being terminated"
@@ -109,7 +109,7 @@ class LeaseStrategy(TypedStrategy):
         return self.prepare_create(obj)
 
     def problems(self, obj: Object, old: Object | None) -> Iterator[FieldError]:
-        """Durations and counts that cannot be."""
+        """Durations and counts that are out of range."""
         spec = obj["spec"]
         duration = spec.get("leaseDurationSeconds")
         if duration is not None and duration <= 0:

@@ -51,7 +51,7 @@ class DefinitionStrategy(Strategy):
         return next_generation(kept, old, obj["spec"] != old["spec"])
 
     def prepare_status(self, obj: Object, old: Object) -> Object:
-        """The standing definition, whose status only the server itself knows."""
+        """Keep the stored definition: only the server sets its status."""
         return old
 
     def problems(self, obj: Object, old: Object | None) -> Iterator[FieldError]:
@@ -127,14 +127,14 @@ class CustomStrategy(Strategy):
         return {**(without(obj, "status") if self._has_status else obj), "metadata": metadata}
 
     def prepare_update(self, obj: Object, old: Object) -> Object:
-        """With the standing status; the generation counts changes beside the metadata."""
+        """Keep the stored status. The generation counts changes outside the metadata."""
         if self._has_status:
             obj = without(obj, "status")
             obj = {**obj, "status": old["status"]} if "status" in old else obj
         return next_generation(obj, old, without(obj, "metadata") != without(old, "metadata"))
 
     def prepare_status(self, obj: Object, old: Object) -> Object:
-        """The standing object with the new status."""
+        """The stored object with the new status."""
         kept = without(old, "status")
         return {**kept, "status": obj["status"]} if "status" in obj else kept
 
@@ -192,7 +192,7 @@ class CustomStrategy(Strategy):
 
 
 def _as_resource(schema: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The schema with what every object has beside it; the metadata is not the schema's affair."""
+    """The schema plus the fields that every object has. It does not validate the metadata."""
     own = {
         "apiVersion": {"type": "string"},
         "kind": {"type": "string"},

@@ -1,7 +1,6 @@
 """Events: one store, seen through core/v1 and through events.k8s.io/v1.
 
-They are kept as core/v1 spells them. What comes in through the new group is judged strictly, what comes
-in through the old one leniently, as ever.
+They are stored in the core/v1 form. The new group validates strictly, and the old one leniently.
 """
 
 from __future__ import annotations

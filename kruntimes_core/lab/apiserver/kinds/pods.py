@@ -59,7 +59,7 @@ def _probe(probe: Object) -> Object:
 
 
 def _resources(resources: Object) -> Object:
-    """Who says only limits requests as much."""
+    """Requests default to the limits."""
     limits = resources.get("limits")
     return {**resources, "requests": {**limits, **resources.get("requests", {})}} if limits else resources
 
@@ -118,12 +118,12 @@ class PodStrategy(TypedStrategy):
         }
 
     def prepare_update(self, obj: Object, old: Object) -> Object:
-        """With the standing status."""
+        """Keep the stored status."""
         kept = {**without(obj, "status"), "status": old["status"]}
         return next_generation(kept, old, obj["spec"] != old["spec"])
 
     def prepare_status(self, obj: Object, old: Object) -> Object:
-        """With the standing spec and owners; labels and annotations may be changed beside the status."""
+        """Keep the stored spec and owners; labels and annotations may be changed along with the status."""
         metadata = {**metadata_of(obj)}
         metadata.pop("ownerReferences", None)
         if "ownerReferences" in metadata_of(old):
@@ -134,7 +134,7 @@ class PodStrategy(TypedStrategy):
         )
 
     def problems(self, obj: Object, old: Object | None) -> Iterator[FieldError]:
-        """What is wrong with the spec, as far as this system can meet it."""
+        """Problems in the parts of the spec that matter to this system."""
         spec = obj["spec"]
         if not spec.get("containers"):
             yield required("spec.containers")
@@ -161,7 +161,7 @@ class PodStrategy(TypedStrategy):
 
 
 def _with_addresses(status: Object) -> Object:
-    """With the list of addresses that begins with the one, as older clients write only that."""
+    """Fill in the list of addresses from the single address, which is all that older clients write."""
     address, listed = status.get("podIP"), status.get("podIPs")
     return {**status, "podIPs": [{"ip": address}]} if address and not listed else status
 

@@ -90,11 +90,11 @@ class Strategy:
         return self.problems_of_update(obj, old)
 
     def problems(self, obj: Object, old: Object | None) -> Iterator[FieldError]:
-        """What is wrong beside the metadata; old: None for a new object."""
+        """What is wrong outside the metadata; old: None for a new object."""
         return iter(())
 
     def warnings(self, obj: Object, old: Object | None) -> tuple[str, ...]:
-        """What a client is told though it is accepted; old: None for a new object."""
+        """Warnings for the client about an accepted object; old: None for a new object."""
         return ()
 
     def row_conditions(self, obj: Object) -> list[Object]:
@@ -106,7 +106,7 @@ class Strategy:
         return False
 
     def grace_seconds(self, obj: Object, wanted: int | None) -> int | None:
-        """How long a deletion waits for its end, None when this kind knows no grace."""
+        """The grace period of a deletion; None if this kind has none."""
         return None
 
 

@@ -1,4 +1,4 @@
-"""Kinds that are Go types of a kube-apiserver: objects are read along a schema of field names and types.
+"""Kinds that are Go types of a kube-apiserver: objects are decoded with a schema of field names and types.
 
 A field of a wrong type cannot be read at all. Times are written anew as Go writes them: UTC, whole seconds,
 or six digits for a MicroTime.
@@ -33,7 +33,7 @@ def read_schemas() -> Mapping[str, Node]:
 
 
 class TypedStrategy(Strategy):
-    """Reads an object along the schema of its Go type."""
+    """Reads an object with the schema of its Go type."""
 
     def __init__(self, table: str, schema: Node) -> None:
         super().__init__(table)

@@ -21,7 +21,7 @@ from kruntimes_core.model.times import format_time
 
 START = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 _BUSY_SLOTS = 4
-"""Of one Pod: the Runs that run there beside those that are measured."""
+"""How many background Runs each Pod carries besides the measured ones."""
 _PLENTY = 1_000_000_000
 """More than all Runs ask for: only `runs` is ever full, so that every workload knows what has room."""
 
@@ -90,12 +90,12 @@ class MeasuredCluster:
         self.pools = tuple(_pools(shape, profiles))
         self.full = full
         self.pods_in_all = max(shape.pods // len(self.pools), 1) * len(self.pools)
-        """How many Pods there are: each pool has as many, and at least one."""
+        """The total number of Pods. All pools have the same number, at least one."""
         self._decoder = Decoder()
         self._versions = count(1)
         self._names = count()
-        # Twice as much as one repeat places beside the first Run of each cohort, so that no workload is about
-        # the lack of room: where no Run is placed, no plugin is called, and growth cannot be told.
+        # Provide twice the room that one repeat and the first Run of each cohort need, so that no workload
+        # runs out: without placements no plugin is called, and growth cannot be measured.
         placed = shape.runs + shape.cohorts * len(self.pools)
         self._slots = _BUSY_SLOTS if full else 2 * _BUSY_SLOTS + -(-2 * placed // self.pods_in_all)
 
@@ -124,7 +124,7 @@ class MeasuredCluster:
             yield self.new_run(pool, cohort, {"cpu": 1}, status=on_pod(pod, "Running"))
 
     def ended(self, running: int) -> Iterator[BenchRun]:
-        """The Runs that have ended: what is left of those known beside the running ones."""
+        """The Runs that have ended: all known Runs that are not running."""
         for place in range(max(self.shape.known - running, 0)):
             pool, pod = self._pod(place % self.pods_in_all)
             yield self.new_run(pool, place, {"cpu": 1}, status=on_pod(pod, "Succeeded"))
@@ -138,7 +138,7 @@ class MeasuredCluster:
     def arrival(
         self, place: int, request: dict[str, int] | None = None, affinity: Object | None = None
     ) -> BenchRun:
-        """The Run at a place among those that come one after another, to each pool in turn."""
+        """The Run at position `place` in the order of arrival. Arrivals go to each pool in turn."""
         asked = request or {"cpu": 1 + self._kind(place) % self.shape.requests}
         return self.new_run(self.pools[place % len(self.pools)], self._kind(place), asked, affinity=affinity)
 

@@ -27,15 +27,15 @@ from kruntimes_core.lab.bench.engine.shape import Shape
 from kruntimes_core.model.messages import InputError
 
 ReadNanoseconds = Callable[[], int]
-"""Nanoseconds that only go forward."""
+"""Reads a monotonic clock, in nanoseconds."""
 
 processor_clock: ReadNanoseconds = time.thread_time_ns
-"""Of this thread alone: what else the machine does meanwhile does not count. A look takes 0.5 to 0.9
-microseconds."""
+"""Processor time of this thread: what else the machine does meanwhile does not count. Reading it takes 0.5 to
+0.9 microseconds.
+"""
 
 fine_clock: ReadNanoseconds = time.perf_counter_ns
-"""For what is shorter than a look at the other clock; counts what others do meanwhile, too. A look takes 0.06
-microseconds."""
+"""A wall clock, for spans too short for the processor clock. Reading it takes 0.06 microseconds."""
 
 
 class Stopwatch:
@@ -48,7 +48,7 @@ class Stopwatch:
         """Nanoseconds by part, in the order in which the parts first came."""
 
     def start(self) -> None:
-        """Begin the first of some parts; what went before is in no part."""
+        """Start the first part; earlier time is not counted."""
         self._since = self._clock()
 
     def lap(self, part: str) -> None:
@@ -58,7 +58,7 @@ class Stopwatch:
         self._since = self._clock()
 
     def taken(self) -> dict[str, int]:
-        """What was spent since this was asked last."""
+        """The time spent since the last call."""
         spent, self.spent = self.spent, {}
         return spent
 
@@ -76,7 +76,7 @@ class EngineSetup:
     config: str | None = None
     """The file that the profiles came from, for a process of its own."""
     under_way: CurrentCall = field(default_factory=CurrentCall)
-    """Which plugin is called: for a thread that looks after the one that measures."""
+    """The current plugin call, for the thread that enforces the time limit."""
 
 
 class EngineDriver:
@@ -90,7 +90,7 @@ class EngineDriver:
         self.runs: dict[str, BenchRun] = {}
         """The Runs that may still be bound or end, by name."""
         self.running: deque[BenchRun] = deque()
-        """Where all slots are taken: the Runs that have them, the longest first."""
+        """In a full cluster: the Runs that hold the slots, oldest first."""
         self.placed = 0
         """How many Runs were bound."""
         self.restart()
@@ -141,7 +141,7 @@ class EngineDriver:
             pass
 
     def work_for(self, names: Container[str], watch: Stopwatch) -> None:
-        """Do all work, and tell what is done for these Runs (`decide`) from what is for others (`offer`)."""
+        """Do all work, timing the work for these Runs (`decide`) apart from that for others (`offer`)."""
         while (work := self.take()) is not None:
             others = isinstance(work, RunWork) and work.run.name not in names
             watch.lap("offer" if others else "decide")
@@ -162,7 +162,7 @@ class EngineDriver:
     # What happens to Runs
 
     def bound(self, written: list[tuple[Write, str]]) -> Iterator[BenchRun]:
-        """Let the Runs show what was written; gives those that were bound."""
+        """Apply the writes to the Runs. Returns those that were bound."""
         for write, version in written:
             run = self.runs.get(write.name)
             if run is not None:
@@ -230,7 +230,7 @@ def calmed() -> Iterator[None]:
 
 @contextmanager
 def laid_aside() -> Iterator[None]:
-    """The garbage collector does not look through what is known so far."""
+    """Freeze all existing objects, so that the garbage collector skips them."""
     freeze_objects()
     try:
         yield

@@ -1,7 +1,7 @@
 """What each plugin's hooks cost: clocks around every call, in a pass of its own that times nothing else.
 
-They are wall clocks: a look at the processor's takes longer than most calls do. What others did meanwhile is
-known of the pass alone, and told with it.
+These are wall clocks, because reading the processor clock takes longer than most calls. Time lost to other
+processes is known only for the whole pass, and is reported with it.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class _Total:
 
 
 NO_HOOKS: Mapping[str, Any] = {"units": None, "placed": None, "waited": None, "hooks": ()}
-"""Of a workload of which no hook is timed."""
+"""The result for a workload whose hooks are not timed."""
 
 
 class HookClocks:
@@ -57,7 +57,7 @@ class HookClocks:
             total.calls = total.nanoseconds = 0
 
     def costs(self, units: int) -> list[dict[str, Any]]:
-        """What each hook costs, shared among so many placements, heartbeats and so on."""
+        """What each hook costs per unit, such as a placement or a heartbeat."""
         return [self._cost(name, total, units) for name, total in self._totals.items()]
 
     def _cost(self, name: HookName, total: _Total, units: int) -> dict[str, Any]:
@@ -72,7 +72,7 @@ class HookClocks:
     def _timed(self, function: Callable[..., Any], total: _Total) -> Callable[..., Any]:
         clock = self._clock
 
-        # As `wraps` says: a look for the plugin in the stack finds it.
+        # `wraps` lets a search of the stack identify the plugin.
         @wraps(function)
         def timed(*arguments: Any) -> Any:
             begun = clock()
@@ -85,7 +85,7 @@ class HookClocks:
         return timed
 
     def _calibrated(self) -> float:
-        """What the clocks see of a function that does nothing, in nanoseconds."""
+        """The time that the clocks measure for an empty function, in nanoseconds."""
         seen = []
         for _ in range(_CALIBRATIONS):
             total = _Total()
@@ -97,7 +97,7 @@ class HookClocks:
 def hook_pass(workload: Timed, shape: Shape, setup: EngineSetup) -> Mapping[str, Any]:
     """Repeat a workload once more to see what its hooks cost, as the report has it.
 
-    waited: the share of its time in which others had the processor; hooks look dearer by so much.
+    waited: the share of its time in which others had the processor; hooks look that much slower.
     """
     clocks = HookClocks(setup.fine_clock)
     observed = replace(setup, profiles=wrap_hooks(setup.profiles, clocks.around))

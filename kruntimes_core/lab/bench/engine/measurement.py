@@ -49,7 +49,7 @@ class EngineBench:
         self._growth = growth
         self._done = 0
         self.measured: list[Document] = []
-        """What each workload came to, as in the report, but with all digits."""
+        """The result of each workload, as in the report, but not rounded."""
         self.growth: list[Document] = []
         """How each grows with each dimension, in the same way."""
 
@@ -136,7 +136,7 @@ class EngineBench:
 
 
 def sizes_up_to(largest: int) -> tuple[int, ...]:
-    """Four sizes, each twice the one before. Where `largest` has no room for them, up to 8."""
+    """Four sizes, each twice the one before. They end at `largest`, or at 8 if that is more."""
     largest = max(largest, _SMALLEST_LARGEST)
     return tuple(largest // part for part in (8, 4, 2, 1))
 

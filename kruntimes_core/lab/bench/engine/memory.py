@@ -1,4 +1,4 @@
-"""What a known Run and a known Pod take, in a process that does nothing else."""
+"""The memory that a known Run and a known Pod take, measured in a separate process."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class Memory:
 
 
 def _each(taken: int, number: int) -> float:
-    """What each took; the little that a few take is lost in what the process gave back meanwhile."""
+    """Bytes per object. With few objects, memory that the process freed meanwhile can hide their cost."""
     return max(taken / number, 0.0) if number else 0.0
 
 

@@ -18,7 +18,7 @@ class Shape:
     waiting: int = 1_000
     """Runs that wait meanwhile and cannot be placed."""
     requests: int = 20
-    """Different requests, among those that arrive and among those that wait: so many classes wait."""
+    """The number of distinct requests among arriving and waiting Runs, and so of waiting classes."""
     cohorts: int = 50
     """Different labels, and so different required affinities, in each namespace."""
     preferences: int = 20
@@ -36,7 +36,7 @@ class Shape:
     def sized(self, dimension: str, size: int) -> Shape:
         """The same cluster with another size of one dimension.
 
-        What comes with further namespaces and Runtimes is further Pods: each pair keeps as many.
+        More namespaces or Runtimes also mean more Pods, because each pool keeps its size.
         """
         grown = replace(self, **{dimension: size})
         if dimension not in ("namespaces", "runtimes"):

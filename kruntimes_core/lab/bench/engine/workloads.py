@@ -30,7 +30,7 @@ _AT_A_TIME = 4
 """How many of the measured Runs run at a time: those before have ended, so that load stays what it was."""
 _BEAT_SECONDS = 5.0
 _ROUNDS = 20
-"""So many times the Runs of a repeat stay known for `Pauses`: a collection looks through what stays."""
+"""`Pauses` keeps this many times the Runs of a repeat, because a collection scans what stays alive."""
 
 
 class Repeat(NamedTuple):
@@ -63,7 +63,7 @@ class Timed:
     def samples(self, shape: Shape, setup: EngineSetup, repeat: int) -> Iterator[Sample]:
         """Measure `repeat` times. Raises: `InputError` where a plugin fails.
 
-        The first repeat is not counted: after it, plugin states have been met before.
+        The first repeat only warms the caches, and is not counted.
         """
         for done in self.repeats(shape, setup, repeat):
             spent = done.spent
@@ -74,7 +74,7 @@ class Timed:
     def repeats(
         self, shape: Shape, setup: EngineSetup, repeat: int, begin: Callable[[], None] = lambda: None
     ) -> Iterator[Repeat]:
-        """What each repeat came to, on one cluster. Raises: `InputError` where a plugin fails.
+        """The result of each repeat, on one cluster. Raises: `InputError` where a plugin fails.
 
         begin: called when everything is prepared, before the first repeat that counts.
         """
@@ -94,7 +94,7 @@ class Timed:
 
 
 Arrive = Callable[[EngineDriver, int], BenchRun]
-"""The Run at a place among those that come."""
+"""Makes the Run at a given position in the order of arrival."""
 
 
 def plain(driver: EngineDriver, place: int) -> BenchRun:
@@ -114,7 +114,7 @@ def choosy(driver: EngineDriver, place: int) -> BenchRun:
 
 
 def new(driver: EngineDriver, place: int) -> BenchRun:
-    """A Run with a request that no Run has asked with before."""
+    """A Run with a request that no Run has made before."""
     return driver.cluster.arrival(place, {"memory": driver.cluster.fresh_amount()})
 
 
@@ -215,7 +215,7 @@ def freed_slot(driver: EngineDriver, watch: Stopwatch) -> int:
         del driver.runs[ending.name]
         driver.running.append(taken or _intruder(driver, ending))
         if taken is not None:
-            # Where one waited less: every pool keeps as many as it had.
+            # Replace the waiting Run that was placed, so that every pool keeps its number.
             request = {"cpu": 1 + place % cluster.shape.requests}
             (arrived,) = driver.known([cluster.new_run(taken.pool, place, request)])
             driver.tell(arrived.seen())
@@ -244,7 +244,7 @@ def _free(driver: EngineDriver, watch: Stopwatch, ending: BenchRun) -> BenchRun 
 
 
 def _intruder(driver: EngineDriver, former: BenchRun) -> BenchRun:
-    """No Run that waits may have the slot: another one takes it, so that the cluster stays full."""
+    """Fill a slot that no waiting Run can use, so that the cluster stays full."""
     status = on_pod(former.pod or "", "Running")
     (run,) = driver.known([driver.cluster.new_run(former.pool, 0, {"cpu": 1}, status=status)])
     driver.tell(run.seen())
@@ -273,7 +273,7 @@ def nothing_listed(shape: Shape, setup: EngineSetup) -> EngineDriver:
 
 
 def restart(driver: EngineDriver, watch: Stopwatch) -> int:
-    """A repeat of one start, with all that waits and `runs` more that have room."""
+    """A repeat of one scheduler start, with all waiting Runs and `runs` more that fit."""
     pods, runs = _lists(driver)
     driver.restart()
     watch.start()
@@ -364,7 +364,7 @@ def _noted(clock: ReadNanoseconds) -> Iterator[list[int]]:
 
 
 Workload = Timed | Pauses | Memory
-"""Something that can be measured: `samples` measures so many times, and `each` says what figures are for."""
+"""Something to measure: `samples` takes the measurements, and `each` names their unit of work."""
 WORKLOADS: tuple[Workload, ...] = (
     Timed(
         name="placements",

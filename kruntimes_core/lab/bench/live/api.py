@@ -51,7 +51,7 @@ class Api:
         self._places = asyncio.Semaphore(in_flight)
 
     def lane(self, in_flight: int) -> Api:
-        """The same for requests that must not wait behind those of this one."""
+        """A second client, for requests that must not queue behind those of this one."""
         other = Api(self.transport, in_flight)
         other.own_versions = self.own_versions
         return other
@@ -88,7 +88,7 @@ class Api:
         """Delete the objects of a namespace at once, until there is none. query: a selector."""
         asked = (*query, ("gracePeriodSeconds", "0"))
         for _ in range(_ATTEMPTS):
-            # What takes longer than the server waits for is done in part.
+            # A deletion that exceeds the server's timeout is only partly done.
             with suppress(MaybeSentError):
                 response = await self._send("DELETE", resource.path(namespace), None, asked, _METADATA_LIST)
                 if response.status != _TIMED_OUT:
@@ -185,7 +185,7 @@ async def together(work: Iterable[Coroutine[Any, Any, object]]) -> None:
 
 @asynccontextmanager
 async def beside(endless: Iterable[Coroutine[Any, Any, None]]) -> AsyncIterator[asyncio.TaskGroup]:
-    """Let `endless` work go on while the block lasts; what fails in it fails the block."""
+    """Run `endless` in the background during the block; if it fails, the block fails."""
     try:
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(one) for one in endless]

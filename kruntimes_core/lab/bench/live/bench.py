@@ -46,7 +46,7 @@ from kruntimes_core.model.messages import InputError, counted
 from kruntimes_core.model.times import format_time
 
 Tell = Callable[[str], None]
-"""Takes a line on how it goes."""
+"""Receives a line of progress."""
 _USER_AGENT = f"kruntimes-bench/{__version__}"
 _CREATING = 64
 """Runs and Pods that are made at a time."""
@@ -58,7 +58,7 @@ _NEVER_QUIET = "the scheduler writes on and on to Runs that wait: what follows i
 async def measure(settings: BenchSettings, folder: Path, tell: Tell, log: Log) -> Results:
     """Load a scheduler as asked, and clean up.
 
-    folder: for what is written meanwhile. tell: takes a line on how it goes. log: takes what goes wrong on
+    folder: for what is written meanwhile. tell: receives lines of progress. log: takes what goes wrong on
     watches. Raises `InputError` for whatever keeps it from measuring.
     """
     _check(settings)
@@ -81,7 +81,7 @@ async def measure(settings: BenchSettings, folder: Path, tell: Tell, log: Log) -
 
 
 def _check(settings: BenchSettings) -> None:
-    """Raises `InputError` for what can be told to be wrong before anything is made in a cluster."""
+    """Raises `InputError` for mistakes that show before anything is created in a cluster."""
     settings.load.check()
     if settings.command is not None:
         check_command(settings.command)
@@ -93,7 +93,7 @@ def _check(settings: BenchSettings) -> None:
 
 @asynccontextmanager
 async def _in_words(server: str) -> AsyncIterator[None]:
-    """A server that is lost in the middle is no defect of the bench."""
+    """Report a lost server as an ordinary error, not as a defect of the bench."""
     try:
         yield
     except TransportError as error:
@@ -104,7 +104,7 @@ async def _in_words(server: str) -> AsyncIterator[None]:
 
 @asynccontextmanager
 async def _cleaned(cluster: LoadedCluster, seconds: float, tell: Tell) -> AsyncIterator[None]:
-    """However the block ends, what was made is taken away. seconds: see `remove_everything`."""
+    """Delete all created objects, however the block ends. seconds: see `remove_everything`."""
     try:
         yield
     finally:
@@ -188,7 +188,7 @@ class _Bench:
 
     @property
     def _pods_come_last(self) -> bool:
-        """Whether Runs of a scheduler that runs already wait because there is no Pod yet."""
+        """Whether Pods are created last, to make Runs wait for a scheduler that is already running."""
         return self._settings.external and self._settings.load.mode is Mode.DRAIN
 
     async def _prepare(self) -> None:
@@ -213,7 +213,7 @@ class _Bench:
     async def _measure_round(self, number: int) -> None:
         """A round, the ceiling after it, and their figures."""
         gc.collect()
-        # What is known by now is not looked through again and again while times are taken.
+        # Keep the collector from scanning existing objects during the measurement.
         gc.freeze()
         self._lateness.take()
         self._tell(f"round {number} of {self._settings.repeat}")

@@ -1,7 +1,7 @@
-"""What the API server takes by itself: bare patches of the shape of a bind, without any decision.
+"""The API server's own throughput: bare patches shaped like a bind, with no scheduling.
 
-They go to Runs like those of the load, in the same namespaces, that have ended already: so no scheduler
-cares, running or not, and the same objects serve before, between and after the loads.
+The patches go to ended Runs that resemble those of the load, in the same namespaces. So schedulers ignore
+them, and the same objects serve before, between and after the loads.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ ROLE = "bare"
 _SAMPLES = 3
 """Rates in one measurement: their spread says how steady the server is."""
 _IN_TURN = 16
-"""Runs that take turns, for each patch that is under way at a time.
+"""How many Runs take turns for each patch in flight.
 
 A bind patches a Run that was left alone for a while. To patch one that was patched a moment ago takes an API
 server with etcd a sixth longer, so a few Runs alone would show too low a ceiling.
@@ -45,14 +45,14 @@ class Ceiling:
         self._number = 0
 
     async def prepare(self) -> None:
-        """Make the Runs: no more than there are patches, beside one for each that is under way."""
+        """Create the Runs: one for each patch in flight at least, and otherwise no more than patches."""
         runs = max(min(self._in_flight * _IN_TURN, self._patches), self._in_flight)
         await together(self._prepare(number) for number in range(runs))
 
     async def measure(self, *, alone: bool) -> list[float]:
         """Patches a second, as several samples one after the other.
 
-        alone: no scheduler runs, so watches such as it would have are opened instead.
+        alone: no scheduler is running, so open the watches that one would have.
         """
         async with _stand_ins(self._cluster, self._transport) if alone else nullcontext():
             return [await self._sample(ceil(self._patches / _SAMPLES)) for _ in range(_SAMPLES)]
@@ -82,7 +82,7 @@ class Ceiling:
 
 @asynccontextmanager
 async def _stand_ins(cluster: LoadedCluster, transport: Transport) -> AsyncIterator[None]:
-    """Within the block the API server has to tell watches such as a scheduler has of each patch."""
+    """Keep a scheduler's watches open during the block, so that the server must send each patch."""
     opened: list[asyncio.Event] = []
     watches = []
     for resource in (PODS, WORKSPACES, RUNS):
@@ -100,7 +100,7 @@ async def _stand_ins(cluster: LoadedCluster, transport: Transport) -> AsyncItera
 async def _read_watch(
     transport: Transport, resource: ApiResource, namespace: str, version: str, opened: asyncio.Event
 ) -> None:
-    """Read a watch until the server ends it; nothing is made of it."""
+    """Read a watch until the server ends it, and discard the events."""
     call = Call(
         method="GET",
         path=resource.path(namespace),

@@ -18,7 +18,7 @@ from kruntimes_core.model.messages import InputError
 HOPELESS, ELSEWHERE, HOLDER, PROBE = "hopeless", "elsewhere", "holder", "probe"
 """Roles of Runs beside the load."""
 _ACCELERATOR = "accelerators"
-"""A resource of which each Pod has one, in use from the beginning, where Runs are to wait for it."""
+"""A resource for Runs to wait for: each Pod has one unit, which is in use from the start."""
 _OTHER_RUNTIME = "bench-elsewhere"
 _PATIENCE_SECONDS = 60.0
 _PODS_IN_FLIGHT = 32
@@ -41,7 +41,7 @@ class LoadedCluster:
     """The namespaces of one bench. All objects of the bench are in them, and have the bench's label."""
 
     def __init__(self, api: Api, watch: BenchWatch, load: BenchLoad, bench: str) -> None:
-        """bench: tells it from every other one."""
+        """bench: the unique name of this bench."""
         self.api = api
         self.pods_api = api.lane(_PODS_IN_FLIGHT)
         """For what Pods write: a heartbeat must not wait behind thousands of new Runs."""
@@ -74,7 +74,7 @@ class LoadedCluster:
     async def add_pod(
         self, where: Cell, name: str, capacity: dict[str, int], runtime: str | None = None
     ) -> BenchPod:
-        """Make a Pod, and wait until it is seen ready. runtime: another one than that of its cell."""
+        """Make a Pod, and wait until it is seen ready. runtime: overrides that of its cell."""
         namespace, labels = self.namespace(where), {BENCH_LABEL: self.bench}
         body = objects.pod_object(name, runtime or _runtime_of(where), capacity, labels)
         made = await self._create_pod(namespace, body)
@@ -95,7 +95,7 @@ class LoadedCluster:
         requests: dict[str, int] | None = None,
         cohort: str | None = None,
     ) -> Object:
-        """Make a Run; returns its metadata. runtime: another one than that of its cell."""
+        """Make a Run; returns its metadata. runtime: overrides that of its cell."""
         labels, affinity = {BENCH_LABEL: self.bench, ROLE_LABEL: role}, None
         if cohort is not None:
             labels[COHORT_LABEL], affinity = cohort, objects.near(COHORT_LABEL, cohort)
@@ -108,7 +108,7 @@ class LoadedCluster:
         return await self.watch.until(lambda: key in runs and bool(runs[key].pod_uid), seconds)
 
     async def is_probe_placed(self, seconds: float) -> bool:
-        """Whether some scheduler places Runs: one that is made for it is placed within `seconds`."""
+        """Whether a scheduler is running, judged by whether a probe Run is placed within `seconds`."""
         await self.add_run(self.cells[0], PROBE, PROBE)
         placed = await self.is_placed(self.cells[0], PROBE, seconds)
         await self.remove_runs(PROBE)
@@ -131,9 +131,9 @@ class LoadedCluster:
     async def remove_everything(self, seconds: float) -> list[str]:
         """Delete all objects and the namespaces; returns the namespaces that stay, empty.
 
-        To end their deletion takes a controller manager, which the API server of a test has not.
-        seconds: how long one may take. Raises `InputError` for objects that stay, as by a finalizer; all
-        else is gone then.
+        Deleting a namespace needs a controller manager, which a test's API server lacks. seconds: how long to
+        wait for one. Raises `InputError` if objects remain, for example because of a finalizer; everything
+        else is deleted by then.
         """
         listed = await self.api.list(NAMESPACES, None, (("labelSelector", f"{BENCH_LABEL}={self.bench}"),))
         left = [str(one["metadata"]["name"]) for one in listed["items"]]
@@ -175,7 +175,7 @@ def _runtime_of(where: Cell) -> str:
 async def add_background(cluster: LoadedCluster, *, scheduled: bool) -> None:
     """Make the Runs that can never fit, and those that wait for room which other Runs have.
 
-    scheduled: a scheduler runs already, which places those that have the room; else the bench does.
+    scheduled: a running scheduler places the Runs that hold the room; otherwise the bench does.
     """
     load, spread = cluster.load, len(cluster.cells)
     requests = {"runs": load.slots_of_a_pod + 2}

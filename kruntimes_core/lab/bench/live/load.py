@@ -1,4 +1,4 @@
-"""What a bench is asked: how many Runs come, when and beside what, and how it is measured."""
+"""The settings of a bench: how many Runs arrive, when, with what background, and how they are measured."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class BenchLoad:
     namespaces: int = 1
     runtimes: int = 1
     heartbeat_seconds: float = 5.0
-    """Between two heartbeats of a Pod; 0: its first one is an hour ahead, and no other comes."""
+    """The heartbeat interval. With 0, each Pod gets a single heartbeat, dated an hour ahead."""
     cohorts: int = 0
     """How many groups of Runs, in each namespace and Runtime, must each be on one Pod; 0: no affinity."""
     seed: int = 0
@@ -80,7 +80,7 @@ class BenchLoad:
             )
 
     def _fewest_in_a_cell(self, runs: int) -> int:
-        """How many of so many Runs come to the cell that gets the fewest of those that get any."""
+        """The smallest number of Runs that a non-empty cell gets, out of `runs` in total."""
         full, rest = divmod(runs, self.pods)
         pods = Counter(cell(self, pod) for pod in range(self.pods))
         further = Counter(cell(self, pod) for pod in range(rest))
@@ -137,21 +137,21 @@ def cells(load: BenchLoad) -> list[Cell]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Waits:
-    """How long a bench waits, in seconds, for what may come without being asked for."""
+    """How long a bench waits for things outside its control, in seconds."""
 
     other_scheduler: float = 1.5
-    """For one that the bench did not start to place a Run."""
+    """For a scheduler that the bench did not start to place a Run."""
     quiet: float = 1.0
-    """Without any write, until a scheduler is taken to have done what it does."""
+    """After this long without a write, a scheduler counts as idle."""
     longest_quiet: float = 60.0
-    """For that quiet; a scheduler that writes on is measured as it is."""
+    """The longest wait for that; a scheduler that keeps writing is measured anyway."""
     namespaces: float = 3.0
     """For a controller to end the deletion of namespaces."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BenchSettings:
-    """One call."""
+    """The options of one bench."""
 
     load: BenchLoad = field(default_factory=BenchLoad)
     command: str | None = None
@@ -159,7 +159,7 @@ class BenchSettings:
     external: bool = False
     """The scheduler runs already."""
     pid: int | None = None
-    """Its number, where it runs already and is to be measured."""
+    """The process ID of a scheduler that is already running, to measure its usage."""
     config: str | None = None
     """A configuration for ours."""
     kubeconfig: str | None = None
@@ -169,7 +169,7 @@ class BenchSettings:
     in_flight: int = 32
     """Patches of the ceiling at a time."""
     patience_seconds: float = 60.0
-    """A round in which nothing was placed for so long is over."""
+    """A round ends if nothing is placed for this long."""
     anywhere: bool = False
-    """Also a server that is not on this machine."""
+    """Allow a server that is not on this machine."""
     waits: Waits = field(default_factory=Waits)

@@ -1,4 +1,4 @@
-"""What came out of a bench: of each round, of all, and the document of it.
+"""The results of a bench: per round, overall, and as a document.
 
 docs/reference/bench-document.md says what each key means.
 """
@@ -24,10 +24,10 @@ _DIGITS = 6
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RoundResult:
-    """One load. Times in seconds, those of moments from the beginning of its measurement.
+    """The result of one round. Times are in seconds; moments count from the start of the measurement.
 
-    It begins with the first placement where all Runs waited already, so that the start of the scheduler
-    is not in it, else when the first Run was seen; it ends with the last placement.
+    If all Runs were already waiting, the measurement starts at the first placement, which excludes the
+    scheduler's start-up. Otherwise it starts when the first Run is seen. It ends at the last placement.
     """
 
     number: int
@@ -46,7 +46,7 @@ class RoundResult:
         return len(self.placements)
 
     def windows(self, length: float) -> list[Window]:
-        """It in pieces of `length` seconds."""
+        """The round in windows of `length` seconds."""
         return windows(self.created_at, self.placements, self.seconds, length)
 
     def document(self, window_seconds: float) -> Document:
@@ -76,7 +76,7 @@ class Results:
     """A whole bench."""
 
     bench: str
-    """What tells it from others: the value of its label."""
+    """The unique name of the bench: the value of its label."""
     started_at: str
     server: str
     version: str
@@ -92,7 +92,7 @@ class Results:
     in_flight: int
     rounds: Sequence[RoundResult]
     ceiling: Sequence[Sequence[float]]
-    """Each measurement of it, in its samples."""
+    """The samples of each measurement of the ceiling."""
     violations: Sequence[Violation]
     gaps: int
     """How often the bench's watches missed something, so that the judgement is incomplete."""
@@ -163,9 +163,9 @@ def round_of(
 ) -> RoundResult:
     """The figures of a round that is over.
 
-    waited: all Runs were there before the scheduler could begin; it is from then on that they waited for
-    it, and what it takes to start is not a placement's. own_versions: what others than the scheduler
-    wrote. ceiling: bare patches a second, in samples before and after the round, `in_flight` at a time.
+    waited: all Runs existed before the scheduler could begin, so their wait counts from then, and start-up is
+    not charged to placements. own_versions: versions that the scheduler did not write. ceiling: bare patches
+    a second, in samples before and after the round, `in_flight` at a time.
     """
     released, first, last = round_.released, round_.first, round_.last
     if released is None or last is None:
@@ -176,14 +176,14 @@ def round_of(
     counted = max(len(placements) - waited, 0)
     began = (first or last) if waited else released
     per_second = rate(counted, seconds) if counted else None
-    # All bare patches, by the time that they took together.
+    # The number of all bare patches divided by their total time.
     bare = harmonic_mean(ceiling)
     waits = latency(wait for _, wait in placements)
     used = _used(began, last)
     figures = {
         "perSecond": per_second,
         "ceilingPerSecond": bare,
-        # As few Runs as may all be under way at once are answered nearly at once.
+        # If all Runs fit in flight at once, they finish almost together, and the rate means nothing.
         "shareOfCeiling": per_second / bare if per_second and len(placements) > in_flight else None,
         "p50Seconds": waits.p50 if waits is not None else None,
         "p95Seconds": waits.p95 if waits is not None else None,
@@ -214,7 +214,7 @@ def _moments(
 ) -> tuple[list[tuple[float, float]], list[float]]:
     """When Runs were placed, with how long each had waited, and when they came; see `RoundResult`.
 
-    released_at: when the scheduler could begin, if they all waited before; it is then that they begin to.
+    released_at: when the scheduler could begin, if all Runs existed by then; their wait counts from it.
     """
     created = [run.created_at for run in runs]
     placed = [(run.placed_at, run.created_at) for run in runs if run.placed_at is not None]

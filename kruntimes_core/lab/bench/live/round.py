@@ -22,18 +22,18 @@ ROLE = "load"
 Measure = Callable[[], Usage | None]
 """Gives what the scheduler has used so far; None where that is unknown."""
 _LULL_SECONDS = 1.0
-"""Without a placement, after which the last one may have been the last of all."""
+"""After this long without a placement, the latest one may have been the last."""
 _LATENESS_SECONDS = 0.05
 
 
 @dataclass(slots=True)
 class RunTimes:
-    """When one Run was seen; moments in seconds of a clock that only goes on."""
+    """When one Run was seen; moments in seconds of a monotonic clock."""
 
     created_at: float
     placed_at: float | None = None
     versions: list[str] = field(default_factory=list)
-    """Of every event about it."""
+    """The versions of all its events."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +56,7 @@ class LoadRound:
     def __init__(
         self, cluster: LoadedCluster, group: asyncio.TaskGroup, number: int, patience_seconds: float
     ) -> None:
-        """group: executes Runs. number: of the round. patience_seconds: how long nothing may be placed."""
+        """group: executes Runs. number: of the round. patience_seconds: the longest wait for a placement."""
         self.runs: dict[tuple[str, str], RunTimes] = {}
         self.beside_versions: list[str] = []
         """Versions of Runs of other roles, from the release on."""
@@ -94,7 +94,7 @@ class LoadRound:
             before, lull = self.placed, min(_LULL_SECONDS, self._patience_seconds)
             if await self._more_than(before, lull):
                 continue
-            # This may have been the last one: what is used while nothing comes is of no placement.
+            # That placement may be the last, and idle time after it must not count as its cost.
             self.last = self._mark()
             if not await self._more_than(before, self._patience_seconds - lull):
                 break
@@ -113,7 +113,7 @@ class LoadRound:
             return
         times = self.runs.setdefault((run.namespace, run.name), RunTimes(at))
         times.versions.append(run.version)
-        # One that is quick may end before its placement is seen: a watch that was opened again skips.
+        # A quick Run may end before its placement is seen, because a reopened watch skips versions.
         if times.placed_at is None and (run.active or run.phase in ENDED) and run.pod_uid:
             times.placed_at = at
             self._place(run)
@@ -155,7 +155,7 @@ class LoadRound:
 
 @asynccontextmanager
 async def loading(cluster: LoadedCluster, number: int, patience_seconds: float) -> AsyncIterator[LoadRound]:
-    """A round, which hears of its Runs until the block ends; they are taken away then."""
+    """A round that follows its Runs during the block, and deletes them afterwards."""
     async with beside(()) as group:
         round_ = LoadRound(cluster, group, number, patience_seconds)
         cluster.watch.listeners.append(round_.heard)
@@ -179,7 +179,7 @@ async def create_load(cluster: LoadedCluster, round_number: int, arrivals: list[
             if began + moment > loop.time():
                 await asyncio.sleep(began + moment - loop.time())
             where = cell(load, number % load.pods)
-            # Cohorts are of one namespace and Runtime: no Pod could be beside those of another one.
+            # A cohort stays within one namespace and Runtime, or its Runs could not share a Pod.
             place = f"{where.namespace}-{where.runtime}"
             cohort = f"{place}-{there[where] % load.cohorts}" if load.cohorts else None
             there[where] += 1
@@ -188,7 +188,7 @@ async def create_load(cluster: LoadedCluster, round_number: int, arrivals: list[
 
 
 class Lateness:
-    """By how much the bench's loop was late at most: what looks late sees late."""
+    """The worst lag of the bench's own event loop, which delays what the bench observes."""
 
     def __init__(self) -> None:
         self._most = 0.0
@@ -202,6 +202,6 @@ class Lateness:
             self._most = max(self._most, loop.time() - due)
 
     def take(self) -> float:
-        """Seconds of the worst since it was last asked."""
+        """The worst lag since the last call, in seconds."""
         most, self._most = self._most, 0.0
         return most

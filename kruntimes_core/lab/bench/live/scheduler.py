@@ -41,8 +41,9 @@ _TAIL_BYTES = 16_384
 _PROC = Path("/proc")
 _KIB = 1024
 _SCHEDULED = 2
-"""Linux makes the clock of a process out of its number (clock_getcpuclockid(3)): finer than the ticks of
-/proc, and threads that have ended are in it."""
+"""Linux derives a process's CPU clock from its ID (clock_getcpuclockid(3)). That clock is finer than the
+ticks of /proc, and includes threads that have ended.
+"""
 
 
 # Which command it is
@@ -67,7 +68,7 @@ def check_command(text: str) -> None:
     """Raises `InputError` for a command line that cannot be used, before anything is made for it."""
     program = command_of(text, "kubeconfig", ["namespace"])[0]
     if shutil.which(program) is None:
-        # As it would be said when it is started.
+        # Report the error that starting it would give.
         number = errno.EACCES if Path(program).exists() else errno.ENOENT
         raise InputError(f"cannot start {program}: {os.strerror(number)}: correct --scheduler-cmd")
 
@@ -118,7 +119,7 @@ def kubeconfig_for(
 def _copy(source: Path, context: str, target: Path) -> Path:
     """Paths in a kubeconfig are relative to the folder in which it lies: in the copy they are absolute."""
     _, read = next(load_documents(read_file(source, SETTINGS_BYTES), str(source)))
-    # The bench has connected by it: it is a kubeconfig.
+    # The bench already connected with this file, so it is a valid kubeconfig.
     config: dict[str, Any] = dict(read)  # type: ignore[call-overload]
     for kind in ("cluster", "user"):
         for entry in (one.get(kind) or {} for one in config.get(f"{kind}s") or ()):
@@ -181,7 +182,7 @@ class Running:
         )
 
     async def stop(self) -> None:
-        """Ask it to end, with all that it started; what is there after a while is killed."""
+        """Ask the scheduler and its children to stop, and kill those that remain after a while."""
         self._signal(signal.SIGTERM)
         try:
             with suppress(TimeoutError):
@@ -236,7 +237,7 @@ class Usage:
     processor_seconds: float
     resident_bytes: int
     peak_bytes: int
-    """The sum of what each had at most."""
+    """The sum of the processes' peak memory."""
 
 
 def check_process(pid: int) -> None:
@@ -258,7 +259,7 @@ def usage_of(pid: int) -> Usage | None:
         return None
     seconds, resident, peak = 0.0, 0, 0
     for one in _family(pid):
-        # A child may end at any moment; what it used is then its parent's children's.
+        # A child may end at any moment; what it used is then added to its parent's totals.
         with suppress(OSError):
             stat, status = _stat(one), (_PROC / str(one) / "status").read_text()
             ended_children = (int(stat[13]) + int(stat[14])) / os.sysconf("SC_CLK_TCK")
@@ -283,5 +284,5 @@ def _family(pid: int) -> list[int]:
 
 
 def _stat(pid: int) -> list[str]:
-    """The fields of proc(5) from the third on: before them is a name, in which anything may be."""
+    """The fields of proc(5) from the third on; the name before them may contain any character."""
     return (_PROC / str(pid) / "stat").read_text().rpartition(")")[2].split()

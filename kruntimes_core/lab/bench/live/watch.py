@@ -28,7 +28,7 @@ from kruntimes_core.lab.invariants import (
 )
 
 RunListener = Callable[[RunVersion, float], None]
-"""Called with each version of a Run, and when it was seen (seconds of a clock that only goes on)."""
+"""Called with each version of a Run, and when it was seen (seconds of a monotonic clock)."""
 _Known = dict[tuple[str, str], Any]
 
 
@@ -92,7 +92,7 @@ class BenchWatch:
 
     @contextmanager
     def clearing(self) -> Iterator[None]:
-        """What goes while the block lasts was deleted by the bench itself."""
+        """Treat deletions during the block as the bench's own."""
         self._clearing = True
         try:
             yield
@@ -127,7 +127,7 @@ class BenchWatch:
         )
 
     def _take(self, known: _Known, seen: ObjectVersion | tuple[ObjectVersion, ...]) -> None:
-        """A version, an end, or a whole list."""
+        """Apply a new version, a deletion, or a complete list."""
         if isinstance(seen, tuple):
             self._replace(known, seen)
         elif seen.gone:
