@@ -11,9 +11,10 @@ import inspect
 import sys
 import traceback
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from itertools import islice
 from queue import Empty, SimpleQueue
-from threading import Thread, current_thread
+from threading import Thread, current_thread, get_ident
 from types import CodeType, FrameType
 from typing import Any, NoReturn, TypeVar
 
@@ -77,9 +78,13 @@ class PluginThread:
     def interrupt(self) -> None:
         """Raise `InterruptedCallError` in the job, as soon as it runs Python code."""
         if self._thread.ident is not None:
-            ctypes.pythonapi.PyThreadState_SetAsyncExc(
-                ctypes.c_ulong(self._thread.ident), ctypes.py_object(InterruptedCallError)
-            )
+            _raise_in(self._thread.ident)
+        if sys.version_info < (3, 12):
+            # Python 3.11 has one flag for the pending exceptions of all threads. While a blocked job leaves
+            # it set, every call under a debugger or profiler spins for ever. Catching an exception here
+            # clears the flag, and the job sets it again when it wakes.
+            with suppress(InterruptedCallError):
+                _raise_in(get_ident())
 
     @property
     def frame(self) -> FrameType | None:
@@ -111,6 +116,12 @@ class PluginThread:
             self._thread.debugged = False
             job()
             del job
+
+
+def _raise_in(thread_id: int) -> None:
+    ctypes.pythonapi.PyThreadState_SetAsyncExc(
+        ctypes.c_ulong(thread_id), ctypes.py_object(InterruptedCallError)
+    )
 
 
 # Waiting for what a thread does

@@ -16,7 +16,7 @@ from engine_scenes import executed, planning, work_of
 from kruntimes_core.cluster.plugin_thread import AttendedCalls, lift_time_limit
 from kruntimes_core.cluster.plugin_worker import ThreadPluginWorker
 from kruntimes_core.framework.plugin_registry import HangingPluginError
-from kruntimes_core.framework.profile import CurrentCall
+from kruntimes_core.framework.profile import CurrentCall, InterruptedCallError
 from kruntimes_core.framework.runtime import PluginFailure, ScheduleResult
 from kruntimes_core.testing.plugins import fake_plugin
 
@@ -58,8 +58,8 @@ def test_a_command_waits_at_a_breakpoint(
         return 1
 
     calls = AttendedCalls(current, limit_seconds=LIMIT)
-    threading.Timer(10 * LIMIT, go_on.set).start()
     if there:
+        threading.Timer(10 * LIMIT, go_on.set).start()
         assert calls.call(build) == 1
     else:
         with pytest.raises(HangingPluginError, match="Stopped"):
@@ -75,7 +75,8 @@ def test_a_scheduler_waits_at_a_breakpoint(
     monkeypatch.setattr(sys, "stdin", Terminal(there))
 
     async def scene(worker: ThreadPluginWorker) -> None:
-        asyncio.get_running_loop().call_later(10 * LIMIT, go_on.set)
+        if there:
+            asyncio.get_running_loop().call_later(10 * LIMIT, go_on.set)
         result = await executed(worker, work_of(fake_plugin("Stopped", filter=lambda pod: prompt())))
         assert isinstance(result, ScheduleResult if there else PluginFailure)
 
@@ -107,3 +108,28 @@ def test_a_lifted_limit_lasts_for_one_job() -> None:
     calls.call(lambda: build(True))
     with pytest.raises(HangingPluginError, match="Slow"):
         calls.call(lambda: build(False))
+
+
+@pytest.mark.parametrize("observe", [sys.settrace, sys.setprofile])
+def test_debuggers_and_profilers_work_beside_an_abandoned_call(
+    observe: Callable[[Any], None], stop: tuple[Callable[[], None], threading.Event]
+) -> None:
+    (block, go_on), current, interrupted = stop, CurrentCall(), threading.Event()
+
+    def hang() -> None:
+        with current.load("Blocked", "acme 1.0", "constructor"), pytest.raises(InterruptedCallError):
+            block()
+        interrupted.set()
+
+    def observed() -> None:
+        observe(lambda *_: None)
+        CurrentCall()
+
+    with pytest.raises(HangingPluginError):
+        AttendedCalls(current, limit_seconds=LIMIT).call(hang)
+    thread = threading.Thread(target=observed)
+    thread.start()
+    thread.join(10)
+    assert not thread.is_alive()
+    go_on.set()
+    assert interrupted.wait(10)
