@@ -227,6 +227,22 @@ BAD = {
         "failed (purity): filter uses a file (open ",
         "hook filter(self, pod): return NO if pathlib.Path(__file__).read_text() else None  # here",
     ),
+    "a database that the constructor opens": (
+        "failed (purity): score uses a file (Connection.execute)",
+        """
+        def __init__(self): self.database = sqlite3.connect("quota.db")
+        hook score(self): return self.database.execute("select 1").fetchone()[0]  # here
+        """,
+    ),
+    "a cursor with rows of its own": (
+        "failed (purity): score uses a file (Cursor.execute)",
+        """
+        def __init__(self):
+            self.database = sqlite3.connect("quota.db")
+            self.database.row_factory = lambda _, row: row[0]
+        hook score(self): return self.database.cursor().execute("select 1").fetchone()  # here
+        """,
+    ),
     "a file as a switch": (
         "failed (purity): filter uses a file (os.stat)",
         'hook filter(self): return NO if os.path.exists("/etc/drain") else None  # here',
@@ -468,6 +484,10 @@ HONEST = {
         hook filter(self, pod): return None if "zone" in pod.labels else NO
         hook score(self, pod, state):
             return len(pod.labels["zone"]) + min(state[name] // pod.capacity[name] for name in state)
+        """,
+    "it looks up in a database in memory": """
+        def __init__(self): self.database = sqlite3.connect(":memory:")
+        hook score(self): return self.database.execute("select 1").fetchone()[0]
         """,
     "it says that it has state": """
         stateful, turn = True, 0

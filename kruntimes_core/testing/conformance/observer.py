@@ -167,7 +167,22 @@ class CallObserver:
             return None if id(owner) in self._seeded else Effect.RANDOM
         if name.startswith("read") and isinstance(owner, io.TextIOWrapper | io.BufferedReader | io.FileIO):
             return Effect.FILE
+        if name.startswith("execute") and _is_database_file(owner):
+            return Effect.FILE
         return Effect.NETWORK if isinstance(owner, socket.socket) else None
+
+
+def _is_database_file(owner: Any) -> bool:
+    """Whether this is a connection or cursor of SQLite on a file, which other programs can change."""
+    sqlite = sys.modules.get("sqlite3")  # not every Python has it
+    if sqlite is None or not isinstance(owner, sqlite.Connection | sqlite.Cursor):
+        return False
+    try:
+        # Not `connection.cursor()`, whose rows have the form that the plugin chose.
+        cursor = sqlite.Cursor(owner.connection if isinstance(owner, sqlite.Cursor) else owner)
+        return any(file for _, _, file in cursor.execute("PRAGMA database_list").fetchall())
+    except sqlite.Error:  # closed, or of another thread: the plugin's own call raises that too
+        return False
 
 
 def _of_function(name: str, caller: FrameType) -> Effect | None:
