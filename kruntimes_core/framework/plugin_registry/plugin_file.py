@@ -54,12 +54,17 @@ class PluginFile:
         path = path or Path(os.path.abspath(file))
         try:
             source = read_file(path, SETTINGS_BYTES)
+            if b"\0" in source:  # Python's error for it differs between releases
+                raise InputError(f"{file} has null bytes: name a file of Python source, saved as UTF-8")
             tree = ast.parse(source, file)
+            attribute = parts["attribute"] or _only_plugin(tree, file)
         except OSError as error:
             raise InputError(f"{file}: {str(error.strerror).lower()}: name a readable file") from error
+        except (RecursionError, MemoryError) as error:
+            raise InputError(f"{file}: an expression is too long or too deep for Python: split it") from error
         except SyntaxError as error:
             raise InputError(f"{file}:{error.lineno or 1}: {type(error).__name__}: {error.msg}") from error
-        return cls(argument, file, path, parts["attribute"] or _only_plugin(tree, file), source)
+        return cls(argument, file, path, attribute, source)
 
     def again(self) -> PluginFile:
         """The file as it is now. Raises as `read` does."""
