@@ -9,20 +9,22 @@ import io
 import logging
 import os
 import sys
+import threading
 import traceback
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from threading import RLock
 from typing import Any, TextIO
 
 import click
 
-from kruntimes_core.cli.output.screen import OWN_ERRORS, OWN_OUTPUT, Terminal, own_errors, own_terminal
+from kruntimes_core.cli.output.screen import OWN_ERRORS, OWN_OUTPUT, Terminal, own_terminal
 from kruntimes_core.cli.output.text import printable
 from kruntimes_core.cli.plugin_owners import PluginOwners, function_of
 from kruntimes_core.cli.process_end import ProcessEnd
 
 _PLUGIN_OUTPUT = "kruntimes.plugin_output"
+_PLUGINS_DESCRIPTOR = 1
+"""`start` leads it to standard error, and the host never writes to it."""
 _LONGEST_LINE = 8_192
 """How many characters are buffered for a line without a newline."""
 
@@ -35,7 +37,7 @@ class PluginOutput:
 
     def __init__(self, tell: Tell) -> None:
         self._tell = tell
-        self._streams = (PrintedLines(self._say, own_errors()), PrintedLines(self._say, own_errors()))
+        self._streams = (PrintedLines(self._say), PrintedLines(self._say))
         self._records = Records(self._say)
 
     def install(self) -> ExitStack:
@@ -47,6 +49,8 @@ class PluginOutput:
         undo.callback(logging.captureWarnings, False)
         root.addHandler(self._records)
         undo.callback(root.removeHandler, self._records)
+        undo.callback(setattr, threading, "excepthook", threading.excepthook)
+        threading.excepthook = self._thread_failed
         return undo
 
     @contextmanager
@@ -69,6 +73,18 @@ class PluginOutput:
         for stream in self._streams:
             stream.flush()
 
+    def after_fork(self) -> None:
+        """Write straight to standard error: a fork has neither the log's thread nor the table of `dev`."""
+        self._tell = _write_unbuffered
+        for stream in self._streams:
+            stream.after_fork()
+
+    def _thread_failed(self, failure: threading.ExceptHookArgs) -> None:
+        """Report the traceback as an error. Python would print it, and what is printed counts as `info`."""
+        if failure.exc_type is not SystemExit:
+            for line in "".join(traceback.format_exception(failure.exc_value)).splitlines():
+                self._say(logging.ERROR, f"thread {threading.current_thread().name}", line)
+
     def _say(self, level: int, source: str | None, text: str) -> None:
         # A full or closed standard error must not make a plugin's `print` fail.
         with suppress(OSError):
@@ -90,6 +106,8 @@ class PluginCommand(click.Command):
         # Where the process ends with the command, threads of plugins may print until its last moment.
         if ctx.find_object(ProcessEnd) is None:
             ctx.call_on_close(undo.close)
+        else:
+            os.register_at_fork(after_in_child=output.after_fork)
         ctx.call_on_close(output.reset_streams)
         return super().invoke(ctx)
 
@@ -119,6 +137,11 @@ def notes_to(out: TextIO) -> Tell:
     return lambda level, source, text: click.echo(printable(_noted(level, source, text)), file=out)
 
 
+def _write_unbuffered(level: int, source: str | None, text: str) -> None:
+    line = printable(_noted(level, source, text)) + "\n"
+    os.write(_PLUGINS_DESCRIPTOR, line.encode("utf-8", "backslashreplace"))
+
+
 def _noted(level: int, source: str | None, text: str) -> str:
     return f"{logging.getLevelName(level).lower()} from {source}: {text}" if source else text
 
@@ -128,11 +151,9 @@ class PrintedLines(io.TextIOBase, TextIO):
 
     encoding = "utf-8"
 
-    def __init__(self, tell: Tell, errors: TextIO) -> None:
-        """errors: the command's standard error, whose descriptor takes what is not text."""
+    def __init__(self, tell: Tell) -> None:
         self._tell = tell
-        self._errors = errors
-        self._lock = RLock()  # a finalizer may print in the middle of a print
+        self._lock = threading.RLock()  # a finalizer may print in the middle of a print
         self._begun = ""
         self._owners: PluginOwners | None = None
 
@@ -146,8 +167,16 @@ class PrintedLines(io.TextIOBase, TextIO):
         return self.buffer
 
     def fileno(self) -> int:
-        """The descriptor of standard error."""
-        return self._errors.fileno()
+        """A descriptor that leads to standard error. A plugin may close or redirect it."""
+        return _PLUGINS_DESCRIPTOR
+
+    def close(self) -> None:
+        """Only flush: other plugins use this stream too."""
+        self.flush()
+
+    def after_fork(self) -> None:
+        """Forget the parent's unfinished line, and a lock that one of its threads may hold."""
+        self._lock, self._begun = threading.RLock(), ""
 
     def reconfigure(self, **_: object) -> None:
         """Accept what a real stream accepts. Encoding and buffering stay those of the host."""

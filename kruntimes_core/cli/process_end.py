@@ -75,7 +75,7 @@ class ProcessEnd:
     def _end(self) -> None:
         self._told.wait(GRACE_SECONDS + _TELL_SECONDS)
         for process in _processes():
-            process.terminate()
+            process.kill()
         os._exit(self._code)
 
 

@@ -23,9 +23,11 @@ def start() -> int:
     # command.
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")
     try:
+        from kruntimes_core.cli.fork_signals import ForkSignals
         from kruntimes_core.cli.main import main
         from kruntimes_core.cli.process_end import ProcessEnd
 
+        ForkSignals().install()
         end = ProcessEnd()
         _interrupt_by_exception()
         code = main(end=end)

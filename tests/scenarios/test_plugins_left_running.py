@@ -17,7 +17,7 @@ from realcluster.scheduler import Scheduler
 from tests.scenarios.site import Completed, Site, run_together
 
 PRELUDE = """
-import asyncio, atexit, multiprocessing, queue, threading
+import asyncio, atexit, multiprocessing, os, queue, signal, threading
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 
 never = threading.Event()
@@ -28,6 +28,17 @@ def work():
 
 def thread(target, **options):
     threading.Thread(target=target, **{"daemon": False, "name": "worker"} | options).start()
+
+def end_a_worker(number):
+    worker = fork.Process(target=never.wait, args=(2,))
+    worker.start()
+    os.kill(worker.pid, number)
+    worker.join()
+    assert worker.exitcode == -number
+
+def deaf():
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    never.wait(60)
 
 async def wait():
     await asyncio.get_running_loop().create_future()
@@ -62,6 +73,7 @@ LEFT = {
     ),
     "a loop": Kind("in_constructor", "thread(loop().run_forever)", r"thread worker in \w+\.wait" + OF_PLUGIN),
     "a process": Kind("in_hook", "fork.Process(target=work).start()", r"process \d+ \(ForkProcess-1\)"),
+    "a deaf process": Kind("in_hook", "fork.Process(target=deaf).start()", r"process \d+ \(ForkProcess-1\)"),
     "a pool of processes": Kind(
         "in_constructor",
         "ProcessPoolExecutor(1, fork).submit(work)",
@@ -167,6 +179,13 @@ def test_what_no_thread_can_limit_is_shown_and_ended_by_the_kernel(tmp_path: Pat
     for kind, ended in run_together(sites_of(tmp_path, kinds, kinds), *plan).items():
         assert (ended.returncode, ended.stdout) == (-signal.SIGALRM, "run.kruntimes.io/r1 -n team-a\n"), kind
         assert re.search(r'/site/\w+\.py", line \d+ in <lambda>', ended.stderr), ended.stderr
+
+
+def test_a_signal_for_a_worker_ends_the_worker_and_not_the_host(tmp_path: Path) -> None:
+    statement = "end_a_worker(signal.SIGTERM); end_a_worker(signal.SIGHUP); fork.Pool(2).terminate()"
+    site = install(tmp_path, Kind("in_hook", statement, ""))
+    (ended,) = run_together({"": site}, *COMMANDS["dev"], "--pods=1").values()
+    assert (ended.returncode, ended.stderr) == (0, "")
 
 
 # The scheduler

@@ -192,6 +192,9 @@ def test_what_a_plugin_writes_gets_into_no_file_that_took_the_place_of_a_closed_
 
 BREAKING = {
     "closed": "sys.stderr.close(); sys.__stderr__.close()",
+    "closed and used": "sys.stdout.close(); sys.stdout.isatty()",
+    "opened again and closed": "os.fdopen(sys.stdout.fileno(), 'w').close()",
+    "muted": "os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stderr.fileno())",
     "replaced": "sys.stderr = None",
     "deleted": "del sys.stderr, sys.stdout",
     "wrapped and closed": "io.TextIOWrapper(sys.stdout.detach()).close(); sys.stderr.buffer.close()",
@@ -286,6 +289,22 @@ def test_a_schedulers_log_has_the_text_with_its_logger_and_level(
             "a detail": ("error", "acme"),
         }[kind]
     ]
+
+
+def test_a_scheduler_loses_no_line_of_a_fork_a_failed_thread_or_a_talkative_logger(
+    tmp_path: Path, kubeconfig: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    statements = (
+        "os.waitpid(os.fork() or (log.error('of a fork'), os._exit(0)), 0)",
+        "log.setLevel('DEBUG'); [log.debug('unsaid') for _ in range(1000)]",
+        "helper = threading.Thread(target=lambda: dict()['x'], name='refresh')",
+        "helper.start(); helper.join()",
+    )
+    kind = Kind("in_constructor", "; ".join(statements), "")
+    lines = lines_of_a_scheduler(tmp_path, kubeconfig, kind, monkeypatch)
+    said = [(line.get("level"), line.get("logger"), line["message"].strip()) for line in lines]
+    assert (None, None, "error from acme: of a fork") in said
+    assert ("error", "thread refresh", "KeyError: 'x'") in said
 
 
 @pytest.mark.parametrize("how", SILENCING)

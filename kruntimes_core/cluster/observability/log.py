@@ -192,6 +192,8 @@ class PluginLines:
 
     def __call__(self, level: int, source: str | None, text: str) -> None:
         """Log one line. level: a `logging` level. source: the function or logger that it comes from."""
+        if not self._log.speaks(_level(level)):  # a logger with a level of its own must not use up the room
+            return
         with self._lock:
             unsaid = self._unsaid()
             self._count += 1
