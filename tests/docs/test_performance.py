@@ -8,6 +8,7 @@ import pytest
 
 from kruntimes_core.cli.bench.command import bench
 from kruntimes_core.cli.bench.report import settings_of
+from kruntimes_core.cli.main import app
 from kruntimes_core.lab.bench.engine.workloads import WORKLOADS
 from tests.docs.pages import page, rows
 
@@ -24,13 +25,13 @@ LOADS = [arguments for arguments in COMMANDS if re.match(" --(mode|runs)", argum
 def test_a_command_for_the_engine_is_understood(arguments: str) -> None:
     command = bench.get_command(click.Context(bench), "engine")
     assert command is not None
-    context = command.make_context("engine", shlex.split(arguments)[1:])
+    context = command.make_context("engine", shlex.split(arguments)[1:], **app.context_settings)
     assert set(context.params["workloads"]) <= {workload.name for workload in WORKLOADS}
 
 
 @pytest.mark.parametrize("arguments", LOADS)
 def test_a_command_for_a_load_is_understood(arguments: str) -> None:
-    with bench.make_context("bench", shlex.split(arguments)) as context:
+    with bench.make_context("bench", shlex.split(arguments), **app.context_settings) as context:
         settings_of(context.params).load.check()
 
 

@@ -31,7 +31,8 @@ def parse(words: Sequence[str]) -> None:
     """Raises `click.UsageError` for a command line that its command does not accept."""
     length = max(length for length in range(3) if " ".join(words[:length]) in COMMANDS)
     assert length, f"no such command: {words}"
-    COMMANDS[" ".join(words[:length])].make_context("kruntimes", list(words[length:]))
+    # click keeps the help option of the first context of a command, also for later tests.
+    COMMANDS[" ".join(words[:length])].make_context("kruntimes", list(words[length:]), **app.context_settings)
 
 
 @pytest.mark.parametrize("name", COMMANDS)
