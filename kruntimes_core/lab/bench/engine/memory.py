@@ -53,7 +53,8 @@ def _each(taken: int, number: int) -> float:
 
 def _measured_by_a_process(shape: Shape, config: str | None) -> dict[str, int]:
     asked = json.dumps({"shape": asdict(shape), "config": config})
-    command = [sys.executable, "-m", _MODULE, asked]
+    # -P: a file in the working directory, such as a plugin's `queue.py`, must not replace a module.
+    command = [sys.executable, "-P", "-m", _MODULE, asked]
     done = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603 - ourselves
     if done.returncode:
         last = (done.stderr.strip().splitlines() or [f"exit code {done.returncode}"])[-1]

@@ -92,7 +92,8 @@ def our_command(
         path.write_text(_STEADY)
         config = str(path)
     return [
-        *(sys.executable, "-m", "kruntimes_core.cli", "scheduler"),
+        # -P: measure the installed host, also in the folder of another checkout.
+        *(sys.executable, "-P", "-m", "kruntimes_core.cli", "scheduler"),
         *([f"--kubeconfig={kubeconfig}"] if kubeconfig is not None else []),
         *([f"--config={config}"] if config is not None else []),
         f"--namespaces={','.join(namespaces)}",

@@ -104,6 +104,7 @@ def test_pauses_are_measured_and_nothing_is_left_behind(means: EngineSetup, tiny
     assert {quantity.unit for sample in samples for quantity in sample} == {MILLISECONDS}
 
 
+@pytest.mark.usefixtures("in_a_folder_with_modules")
 def test_memory_is_that_of_another_process(means: EngineSetup, tiny: Shape) -> None:
     (found,) = OTHERS["memory"].samples(replace(tiny, known=2_000), means, 1)
     assert found[Quantity("in all", MEGABYTES)] >= found[Quantity("before the lists", MEGABYTES)] > 1

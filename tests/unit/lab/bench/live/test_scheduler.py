@@ -165,3 +165,9 @@ def test_the_usage_of_a_process_is_that_which_it_knows_itself() -> None:
     assert used is not None
     tick = 1 / os.sysconf("SC_CLK_TCK")
     assert before - 4 * tick <= used.processor_seconds <= sum(os.times()[:4]) + 4 * tick
+
+
+@pytest.mark.usefixtures("in_a_folder_with_modules")
+def test_our_command_imports_nothing_from_the_working_directory(tmp_path: Path) -> None:
+    command = our_command(None, ["a"], None, tmp_path, steady=False)
+    assert b"--leader-elect" in subprocess.check_output([*command, "--help"])
