@@ -45,6 +45,8 @@ class PluginOwners:
 
     def _named(self, module: str, function: str) -> str | None:
         """Name a function with its plugin, or its package's plugins; None if it belongs to no plugin."""
+        if file := getattr(sys.modules.get(module), "__dict__", {}).get("__plugin_file__"):
+            return f"{function} (plugin {file.name} of {file.file})"
         claims = [
             claim
             for claim in self._claims.get(package_of(module), ())

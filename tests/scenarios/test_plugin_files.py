@@ -185,3 +185,9 @@ def test_dev_shows_the_verdicts_of_each_save(rule: Path, tmp_path: Path) -> None
         rule.write_text(never.replace("==", "!="))
         shows("1 Succeeded")
         assert dev.end() == 0
+
+
+def test_a_print_is_named_after_its_plugin_and_file(kruntimes: Command, rule: Path) -> None:
+    rule.write_text(RULE + "    def __init__(self): print('built')")
+    errors = kruntimes(*PLAN, "--plugin", "rule.py").stderr
+    assert "info from Only.__init__ (plugin Only of rule.py): built\n" in errors

@@ -122,6 +122,8 @@ class PluginFile:
             sys.path.append(str(self.path.parent))
         # dataclasses and pydantic look the module up while it runs.
         module = sys.modules[name] = module_from_spec(spec)
+        # For messages that name the plugin of a running function.
+        vars(module)["__plugin_file__"] = self
         return module
 
 
