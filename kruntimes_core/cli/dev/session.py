@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 
 import click
 
+from kruntimes_core.cli.cache_dumper import DumpFiles, dump_chunks
 from kruntimes_core.cli.commands import Exit, require_descriptors, run_loop, stop_on_signals
 from kruntimes_core.cli.debug_pages import endpoints_of
 from kruntimes_core.cli.dev.reloading import PluginFileWatcher
@@ -130,6 +131,10 @@ async def _serve(
         path = _kubeconfig_path(options, environment, cluster)
         # Before the file exists, so that it is always removed. SIGHUP says that the terminal is gone.
         stop_on_signals(lambda _: cluster.stop(), signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
+        dump_log = Log(display.notices, clock)  # `log` shows only warnings, and would hide the file's path
+        DumpFiles(
+            lambda: dump_chunks(cluster.scheduler, clock, *watcher.in_force[:2]), environment, dump_log
+        ).on_signal()
         with kubeconfig(path, cluster.server.url, debug):
             for line in _introduction(cluster, path, debug, profiles):
                 click.echo(line, file=own_errors() if options.document else own_output())

@@ -91,6 +91,17 @@ def test_it_stops_cleanly_when_it_is_told_to(tmp_path: Path, number: signal.Sign
     assert files(tmp_path) == []
 
 
+def test_sigusr2_writes_a_dump_and_does_not_end_it(tmp_path: Path) -> None:
+    with running(tmp_path) as dev:
+        dev.url()
+        dev.process.send_signal(signal.SIGUSR2)
+        dev.errors.wait(lambda text: "the state was dumped" in text)
+        assert dev.end() == 0
+        dump = Path(dev.errors.whole().partition("path=")[2].strip())
+    assert "items" in json.loads(dump.read_text())
+    dump.unlink()
+
+
 def test_open_watches_do_not_hold_it_up(tmp_path: Path) -> None:
     with running(tmp_path) as dev:
         host, _, port = dev.url().removeprefix("http://").partition(":")
