@@ -8,7 +8,7 @@ from itertools import zip_longest
 from typing import Any
 
 from kruntimes_core.engine.answers.candidates import candidate_groups, surveyed_candidates
-from kruntimes_core.engine.answers.changes import Change, Situation, WaitUntil, WithoutPlugin
+from kruntimes_core.engine.answers.changes import AddPod, Change, Situation, WaitUntil, WithoutPlugin
 from kruntimes_core.engine.answers.question import QUEUED, BasisSource, Question
 from kruntimes_core.engine.answers.suggestions import HelpSearch, Suggestion
 from kruntimes_core.engine.answers.summary import help_notes, summary
@@ -75,6 +75,9 @@ class Answer:
         self._question, self._options, self._uid = question, options, uid
         self._changes = options.what_if.changes
         self._assumed = (*(assumed.changes if assumed else ()), *self._changes)
+        for pod in (options.pod, *(added.like for added in options.what_if.pods)):
+            if mismatch := question.runtime_mismatch(pod):
+                raise InputError(mismatch)
         options.what_if.check([question.profile], question.situation.snapshot.pods)
         changed = question.situation.after(*self._changes)
         if options.pod is not None:
@@ -225,7 +228,7 @@ class Answer:
             "basis": self._basis(found),
         }
         document["summary"] = summary(document)
-        document["help"]["notes"] = [*self._missing(found), *help_notes(document)]
+        document["help"]["notes"] = [*self._foreign_pods(), *self._missing(found), *help_notes(document)]
         return document
 
     def _help(self, found: _Findings) -> dict[str, Any]:
@@ -235,6 +238,11 @@ class Answer:
             "leftOut": sorted({*self._stateful, *reserving} - set(self._options.what_if.without)),
             "complete": found.complete,
         }
+
+    def _foreign_pods(self) -> Iterator[str]:
+        """A whole plan may add Pods of any Runtime, so these are notes and no errors."""
+        models = dict.fromkeys(change.like for change in self._assumed if isinstance(change, AddPod))
+        return filter(None, map(self._question.runtime_mismatch, models))
 
     def _missing(self, found: _Findings) -> Iterator[str]:
         """Notes about a Runtime or affinity target that does not exist: a typo, or not created yet."""

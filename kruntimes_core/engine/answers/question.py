@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
@@ -18,7 +19,7 @@ from kruntimes_core.framework.profile import Profile
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import Phase, RunObservation
-from kruntimes_core.model.snapshot import Snapshot
+from kruntimes_core.model.snapshot import Pods, Snapshot
 
 QUEUED = "Queued"
 """The reason of a Run that only waits for its turn."""
@@ -56,8 +57,8 @@ class Question:
     """How many Runs of its equivalence class are tried before a waiting Run."""
     allocations: tuple[Allocation, ...]
     """What all Runs hold; only for a Run with required affinity."""
-    runtimes: tuple[str, ...]
-    """The Runtimes that have Pods in the Run's namespace."""
+    runtimes: Mapping[str, Pods]
+    """The Pods of the Run's namespace, by Runtime."""
 
     @property
     def recorded(self) -> dict[str, PodRejection]:
@@ -69,6 +70,17 @@ class Question:
         verdicts = ((pod, filters[no[0]], no[1]) for pod, no in (made.verdicts or {}).items() if no)
         stateful = {pod: PodRejection(by.name, reject) for pod, by, reject in verdicts if by.stateful}
         return stateful | {pod: no for pod, no in made.turned_down.items() if no.plugin is not None}
+
+    def runtime_mismatch(self, pod: str | None) -> str | None:
+        """What to tell a user who names a Pod of another Runtime than the Run's; None for any other name."""
+        own, candidates = self.seen.run.runtime, self.situation.snapshot.pods
+        other = next((name for name, pods in self.runtimes.items() if name != own and pod in pods), None)
+        if other is None or pod in candidates:
+            return None
+        remedy = (
+            f"name one of its Pods, such as {min(candidates)}" if candidates else "start a Pod of it first"
+        )
+        return f"the Pod {pod} has the Runtime {other}, but the Run needs the Runtime {own}: {remedy}"
 
 
 @dataclass(slots=True, eq=False)
@@ -104,7 +116,7 @@ class Questions:
             since=pending_since(entry, now) if pending else decided_at,
             ahead=_ahead(entry),
             allocations=self._cache.all_allocations() if seen.run.affinity.required else (),
-            runtimes=tuple(runtime for where, runtime in self._cache.runtimes() if where == namespace),
+            runtimes={key[1]: pods for key, pods in self._cache.runtimes().items() if key[0] == namespace},
         )
 
     def _of_pending(self, entry: RunEntry, now: Now) -> Decision:

@@ -1,12 +1,13 @@
 """What would help: the search for the smallest sets of changes after which the plugins place a Run.
 
 The search tries single changes, then pairs, and so on, each on the Pods that come nearest. It knows no rule
-of any plugin: a set of changes counts only if a whole survey of the changed situation chooses a Pod.
+of any plugin: a set of changes counts only if the plugins, asked about all Pods again, choose one.
 """
 
 from __future__ import annotations
 
-from collections import Counter
+from bisect import insort
+from collections import Counter, deque
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
@@ -133,15 +134,17 @@ class HelpSearch:
 
     def _try(self, moves: Sequence[_Move]) -> Pausing[Suggestion | None]:
         """The suggestion that these moves make on the best Pod, if they help on any."""
-        passing = []
-        for name in self._nearest or [""]:
-            pod, changes = self._changes(moves, name)
-            if len(changes) == len(moves) and (yield from self._passes(changes, pod)):
-                passing.append((yield from self._with_largest_requests(changes, pod)))
-        for changes in sorted(passing, key=_given_up):
-            if suggestion := (yield from self._confirmed(changes)):
+        passing: list[Changes] = []
+        names = deque(self._nearest or [""])
+        while names or passing:
+            # No later Pod can do better than one on which nothing is given up.
+            if names and (not passing or _given_up(passing[0])):
+                pod, changes = self._changes(moves, names.popleft())
+                if len(changes) == len(moves) and (yield from self._passes(changes, pod)):
+                    insort(passing, (yield from self._with_largest_requests(changes, pod)), key=_given_up)
+            elif suggestion := (yield from self._confirmed(passing.pop(0))):
                 return suggestion
-            if self._trials > MOST_TRIALS:
+            elif self._trials > MOST_TRIALS:
                 self.complete = False
                 break
         return None
@@ -201,12 +204,12 @@ class HelpSearch:
     def _confirmed(self, changes: Changes) -> Pausing[Suggestion | None]:
         """Confirm the changes with a full survey: a plugin may still fail on another Pod, or in `score`."""
         try:
-            survey = yield from self._surveyor.survey(self._situation.after(*changes))
+            pod = yield from self._surveyor.choose(self._situation.after(*changes))
         except PluginError as error:
             in_time(error)
             self._trials += len(self._pods)
             return None
-        return Suggestion(changes, survey.best) if survey.best else None
+        return Suggestion(changes, pod) if pod else None
 
     # What is tried
 
@@ -224,11 +227,11 @@ class HelpSearch:
         return sorted(ranks, key=ranks.__getitem__)[:MOST_PODS]
 
     def _lacks(self, pod: RuntimePod) -> dict[str, float]:
-        """The share of each requested resource for which a Pod has no room."""
+        """The share of each requested resource for which a Pod has no room. Requests are whole."""
         return {
-            name: float(lack / asked)
+            name: lack / asked
             for name, asked in self._run.request.items()
-            if (lack := pod.usage.get(name, 0) + asked - pod.capacity.get(name, 0)) > 0
+            if (lack := pod.usage.get(name, 0) + asked - int(pod.capacity.get(name, 0))) > 0
         }
 
     def _pod_moves(self) -> Iterator[_Move]:

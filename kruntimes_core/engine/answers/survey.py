@@ -8,7 +8,7 @@ A survey pauses after each Pod, so that its driver can place Runs in between. It
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Generator, Iterator, Mapping
+from collections.abc import Generator, Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar
 
@@ -20,6 +20,8 @@ from kruntimes_core.framework.runtime import InvalidRunResult, PodScores, Runner
 from kruntimes_core.framework.runtime.prefilter import PreFilters, PreFilterState
 from kruntimes_core.framework.runtime.waiting_message import choose_waiting_message
 from kruntimes_core.model.pod import RuntimePod, shortage
+from kruntimes_core.model.run import Run
+from kruntimes_core.model.snapshot import Pods
 
 T = TypeVar("T")
 Pausing = Generator[None, None, T]
@@ -46,14 +48,14 @@ class Survey:
     @property
     def best(self) -> str | None:
         """The Pod that a plan chooses."""
-        return min(self.scores, key=lambda pod: (-self.scores[pod].total, pod), default=None)
+        return _best(self.scores)
 
     def waiting_message(self, runtime: str) -> WaitingMessage | None:
         """Why the Run waits; None if a Pod passes all filters."""
         places = {plugin.name: place for place, plugin in enumerate(self.filters)}
         kinds = []
         for answers in self.answers.values():
-            plugin, reject = _first_no(answers)
+            plugin, reject = _first_no(answers.items())
             if not isinstance(reject, Reject):
                 return None
             kinds.append((places[plugin], (reject.reason, reject.pinned_elsewhere, reject.retry_at)))
@@ -81,6 +83,9 @@ class Surveyor:
         """profile: with the instances of the thread that runs the surveys."""
         self.profile = profile
         self._prefilters: dict[frozenset[str], PreFilters] = {}
+        self._scorers: dict[frozenset[str], Runner] = {}
+        self._rejecting: tuple[Run, PreFilterState, Pods, Set[str]] | None = None
+        """Of the last survey: what the filters were given, and the Pods that were rejected."""
         self._filters = [
             (place, plugin, plugin_calls.positional(plugin.hooks["filter"], plugin_calls.FILTER))
             for place, plugin in enumerate(profile.plugins)
@@ -101,17 +106,37 @@ class Surveyor:
         for name in sorted(situation.snapshot.pods):
             pod, kept = situation.snapshot.pods[name], recorded.get(name)
             found.answers[name] = answers = dict(self._answers(situation, state, pod, kept))
-            plugin, no = _first_no(answers)
+            plugin, no = _first_no(answers.items())
             if isinstance(no, PluginError):
                 raise no
             if rejection := (PodRejection(plugin, no) if no else kept or _no_room(situation, pod)):
                 found.rejected[name] = rejection
             yield
-        found.scoring = self._only(situation, "score", "normalize")
+        if not any("snapshot" in plugin.hooks["filter"].names for plugin in found.filters):
+            rejected = found.rejected.keys() - recorded.keys()
+            self._rejecting = situation.run, state, situation.snapshot.pods, rejected
+        scorer = self._scorer(situation)
+        found.scoring = scorer.profile
         if len(found.rejected) < len(found.answers):
-            runner = Runner(found.scoring, records=True)
-            _, found.scores = runner.explain(situation.run, situation.snapshot, found.rejected.keys())
+            _, found.scores = scorer.explain(situation.run, situation.snapshot, found.rejected.keys())
         return found
+
+    def choose(self, situation: Situation) -> Pausing[str | None]:
+        """The `best` Pod of a survey, without its record: as in a plan, the first no for a Pod is enough."""
+        state = self.prefilter(situation)
+        if isinstance(state, InvalidRunResult):
+            return None
+        rejected = self._still_rejected(situation, state)
+        for name in sorted(set(situation.snapshot.pods) - rejected):
+            pod = situation.snapshot.pods[name]
+            _, no = _first_no(self._answers(situation, state, pod))
+            if isinstance(no, PluginError):
+                raise no
+            if no or not pod.fits(situation.run.request):
+                rejected.add(name)
+            yield
+        _, scores = self._scorer(situation).explain(situation.run, situation.snapshot, rejected)
+        return _best(scores)
 
     def prefilter(self, situation: Situation) -> PreFilterState | InvalidRunResult:
         """The states of the plugins. Raises `PluginError`."""
@@ -141,6 +166,21 @@ class Surveyor:
                 answer = in_time(plugin_calls.plugin_error(plugin, "filter", error))
             yield plugin.name, answer
 
+    def _still_rejected(self, situation: Situation, state: PreFilterState) -> set[str]:
+        """The rejected Pods of the last survey for which the filters would get the very same arguments."""
+        if self._rejecting is None:
+            return set()
+        run, former_state, pods, rejected = self._rejecting
+        if situation.run is not run or state is not former_state:
+            return set()
+        return {name for name in rejected if situation.snapshot.pods[name] is pods[name]}
+
+    def _scorer(self, situation: Situation) -> Runner:
+        if situation.without not in self._scorers:
+            profile = self._only(situation, "score", "normalize")
+            self._scorers[situation.without] = Runner(profile, records=True)
+        return self._scorers[situation.without]
+
     def _only(self, situation: Situation, *hooks: str) -> Profile:
         """The profile with `prefilter` and these hooks alone. Plugins keep their places."""
 
@@ -160,8 +200,15 @@ def in_time(error: PluginError) -> PluginError:
     return error
 
 
-def _first_no(answers: Mapping[str, FilterAnswer]) -> tuple[str, FilterAnswer]:
-    return next(((plugin, no) for plugin, no in answers.items() if no is not None), ("", None))
+def _best(scores: Mapping[str, PodScores]) -> str | None:
+    return min(scores, key=lambda pod: (-scores[pod].total, pod), default=None)
+
+
+def _first_no(answers: Iterable[tuple[str, FilterAnswer]]) -> tuple[str, FilterAnswer]:
+    for plugin, no in answers:
+        if no is not None:
+            return plugin, no
+    return "", None
 
 
 def _no_room(situation: Situation, pod: RuntimePod) -> PodRejection | None:

@@ -32,6 +32,26 @@ def with_rule(profiles: Profiles, run: dict[str, Any] | None = None, **rule: Any
     return host
 
 
+def test_help_asks_a_filter_again_only_about_changed_pods(profiles: Profiles) -> None:
+    asked: list[str] = []
+    counting = fake_plugin("Counting", filter=lambda pod: asked.append(pod.name))
+    host = Host(profiles_of(counting, *profiles.all[0].plugins))
+    for number in range(5):
+        host.pod(f"py-{number}")
+        host.run(f"x{number}", pod=f"py-{number}")
+    host.run("r")
+    host.settle()
+    asked.clear()
+    assert [one["pod"] for one in ask(host)["help"]["suggestions"]] == ["py-0", "py-new-1"]
+    assert asked.count("py-4") == 1
+
+
+def test_help_asks_a_filter_that_reads_the_snapshot_about_all_pods_again(profiles: Profiles) -> None:
+    host = with_rule(profiles, filter=lambda snapshot: NO if len(snapshot.pods) < 2 else None)
+    best = ask(host)["help"]["suggestions"][0]
+    assert (best["text"], best["pod"]) == ("one more Pod like py-0 starts", "py-0")
+
+
 def test_a_waiting_run_has_funnel_help_and_one_line(host: Host) -> None:
     host.pod("py-0", runs=2)
     host.pod("py-1")
@@ -274,9 +294,16 @@ def test_the_search_ends_although_there_are_billions_of_sets(host: Host) -> None
         ({"without": ["RuntimePodAvailability"]}, "no other plugin would keep Runs off"),
         ({"pods": ["py-0"]}, "write like=POD"),
         ({"pods": ["like=py-9"]}, "did you mean py-0"),
+        (
+            {"pods": ["like=py3-0"]},
+            "py3-0 has the Runtime py3, but the Run needs the Runtime py: .* as py-0$",
+        ),
+        ({"pod": "py3-0"}, "py3-0 has the Runtime py3"),
         ({"pod": "py-9"}, "the Runtime py has no Pod 'py-9'"),
     ],
 )
 def test_a_bad_question_is_refused(contested: Host, options: dict[str, Any], problem: str) -> None:
+    contested.pod("py3-0", runtime="py3")
+    contested.settle()
     with pytest.raises(InputError, match=problem):
         ask(contested, "r1", **options)

@@ -23,6 +23,7 @@ from tests.docs.pages import ROOT, first_column, page
 
 Command = Callable[[str], tuple[int, str]]
 PLAN = f"plan -f {ROOT}/docs/examples/first-plan.yaml"
+DUMP = f"plan -f {ROOT}/docs/examples/cluster-dump.yaml"
 NO_SCHEDULER = "--debug-address 127.0.0.1:1"
 
 
@@ -162,6 +163,7 @@ def test_a_plan_is_made_with_the_what_if(command: Command, arguments: str, waiti
         (f"{PLAN} --explain embed train", 1, "\n---\n\ndefault/train"),
         ("plan --live --explain large", 1, "Basis: a plan on live objects"),
         ("plan --live --explain small --if request.cpu=2", 2, "the Run small is not Pending"),
+        (f"{DUMP} --explain train-large --add-pod like=py-7d4f9-0", 1, "but the Run needs the Runtime torch"),
         (f"{PLAN} --explain trian", 2, "did you mean train?"),
         (f"{PLAN} --pod py-0", 2, "give --explain RUN too"),
         (f"{PLAN} --without Nothing", 2, "there is no active plugin 'Nothing'"),
