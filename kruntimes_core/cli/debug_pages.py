@@ -6,6 +6,7 @@ import asyncio
 import json
 import re
 from collections.abc import Callable, Iterator, Mapping
+from itertools import islice
 from typing import Any
 
 from kruntimes_core.cli.cache_dumper import dump_chunks
@@ -16,13 +17,14 @@ from kruntimes_core.cli.output.text import printable
 from kruntimes_core.cli.question_options import QuestionOptions
 from kruntimes_core.cli.web.live_page import LivePage
 from kruntimes_core.cluster.client.errors import ApiFailure
-from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.clock import Clock, TimeSlices
 from kruntimes_core.cluster.dry_run.comparer import DryRunComparer
 from kruntimes_core.cluster.dry_run.report import report_document
 from kruntimes_core.cluster.observability.endpoints import Endpoints, Page, PageError
 from kruntimes_core.cluster.observability.http_server import RequestProblems
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.scheduler.scheduler import Scheduler
+from kruntimes_core.engine.pending_runs import ListedRun, PendingGroup
 from kruntimes_core.engine.queue_document import queue_document
 from kruntimes_core.framework.configuration import (
     Configuration,
@@ -37,6 +39,8 @@ from kruntimes_core.model.messages import quoted
 REPORT_PATH = "/dry-run"
 _MOST_CHANGES = 32
 """The limit for one what-if, because the scheduling loop applies its changes without a pause."""
+_RUNS_A_STEP = 100
+"""Reading the clock takes longer than sorting one Run."""
 _HEADINGS = ("KIND", "PLUGIN", "REASON", "RUNS", "CLEAR", "LAST")
 InForce = Callable[[], tuple[Configuration, PluginRegistry, Profiles]]
 """Gives the present configuration, its plugins, and the profiles built from it."""
@@ -70,7 +74,7 @@ def debug_pages(host: Scheduler, clock: Clock, in_force: InForce) -> dict[str, P
 
 
 def queue_page(host: Scheduler, clock: Clock) -> Page:
-    """The queue document. `?namespace=` for one namespace; `?runs=N` names the first N Runs of each group."""
+    """The queue document. `?namespace=` for one namespace; `?runs=N` lists the first N Runs."""
 
     async def page(query: Mapping[str, str]) -> tuple[str, str]:
         namespace, runs, now = query.get("namespace") or None, query.get("runs", "0"), clock.now().wall
@@ -78,12 +82,24 @@ def queue_page(host: Scheduler, clock: Clock) -> Page:
             raise PageError(400, f"runs={quoted(runs)} is not a number of Runs: write one such as 100")
         if namespace and host.namespaces and namespace not in host.namespaces:
             raise PageError(404, f"this scheduler does not watch the namespace {quoted(namespace)}")
-        groups = host.pending_groups(int(runs), namespace)
-        if groups is None:
+        if not host.deciding:
             raise PageError(503, "this scheduler does not decide now: ask the leader")
-        return await asyncio.to_thread(lambda: json_page(queue_document(groups, now)))
+        groups, listed = await _queue(host, clock, namespace, int(runs))
+        return await asyncio.to_thread(lambda: json_page(queue_document(groups, now, listed)))
 
     return page
+
+
+async def _queue(
+    host: Scheduler, clock: Clock, namespace: str | None, runs: int
+) -> tuple[list[PendingGroup], list[ListedRun]]:
+    """The groups and their first Runs. The Runs are sorted in time slices, between placements."""
+    if not runs:
+        return host.engine.pending.recent_groups(clock.now(), namespace), []
+    slices, listing = TimeSlices(clock), host.engine.pending.listing(clock.now(), namespace)
+    for _ in islice(listing.find_first(runs), 0, None, _RUNS_A_STEP):
+        await slices.give_way()
+    return listing.groups, listing.runs
 
 
 def answer_page(host: Scheduler) -> Page:

@@ -7,20 +7,21 @@ A Run's text changes only in its own cycles. A group has the latest answer for t
 from __future__ import annotations
 
 import heapq
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cache
+from typing import NamedTuple
 
 from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.clock import SECOND, EngineClock, Now
 from kruntimes_core.engine.decisions import Tier, never_fits
-from kruntimes_core.engine.runs import RunEntry
-from kruntimes_core.engine.scheduling_queue import Bucket, PendingIndex, PendingState
+from kruntimes_core.engine.runs import Order, RunEntry
+from kruntimes_core.engine.scheduling_queue import Bucket, BucketMember, PendingIndex, PendingState
 from kruntimes_core.model.pod import Capacity, Unavailability
 from kruntimes_core.model.run import Run
 
-__all__ = ["PendingGroup", "PendingRuns", "PendingState"]
+__all__ = ["ListedRun", "PendingGroup", "PendingRuns", "PendingState", "QueueListing"]
 
 _URGENCY = {Tier.ERROR: 0, Tier.NEVER: 1, Tier.NOW: 2, None: 3}
 MANY_CLASSES = 1000
@@ -54,12 +55,51 @@ class PendingGroup:
     """When this scheduler first found the oldest Run held back, in ticks."""
     next_try: datetime | None
     """When a timer will retry the oldest Run; None if there is no such timer."""
-    runs: tuple[str, ...] = ()
-    """On request, the names of the first Runs in the order in which they will be tried."""
 
     def age_seconds(self, now: datetime) -> float:
         """How long the oldest Run has been Pending; never negative."""
         return max((now - self.since).total_seconds(), 0.0)
+
+
+_GroupWithBuckets = tuple[PendingGroup, list[Bucket]]
+
+
+class ListedRun(NamedTuple):
+    """A Run in a `QueueListing`."""
+
+    name: str
+    group: int
+    """The index of its group."""
+    next_try: datetime | None
+    """When a timer will retry the Run; None if there is no such timer."""
+
+
+class QueueListing:
+    """The groups of one moment, and their Runs in the order in which they will be tried.
+
+    That is the order of the active queue, across all groups. Runs in backoff follow, by the end of it.
+    """
+
+    def __init__(self, groups: Sequence[_GroupWithBuckets], members: list[BucketMember], now: Now) -> None:
+        self.groups = [group for group, _ in groups]
+        self.runs: list[ListedRun] = []
+        """`find_first` fills this list."""
+        self._indexes = {bucket: index for index, (_, buckets) in enumerate(groups) for bucket in buckets}
+        self._members = members
+        self._now = now
+
+    def find_first(self, most: int) -> Iterator[None]:
+        """Find the first `most` Runs. Yields after each Run, so the engine may go on meanwhile."""
+        heap: list[tuple[int, Order, int]] = []
+        for position, member in enumerate(self._members):
+            if member.bucket in self._indexes:
+                heapq.heappush(heap, (max(member.until or 0, self._now.ticks), member.entry.order, position))
+            yield
+        while heap and len(self.runs) < most:
+            member = self._members[heapq.heappop(heap)[-1]]
+            next_try = _next_try(member, self._now)
+            self.runs.append(ListedRun(member.entry.run.name, self._indexes[member.bucket], next_try))
+            yield
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +109,7 @@ class _RuntimePods:
 
 
 class PendingRuns:
-    """Makes the groups. Call it between the engine's calls; any thread may read what it returns."""
+    """Makes the groups. Call it between the engine's calls; any thread may read the groups."""
 
     def __init__(self, index: PendingIndex, cache: Cache) -> None:
         self._index = index
@@ -77,15 +117,18 @@ class PendingRuns:
         self._recent: list[PendingGroup] = []
         self._recent_until = 0
 
-    def groups(self, now: Now, runs: int = 0, namespace: str | None = None) -> list[PendingGroup]:
+    def groups(self, now: Now, namespace: str | None = None) -> list[PendingGroup]:
         """The groups: outages first, then the tiers `error`, `never` and `now`; the larger first.
 
         This visits each class, and each Pod of the Runtimes that have waiting Runs.
 
-        runs: how many Run names to list per group; more than 0 visits every Run. namespace: None for all.
+        namespace: None for all.
         """
-        inside = (one for one in self._index.buckets() if namespace in (None, one.key.namespace))
-        return sorted(self._groups(inside, now, runs), key=_urgency)
+        return [group for group, _ in self._groups(self._buckets(namespace), now)]
+
+    def listing(self, now: Now, namespace: str | None = None) -> QueueListing:
+        """As `groups`, with what it takes to list their Runs later."""
+        return QueueListing(self._groups(self._buckets(namespace), now), self._index.members(), now)
 
     def recent_groups(self, now: Now, namespace: str | None = None) -> list[PendingGroup]:
         """As `groups`, for readers that may ask at any rate, such as scrapes and open pages.
@@ -107,14 +150,19 @@ class PendingRuns:
         if bucket is None:
             return None
         key = _group_key(bucket)
-        return self._groups((one for one in self._index.buckets() if _group_key(one) == key), now, 0)[0]
+        [(group, _)] = self._groups((one for one in self._index.buckets() if _group_key(one) == key), now)
+        return group
 
-    def _groups(self, buckets: Iterable[Bucket], now: Now, runs: int) -> list[PendingGroup]:
+    def _buckets(self, namespace: str | None) -> Iterator[Bucket]:
+        return (one for one in self._index.buckets() if namespace in (None, one.key.namespace))
+
+    def _groups(self, buckets: Iterable[Bucket], now: Now) -> list[_GroupWithBuckets]:
         alike: dict[Hashable, list[Bucket]] = {}
         for bucket in buckets:
             alike.setdefault(_group_key(bucket), []).append(bucket)
         pods_of = cache(self._pods)
-        return [self._group(each, pods_of(*each[0].key[:2]), now, runs) for each in alike.values()]
+        groups = [(self._group(each, pods_of(*each[0].key[:2]), now), each) for each in alike.values()]
+        return sorted(groups, key=lambda pair: _urgency(pair[0]))
 
     def _pods(self, namespace: str, runtime: str) -> _RuntimePods:
         pods = list(self._cache.pods_of(namespace, runtime).values())
@@ -122,9 +170,9 @@ class PendingRuns:
         outage = Unavailability.HEARTBEAT_STALE in states and None not in states
         return _RuntimePods(frozenset([pod.capacity for pod in pods]), outage)
 
-    def _group(self, buckets: Sequence[Bucket], pods: _RuntimePods, now: Now, runs: int) -> PendingGroup:
+    def _group(self, buckets: Sequence[Bucket], pods: _RuntimePods, now: Now) -> PendingGroup:
         oldest = min([bucket.heap[0] for bucket in buckets])
-        run, cause, at = oldest.entry.run, oldest.bucket.cause, oldest.bucket.next_try
+        run, cause = oldest.entry.run, oldest.bucket.cause
         never = cause.tier is Tier.NOW and never_fits(pods.capacities, run.request)
         return PendingGroup(
             namespace=run.namespace,
@@ -140,14 +188,13 @@ class PendingRuns:
             since=oldest.since,
             arrival=oldest.arrival,
             held_since=oldest.held_since,
-            next_try=EngineClock(now).wall_at(at) if at is not None and at > now.ticks else None,
-            runs=self._first(buckets, runs) if runs else (),
+            next_try=_next_try(oldest, now),
         )
 
-    def _first(self, buckets: Sequence[Bucket], most: int) -> tuple[str, ...]:
-        members = (member for bucket in buckets for member in self._index.members(bucket))
-        first = heapq.nsmallest(most, members, key=lambda member: (member.until or 0, member.entry.order))
-        return tuple(member.entry.run.name for member in first)
+
+def _next_try(member: BucketMember, now: Now) -> datetime | None:
+    at = member.next_try
+    return EngineClock(now).wall_at(at) if at is not None and at > now.ticks else None
 
 
 def _group_key(bucket: Bucket) -> Hashable:

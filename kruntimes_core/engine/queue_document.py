@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
 from kruntimes_core.engine.decisions import Tier
-from kruntimes_core.engine.pending_runs import PendingGroup, PendingState
+from kruntimes_core.engine.pending_runs import ListedRun, PendingGroup, PendingState
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.run import Run
@@ -17,14 +17,18 @@ from kruntimes_core.model.times import format_time
 
 QUEUE_API_VERSION = "kruntimes.io/queue/v1"
 QueueDocument = dict[str, Any]
+TIER_LABELS: Mapping[str, str] = {Tier.ERROR: "error", Tier.NEVER: "never fits", Tier.NOW: "not now"}
+"""The tiers as tables and pages show them: a bare `now` reads as "is placed now"."""
 _NAMED_OUTAGES = 3
 # In bytes. A selector may have a megabyte, which no row can show.
 _LONGEST_SELECTOR = 512
 _TIER_WORDS = {Tier.ERROR: "held back by an error", Tier.NEVER: "too large for any Pod", Tier.NOW: "waiting"}
 
 
-def queue_document(groups: Sequence[PendingGroup], now: datetime, source: str = "host") -> QueueDocument:
-    """The document of these groups. source: `host`, or `live` for a plan on live objects."""
+def queue_document(
+    groups: Sequence[PendingGroup], now: datetime, runs: Sequence[ListedRun] = (), source: str = "host"
+) -> QueueDocument:
+    """The document of these groups and Runs. source: `host`, or `live` for a plan on live objects."""
     return {
         "apiVersion": QUEUE_API_VERSION,
         "now": format_time(now),
@@ -33,6 +37,10 @@ def queue_document(groups: Sequence[PendingGroup], now: datetime, source: str = 
         "states": {state.value: sum(g.count for g in groups if g.state is state) for state in PendingState},
         "tiers": {tier.value: sum(g.count for g in groups if g.tier is tier) for tier in Tier},
         "groups": [group_document(group, now) for group in groups],
+        "runs": [
+            {"name": name, "group": group, "nextTry": format_time(next_try) if next_try else None}
+            for name, group, next_try in runs
+        ],
     }
 
 
@@ -54,7 +62,6 @@ def group_document(group: PendingGroup, now: datetime) -> dict[str, Any]:
         "nextTry": format_time(group.next_try) if group.next_try is not None else None,
         "request": dict(group.oldest.request),
         "needs": needs_text(group.oldest),
-        "runs": list(group.runs),
     }
 
 

@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import os
 import sys
 import time
+from collections.abc import Iterable
+from inspect import iscoroutine
 
 import pytest
 from virtual.live_page import view
 from virtual.site import Site
 
+from kruntimes_core.cli.debug_pages import queue_page
 from kruntimes_core.engine.events import PodsListed, RunsListed, WorkspacesListed
 from kruntimes_core.engine.plugin_work import Runners
 from kruntimes_core.framework.configuration import Configuration, build_profiles
@@ -37,7 +41,7 @@ def run_of(number: int) -> Object:
     )
 
 
-def large_site() -> Site:
+def large_site(runs: Iterable[Object]) -> Site:
     site, decoder, runners = Site(build_profiles(Configuration(), PluginRegistry())), Decoder(), Runners()
     engine, now = site.host.engine, site.clock.now()
     capacity = {"runs": "4", "cpu": "8500m", "memory": "16Gi"}
@@ -47,7 +51,7 @@ def large_site() -> Site:
     )
     engine.handle(PodsListed(observations=tuple(filter(None, map(decoder.pod, pods)))), now)
     engine.handle(WorkspacesListed(observations=()), now)
-    engine.handle(RunsListed(observations=tuple(decoder.run(run_of(n)) for n in range(RUNS))), now)
+    engine.handle(RunsListed(observations=tuple(map(decoder.run, runs))), now)
     engine.lead(now)
     while work := engine.take(now):
         engine.finish(work, work.execute(runners), now)
@@ -79,14 +83,38 @@ def test_a_view_costs_less_than_decoding_the_pods_and_little_on_the_loop(
     monkeypatch.setattr("kruntimes_core.cluster.scheduler.scheduler.Scheduler.deciding", True)
 
     async def measure() -> None:
-        yardstick, site = decoding_milliseconds(), large_site()
+        yardstick, site = decoding_milliseconds(), large_site(map(run_of, range(RUNS)))
         sys.stdout.write(f"\ndecoding the Pods: {yardstick:.1f} ms")
         for address in ADDRESSES:
             costs = sorted([await milliseconds(site, address) for _ in range(11)])
             sys.stdout.write(f"\n{address}: median {costs[5][0]:.1f} ms, {costs[5][1]:.1f} ms on the loop")
             # The best time: other work on the machine only adds to it.
-            if address != ANSWER:
+            if address == ANSWER:
+                assert costs[0][0] < yardstick / 2
+            else:
                 assert costs[0][0] < yardstick / 4
                 assert costs[0][1] < yardstick / (12 if address == "/" else 40)
+
+    asyncio.run(measure())
+
+
+def test_listing_the_runs_of_a_long_queue_gives_the_loop_back(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kruntimes_core.cluster.scheduler.scheduler.Scheduler.deciding", True)
+
+    async def measure() -> None:
+        site = large_site(run_object(f"run-{n}", requests={"cpu": 1 + n % 10}) for n in range(RUNS))
+        gc.collect()  # or a full collection would fall into one of the slices
+        request = queue_page(site.host, site.clock)({"runs": "10000"})
+        assert iscoroutine(request)
+        page, slices = asyncio.create_task(request), []
+        while not page.done():
+            began = time.thread_time()
+            await asyncio.sleep(0)
+            # Shorter turns only wait for the thread that renders.
+            if (took := (time.thread_time() - began) * 1000) > 0.2:
+                slices.append(took)
+        sys.stdout.write(f"\n/queue: {sum(slices):.0f} ms on the loop, at most {max(slices):.1f} ms at once")
+        assert page.result()[0].count('"name"') == 10_000
+        assert max(slices) < sum(slices) * 0.7
 
     asyncio.run(measure())

@@ -6,6 +6,7 @@ import cProfile
 from datetime import timedelta
 from typing import Any
 
+import pytest
 from engine_scenes import BASE_TEXT, STALE_TEXT, full
 
 from kruntimes_core import Reject, Run
@@ -13,12 +14,18 @@ from kruntimes_core.engine.pending_runs import PendingGroup
 from kruntimes_core.engine.queue_document import needs_text, queue_document
 from kruntimes_core.testing.builders import NAMESPACE, NOW
 from kruntimes_core.testing.harness import Host
-from kruntimes_core.testing.objects import affinity_object, term_object, time_text
+from kruntimes_core.testing.objects import affinity_object, condition_object, term_object, time_text
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 
 
 def groups(host: Host, **arguments: Any) -> list[PendingGroup]:
     return host.engine.pending.groups(host.now, **arguments)
+
+
+def listed(host: Host, most: int = 100) -> str:
+    listing = host.engine.pending.listing(host.now)
+    list(listing.find_first(most))
+    return "".join(run.name for run in listing.runs)
 
 
 def rows(host: Host) -> list[tuple[str, str | None, str, int]]:
@@ -73,11 +80,54 @@ def test_the_oldest_is_by_creation_and_the_order_by_queue_key() -> None:
     for name, hours in (("b", 2), ("c", 3), ("a", 1)):
         host.run(name, metadata={"creationTimestamp": time_text(NOW - timedelta(hours=hours))})
     host.settle()
-    (group,) = groups(host, runs=2)
-    assert (group.oldest.name, group.age_seconds(NOW), group.runs) == ("c", 3 * 3600, ("a", "b"))
+    (group,) = groups(host)
+    assert (group.oldest.name, group.age_seconds(NOW), listed(host, 2)) == ("c", 3 * 3600, "ab")
     host.delete("c")
     host.settle()
     assert groups(host)[0].oldest.name == "b"
+
+
+@pytest.mark.parametrize(("hooks", "order"), [({}, "dbeac"), ({"queue_key": lambda run: run.name}, "abcde")])
+def test_runs_of_all_groups_are_listed_as_they_are_placed_later(hooks: dict[str, Any], order: str) -> None:
+    host = Host(
+        profiles_of(fake_plugin(prefilter=lambda request: request, filter=lambda state: None, **hooks))
+    )
+    for number, name in enumerate("dbeac"):
+        host.run(name, requests={"runs": 1 + number % 2})
+    host.settle()
+    assert (len(groups(host)), listed(host)) == (2, order)
+    host.pod(runs=10)
+    host.settle()
+    assert "".join(made.run.name for made in host.engine.journal.latest if made.pod) == order
+
+
+def test_runs_in_backoff_are_listed_last_each_with_its_own_time(host: Host) -> None:
+    status = {"attempt": 2, "conditions": [condition_object("Running", False, since=NOW)]}
+    for name, backoff in (("a", "20s"), ("b", "10s")):
+        host.run(name, spec={"retryPolicy": {"backoff": backoff}}, status=status)
+    host.run("c")
+    host.settle()
+    listing = host.engine.pending.listing(host.now)
+    list(listing.find_first(3))
+    waits = [(run.name, run.next_try and (run.next_try - NOW).seconds) for run in listing.runs]
+    assert waits == [("c", None), ("b", 10), ("a", 20)]
+
+
+def test_a_listing_shows_one_moment_although_the_engine_goes_on(host: Host) -> None:
+    for name in "abc":
+        host.run(name)
+    host.settle()
+    listing = host.engine.pending.listing(host.now)
+    steps = listing.find_first(10)
+    next(steps)
+    host.delete("b")
+    host.run("d")
+    host.pod()
+    host.settle()
+    list(steps)
+    assert [(run.name, listing.groups[run.group].reason) for run in listing.runs] == [
+        (name, "NoRuntimePods") for name in "abc"
+    ]
 
 
 def test_runs_with_a_class_each_are_one_group_if_they_need_the_same() -> None:
@@ -105,7 +155,7 @@ def test_a_look_at_many_runs_costs_as_many_calls_as_one_at_few(host: Host) -> No
             host.run(f"r{runs}-{number}", requests={"cpu": 1 + number % 3})
         host.settle()
         with cProfile.Profile() as profile:
-            assert len(groups(host)) == 3
+            assert len(groups(host)) == len(host.engine.pending.listing(host.now).groups) == 3
         return sum(entry.callcount for entry in profile.getstats())
 
     assert calls(3) >= calls(300)

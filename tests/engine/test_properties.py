@@ -144,11 +144,13 @@ def test_waking_by_classes_places_what_trying_every_run_after_each_change_would(
 
 def pending_groups(host: Host) -> dict[str, tuple[object, ...]]:
     """What the groups say of each Run. They must have each Pending Run of the server once."""
-    groups = host.engine.pending.groups(host.now, runs=1_000)
+    listing = host.engine.pending.listing(host.now)
+    list(listing.find_first(1_000))
+    groups = {run.name: listing.groups[run.group] for run in listing.runs}
     seen = map(host.server.decoder.run, host.server.all(RUNS))
     pending = [one.run.name for one in seen if one.phase == "Pending" and not one.deleting]
-    assert sorted(name for group in groups for name in group.runs) == sorted(pending)
-    return {name: (one.state, one.tier, one.message, one.count) for one in groups for name in one.runs}
+    assert sorted(run.name for run in listing.runs) == sorted(pending)
+    return {name: (one.state, one.tier, one.message, one.count) for name, one in groups.items()}
 
 
 # A plugin gets back each reservation that it was asked to keep, once.

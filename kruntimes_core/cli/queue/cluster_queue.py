@@ -22,7 +22,7 @@ _FOLLOW_THE_CLOCK = ("ageSeconds", "nextTry", "since")
 
 @dataclass(frozen=True, slots=True)
 class ClusterQueue:
-    """Reads the queue of a namespace (None: of all), with at most `runs` names in each group."""
+    """Reads the queue of a namespace (None: of all), with its first `runs` Runs."""
 
     access: ClusterAccess
     planner: LivePlanner
@@ -82,10 +82,10 @@ def changes(read: Callable[[], QueueDocument]) -> Iterator[QueueDocument]:
 
 
 def _was_costly(document: QueueDocument) -> bool:
-    looked_at = sum(group["count"] for group in document["groups"] if group["runs"])
+    looked_at = sum(document["states"].values()) if document["runs"] else 0
     return bool(document["basis"]["source"] != "host" or looked_at > _MANY_RUNS)
 
 
 def _timeless(document: QueueDocument) -> object:
-    groups = [group | dict.fromkeys(_FOLLOW_THE_CLOCK) for group in document["groups"]]
-    return document["basis"]["source"], groups
+    rows = [row | dict.fromkeys(_FOLLOW_THE_CLOCK) for row in (*document["groups"], *document["runs"])]
+    return document["basis"]["source"], rows

@@ -33,14 +33,14 @@ _EXAMPLES = examples("kruntimes queue -A", "kruntimes queue -n team-a -o wide", 
 @click.option("-A", "--all-namespaces", is_flag=True, help="Show all namespaces. Not together with -n.")
 @click.option("-w", "--watch", is_flag=True, help="Show the queue again whenever it changes, until Ctrl-C.")
 @output_option(
-    ("table", "wide", "json", "yaml"), "How to show the queue. All but table list the Runs of each group."
+    ("table", "wide", "json", "yaml"), "How to show the queue. All but table list the Runs in order."
 )
 @click.option(
     "--max-runs",
     type=Count(0),
     default=1000,
     metavar="N",
-    help="List at most N Runs of each group. Default: 1000.",
+    help="List only the first N Runs. Default: 1000.",
 )
 @LIVE
 @CONFIG

@@ -1,8 +1,8 @@
-"""What `kruntimes queue` prints: a summary, a row for each group, and on request the Runs of each group."""
+"""What `kruntimes queue` prints: a summary, a row for each group, and on request a row for each Run."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
@@ -10,12 +10,15 @@ from kruntimes_core.cli.output.documents import write_json, write_yaml
 from kruntimes_core.cli.output.screen import Screen, print_lines, print_notes, standard_output, write_output
 from kruntimes_core.cli.output.table import table
 from kruntimes_core.cli.output.text import printable, wrapped
-from kruntimes_core.engine.queue_document import QueueDocument
+from kruntimes_core.engine.queue_document import TIER_LABELS, QueueDocument
 from kruntimes_core.model.times import format_duration
 
 _Group = Mapping[str, Any]
 _HEADINGS = ("RUNTIME", "RUNS", "TIER", "REASON", "AGE", "NEXT TRY", "OLDEST", "NEEDS")
-_COLOURS = {"TIER": {"now": "yellow", "never": "red", "error": "magenta"}}
+_RUN_HEADINGS = ("PLACE", "RUN", "RUNTIME", "REASON", "NEXT TRY", "NEEDS")
+_COLOURS = {
+    "TIER": {TIER_LABELS["now"]: "yellow", TIER_LABELS["never"]: "red", TIER_LABELS["error"]: "magenta"}
+}
 _WITHOUT_TIMER = {"waiting": "on change", "queued": "now", "backoff": "now"}
 
 
@@ -40,7 +43,7 @@ def show_queue(document: QueueDocument, form: str, namespace: str | None, *, wat
 def queue_lines(
     document: QueueDocument, screen: Screen, namespace: str | None, *, wide: bool
 ) -> Iterator[str]:
-    """The summary and the table. wide: then the Runs of each group, in the order in which they are tried."""
+    """The summary and the table. wide: then the text of each group, and the Runs in order."""
     groups, now = document["groups"], datetime.fromisoformat(document["now"])
     where = f" in the namespace {namespace}: -A shows all" if namespace and not groups else ""
     for part in (document["summary"] + where).split("; "):
@@ -53,15 +56,19 @@ def queue_lines(
             colours=_COLOURS,
             keep=_HEADINGS[:-2],
         )
-    for group in groups if wide else ():
-        yield ""
-        yield from _runs(group, screen)
+    if wide:
+        yield from _messages(groups, screen, namespace)
+        yield from _runs(document, screen, namespace, now)
 
 
 def _row(group: _Group, namespace: str | None, now: datetime) -> tuple[object, ...]:
-    runtime = group["runtime"] if namespace else f"{group['namespace']}/{group['runtime']}"
+    cause = TIER_LABELS.get(group["tier"]), _reason(group)
     times = format_duration(group["ageSeconds"]), _next_try(group, now)
-    return runtime, group["count"], group["tier"], _reason(group), *times, group["oldest"], group["needs"]
+    return _runtime(group, namespace), group["count"], *cause, *times, group["oldest"], group["needs"]
+
+
+def _runtime(group: _Group, namespace: str | None) -> str:
+    return str(group["runtime"]) if namespace else f"{group['namespace']}/{group['runtime']}"
 
 
 def _reason(group: _Group) -> str:
@@ -74,14 +81,28 @@ def _next_try(group: _Group, now: datetime) -> str | None:
     return f"in {format_duration((datetime.fromisoformat(group['nextTry']) - now).total_seconds())}"
 
 
-def _runs(group: _Group, screen: Screen) -> Iterator[str]:
-    said = f" ({group['plugin']}): {group['message']}" if group["plugin"] else ""
-    yield from _fitted(
-        f"{group['namespace']}/{group['runtime']}, {group['needs']}: {_reason(group)}{said}", screen
+def _messages(groups: Sequence[_Group], screen: Screen, namespace: str | None) -> Iterator[str]:
+    messages = dict.fromkeys(
+        f"{_runtime(group, namespace)}: {_reason(group)} ({group['plugin']}): {group['message']}"
+        for group in groups
+        if group["plugin"]
     )
-    yield from (f"{place:>5}  {printable(name)}" for place, name in enumerate(group["runs"], 1))
-    if more := group["count"] - len(group["runs"]):
-        yield f"       and {more} more: raise --max-runs"
+    for message in messages:
+        yield ""
+        yield from _fitted(message, screen)
+
+
+def _runs(document: QueueDocument, screen: Screen, namespace: str | None, now: datetime) -> Iterator[str]:
+    runs = (document["groups"][run["group"]] | run for run in document["runs"])
+    rows = [
+        (place, run["name"], _runtime(run, namespace), _reason(run), _next_try(run, now), run["needs"])
+        for place, run in enumerate(runs, 1)
+    ]
+    if rows:
+        yield ""
+        yield from table(_RUN_HEADINGS, rows, screen, keep=_RUN_HEADINGS[:2])
+        if more := sum(document["states"].values()) - len(rows):
+            yield f"and {more} more: raise --max-runs"
 
 
 def _fitted(text: str, screen: Screen) -> list[str]:

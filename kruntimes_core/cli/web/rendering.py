@@ -9,6 +9,7 @@ from urllib.parse import urlencode
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from kruntimes_core.cli.output.text import printable
+from kruntimes_core.engine.queue_document import TIER_LABELS
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.times import format_duration, format_time
 
@@ -57,7 +58,7 @@ def _environment() -> Environment:
         keep_trailing_newline=True,
         finalize=lambda value: printable(value) if type(value) is str else value,
     )
-    environment.globals.update(asset=asset, link=link)
+    environment.globals.update(asset=asset, link=link, TIER_LABELS=TIER_LABELS)
     environment.filters.update(
         amount=format_amount,
         counted=_counted,

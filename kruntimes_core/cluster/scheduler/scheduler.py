@@ -254,12 +254,11 @@ class Scheduler:
         """Whether Runs are placed now."""
         return self.leadership.deciding
 
-    def pending_groups(self, runs: int = 0, namespace: str | None = None) -> list[PendingGroup] | None:
+    def pending_groups(self, namespace: str | None = None) -> list[PendingGroup] | None:
         """See `PendingRuns.groups`. None while this scheduler does not decide: a standby tries no Run."""
         if not self.deciding:
             return None
-        pending, now = self.engine.pending, self._clock.now()
-        return pending.groups(now, runs, namespace) if runs else pending.recent_groups(now, namespace)
+        return self.engine.pending.recent_groups(self._clock.now(), namespace)
 
     async def run(self) -> None:
         """Watch, decide and write until `stop`; then start no new cycle, and finish requests in flight.

@@ -2,7 +2,12 @@
 
 from kruntimes_core.engine.scheduling_queue.active_queue import EquivalenceClass
 from kruntimes_core.engine.scheduling_queue.backoff import RunBackoff
-from kruntimes_core.engine.scheduling_queue.pending_index import Bucket, PendingIndex, PendingState
+from kruntimes_core.engine.scheduling_queue.pending_index import (
+    Bucket,
+    BucketMember,
+    PendingIndex,
+    PendingState,
+)
 from kruntimes_core.engine.scheduling_queue.queue_sort import check_key
 from kruntimes_core.engine.scheduling_queue.scheduling_queue import SMALLEST_PAUSE, SchedulingQueue
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
@@ -10,6 +15,7 @@ from kruntimes_core.engine.scheduling_queue.unschedulable_runs import Unschedula
 __all__ = [
     "SMALLEST_PAUSE",
     "Bucket",
+    "BucketMember",
     "EquivalenceClass",
     "PendingIndex",
     "PendingState",

@@ -58,6 +58,12 @@ class BucketMember(NamedTuple):
     until: int | None
     """When its backoff ends, in ticks."""
 
+    @property
+    def next_try(self) -> int | None:
+        """When a timer will retry the Run, in ticks; may be in the past."""
+        held_by = self.bucket.key.held_by
+        return self.until if isinstance(held_by, Cause) else held_by.retry_at
+
 
 @dataclass(slots=True, eq=False)
 class Bucket:
@@ -73,12 +79,6 @@ class Bucket:
         """What holds the Runs back now."""
         held_by = self.key.held_by
         return held_by if isinstance(held_by, Cause) else Cause.of_message(held_by.message)
-
-    @property
-    def next_try(self) -> int | None:
-        """When a timer retries the oldest Run, in ticks; may be in the past."""
-        held_by = self.key.held_by
-        return self.heap[0].until if isinstance(held_by, Cause) else held_by.retry_at
 
 
 class PendingIndex:
@@ -102,9 +102,9 @@ class PendingIndex:
         member = self._members.get(entry)
         return member.bucket if member is not None else None
 
-    def members(self, bucket: Bucket) -> list[BucketMember]:
-        """The Runs of a bucket, in no particular order."""
-        return [member for member in bucket.heap if self._members.get(member.entry) is member]
+    def members(self) -> list[BucketMember]:
+        """The Runs of all buckets at this moment, in no particular order."""
+        return list(self._members.values())
 
     def put(
         self,
@@ -146,6 +146,6 @@ class PendingIndex:
         if not bucket.size:
             del self._buckets[bucket.key]
         if len(heap) > 2 * bucket.size:  # Runs that are gone must not stay in memory
-            heap[:] = sorted(self.members(bucket))
+            heap[:] = sorted([one for one in heap if self._members.get(one.entry) is one])
         while heap and self._members.get(heap[0].entry) is not heap[0]:
             heapq.heappop(heap)

@@ -128,15 +128,18 @@ class Planner:
         return pod_states(self._pods(), self._now, self._settings.heartbeat_staleness)
 
     def queue(self, runs: int) -> QueueDocument:
-        """The queue document, after `decisions` at a known time. runs: see `PendingRuns.groups`."""
+        """The queue document, after `decisions` at a known time. runs: how many Runs to list."""
         if self._engine is None or self._now is None:
             raise RuntimeError("nothing was planned")
+        listing = self._engine.pending.listing(self._now)
+        for _ in listing.find_first(runs):
+            pass
         # A plan binds nothing: the Runs that it placed still wait for a scheduler.
         groups = [
             replace(group, state=PendingState.QUEUED) if group.state is PendingState.BINDING else group
-            for group in self._engine.pending.groups(self._now, runs)
+            for group in listing.groups
         ]
-        return queue_document(groups, self._now.wall, "live")
+        return queue_document(groups, self._now.wall, listing.runs, "live")
 
     def head(self) -> dict[str, Any]:
         """The plan document without its decisions."""

@@ -206,14 +206,16 @@ async def test_all_say_the_same(
         assert "No Run is Pending" in waiting_page
         return
     (group,) = groups
-    assert (group["runs"], group["plugin"], group["reason"], group["tier"]) == (
-        ["r"],
+    assert (group["oldest"], group["plugin"], group["reason"], group["tier"]) == (
+        "r",
         row.plugin,
         row.reason,
         row.tier,
     )
     assert (group["plugin"], group["since"], group["nextTry"]) == (why["plugin"], why["since"], why["until"])
     assert f"{BADGES[row.tier]} {row.reason} from {row.plugin} {group['message']}" in waiting_page
+    _, table, _ = await terminal.kruntimes("queue -A")
+    assert f"{BADGES[row.tier] if row.tier else '<none>'} {row.reason}" in " ".join(table.split())
     assert all(event["note"].startswith(group["message"]) for event in way.of("r"))
     if row.outcome == "Waiting":
         assert group["message"] == way.of("r")[0]["note"] == text

@@ -30,20 +30,24 @@ async def test_the_forms_of_a_namespace(site: Site, capsys: Capture) -> None:
     terminal = Terminal(site, capsys)
     site.start()
     site.run("elsewhere", namespace="team-b")
-    for name in "cab":
+    for name in "cabd":
         await site.passes(1)
-        site.run(name)
+        site.run(name, requests={"runs": 2 if name == "a" else 1})
     await site.passes(1)
-    _, shown, _ = await terminal.kruntimes("queue -n team-a -o wide --max-runs 2")
+    _, shown, _ = await terminal.kruntimes("queue -n team-a -o wide --max-runs 3")
     assert shown.splitlines() == [
-        "3 pending Runs: 3 waiting",
-        "RUNTIME   RUNS   TIER   REASON          AGE   NEXT TRY    OLDEST   NEEDS",
-        "py        3      now    NoRuntimePods   4s    on change   c        runs=1",
+        "4 pending Runs: 4 waiting",
+        "RUNTIME   RUNS   TIER      REASON          AGE   NEXT TRY    OLDEST   NEEDS",
+        "py        3      not now   NoRuntimePods   5s    on change   c        runs=1",
+        "py        1      not now   NoRuntimePods   5s    on change   a        runs=2",
         "",
-        f"team-a/py, runs=1: NoRuntimePods (host): {NO_PODS_TEXT}",
-        "    1  c",
-        "    2  a",
-        "       and 1 more: raise --max-runs",
+        f"py: NoRuntimePods (host): {NO_PODS_TEXT}",
+        "",
+        "PLACE   RUN   RUNTIME   REASON          NEXT TRY    NEEDS",
+        "1       c     py        NoRuntimePods   on change   runs=1",
+        "2       a     py        NoRuntimePods   on change   runs=2",
+        "3       b     py        NoRuntimePods   on change   runs=1",
+        "and 1 more: raise --max-runs",
     ]
     assert await terminal.kruntimes("queue -n x") == (
         0,
@@ -55,6 +59,8 @@ async def test_the_forms_of_a_namespace(site: Site, capsys: Capture) -> None:
     assert yaml.safe_load((await terminal.kruntimes("queue -A -o yaml"))[1]) == document
     assert list(document) == first_column(reference.section("The document"))
     assert list(document["groups"][0]) == first_column(reference.section("A group"))
+    assert list(document["runs"][0]) == first_column(reference.section("A Run"))
+    assert shown in reference.text
     narrow = list(queue_lines(document, Screen(70), None, wide=True))
     assert max(map(len, narrow)) <= 70
     assert "REASON" in narrow[1]
@@ -88,8 +94,10 @@ def test_rights_in_one_namespace_are_enough_for_a_plan(here: Workstation, capsys
         here.create("runs", "team-a", run_body(name))
     assert main(["queue", "-o", "json"]) == 0
     out, notes = capsys.readouterr()
-    groups = [(one["state"], one["reason"], one["runs"]) for one in json.loads(out)["groups"]]
-    assert groups == [("waiting", "InsufficientCapacity", ["c"]), ("queued", None, ["a", "b"])]
+    document = json.loads(out)
+    groups = [(one["state"], one["reason"]) for one in document["groups"]]
+    assert groups == [("waiting", "InsufficientCapacity"), ("queued", None)]
+    assert [(run["name"], run["group"]) for run in document["runs"]] == [("a", 1), ("b", 1), ("c", 0)]
     assert notes.startswith("the scheduler gave no queue: ")
     assert "no scheduler may be deciding" in notes
 

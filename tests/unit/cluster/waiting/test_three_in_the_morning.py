@@ -12,6 +12,7 @@ from engine_scenes import BASE_TEXT
 from virtual.site import Site
 
 from kruntimes_core.cli.main import main
+from kruntimes_core.engine.queue_document import TIER_LABELS
 from kruntimes_core.testing.harness import PODS, RUNS
 from kruntimes_core.testing.objects import affinity_object, term_object, time_text
 from tests.docs.pages import page
@@ -127,14 +128,15 @@ async def test_one_queue_and_one_why_lead_to_cause_and_remedy(
     terminal = Terminal(site, capsys)
     await crowded(site)
     code, shown, hint = await terminal.kruntimes("queue -A")
-    outage, _, _, *rows = shown.splitlines()
+    outage, _, _, *lines = shown.splitlines()
+    rows = [re.split("  +", line) for line in lines]
     assert (code, outage) == (0, "outage: no Runtime Pod of team-a/node has a fresh heartbeat")
-    assert [row.split()[1:4] for row in rows] == [
-        [str(n), tier, reason] for _, reason, tier, n in FIVE_CAUSES
+    assert [row[1:4] for row in rows] == [
+        [str(n), TIER_LABELS[tier], reason] for _, reason, tier, n in FIVE_CAUSES
     ]
     assert f"$ kruntimes queue -A\n{shown}{hint}" in page("docs/reference/cli/queue.md").text
 
-    asked = [hint.partition("kruntimes ")[2], *(f"why team-a/{row.split()[7]}" for row in rows[1:])]
+    asked = [hint.partition("kruntimes ")[2], *(f"why team-a/{row[6]}" for row in rows[1:])]
     for line, (cause, remedy) in zip(asked, CAUSE_AND_REMEDY, strict=True):
         code, answer, _ = await terminal.kruntimes(line)
         assert code == 1
