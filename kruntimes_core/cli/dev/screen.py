@@ -184,7 +184,11 @@ class Picture:
         # Show errors separately: a decision's line is truncated before the error's location.
         errors = [Text(printable(one.error), "red") for one in overview.decisions[-1:]]
         whole = [line for text in (self._announced, *errors) if text for line in text.wrap(console, width)]
-        room = max(console.height - _OTHER_LINES - len(self._notices) - len(whole), 2 * _FEWEST_LINES)
+        # The latest notice may wrap: its end can be the path of a dump.
+        notices = [shortened(printable(notice), width) for notice in self._notices[:-1]]
+        notices += [shortened(printable(notice), 2 * width) for notice in self._notices[-1:]]
+        whole += [line for notice in notices for line in Text(notice, "yellow").wrap(console, width)]
+        room = max(console.height - _OTHER_LINES - len(whole), 2 * _FEWEST_LINES)
         yield _counts(overview)
         yield Text()
         if width >= _WIDE:
@@ -201,8 +205,6 @@ class Picture:
             yield Text()
             yield from _decisions(overview.decisions, self._zone, width, lines, unicode=unicode)
         yield from whole
-        for notice in self._notices:
-            yield Text(shortened(printable(notice), width), "yellow", no_wrap=True, overflow="ellipsis")
 
 
 def _counts(overview: Overview) -> Text:

@@ -52,10 +52,10 @@ def overview(number: int = 3, decisions: int = 4) -> Overview:
     return Overview(phases=phases, pods=pods(number), decisions=told, placements=123, rate=2.1)
 
 
-def drawn(seen: Overview, width: int = 80, height: int = 40) -> list[str]:
+def drawn(seen: Overview, width: int = 80, height: int = 40, notices: tuple[str, ...] = ()) -> list[str]:
     console = Console(file=io.StringIO(), width=width, height=height, force_terminal=True, color_system=None)
     with console.capture() as captured:
-        console.print(Picture(seen))
+        console.print(Picture(seen, notices))
     return [line.rstrip() for line in captured.get().splitlines()]
 
 
@@ -93,6 +93,15 @@ def test_no_line_is_wider_and_there_are_no_more_lines_than_there_is_room(width: 
 def test_the_height_does_not_change_with_what_is_decided() -> None:
     assert len({len(drawn(overview(3, decisions))) for decisions in range(12)}) == 1
     assert len({len(drawn(overview(3, decisions), 200)) for decisions in range(12)}) == 1
+
+
+def test_only_the_latest_notice_wraps() -> None:
+    said, path = (
+        "2026-01-02T03:04:05.000Z INFO    the state was dumped",
+        "path=/t/kruntimes-dump-12345678.json",
+    )
+    older, *latest = drawn(overview(), notices=(f"{said} {path}",) * 2)[-3:]
+    assert (older[-1], latest) == ("…", [said, path])
 
 
 def test_pods_beyond_the_room_are_counted() -> None:
