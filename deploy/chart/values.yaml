@@ -46,7 +46,7 @@ namespaces: []
 # The configuration of the host, as docs/reference/configuration.md describes it; a change restarts the Pods.
 config: {}
 log:
-  # Form of the log lines: json or text.
+  # Format of the log lines: json or text.
   format: json
   # 0: what an operator needs to know, 1: each decision, 2: each request.
   verbosity: 0

@@ -61,7 +61,7 @@ def validate(file: str) -> Exit:
     registry = PluginRegistry()
     profiles = with_time_limit(registry.current).call(lambda: build_profiles(configuration, registry))
     named = ", ".join(f"{one.name} ({counted(len(one.plugins), 'plugin')})" for one in profiles.all)
-    empty = "; it sets nothing: all defaults hold" if configuration.sets_nothing else ""
+    empty = "; it sets nothing: all defaults apply" if configuration.sets_nothing else ""
     write_output(printable(f"{name} is valid: {named}{empty}"))
     return Exit.DONE
 

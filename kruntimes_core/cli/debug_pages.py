@@ -83,7 +83,7 @@ def queue_page(host: Scheduler, clock: Clock) -> Page:
         if namespace and host.namespaces and namespace not in host.namespaces:
             raise PageError(404, f"this scheduler does not watch the namespace {quoted(namespace)}")
         if not host.deciding:
-            raise PageError(503, "this scheduler does not decide now: ask the leader")
+            raise PageError(503, "this scheduler is not deciding: ask the leader")
         groups, listed = await _queue(host, clock, namespace, int(runs))
         return await asyncio.to_thread(lambda: json_page(queue_document(groups, now, listed)))
 
@@ -110,10 +110,12 @@ def answer_page(host: Scheduler) -> Page:
         if not namespace or not name:
             raise PageError(400, "name a Run: /answer?namespace=NAME&run=NAME")
         if not host.deciding:
-            raise PageError(503, "the scheduler that was asked does not decide now: it starts, or stands by")
+            raise PageError(503, "this scheduler is not deciding: it is starting, or it is a standby")
         options = QuestionOptions.of_query(query).parsed()
         if (changes := len(options.what_if.changes)) > _MOST_CHANGES:
-            raise PageError(400, f"{changes} changes are too many: ask about {_MOST_CHANGES}, or use --live")
+            raise PageError(
+                400, f"{changes} changes are too many: give at most {_MOST_CHANGES}, or use --live"
+            )
         answer = await host.answers.answer(namespace, name, options)
         if answer is None:
             raise PageError(

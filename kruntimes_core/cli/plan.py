@@ -88,13 +88,13 @@ _Named = Sequence[tuple[str | None, str]]
     "--now",
     metavar="TIME",
     help="Judge heartbeats and delays at this time (RFC 3339, as in 2026-01-02T03:04:05Z)."
-    " Default: the newest lastProbeTime in the input, unless an object is newer by more than a heartbeat"
-    " stays fresh: then the time of that object.",
+    " Default: the newest lastProbeTime in the input, or the time of the newest object if all heartbeats"
+    " were stale by then.",
 )
 @click.option(
     "--explain",
     is_flag=True,
-    help="Say why each Pod was chosen or not; Pods of which the same is said share a line."
+    help="Say why each Pod was chosen or not; Pods with the same verdict share a line."
     " With names of Runs: the whole answer for these alone, as kruntimes why gives it.",
 )
 @question_options

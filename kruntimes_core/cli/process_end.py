@@ -87,7 +87,7 @@ def _arm_last_resort() -> None:
 
 
 def _note(left: Sequence[str]) -> None:
-    line = f"ends without waiting any longer for {'; '.join(left)}: let plugins end what they start"
+    line = f"exiting without waiting any longer for {'; '.join(left)}: plugins must stop what they start"
     os.write(2, f"{printable(line)}\n".encode("utf-8", "backslashreplace"))
 
 

@@ -51,7 +51,7 @@ class QuestionOptions(NamedTuple):
 def question_options(command: Callable[..., Any]) -> Callable[..., Any]:
     """The options, as the argument `question: QuestionOptions` of a command."""
 
-    @click.option("--pod", metavar="POD", help="Say why not this Pod: every filter and every score for it.")
+    @click.option("--pod", metavar="POD", help="Explain this Pod: show every filter and every score for it.")
     @click.option("--all-pods", is_flag=True, help="Explain each Pod in a line of its own.")
     @click.option(
         "--if",

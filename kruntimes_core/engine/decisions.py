@@ -71,7 +71,7 @@ class Cause(NamedTuple):
 
 
 RETRY_DELAY = Cause(None, HOST, "RetryDelay", "the delay before the next attempt has not ended")
-WRITE_FAILED = Cause(Tier.ERROR, HOST, "FailedUpdateStatus", "what was decided cannot be written")
+WRITE_FAILED = Cause(Tier.ERROR, HOST, "FailedUpdateStatus", "the decision cannot be written")
 
 
 @dataclass(frozen=True, slots=True)

@@ -179,7 +179,7 @@ class InvariantChecker:
         yield from self._place(run, pod)
         if apart:
             cohort = run.labels[self._cohort_label]
-            yield Invariant.COHORT_APART, f"its cohort {cohort} is on another pod than {run.pod}"
+            yield Invariant.COHORT_APART, f"its cohort {cohort} is on a pod other than {run.pod}"
         if pod is not None:
             yield from _oversold(pod, self._usage[run.pod_uid])
 

@@ -98,7 +98,7 @@ class Cluster:
         ordering = self._host.engine.profiles.queue_plugin
         if "queue_key" in built.hooks and ordering is not None and ordering.name != built.name:
             raise ValueError(
-                f"{ordering.name} orders the queue already, and a host has one: disable it first"
+                f"{ordering.name} already orders the queue, and only one plugin may: disable it first"
             )
         self._plugins[built.name] = built
         self._reload()
@@ -294,7 +294,7 @@ class Cluster:
 
     def _new_uid(self, kind: str, name: object, namespace: str) -> str:
         if not isinstance(name, str):
-            raise TypeError(f"{name!r} is not the name of a {kind}: give each name as a text of its own")
+            raise TypeError(f"{name!r} is not the name of a {kind}: give each name as a separate string")
         if name in self._namespaces[kind]:
             raise ValueError(f"the cluster already has a {kind} {name!r}: give each its own name")
         self._namespaces[kind][name] = namespace

@@ -98,7 +98,7 @@ def test_it_says_where_it_differs_and_by_which_plugin_and_writes_nothing(
             work.wait(lambda now: len(in_phase(now, "Scheduled")) == 3)
             dry.wait_until(lambda: dry.metric("dry_run_agreements_total") == 3)
             held(dry, 0)
-        line = dry.says("the running scheduler did otherwise")
+        line = dry.says("the running scheduler decided differently")
         assert (line["run"], line["kind"]) == (f"{work.namespace}/r-1", "pod_scored_lower")
         assert (line["plugin"], line["ours"], line["theirs"]) == ("LeastLoaded", "py-1", "py-0")
         assert dry.metric("dry_run_differences_total", kind="pod_scored_lower", plugin="LeastLoaded") == 1

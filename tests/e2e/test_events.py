@@ -222,7 +222,7 @@ def test_many_runs_that_wait_for_the_same_share_an_event(work: Workload, announc
     scheduler = announcing()
     scheduler.wait_until(lambda: count(work, "waits-00") >= 2)
     (event,) = events_of(work, "waits-00")
-    assert event["note"].endswith(" (the same holds back 19 more runs of this runtime)")
+    assert event["note"].endswith(" (this also holds back 19 more runs of this runtime)")
     listed = work.client.list(EVENTS, work.namespace).body["items"]
     assert {one["regarding"]["name"] for one in listed} == {"waits-00"}
 

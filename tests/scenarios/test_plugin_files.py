@@ -111,7 +111,7 @@ def test_a_star_does_not_disable_a_file(kruntimes: Command, configured: Configur
         ("rule.py", "class A(a" + ".a" * 900 + "): pass", "rule.py: an expression is too long"),
         ("rule.py", "\0" + RULE, "null byte"),
         ("rule.py", "", "it has no hooks"),
-        ("rule.py", RULE.replace("@hookimpl", ""), "filter is a function without a mark"),
+        ("rule.py", RULE.replace("@hookimpl", ""), "filter is not marked as a hook"),
         ("rule.py", RULE.replace("pod):", "pod)"), "rule.py:5: SyntaxError"),
         ("rule.py", RULE.replace("pod):", "pods):"), "Only (rule.py:4)"),
         ("rule.py", RULE.replace("filter", "fitler"), "Only (rule.py:4)"),

@@ -99,7 +99,7 @@ COMMANDS = {
     "dev": ("dev", "--runs=1", "--duration=10ms", "--exit-when-done"),
     "plugins list": ("plugins", "list"),
 }
-SAID = r"ends without waiting any longer for (.+): let plugins end what they start"
+SAID = r"exiting without waiting any longer for (.+): plugins must stop what they start"
 
 
 def install(folder: Path, kind: Kind) -> Site:

@@ -30,7 +30,7 @@ BAD = {
         "hook fliter(self, pod): return None",
     ),
     "a hook without its mark": (
-        "failed (load): filter is a function without a mark",
+        "failed (load): filter is not marked as a hook",
         "def filter(self, pod): return None",
     ),
     "an argument of kube-scheduler": (
@@ -396,7 +396,7 @@ BAD = {
         """,
     ),
     "a metric that each instance registers": (
-        "failed (threads): a further instance fails",
+        "failed (threads): another instance fails",
         """
         import prometheus_client as client
         registry = client.CollectorRegistry()

@@ -83,7 +83,7 @@ def test_submitted_runs_meet_in_the_queue(cluster: Cluster) -> None:
     cluster.submit("c", "a")
     cluster.submit("b")
     assert cluster.placed == ["a", "b", "c"]
-    with pytest.raises(ValueError, match="ByName orders the queue already"):
+    with pytest.raises(ValueError, match="ByName already orders the queue"):
         cluster.enable(fake_plugin(queue_key=lambda: 1))
 
 

@@ -92,7 +92,7 @@ class StayType(DurationType):
     help="Start this scheduler; {kubeconfig}, {namespaces} and {port} are filled in. Default: kruntimes"
     " scheduler, for the bench's namespaces only.",
 )
-@click.option("--no-scheduler", is_flag=True, help="Start no scheduler: one runs already.")
+@click.option("--no-scheduler", is_flag=True, help="Start no scheduler: one is already running.")
 @number_option(
     "--scheduler-pid", "pid", kind=_PROCESS, unit="PID", about="Start no scheduler; measure this process."
 )
@@ -133,7 +133,7 @@ class StayType(DurationType):
     help="Load an API server even if it is not on this machine.",
 )
 @output_option(TABLE_OR_DOCUMENT, "json: only one document on standard output.")
-@click.option("--html", metavar="FILE", help="Also write a chart: one HTML file that needs no other.")
+@click.option("--html", metavar="FILE", help="Also write a chart, as a self-contained HTML file.")
 @click.pass_context
 def bench(ctx: click.Context, /, window: float, form: str, html: str | None, **options: Any) -> Exit | None:
     """Load a scheduler on a real API server, and judge it from outside.
@@ -158,8 +158,8 @@ def _refuse_options(ctx: click.Context) -> None:
     for parameter in ctx.command.params:
         if ctx.get_parameter_source(parameter.name or "") is ParameterSource.COMMANDLINE:
             raise click.UsageError(
-                f"{parameter.opts[-1]} is not an option of {ctx.invoked_subcommand}: write only its own,"
-                " behind its name"
+                f"{parameter.opts[-1]} is not an option of {ctx.invoked_subcommand}: give only its own"
+                " options, after its name"
             )
 
 

@@ -112,8 +112,8 @@ def _hooks(measured: Document) -> Iterator[tuple[object, ...]]:
 def _disturbed(measured: Document) -> Iterator[str]:
     share = measured["waited"] or 0.0
     if share >= _WAITED:
-        meanwhile = f"others had the processor for {share:.0%} of the time in which they were timed"
-        yield f"{measured['name']}: hooks look dearer than they are, {meanwhile}"
+        meanwhile = f"other processes had the CPU for {share:.0%} of the measured time"
+        yield f"{measured['name']}: hooks look slower than they are: {meanwhile}"
 
 
 def _growth(growth: Document) -> Iterator[tuple[object, ...]]:

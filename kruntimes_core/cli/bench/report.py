@@ -32,7 +32,7 @@ T = TypeVar("T")
 _FIGURES = ("FIGURE", "MEDIAN", "LOWEST", "HIGHEST")
 _WINDOWS = ("ROUND", "FROM", "TO", "PLACED", "A SECOND", "P50", "P99")
 _MEBIBYTE = 2**20
-NO_REAL_SERVER = "this server is that of kruntimes dev: its figures say nothing about a real cluster"
+NO_REAL_SERVER = "this is the embedded server of kruntimes dev: its figures say nothing about a real cluster"
 
 
 def measure_and_show(options: Mapping[str, Any], window: float, form: str, html: str | None) -> Exit:

@@ -46,7 +46,7 @@ def plugins() -> None:
     epilog=examples("kruntimes plugins list", "kruntimes plugins list --config scheduler.yaml -o json"),
 )
 @CONFIG
-@output_option(FORMS, "How to show them. wide: with the profile, also if there is only one.")
+@output_option(FORMS, "How to show them. wide: with the profile, even if there is only one.")
 def list_plugins(config: str | None, form: str) -> Exit:
     """List every installed plugin, whether it is active, and if not, why.
 

@@ -111,7 +111,7 @@ def _write(folder: Path, files: Mapping[str, str]) -> None:
                 (folder / name).write_text(text, encoding="utf-8")
             undo.pop_all()
     except FileExistsError as error:
-        raise InputError(f"{folder} exists already: remove it, or choose another name") from error
+        raise InputError(f"{folder} already exists: remove it, or choose another name") from error
     except OSError as error:
         advice = "choose another name or working directory"
         raise InputError(f"cannot write {folder}: {str(error.strerror).lower()}: {advice}") from error

@@ -47,7 +47,9 @@ class ClusterQueue:
         notes = document["basis"]["notes"]
         notes.append("planned on live objects: the scheduler may have other plugins or settings")
         if document["states"][PendingState.QUEUED]:
-            notes.append("nothing holds the queued Runs back: if they stay, no scheduler may be deciding")
+            notes.append(
+                "nothing holds the queued Runs back: if they stay, check that a scheduler is running"
+            )
         notes.extend(error.with_place for error in planner.plugin_errors)
         return document
 

@@ -159,7 +159,7 @@ def _address(name: str, default: str, about: str) -> Callable[[Command], Command
     "-o",
     "--output",
     type=click.Choice(["table", "json"]),
-    help="Form of the report that a dry run prints at its end. Default: table.",
+    help="Format of the report that a dry run prints at its end. Default: table.",
 )
 @CONFIG
 @click.option(
@@ -189,7 +189,7 @@ def _address(name: str, default: str, about: str) -> Callable[[Command], Command
     "--log-format",
     type=click.Choice(["text", "json"]),
     default="text",
-    help="Form of the log lines. Default: text.",
+    help="Format of the log lines. Default: text.",
 )
 def scheduler(**options: object) -> Exit:
     """Place the Runs of a cluster, until SIGTERM or SIGINT.
@@ -202,7 +202,7 @@ def scheduler(**options: object) -> Exit:
     """
     given = SchedulerOptions(**options)  # type: ignore[arg-type]
     if given.output is not None and not given.dry_run:
-        raise click.UsageError("-o is the form of a dry run's report: add --dry-run")
+        raise click.UsageError("-o sets the format of a dry run's report: add --dry-run")
     from kruntimes_core.cli.scheduler.serve import serve
 
     return serve(given, click.get_current_context().obj)

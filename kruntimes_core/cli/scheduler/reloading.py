@@ -101,7 +101,7 @@ class Reloading:
         sleep(_PAUSE_SECONDS)
         second = configuration_from(self._path)
         if first.origin.text != second.origin.text:
-            raise InputError(f"{self._path}: it changes while it is read: send SIGHUP when it is written")
+            raise InputError(f"{self._path}: it changed while being read: send SIGHUP once it is complete")
         return second
 
     def _require_readable_again(self, path: str) -> None:

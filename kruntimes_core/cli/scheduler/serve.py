@@ -140,7 +140,7 @@ def _tell_of_rest(options: SchedulerOptions, clock: Clock) -> Tell:
     out = open(2, "w", encoding="utf-8", errors="backslashreplace", closefd=False)  # noqa: SIM115 - to the end
     log = Log(out, clock, options.verbosity, Format(options.log_format))
     return lambda left: log.warning(
-        "ends without waiting any longer: let plugins end what they start", left="; ".join(left)
+        "exiting without waiting any longer: plugins must stop what they start", left="; ".join(left)
     )
 
 

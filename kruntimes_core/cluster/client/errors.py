@@ -127,7 +127,7 @@ _EXPLANATIONS = {
     FailureKind.MISSING: "the API server does not serve them: install the CRDs",
     FailureKind.FORBIDDEN: "forbidden: grant the verb",
     FailureKind.UNAUTHORIZED: "the credentials are not accepted: renew them",
-    FailureKind.OUTDATED: "the API server answers from the past",
+    FailureKind.OUTDATED: "the API server returns outdated data",
 }
 
 
@@ -174,6 +174,6 @@ def unavailable(verb: str, resource: str, problem: object) -> ApiFailure:
 
 def outdated(verb: str, resource: str) -> ApiFailure:
     """The failure for an outdated answer. The text omits versions, so it stays the same across retries."""
-    why = "the API server answered from the past"
+    why = "the API server returned outdated data"
     advice = "restart the scheduler if the cluster was restored from a backup"
     return ApiFailure(FailureKind.OUTDATED, verb, resource, f"{why}: {advice}")

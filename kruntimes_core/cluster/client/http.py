@@ -185,7 +185,7 @@ def _transport_error(error: Exception, call: Call, *, sent: bool) -> TransportEr
         return kind(f"its certificate is not trusted: {_certificate_problem(error.certificate_error)}", True)
     if isinstance(error, aiohttp.ClientConnectorSSLError):
         why = getattr(error.os_error, "reason", None) or error.os_error
-        return kind(f"no TLS with it ({why}): an address with http:// has none")
+        return kind(f"the TLS handshake failed ({why}): if it serves plain HTTP, use http://")
     if isinstance(error, aiohttp.InvalidURL):  # it would quote the address, perhaps with a password
         return kind("its address, or that of its proxy, is not valid", lasting=True)
     if isinstance(error, aiohttp.ClientProxyConnectionError):
@@ -197,7 +197,7 @@ def _transport_error(error: Exception, call: Call, *, sent: bool) -> TransportEr
     if isinstance(error, aiohttp.ClientResponseError):
         return kind("it does not speak HTTP: name the right port")
     if isinstance(error, aiohttp.ClientPayloadError):
-        return kind("the connection broke before the answer was whole")
+        return kind("the connection broke before the answer was complete")
     if isinstance(error, asyncio.TimeoutError):
         return kind(f"no answer within {call.timeout_seconds:g} s")
     return kind(f"the connection broke: {str(error) or type(error).__name__}")

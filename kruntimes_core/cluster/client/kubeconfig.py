@@ -238,7 +238,7 @@ class _MergedFiles:
             )
         found = entries[name]
         if not isinstance(found, Mapping):
-            raise self.error(f"the {kind} {name} is not a mapping: write what it consists of")
+            raise self.error(f"the {kind} {name} is not a mapping: write its fields as key: value")
         return found
 
     def error(self, problem: str) -> InputError:
@@ -334,7 +334,7 @@ def address_problem(address: str) -> str:
     The result never quotes the address. Other errors quote an accepted one, so it must have no credentials.
     """
     if "@" in address:
-        return "holds a user, a password or a token, which belong into `users`"
+        return "holds a user, a password or a token, which belongs in `users`"
     try:
         url = urlsplit(address)
         usable = url.scheme in ("http", "https") and bool(url.hostname) and url.port != 0

@@ -197,7 +197,7 @@ class DryRunReport:
     def _say(self, difference: Difference) -> None:
         run = difference.run
         self._log.info(
-            "the running scheduler did otherwise",
+            "the running scheduler decided differently",
             run=f"{run.namespace}/{run.name}",
             kind=difference.kind,
             ours=difference.ours,
@@ -288,19 +288,19 @@ def register_dry_run_metrics(metrics: Metrics, report: DryRunReport, held: Calla
     """
     metrics.counter(
         "dry_run_agreements",
-        "Runs with which the running scheduler did what would be done here.",
+        "Runs for which the running scheduler made the same decision.",
         (),
         lambda: {(): report.agreed},
     )
     metrics.counter(
         "dry_run_differences",
-        "Runs with which the running scheduler did otherwise, by how, and by the plugin that makes it.",
+        "Runs for which the running scheduler decided differently, by kind and responsible plugin.",
         ("kind", "plugin"),
         lambda: _differences(report, metrics.plugins.keys()),
     )
     metrics.counter(
         "dry_run_not_compared",
-        "Runs for which both schedulers could not be compared, by why.",
+        "Runs for which the two schedulers could not be compared, by reason.",
         ("why",),
         lambda: {(why.value,): report.not_compared[why] for why in NotCompared},
     )

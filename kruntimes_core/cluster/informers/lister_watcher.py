@@ -121,7 +121,7 @@ class ListerWatcher:
         items, version, token = self._parse_page(response)
         self._page_read()
         if pages.version and version != pages.version:
-            problem = "a further page is of another version"
+            problem = "a later page has a different resourceVersion"
             raise ApiFailure(FailureKind.EXPIRED, "list", self._title, problem)
         pages.version = version
         slices = TimeSlices(self._clock)

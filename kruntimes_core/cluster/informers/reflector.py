@@ -159,7 +159,7 @@ class Reflector:
         """The server does not serve the resource: there are none, until it does."""
         if not self.following or self.forbidden is not None:
             self._replace(ResourceList((), ""))
-            self._log.info("not served, so there are none", resource=self.handler.title)
+            self._log.info("resource is not served: treating it as empty", resource=self.handler.title)
         self._note_following()
         await asyncio.sleep(_LIST_AGAIN_SECONDS)
 

@@ -58,7 +58,7 @@ class LeaseDurations:
             raise InputError(
                 f"--leader-elect-lease-duration {self.lease:g}s is too short: make it {shortest:g}s or"
                 " longer, so that a write that began before --leader-elect-renew-deadline"
-                f" ({self.deadline:g}s) ends before it"
+                f" ({self.deadline:g}s) ends before the Lease expires"
             )
 
     @property
@@ -219,7 +219,7 @@ class LeaderElector:
                 self._acquired(await self._write_own_record(lease, None), callbacks)
             self._lines.reachable()
         except LeaseConflictError:
-            self._log.debug("another was faster", namespace=self.lock.namespace)
+            self._log.debug("another scheduler wrote the lease first", namespace=self.lock.namespace)
         except ApiFailure as failure:
             self._lines.unreachable(failure)
 
@@ -313,14 +313,14 @@ class LeaderElector:
         if before is None:
             return "the lease is gone"
         if before.holder != self.identity:
-            return "the lease is another's now"
+            return "another scheduler holds the lease"
         await self._write_own_record(before, self.term.lasts)
         return ""
 
     async def _write_own_record(self, before: Lease | None, gate: Gate | None) -> Lease:
         """Acquire or renew in the version that was read; None for no Lease. gate: see `LeaseLock.replace`.
 
-        Raises `LeaseConflictError` if another was faster, and `ApiFailure`.
+        Raises `LeaseConflictError` if another scheduler wrote first, and `ApiFailure`.
         """
         sent = self._clock.now()
         spec = held(before, self.identity, self._durations.written_seconds, sent.wall)
@@ -394,7 +394,7 @@ class ElectionLog:
     def not_renewed(self, why: str) -> None:
         """The Lease is held. why: what keeps this process from renewing it; empty for nothing."""
         if why and why != self._idle_because:
-            self._log.warning("the lease is not renewed any more", why=why)
+            self._log.warning("stopped renewing the lease", why=why)
         self._idle_because = why
 
     def unreachable(self, failure: ApiFailure) -> None:

@@ -284,9 +284,7 @@ def lease_namespace(
         if namespace is None:
             continue
         if _DNS_LABEL.fullmatch(namespace) is None:
-            raise InputError(
-                f"{source} {namespace!r} is not a valid name of a namespace: give --lease-namespace"
-            )
+            raise InputError(f"{source} {namespace!r} is not a valid namespace name: give --lease-namespace")
         return namespace
     raise InputError("--leader-elect: the namespace of the Lease is not known: give --lease-namespace")
 

@@ -99,7 +99,7 @@ class RequestProblems(logging.Handler):
         error = record.exc_info[1] if record.exc_info else None
         malformed = isinstance(error, HttpProcessingError | RequestPayloadError)
         self._warn(
-            "a client sent what is not HTTP" if malformed else "an HTTP request failed",
+            "a client sent invalid HTTP" if malformed else "an HTTP request failed",
             error=_one_line(error) if error is not None else record.getMessage(),
         )
 

@@ -136,7 +136,7 @@ def log_loop_problems(loop: asyncio.AbstractEventLoop, log: Log, clock: Clock) -
     def handle(_: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         error = context.get("exception")
         warn(
-            "the event loop met an error",
+            "unhandled error in the event loop",
             error=f"{type(error).__name__}: {error}" if error is not None else None,
             doing=context.get("message"),
         )
@@ -199,7 +199,7 @@ class PluginLines:
             self._count += 1
             room = self._count <= PLUGIN_LINES
         if unsaid:
-            self._log.warning("plugins wrote more lines than this log takes", unsaid=unsaid)
+            self._log.warning("plugins wrote more lines than the log allows", unsaid=unsaid)
         if room:
             self._log.write(_level(level), text, logger=source or "stdout")
 

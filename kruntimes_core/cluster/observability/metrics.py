@@ -196,7 +196,7 @@ class Metrics(Collector):
         )
         self.counter(
             "sweep_rescues",
-            "Runs that only the safety sweep got placed: a lost wakeup each.",
+            "Runs that only the safety sweep placed; each is a lost wakeup.",
             (),
             lambda: {(): counters.rescues},
         )

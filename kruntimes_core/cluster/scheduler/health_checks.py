@@ -85,8 +85,8 @@ class HealthChecks:
         overdue = self._dispatcher.overdue
         return [
             HealthCheck("plugin-worker", self._blocked.why()),
-            _of_resources("watches", "no list or watch ends any more", hung),
-            _of_resources("versions", "more was seen than the API server has", past),
+            _of_resources("watches", "a list or watch is stuck", hung),
+            _of_resources("versions", "the cache is ahead of the API server", past),
             HealthCheck(
                 "api-dispatcher", f"{counted(overdue, 'request')} did not end in time" if overdue else ""
             ),

@@ -94,7 +94,7 @@ class OversoldPods:
     def _begins(self, pod: RuntimePod, over: Iterable[str], run: Run | None) -> None:
         self.count += 1
         self._log.warning(
-            "a pod holds more than it has", pod=f"{pod.namespace}/{pod.name}", resources=", ".join(over)
+            "a pod is over its capacity", pod=f"{pod.namespace}/{pod.name}", resources=", ".join(over)
         )
         if self._call_back is not None:
             self._call_back(pod, run)

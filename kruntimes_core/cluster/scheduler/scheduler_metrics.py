@@ -78,7 +78,7 @@ def register_pending_runs(
             "Runs that are held back, by what holds them back now.",
             ("plugin", "reason", "tier"),
         ),
-        ("oldest_waiting_seconds", "For how long the oldest Run of a tier is Pending.", ("tier",)),
+        ("oldest_waiting_seconds", "How long the oldest Run of a tier has been Pending.", ("tier",)),
     ]
     metrics.gauges(gauges, samples)
 
@@ -143,14 +143,14 @@ def _register_requests(metrics: Metrics, dispatcher: ApiDispatcher) -> None:
 def _register_placing(metrics: Metrics, oversold_pods: OversoldPods, leadership: SchedulerLeadership) -> None:
     metrics.counter(
         "oversold_pods",
-        "Runtime Pods that were seen to hold more than they advertise, each time that it began.",
+        "How often a Runtime Pod was seen to go over its advertised capacity.",
         (),
         lambda: {(): oversold_pods.count},
     )
     metrics.gauge("deciding", "Whether Runs are placed now.", (), lambda: {(): leadership.deciding})
     metrics.gauge(
         "catch_up_seconds",
-        "From when this scheduler began to lead until it decided, the last time.",
+        "Time from gaining leadership to deciding, at the last takeover.",
         (),
         lambda: {(): leadership.catch_up_seconds},
     )

@@ -91,7 +91,9 @@ class Answer:
         self._begun: tuple[Profile, Pausing[AnswerDocument]] | None = None
         if self._changes and not self._asks_plugins:
             invalid = question.seen.invalid
-            why = invalid.message if invalid else "so large an affinity is kept only while the Run is Pending"
+            why = (
+                invalid.message if invalid else "an affinity this large is kept only while the Run is Pending"
+            )
             raise InputError(f"cannot try changes on the Run {changed.run.name}: {why}")
 
     def advance(self, instances: Profile, pause: Callable[[], bool]) -> AnswerDocument | None:
@@ -299,4 +301,4 @@ class Answer:
         if found.situation.run.workspace and found.situation.snapshot.workspaces_forbidden:
             yield "an operator must let the scheduler list and watch persistentworkspaces"
         if self._situation.run.affinity is DISCARDED_AFFINITY:
-            yield "no plugin was asked: so large an affinity is kept only while the Run is Pending"
+            yield "no plugin was asked: an affinity this large is kept only while the Run is Pending"

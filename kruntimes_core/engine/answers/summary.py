@@ -88,7 +88,7 @@ def _remedy(answer: _Document) -> Iterator[str]:
     elif answer["outcome"] == Outcome.FAILED and answer["reason"] != Phase.FAILED:
         yield f"Correct that, and create the Run again ({Job.RUN})"
     elif answer["plugin"] in found["leftOut"]:
-        yield f"The plugin {answer['plugin']} holds it back by a state of its own ({Job.WAIT})"
+        yield f"The plugin {answer['plugin']} holds it back, based on its own state ({Job.WAIT})"
     elif answer["tier"] and answer["funnel"]:
         yield f"No change that was tried helps: see what {answer['plugin']} requires ({Job.OPERATOR})"
     elif _only_planned(answer):

@@ -80,7 +80,7 @@ class ActivationState(StrEnum):
     BROKEN = "broken"
     DUPLICATE = "duplicate"
     SHADOWED = "shadowed"
-    """Another version of its distribution comes first on the path, and counts instead."""
+    """Another version of its distribution comes first on the path and is used instead."""
     UNKNOWN = "unknown"
     """The configuration cannot be read, so the plugin may be disabled: it was not imported."""
 
@@ -277,7 +277,7 @@ class _ProfileBuilder:
         names = dict.fromkeys([*configured, *self.registry.names])
         states = [state for name in names for state in self._states(name, configured.get(name), imports)]
         for claim in self.registry.shadowed:
-            why = f"{claim.shadowed_by} comes first on the path, and counts: uninstall one of the two"
+            why = f"{claim.shadowed_by} comes first on the path and is used: uninstall one of the two"
             states.append(_state(claim, self.profile, ActivationState.SHADOWED, why=why))
         active = [state for state in states if state.state is ActivationState.ACTIVE]
         rest = [state for state in states if state.state is not ActivationState.ACTIVE]
@@ -306,8 +306,8 @@ class _ProfileBuilder:
                 raise LoadError(loaded.name, loaded.origin, problem)
             if other_profile != self.profile.name and not inspect.isclass(loaded.value):
                 problem = (
-                    f"it is one object, which profile {other_profile} has already, and each profile needs an"
-                    " instance of its own: name a class in its entry point, or disable it in one of the two"
+                    f"it is a single object that profile {other_profile} already uses, but each profile needs"
+                    " its own instance: name a class in its entry point, or disable it in one of the two"
                 )
                 raise LoadError(loaded.name, loaded.origin, problem)
 
@@ -410,7 +410,7 @@ def _check_queue(profiles: Profiles, origin: Origin) -> None:
     if len(origins) > 1:
         owners = " and ".join(origins.values())
         raise origin.complaint(
-            ("plugins",), f"{owners} all order the queue, and a host has one: keep one enabled"
+            ("plugins",), f"{owners} each order the queue, but only one may: keep one enabled"
         )
 
 

@@ -41,7 +41,7 @@ def unusual_value(value: object, path: Path = ()) -> tuple[Path, str] | None:
         return path, f"is {value}, for which JSON has no number: give a finite one"
     if value is None or isinstance(value, str | int | float):
         if value == MASK:
-            return path, "is the mask in the place of a secret: write the secret itself"
+            return path, "is a masked secret: write the secret itself"
         return None
     return (
         path,

@@ -61,7 +61,7 @@ def load_configuration(text: str | bytes, source: str) -> Configuration:
     documents = list(load_documents(text, source))
     if len(documents) > 1:
         line = documents[1][0]
-        raise ConfigurationError(f"{source}:{line}: a second document: a configuration is one, remove it")
+        raise ConfigurationError(f"{source}:{line}: a second document: only one is allowed, so remove it")
     value = documents[0][1] if documents else None
     try:
         configuration = Configuration.model_validate(
@@ -139,7 +139,7 @@ def _check_plugins(configuration: Configuration, profile: ConfiguredProfile) -> 
         path = (*profile.path, "enabled", index)
         problem = None
         if entry.name == EVERY:
-            problem = '"*" stands in disabled only: name each plugin here'
+            problem = '"*" is allowed only in disabled: name each plugin here'
         elif entry.name in profile.plugins.disabled:
             problem = f"{entry.name} is both enabled and disabled: remove one of the two"
         elif entry.name in first:

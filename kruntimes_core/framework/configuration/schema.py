@@ -96,7 +96,7 @@ def _arguments(loaded: LoadedPlugin, definitions: Schema) -> Schema:
 
 def _schema_of(model: type[BaseModel], loaded: LoadedPlugin) -> Schema:
     problem = f"the Arguments of {loaded.name} ({loaded.origin}) have no JSON Schema"
-    with plugin_code(f"{problem}, so that they are not checked"):
+    with plugin_code(f"{problem}, so they are not checked"):
         return model.model_json_schema(ref_template=f"{_DEFINITIONS}{loaded.name}.{{model}}")
 
 

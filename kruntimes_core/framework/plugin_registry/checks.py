@@ -37,10 +37,10 @@ _RETURN = "return"
 _WHY_NOT = {
     "wrapper": "wrappers are not supported",
     "hookwrapper": "wrappers are not supported",
-    "tryfirst": "the order of plugins is the configuration's",
-    "trylast": "the order of plugins is the configuration's",
+    "tryfirst": "the configuration sets the order of plugins",
+    "trylast": "the configuration sets the order of plugins",
     "optionalhook": "every hook is specified, so a misspelt one would go unnoticed",
-    "specname": "a function has the name of its hook",
+    "specname": "a function must be named after its hook",
 }
 
 
@@ -90,7 +90,7 @@ def check_plugin(plugin: object) -> tuple[Declaration, dict[str, Hook]]:
     Raises `InvalidPlugin` for the first problem. Inspecting the plugin may run its code (a `__dir__`, a
     property, a mapping), and a failure there counts too.
     """
-    with plugin_code("it fails when it is looked at", advice="correct it"):
+    with plugin_code("inspecting it raises an error", advice="correct it"):
         hooks = _check_hooks(plugin)
         declaration = _read_declaration(plugin)
         _check_declared(plugin, declaration, hooks)
@@ -140,9 +140,7 @@ def _check_declared(plugin: object, declaration: Declaration, hooks: Mapping[str
     if declaration.arguments is not None and inspect.ismodule(plugin):
         raise InvalidPlugin("a module cannot be given Arguments: name a class in the entry point")
     if CAPACITY in declaration.provides and "filter" not in hooks:
-        raise InvalidPlugin(
-            f"it provides {CAPACITY}, but has no filter that could: add one, or remove provides"
-        )
+        raise InvalidPlugin(f"it provides {CAPACITY}, but has no filter: add one, or remove provides")
 
 
 def _check_marks(plugin: object, found: Sequence[HookImplementation]) -> None:
@@ -167,7 +165,7 @@ def _check_unmarked(name: str, attribute: object) -> None:
         raise InvalidPlugin(f"{name} is a functools.partial, which cannot be a hook: write a function")
     is_function = inspect.isfunction(attribute) or inspect.isbuiltin(attribute)
     if is_function or isinstance(attribute, staticmethod | classmethod):
-        raise InvalidPlugin(f"{name} is a function without a mark: mark it with hookimpl, or rename it")
+        raise InvalidPlugin(f"{name} is not marked as a hook: mark it with hookimpl, or rename it")
     if callable(attribute) or isinstance(attribute, property):
         kind = type(attribute).__name__
         raise InvalidPlugin(f"{name} is a {kind}, which cannot be a hook: write a function, or rename it")
@@ -361,7 +359,7 @@ def _check_text(reason: str, text: Any) -> None:
         raise InvalidPlugin(f"the text of reason {reason} has {len(text)} characters: use at most {_LONGEST}")
     if re.search(r"[{}]", text.replace("{runtime}", "")):
         raise InvalidPlugin(
-            f"the text of reason {reason} has other braces than the placeholder {{runtime}}: remove them"
+            f"the text of reason {reason} has braces other than the placeholder {{runtime}}: remove them"
         )
 
 

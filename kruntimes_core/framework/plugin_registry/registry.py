@@ -321,7 +321,7 @@ def _instance(loaded: LoadedPlugin, arguments: Mapping[str, Any] | None) -> obje
     create: Callable[..., object] = loaded.value
     model = loaded.declaration.arguments
     advice = f"correct or upgrade {loaded.distribution}" if loaded.file is None else ""
-    with plugin_code("its Arguments fail", advice, passes=ValidationError):
+    with plugin_code("its Arguments model raised an error", advice, passes=ValidationError):
         given = () if model is None else (model.model_validate(dict(arguments or {})),)
     with plugin_code("it cannot be built", advice):
         return create(*given)

@@ -91,7 +91,7 @@ def check_invalid_run(plugin: ActivePlugin, invalid: InvalidRun) -> tuple[str, s
     if not isinstance(reason, str) or not CAMEL_CASE.fullmatch(reason):
         raise plugin.error("prefilter", f"InvalidRun with reason {safe_repr(reason)}; use a CamelCase name")
     if not isinstance(message, str):
-        raise plugin.error("prefilter", f"InvalidRun with message {safe_repr(message)}; use a text")
+        raise plugin.error("prefilter", f"InvalidRun with message {safe_repr(message)}; use a string")
     return str.__str__(reason), str.__str__(message)
 
 
@@ -109,7 +109,7 @@ def check_rejection(plugin: ActivePlugin, answer: Any, hook: str = "filter") -> 
     if not isinstance(reason, str) or reason not in plugin.reasons:
         raise plugin.error(hook, f"gave reason {safe_repr(reason)}; declare it in `reasons`")
     if not isinstance(detail, str | None):
-        raise plugin.error(hook, f"gave detail {safe_repr(detail)}; use a text")
+        raise plugin.error(hook, f"gave detail {safe_repr(detail)}; use a string")
     if not isinstance(answer.pinned_elsewhere, bool):
         raise plugin.error(
             hook, f"gave pinned_elsewhere {safe_repr(answer.pinned_elsewhere)}; use True or False"

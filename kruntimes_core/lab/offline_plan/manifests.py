@@ -16,7 +16,7 @@ from kruntimes_core.model.messages import InputError
 GROUP = "kruntimes.io"
 VERSION = "v1alpha1"
 RUN, POD, WORKSPACE = "Run", "Pod", "PersistentWorkspace"
-_WORDS = {list: "a list", str: "a text", bool: "a truth value", type(None): "null"}
+_WORDS = {list: "a list", str: "a string", bool: "a boolean", type(None): "null"}
 _WHAT_TO_WRITE = {
     list: "make it the items of a List (apiVersion: v1, kind: List, items: ...)",
     type(None): "remove it",
@@ -90,7 +90,7 @@ def _check_answer(content: dict[str, Any], place: Place) -> None:
         problem = f"a {kind} has no whole objects: {_WHAT_TO_GIVE}"
         raise InputError(f"{name_place(place)}: {problem}")
     if kind is None and isinstance(content.get("object"), dict) and "type" in content:
-        problem = f"an event of a watch tells one change, not all objects: {_WHAT_TO_GIVE}"
+        problem = f"a watch event holds one change, not all objects: {_WHAT_TO_GIVE}"
         raise InputError(f"{name_place(place)}: {problem}")
 
 
@@ -145,7 +145,7 @@ def identify(manifest: Manifest, namespace: str) -> Identity:
     """
     metadata = manifest.content.get("metadata")
     if not isinstance(metadata, dict):
-        raise _metadata_error(manifest, "metadata", "is missing or no mapping")
+        raise _metadata_error(manifest, "metadata", "is missing or is not a mapping")
     name = _text(manifest, metadata, "name")
     if not name:
         raise _metadata_error(manifest, "metadata.name", "is missing: give the object a name")

@@ -175,7 +175,9 @@ class Planner:
                 "the input has no time (no lastProbeTime, no creationTimestamp): give --now TIME"
             )
         if assumed and assumed.changes and question.seen.phase is not Phase.PENDING:
-            raise InputError(f"the Run {run.name} is not Pending, so no what-if of a plan concerns it")
+            raise InputError(
+                f"the Run {run.name} is not Pending, so a plan's what-if options do not apply to it"
+            )
         answer, profile = Answer(question, options, self._uid, assumed), question.profile
         document = None
         while document is None:  # each step has the time limit of one call

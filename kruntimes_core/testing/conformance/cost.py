@@ -187,5 +187,5 @@ def _check_states(trial: Trial, played: Sequence[CaseAnswers]) -> None:
             problem = (
                 f"Runs cannot share the {type(state).__name__} that prefilter returns, so each asks all Pods"
             )
-            advice = "build the state of tuples, frozensets, FrozenMaps or frozen dataclasses"
+            advice = "build the state from tuples, frozensets, FrozenMaps or frozen dataclasses"
             trial.report.warn(Check.REUSE, trial.place("prefilter"), problem, advice)

@@ -150,7 +150,7 @@ class Reservations:
         before, after = self._fill("early"), self._fill("late")
         if after < before:
             problem = f"reserve accepted {counted(before, 'Run')}, and after unreserve only {after}"
-            self._fail(problem, "give back in unreserve what reserve took, also if `bound` is False")
+            self._fail(problem, "give back in unreserve what reserve took, even if `bound` is False")
 
     def _fill(self, prefix: str) -> int:
         """Reserve until the plugin rejects, then unreserve all. Returns how many it accepted."""

@@ -36,7 +36,7 @@ class Effect(Enum):
         "draws a random value",
         "derive the value from the arguments, as in zlib.crc32(pod.uid.encode())",
     )
-    HASH = ("takes a hash", "the hash of a text differs between replicas and restarts: use zlib.crc32")
+    HASH = ("takes a hash", "the hash of a string differs between replicas and restarts: use zlib.crc32")
     FILE = ("uses a file", "read it once in the constructor, or take its values as Arguments")
     NETWORK = ("uses the network", _BEFOREHAND)
     PROCESS = ("starts a program", _BEFOREHAND)

@@ -202,9 +202,7 @@ class _Suite:
     def _check_reached(self, played: Sequence[CaseAnswers]) -> None:
         if all(answers.state is NO_ANSWER for answers in played):
             problem = "prefilter raises InvalidRun for every made-up Run, so what follows is not checked"
-            advice = (
-                'put a valid value into a text of its own, as in f"write it as {EXAMPLE}": the check tries it'
-            )
+            advice = 'put a valid value in its own string, as in f"write it as {EXAMPLE}": the check tries it'
             self._report.warn(Check.OBJECTS, self._watched.place("prefilter"), problem, advice)
 
     def _check_background(self, started: Iterable[threading.Thread]) -> None:
@@ -253,7 +251,7 @@ class _Suite:
                 self._report.done(Check.THREADS, "two instances work side by side")
         except LoadError as error:
             advice = "the host builds one for each profile and each reload, while the others still exist"
-            self._report.fail(Check.THREADS, "", f"a further instance fails: {error.cause}", advice)
+            self._report.fail(Check.THREADS, "", f"another instance fails: {error.cause}", advice)
 
     def _check_determinism(self, played: Sequence[CaseAnswers]) -> None:
         if not self._answers_are_reused:

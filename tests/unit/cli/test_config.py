@@ -214,7 +214,7 @@ def test_an_empty_file_means_the_defaults_and_so_does_an_empty_pipe(
     for name, called in ((file, "c.yaml"), ("-", "standard input")):
         assert main(["config", "validate", name]) == 0
         said = capsys.readouterr().out
-        assert said == f"{called} is valid: default (5 plugins); it sets nothing: all defaults hold\n"
+        assert said == f"{called} is valid: default (5 plugins); it sets nothing: all defaults apply\n"
     assert main(["config", "show", "--config", file]) == 0
     shown = capsys.readouterr().out
     assert main(["config", "show"]) == 0

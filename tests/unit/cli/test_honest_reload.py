@@ -261,7 +261,7 @@ def test_a_file_that_changes_while_it_is_read_is_not_taken(
     with monkeypatch.context() as patched:
         patched.setattr(module, "sleep", lambda seconds: path.write_text(then))
         line = scheduler.reload()
-    assert "it changes while it is read: send SIGHUP when it is written" in line
+    assert "it changed while being read: send SIGHUP once it is complete" in line
     assert scheduler.profiles is before
     assert "INFO    the configuration was reloaded" in scheduler.reload()
 

@@ -111,7 +111,7 @@ def test_an_outage_and_a_scheduler_that_does_not_decide_are_announced() -> None:
         await site.passes(60)
         assert "Outage: no Runtime Pod of team-a/py" in await view(site, "/")
         await site.end_host()
-        assert "does not decide now" in await view(site, "/ui/pods")
+        assert "is not deciding" in await view(site, "/ui/pods")
         for address in ("/", "/ui/run?run=large"):
             assert "Only the scheduler that decides" in await view(site, address)
 

@@ -211,7 +211,7 @@ def test_an_outage_of_all_heartbeats_is_the_first_thing_that_is_said(plan: Plan)
     code, shown, notes = plan(POD, old, foreign, run_object("r"), LATE, "-o", "json")
     judged, stale, skipped = notes.splitlines()
     assert judged == (
-        "no heartbeat since 2026-01-02T03:04:05Z, while Run team-a/late is of 2026-01-02T04:04:05Z:"
+        "no heartbeat since 2026-01-02T03:04:05Z, while Run team-a/late dates from 2026-01-02T04:04:05Z:"
         " judged at the later time (a heartbeat is fresh for 15 s)"
     )
     assert stale.startswith("2 of 2 ready Runtime Pods have no heartbeat within 15 s of 2026-01-02T04:04:05Z")

@@ -143,7 +143,7 @@ def test_bad_input_is_one_line(plugins: Plugins, words: str, said: str) -> None:
 )
 def test_new_takes_any_spelling_and_overwrites_nothing(plugins: Plugins, given: str, name: str) -> None:
     assert f"Created the plugin {name} in kruntimes-gpu-last:" in plugins("new", given)[1]
-    assert "exists already" in plugins("new", "GpuLast", "--hook", "score")[2]
+    assert "already exists" in plugins("new", "GpuLast", "--hook", "score")[2]
     assert "def filter" in Path("kruntimes-gpu-last/src/kruntimes_gpu_last/__init__.py").read_text()
 
 

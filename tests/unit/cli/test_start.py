@@ -165,14 +165,14 @@ def test_a_kubeconfig_that_cannot_be_read_is_named_with_its_line(site: Site, cap
         (
             {"POD_NAMESPACE": "Not A Name"},
             (),
-            "POD_NAMESPACE 'Not A Name' is not a valid name of a namespace",
+            "POD_NAMESPACE 'Not A Name' is not a valid namespace name",
         ),
         (
             {"POD_NAMESPACE": "a"},
             ("--lease-namespace=",),
-            "--lease-namespace '' is not a valid name of a namespace",
+            "--lease-namespace '' is not a valid namespace name",
         ),
-        ({"POD_NAMESPACE": "a"}, ("--lease-namespace=a/b",), "'a/b' is not a valid name of a namespace"),
+        ({"POD_NAMESPACE": "a"}, ("--lease-namespace=a/b",), "'a/b' is not a valid namespace name"),
     ],
 )
 def test_an_election_needs_a_namespace_and_an_empty_variable_is_none(

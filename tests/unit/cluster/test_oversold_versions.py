@@ -128,7 +128,7 @@ async def _is_told_within_a_minute(site: Site) -> None:
     _bound_by_another(site, "next")
     await site.passes(60)
     assert site.host.oversold_pods.count == 1
-    assert "a pod holds more than it has pod=team-a/py-0 resources=runs" in site.log
+    assert "a pod is over its capacity pod=team-a/py-0 resources=runs" in site.log
 
 
 @scheduler_scene()

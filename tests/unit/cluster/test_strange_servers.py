@@ -102,8 +102,8 @@ def test_a_certificate_that_is_not_trusted_says_what_to_mend() -> None:
 
 def test_a_server_without_tls_is_told_from_one_that_is_not_there() -> None:
     failure = why_not(scheme="https", trusted=trusting(trustme.CA()))
-    assert str(failure).startswith("no TLS with it (")
-    assert "an address with http:// has none" in str(failure)
+    assert str(failure).startswith("the TLS handshake failed (")
+    assert "if it serves plain HTTP, use http://" in str(failure)
 
 
 def test_a_server_of_another_protocol_is_told() -> None:

@@ -49,7 +49,7 @@ async def test_a_watch_that_neither_works_nor_fails_is_one(site: Site) -> None:
     assert dead(site) == []
     await site.passes(20)
     assert dead(site) == ["watches"]
-    assert "no list or watch ends any more: pods" in site.host.leadership.why_not_go_on()
+    assert "a list or watch is stuck: pods" in site.host.leadership.why_not_go_on()
 
 
 @scheduler_scene()

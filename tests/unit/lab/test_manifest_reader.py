@@ -133,7 +133,7 @@ def test_a_run_of_another_version_of_the_api_is_refused() -> None:
         ),
         (
             "No resources found",
-            "a.yaml:1: expected an object with apiVersion and kind, found a text: give manifests, as kubectl"
+            "a.yaml:1: expected an object with apiVersion and kind, found a string: give manifests, as kubectl"
             " get runs,pods,persistentworkspaces -A -o yaml prints them",
         ),
         (
@@ -170,8 +170,8 @@ RUN = "apiVersion: kruntimes.io/v1alpha1\nkind: Run\n"
 @pytest.mark.parametrize(
     ("metadata", "message"),
     [
-        ("", "a.yaml:1: Run: metadata is missing or no mapping"),
-        ("metadata: []", "a.yaml:3: Run: metadata is missing or no mapping"),
+        ("", "a.yaml:1: Run: metadata is missing or is not a mapping"),
+        ("metadata: []", "a.yaml:3: Run: metadata is missing or is not a mapping"),
         ("metadata:\n  generateName: r-", "a.yaml:3: Run: metadata.name is missing"),
         ("metadata:\n  name: 12", "a.yaml:4: Run: metadata.name must be text, not 12: put it in quotes"),
         ("metadata:\n  name: a\n  namespace: [b]", "a.yaml:5: Run: metadata.namespace must be text"),
@@ -308,7 +308,7 @@ PAGE = {"apiVersion": "v1", "kind": "List", "items": [], "metadata": {"continue"
         (STATUS | {"status": "Success"}, "not objects: Success"),
         (NOT_WHOLE | {"kind": "Table"}, "a Table has no whole objects: give"),
         (NOT_WHOLE | {"kind": "PartialObjectMetadataList"}, "has no whole objects: give"),
-        ({"type": "ADDED", "object": run_object("r")}, "an event of a watch"),
+        ({"type": "ADDED", "object": run_object("r")}, "a watch event"),
         (PAGE, "the List is one page, and more follow"),
     ],
 )

@@ -189,7 +189,7 @@ class EngineDriver:
         """Raises: `InputError` if a plugin failed: what follows is backoff, which is not to be measured."""
         for decision in self.engine.journal.latest:
             if decision.error is not None:
-                raise InputError(f"{decision.error}: correct it, or leave it out by --config")
+                raise InputError(f"{decision.error}: correct it, or disable it with --config")
 
     def _listed(self, follow: bool) -> Iterator[BenchRun]:
         """The Runs that are there, one after another."""

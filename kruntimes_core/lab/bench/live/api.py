@@ -162,8 +162,7 @@ async def check_crds(api: Api) -> None:
     names = [one["name"] for one in from_json(answer.body)["resources"]] if answer.status == 200 else []
     if not {RUNS.plural, f"{RUNS.plural}/status"} <= set(names):
         raise InputError(
-            f"the API server does not serve {RUNS.title}: install the CRDs,"
-            " as by kubectl apply -f deploy/crds"
+            f"the API server does not serve {RUNS.title}: install the CRDs with kubectl apply -f deploy/crds"
         )
 
 

@@ -52,7 +52,7 @@ _CREATING = 64
 """Runs and Pods that are made at a time."""
 _CONNECTIONS = 160
 _ANY_NUMBER = 0
-_NEVER_QUIET = "the scheduler writes on and on to Runs that wait: what follows is measured beside that"
+_NEVER_QUIET = "the scheduler keeps writing to waiting Runs: the figures include that load"
 
 
 async def measure(settings: BenchSettings, folder: Path, tell: Tell, log: Log) -> Results:
@@ -114,9 +114,7 @@ async def _cleaned(cluster: LoadedCluster, seconds: float, tell: Tell) -> AsyncI
             tell(f"cannot clean up: {error}: kubectl delete namespaces -l {BENCH_LABEL}={cluster.bench}")
         else:
             if left:
-                tell(
-                    f"no controller ends the deletion of these namespaces, which are empty: {', '.join(left)}"
-                )
+                tell(f"no controller finishes deleting these empty namespaces: {', '.join(left)}")
 
 
 class _Bench:
@@ -288,7 +286,7 @@ class _Bench:
         seconds = self._settings.patience_seconds
         if not await self._cluster.is_probe_placed(seconds):
             raise InputError(
-                f"nothing placed a Run within {seconds:g} s: does the scheduler run, and on this server?"
+                f"nothing placed a Run within {seconds:g} s: is the scheduler running against this server?"
             )
         await self._quiet()
 

@@ -61,7 +61,9 @@ class BenchLoad:
         """Raises `InputError` for places without a Pod, a load without an end, and cohorts without a Run."""
         least = max(self.namespaces, self.runtimes)
         if self.pods < least:
-            raise InputError(f"--pods {self.pods} is too few: give at least {least}, one for each place")
+            raise InputError(
+                f"--pods {self.pods} is too few: give at least {least}, one per namespace and per Runtime"
+            )
         expected = self.rate * self.seconds if self.mode is Mode.OPEN else self.runs
         if expected > MOST_RUNS:
             less = "a lower --rate or fewer --seconds" if self.mode is Mode.OPEN else "fewer --runs"

@@ -112,7 +112,7 @@ def kubeconfig_for(
     """
     chosen = path or environment.get("KUBECONFIG") or _DEFAULT_KUBECONFIG
     if ":" in chosen:
-        raise InputError("$KUBECONFIG names several files: name one for the scheduler by --kubeconfig FILE")
+        raise InputError("$KUBECONFIG names several files: name one for the scheduler with --kubeconfig FILE")
     source = Path(os.path.expanduser(chosen)).absolute()
     return str(source if context is None else _copy(source, context, folder / "kubeconfig"))
 

@@ -141,7 +141,7 @@ def test_what_others_did_meanwhile_is_said_under_the_hooks(
 
     with_plugin(fake_plugin("Slow", filter=filter_))
     out, err = run("--workload", "placements")
-    notes = [line for line in tables(out)[2] if line.startswith("placements: hooks look dearer than they")]
+    notes = [line for line in tables(out)[2] if line.startswith("placements: hooks look slower than they")]
     assert [re.findall(r"\d+%", line)[0] for line in notes] == said
     assert err == ""
     out, _ = run("--workload", "placements", "-o", "json")
@@ -236,7 +236,7 @@ def test_a_broken_plugin_is_one_line(
     assert shown.out == ""
     assert shown.err == (
         "error: plugin Broken (fake-broken 1.0) failed in filter: LookupError: no such thing:"
-        " correct it, or leave it out by --config\n"
+        " correct it, or disable it with --config\n"
     )
 
 

@@ -90,14 +90,14 @@ async def test_pods_that_hold_what_is_only_reserved_are_not_oversold(site: Site,
     await other.starts_with("r1", "r2", pods={"py-0": 1})
     other.binds("r2", "py-0")
     await site.passes(1)
-    assert "holds more than it has" not in site.log
+    assert "is over its capacity" not in site.log
     assert site.host.oversold_pods.count == 0
 
 
 @dry_run_scene()
 async def test_a_line_for_each_difference_with_what_others_wrote_escaped(site: Site, other: Beside) -> None:
     await some_of_each(site, other)
-    lines = [line for line in site.log.splitlines() if "did otherwise" in line]
+    lines = [line for line in site.log.splitlines() if "decided differently" in line]
     assert len(lines) == other.report.differed == 2
     (ended,) = (line for line in lines if "run=team-a/r3" in line)
     assert r'detail="waiting\u001b[31m for\n2026 ERROR fake"' in ended

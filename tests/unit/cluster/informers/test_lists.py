@@ -59,7 +59,7 @@ async def test_a_page_of_another_version_breaks_the_list(site: Site) -> None:
     site.api.faults.append(one_by_one(("list", "runs"), None, other))
     site.start()
     await site.passes(3)
-    assert "of another version" in site.log
+    assert "a different resourceVersion" in site.log
     assert site.host.engine.sizes["runs"] == 35
 
 

@@ -63,7 +63,7 @@ async def test_a_list_from_the_past_is_not_believed(site: Site) -> None:
     stream = site.api.stream_of("runs")
     stream.inject(line("ERROR", GONE))
     await site.passes(1)
-    assert "answered from the past" in " ".join(site.why_not_ready())
+    assert "returned outdated data" in " ".join(site.why_not_ready())
     assert site.host.engine.find(NAMESPACE, "r1") is not None
     site.run("r2")
     await site.passes(15)
@@ -81,13 +81,13 @@ async def test_a_server_that_was_restored_to_an_older_state_is_found_and_calls_f
     await site.passes(1)
     stream.cut()
     await site.passes(45)
-    assert "answered from the past" in " ".join(site.why_not_ready())
+    assert "returned outdated data" in " ".join(site.why_not_ready())
     assert site.host.leadership.why_not_go_on() == ""
     site.run("r1")
     await site.passes(65)
-    assert site.log.count("answered from the past") == 1
+    assert site.log.count("returned outdated data") == 1
     assert [check.name for check in site.host.alive() if not check.holds] == ["versions"]
-    assert "more was seen than the API server has: runs" in site.host.leadership.why_not_go_on()
+    assert "the cache is ahead of the API server: runs" in site.host.leadership.why_not_go_on()
     assert site.pod_of("r1") is None
 
 
@@ -104,7 +104,7 @@ async def test_a_history_that_was_rewritten_stays_so_when_its_versions_have_caug
     stream = site.api.stream_of("runs")
     stream.inject(line("ERROR", GONE))
     await site.passes(seconds)
-    assert "answered from the past" in " ".join(site.why_not_ready())
+    assert "returned outdated data" in " ".join(site.why_not_ready())
     site.api.faults.clear()
     await site.passes(70)
     assert site.why_not_ready() == []

@@ -128,7 +128,7 @@ async def test_a_leader_that_can_follow_no_more_lets_another_lead(site: Site) ->
     site.run("r1")
     await site.until(lambda: second.host.deciding, 90)
     assert site.leaders() == ["second"]
-    said = [line for line in first.log.splitlines() if "the lease is not renewed any more" in line]
+    said = [line for line in first.log.splitlines() if "stopped renewing the lease" in line]
     # Once for each reason, though it is looked at twice a second.
     assert [line.partition("cannot watch ")[2].split(":")[0] for line in said] == [
         "persistentworkspaces.kruntimes.io",

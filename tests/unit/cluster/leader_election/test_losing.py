@@ -131,7 +131,7 @@ async def test_a_lease_in_other_hands_ends_leading_at_once(site: Site) -> None:
     first, _ = await site.pair()
     site.leases.write(holderIdentity="a-go-program_1", leaseDurationSeconds=15)
     await site.until(lambda: not first.leading, 2.6)
-    assert "another's now" in first.log
+    assert "another scheduler holds the lease" in first.log
     assert site.leases.holder == "a-go-program_1"
     assert site.leaders() == []
     waited = await site.until(lambda: bool(site.leaders()), 18)

@@ -47,7 +47,7 @@ async def test_a_late_bind_beside_another_run_is_counted_and_told(site: Site) ->
     await site.passes(15)
     assert site.pod_of("late") == "py-0"
     assert third.host.oversold_pods.count == 1
-    assert "a pod holds more than it has pod=team-a/py-0 resources=runs" in third.log
+    assert "a pod is over its capacity pod=team-a/py-0 resources=runs" in third.log
     assert "kruntimes_scheduler_oversold_pods_total 1.0" in third.host.metrics.exposition().decode()
     (broken,) = site.traffic.broken
     assert "pod py-0 is oversold: runs=2 of 1" in broken

@@ -205,9 +205,9 @@ def test_where_the_lease_is(
     ("asked", "environment", "named"),
     [
         (None, {}, "the namespace of the Lease is not known: give --lease-namespace"),
-        ("", {}, "--lease-namespace '' is not a valid name of a namespace"),
-        ("Team A", {}, "--lease-namespace 'Team A' is not a valid name of a namespace"),
-        (None, {"POD_NAMESPACE": "a/b"}, "POD_NAMESPACE 'a/b' is not a valid name of a namespace"),
+        ("", {}, "--lease-namespace '' is not a valid namespace name"),
+        ("Team A", {}, "--lease-namespace 'Team A' is not a valid namespace name"),
+        (None, {"POD_NAMESPACE": "a/b"}, "POD_NAMESPACE 'a/b' is not a valid namespace name"),
     ],
 )
 def test_no_namespace_is_one_line(

@@ -99,7 +99,7 @@ def test_rights_in_one_namespace_are_enough_for_a_plan(here: Workstation, capsys
     assert groups == [("waiting", "InsufficientCapacity"), ("queued", None)]
     assert [(run["name"], run["group"]) for run in document["runs"]] == [("a", 1), ("b", 1), ("c", 0)]
     assert notes.startswith("the scheduler gave no queue: ")
-    assert "no scheduler may be deciding" in notes
+    assert "check that a scheduler is running" in notes
 
     assert main(["queue", "-A"]) == 2
     (line,) = capsys.readouterr().err.splitlines()

@@ -258,9 +258,9 @@ def test_a_host_has_one_queue(supplied: Any) -> None:
     supplied.install("Fair", QUEUE)
     supplied.install("Lanes", QUEUE)
     message = refusal(supplied)
-    assert "Fair (acme-fair 1.0) and Lanes (acme-lanes 1.0) all order the queue" in message
+    assert "Fair (acme-fair 1.0) and Lanes (acme-lanes 1.0) each order the queue" in message
     text = "plugins: {disabled: [Lanes]}\nprofiles: [{name: gpu, runtimes: [x], plugins: {disabled: [%s]}}]"
-    assert "all order the queue" in refusal(supplied, text % "Fair")
+    assert "each order the queue" in refusal(supplied, text % "Fair")
     profiles = build(supplied, text % "Lanes")
     assert profiles.queue_plugin is profiles.all[0].plugins[-1]
 
@@ -312,7 +312,7 @@ def test_what_is_wrong_without_a_file_begins_with_the_thing(environment: Any) ->
     environment.install("Fair", QUEUE)
     environment.install("Lanes", QUEUE)
     both = Configuration.model_validate({"plugins": {"disabled": ["Zones"]}})
-    with pytest.raises(InputError, match=r"^Fair \(acme-fair 1\.0\) and Lanes .* all order the queue"):
+    with pytest.raises(InputError, match=r"^Fair \(acme-fair 1\.0\) and Lanes .* each order the queue"):
         build_profiles(both, environment.registry())
 
 

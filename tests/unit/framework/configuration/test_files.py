@@ -162,7 +162,7 @@ MISTAKES = [
         "plugins:\n  enabled:\n  - A\n  - {name: A, weight: 2}",
         "c.yaml:4: plugins.enabled[1]: A is enabled twice (plugins.enabled[0] too): keep one entry",
     ),
-    ("plugins: {enabled: ['*']}", 'plugins.enabled[0]: "*" stands in disabled only'),
+    ("plugins: {enabled: ['*']}", 'plugins.enabled[0]: "*" is allowed only in disabled'),
     (
         "profiles:\n- name: a\n  runtimes: [x]\n  plugins:\n    enabled: [B, B]",
         "c.yaml:5: profiles[0].plugins.enabled[1]: B is enabled twice",

@@ -186,7 +186,7 @@ def test_what_cannot_be_told_is_named_and_not_checked(supplied: Any) -> None:
     broken, untold = found.problems
     assert broken.startswith("cannot load plugin Broken (acme-broken 1.0, entry point ")
     assert untold.startswith("the Arguments of Untold (acme-untold 1.0, entry point ")
-    assert "have no JSON Schema, so that they are not checked: PydanticInvalidForJsonSchema: " in untold
+    assert "have no JSON Schema, so they are not checked: PydanticInvalidForJsonSchema: " in untold
     assert not any("\n" in problem for problem in found.problems)
     assert accepted(supplied, ONLY % "{name: Untold, arguments: {label: 7}}")
     assert accepted(supplied, "plugins: {disabled: [Broken]}")

@@ -82,7 +82,7 @@ def test_every_kind_of_plugin_ends_as_plain_functions(environment: Any, source: 
         ("def __init__(self, extra): ...", "it cannot be built: TypeError: "),
         ("def __init__(self): raise SystemExit(1)", "it cannot be built: SystemExit: 1"),
         ("def __init__(self): self.reasons = 3", "reasons is a int"),
-        ("def __init__(self): self.filter = print", "filter is a function without a mark"),
+        ("def __init__(self): self.filter = print", "filter is not marked as a hook"),
         ("def __init__(self): self.score = functools.partial(print)", "score is a functools.partial"),
         ("reasons = property(lambda self: 1 / 0)", "its attribute reasons cannot be read: ZeroDivisionError"),
     ],
@@ -102,5 +102,5 @@ def test_a_model_of_arguments_that_raises_oddly_is_the_plugins_fault(environment
         "limit: int = 3", "limit: int = 3\n        def model_post_init(self, context): raise KeyError('x')"
     )
     environment.install("Alpha", source)
-    with pytest.raises(LoadError, match="its Arguments fail: KeyError"):
+    with pytest.raises(LoadError, match="its Arguments model raised an error: KeyError"):
         build(environment)

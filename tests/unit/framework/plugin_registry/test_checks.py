@@ -42,11 +42,11 @@ REFUSED = [
     ("@hookimpl\ndef unreserve(self, state): ...", "unreserve takes state, but there is no prefilter"),
     ("@hookimpl\ndef normalize(self, scores): ...", "normalize without score"),
     ("def helper(self): ...", "it has no hooks"),
-    ("def filter(self, pod): ...", "filter is a function without a mark"),
-    ("@hookimpl\ndef score(self): ...\ndef filter(self, pod): ...", "filter is a function without a mark"),
+    ("def filter(self, pod): ...", "filter is not marked as a hook"),
+    ("@hookimpl\ndef score(self): ...\ndef filter(self, pod): ...", "filter is not marked as a hook"),
     (
         "@hookimpl\ndef score(self): ...\n@staticmethod\ndef filter(pod): ...",
-        "filter is a function without a mark",
+        "filter is not marked as a hook",
     ),
     ("@hookimpl\ndef score(self): ...\nfilter = functools.partial(print)", "filter is a functools.partial"),
     ("filter = hookimpl(functools.partial(print))", "filter is a functools.partial"),
@@ -80,9 +80,9 @@ DECLARED = [
     ("reasons = {'Full': ''}", "Full has no text"),
     ("reasons = {'Full': None}", "Full has no text"),
     (f"reasons = {{'Full': '{LONG}'}}", "Full has 1025 characters"),
-    ("reasons = {'Full': 'room on {pod}'}", "Full has other braces"),
-    ("reasons = {'Full': 'room {runtime!r}'}", "Full has other braces"),
-    ("reasons = {'Full': 'room {'}", "Full has other braces"),
+    ("reasons = {'Full': 'room on {pod}'}", "Full has braces other than"),
+    ("reasons = {'Full': 'room {runtime!r}'}", "Full has braces other than"),
+    ("reasons = {'Full': 'room {'}", "Full has braces other than"),
     ("provides = 'capacity'", "provides is 'capacity': make it a set"),
     ("provides = {'Capacity'}", "it provides 'Capacity', which this host does not know: write capacity"),
     ("provides = 3", "provides is 3"),
@@ -141,7 +141,7 @@ def test_an_error_that_cannot_be_shown_is_named(environment: Any) -> None:
 
 def test_capacity_needs_a_filter(environment: Any) -> None:
     body = "provides = {'capacity'}\n@hookimpl\ndef score(self, pod): return 1"
-    assert "has no filter that could" in cause(environment, body)
+    assert "but has no filter" in cause(environment, body)
 
 
 @pytest.mark.parametrize(
@@ -151,7 +151,7 @@ def test_capacity_needs_a_filter(environment: Any) -> None:
             "class Arguments(BaseModel): ...\n@hookimpl\ndef filter(pod): ...",
             "a module cannot be given Arguments",
         ),
-        ("def filter(pod): ...", "filter is a function without a mark"),
+        ("def filter(pod): ...", "filter is not marked as a hook"),
         ("", "it has no hooks"),
         ("@hookimpl\ndef fliter(pod): ...", "did you mean filter?"),
     ],

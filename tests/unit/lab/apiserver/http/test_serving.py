@@ -89,6 +89,6 @@ def test_what_is_not_http_is_one_line_of_the_log() -> None:
                 writer.close()
                 await writer.wait_closed()
         assert said.getvalue().count("\n") == 1
-        assert "a client sent what is not HTTP" in said.getvalue()
+        assert "a client sent invalid HTTP" in said.getvalue()
 
     asyncio.run(scene())

@@ -196,7 +196,7 @@ def test_a_scheduler_that_never_stops_writing_is_told_of(
     told: Told = []
     waits = replace(QUICK, quiet=1.0, longest_quiet=0.0)
     bench(replace(settings, waits=waits), told)
-    assert any(line.startswith("the scheduler writes on and on") for line in told)
+    assert any(line.startswith("the scheduler keeps writing") for line in told)
 
 
 def test_a_cancelled_bench_cleans_up(settings: BenchSettings, place: Reachable, tmp_path: Path) -> None:
@@ -288,9 +288,7 @@ def test_namespaces_that_nobody_ends_are_named(
 ) -> None:
     told: Told = []
     bench(settings, told)
-    assert told[-1].startswith(
-        "no controller ends the deletion of these namespaces, which are empty: kruntimes-bench-"
-    )
+    assert told[-1].startswith("no controller finishes deleting these empty namespaces: kruntimes-bench-")
 
 
 @pytest.mark.parametrize(
