@@ -157,8 +157,8 @@ def outlived(time: DumpTime, limit: int) -> Iterator[str]:
     if newest is not None and time.heartbeat is not None:
         yield (
             f"no heartbeat since {_moment(time.heartbeat)}, while {newest.title} dates from"
-            f" {_moment(newest.at)}:"
-            f" judged at the later time (a heartbeat is fresh for {limit / SECOND:g} s)"
+            f" {_moment(newest.at)}: judged at the later time"
+            f" (a heartbeat is fresh for {limit / SECOND:g} s)"
         )
 
 

@@ -11,11 +11,11 @@ from typing import Protocol
 from kruntimes_core.engine.clock import Now
 
 # This clock goes on while the machine is suspended, as the clocks of all other machines do: what was trusted
-# before a suspend must not be trusted after it. A machine without it has the monotonic clock.
+# before a suspend must not be trusted after it. Elsewhere, fall back to the monotonic clock.
 _ONWARD = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 
 SLICE_TICKS = 5_000
-"""5 ms: the time slice for a sweep and any other long task (semantics)."""
+"""5 ms: the time slice for a sweep and any other long task."""
 
 
 class Clock(Protocol):

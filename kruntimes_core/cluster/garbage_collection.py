@@ -25,7 +25,7 @@ _FULL_SHARE = 10_000
 
 
 def collect_young_objects() -> None:
-    """Collect young objects alone, and few at a time: most new objects stay."""
+    """Set the collector's thresholds so that it visits young objects, a few at a time."""
     gc.set_threshold(*THRESHOLDS)
 
 
@@ -41,7 +41,7 @@ def unfreeze_objects() -> None:
 
 
 def collect_frozen_objects() -> float:
-    """A full collection of all objects, which are frozen again. Returns how many seconds it took."""
+    """Run a full collection, then freeze the survivors. Returns how many seconds it took."""
     unfreeze_objects()
     began = time.perf_counter()
     gc.collect()

@@ -1,6 +1,6 @@
 """The CustomResourceDefinitions of Run, Runtime and PersistentWorkspace, as package data.
 
-They are here, and not beside the chart alone, because the embedded API server of `kruntimes dev` runs from
+They are here, and not only beside the chart, because the embedded API server of `kruntimes dev` runs from
 the installed wheel; `deploy/crds` holds copies. Every room may import this one, and it imports none.
 """
 
@@ -20,6 +20,6 @@ def crd_texts() -> dict[str, str]:
 
 
 def crds() -> list[dict[str, Any]]:
-    """The CRDs as objects, to be changed by the caller at will; in the order of `crd_texts`."""
+    """The CRDs as objects, which the caller may change; in the order of `crd_texts`."""
     # The loader in C: it reads them ten times faster.
     return [yaml.load(text, yaml.CSafeLoader) for text in crd_texts().values()]

@@ -1,8 +1,8 @@
 """The binding cycle: builds each status write when its turn comes, and handles the answer.
 
 Refused means that the patch was not applied. Any other failure leaves its outcome unknown, and only a
-consistent read resolves that. The reservation stays until the Run shows the outcome (semantics, Writes, and
-doubt).
+consistent read resolves that. The reservation stays until the Run shows the outcome
+(docs/explanation/reservations.md).
 """
 
 from __future__ import annotations

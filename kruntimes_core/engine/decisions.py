@@ -208,7 +208,7 @@ def tier_of(decision: Decision) -> Tier | None:
 
 
 def never_fits(capacities: Collection[Capacity], request: Request) -> bool:
-    """Whether a Runtime has Pods, and none of their capacities holds the request (semantics, Headline)."""
+    """Whether a Runtime has Pods, and none of their capacities holds the request."""
     return bool(capacities) and not any(_holds(capacity, request) for capacity in capacities)
 
 

@@ -40,7 +40,7 @@ class Reject:
     reason: a CamelCase name from the plugin's own `reasons`.
     detail: free text for the record of the decision only, never in a status or a metric.
     retry_at: a time with a time zone, at which the Pod may become feasible even if nothing else changes.
-    pinned_elsewhere: the Run is tied to another Pod than this one, so this rejection does not explain why the
+    pinned_elsewhere: the Run is tied to a different Pod, so this rejection does not explain why the
     Run waits.
     """
 

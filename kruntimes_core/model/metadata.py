@@ -55,16 +55,16 @@ class SharedMetadata:
         return self._labels.of({interned(key): interned(entry) for key, entry in texts(value).items()})
 
     def annotations(self, annotations: Mapping[str, str]) -> FrozenMap[str, str]:
-        """The part of the annotations that values keep."""
+        """The annotations that a `Run` or `RuntimePod` keeps."""
         return self._annotations.of(kept_annotations(annotations))
 
 
 def kept_annotations(annotations: Mapping[str, str]) -> Mapping[str, str]:
-    """The annotations that values keep, so that no user can fill the host's memory.
+    """Limit the annotations of a `Run` or `RuntimePod`, so that no user can fill the host's memory.
 
     kubectl's copy of the whole object is left out. Of the rest, whole entries are kept in the order
     of their keys, as long as all keys and values together take no more than 4 KiB of UTF-8; the
-    first entry beyond that ends it.
+    first entry that does not fit is dropped, and so are all later ones.
     """
     if _LAST_APPLIED in annotations:
         annotations = {key: value for key, value in annotations.items() if key != _LAST_APPLIED}

@@ -190,7 +190,7 @@ class PodDecoder:
         return PodObservation(pod=pod, version=text(metadata.get("resourceVersion")), probed_at=probed_at)
 
     def _capacity(self, advertised: _Advertised) -> Capacity:
-        """Keep positive amounts only; `runs` is 2 if it is not among them (API contract, Resources)."""
+        """Keep positive amounts only; `runs` is 2 if it is not among them (docs/reference/objects.md)."""
         amounts = {resource: capacity_amount(quantity) for resource, quantity in advertised}
         capacity = {resource: amount for resource, amount in amounts.items() if amount is not None}
         capacity.setdefault(_RUNS, DEFAULT_RUNS)

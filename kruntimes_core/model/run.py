@@ -44,7 +44,7 @@ from kruntimes_core.model.workspace import workspace_name
 
 
 class Phase(StrEnum):
-    """`status.phase` of a Run (API contract). UNKNOWN stands for a phase of a later API version."""
+    """`status.phase` of a Run. UNKNOWN stands for a phase of a later API version."""
 
     PENDING = "Pending"
     SCHEDULED = "Scheduled"
@@ -145,7 +145,7 @@ def run_identity(run: Run) -> Run:
 
 
 class InvalidReason(StrEnum):
-    """The host's own reasons for which a Run ends as Failed (API contract)."""
+    """The host's own reasons for which a Run ends as Failed (docs/reference/plan-document.md)."""
 
     OBJECT = "InvalidObject"
     RESOURCES = "InvalidResources"
@@ -327,7 +327,7 @@ class RunDecoder:
         """The complete request: positive integers by resource name, `runs` always among them.
 
         Zero is dropped, but a zero or missing `runs` is 1. The first amount that is not an integer from 0
-        up to 2^63-1 makes the request invalid (API contract, Resources).
+        up to 2^63-1 makes the request invalid (docs/reference/objects.md).
         """
         entries, invalid = NOTHING, None
         amounts: dict[str, int] = {}
@@ -401,7 +401,7 @@ def _amount(resource: object, value: object) -> int:
 def _readable(resource: object, value: object) -> int:
     """What can be read of an amount that is not valid: an active Run must not hold less than that.
 
-    A fraction is rounded up, what is above 2^63-1 counts as that, all else as 0 (API contract, Resources).
+    A fraction is rounded up, what is above 2^63-1 counts as that, all else as 0.
     """
     try:
         return min(ceil(read_quantity(value)), MAX_AMOUNT) if isinstance(resource, str) else 0

@@ -1,4 +1,4 @@
-"""The snapshot from which one cycle decides. It is immutable, and only a set of references."""
+"""The snapshot from which one cycle decides. It is immutable, and copies no objects."""
 
 from __future__ import annotations
 
@@ -27,8 +27,8 @@ class ChangeMark(NamedTuple):
 class Pods(Mapping[str, RuntimePod]):
     """The Pods of one Runtime in one namespace by name, and which of them changed lately.
 
-    Every change makes a new `Pods`. It shares all Pods but the changed one with the old `Pods`, and a log to
-    which the name of the changed Pod is appended. If a reader remembers the `mark` of an earlier version,
+    Every change makes a new `Pods`. The old and the new one share the unchanged Pods, and a log of
+    the names of changed Pods. If a reader remembers the `mark` of an earlier version,
     `changed_since` tells which Pods changed after it, without comparing all Pods.
     """
 

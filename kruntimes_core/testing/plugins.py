@@ -116,7 +116,7 @@ def profiles_of(*plugins: ActivePlugin) -> Profiles:
 
 
 def installed_profiles() -> Profiles:
-    """What the default configuration makes of the plugins that are installed."""
+    """The profiles that the default configuration builds from the installed plugins."""
     return build_profiles(Configuration(), PluginRegistry())
 
 
@@ -134,7 +134,7 @@ class Calls(list[tuple[str, str, Mapping[str, Any]]]):
 
 
 def watched(profiles: Profiles) -> tuple[Profiles, Calls]:
-    """The same profiles, and the list of calls that they will add to."""
+    """Wrap the profiles so that they record each hook call. Returns them and the list of calls."""
     calls = Calls()
 
     def noting(plugin: ActivePlugin, name: str, hook: Hook) -> Callable[..., Any]:

@@ -9,7 +9,7 @@ from kruntimes_core.cluster.client.transport import Query
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ApiResource:
-    """One resource of the API (API contract)."""
+    """One resource of the API."""
 
     plural: str
     group: str = ""
@@ -43,6 +43,6 @@ WORKSPACES = ApiResource(plural="persistentworkspaces", group=_GROUP, version=_V
 EVENTS = ApiResource(plural="events", group="events.k8s.io")
 LEASES = ApiResource(plural="leases", group="coordination.k8s.io")
 LEASE = "kruntimes-scheduler.kruntimes.com"
-"""The name that the reference scheduler uses too (API contract): the two never lead together."""
+"""The name that the reference scheduler uses too: the two never lead together."""
 LEASE_VERBS = ("get", "create", "update")
 """The requests of an election for its Lease."""

@@ -101,7 +101,7 @@ class ListerWatcher:
 
         After a failure midway the next call starts from the first page, after the second one without a limit.
         The continue token in a 410 is never used: it resumes at another version, so changes in between would
-        appear in neither the list nor the watch (semantics, Lists).
+        appear in neither the list nor the watch.
         """
         unlimited = self._breaks >= _BREAKS_BEFORE_UNLIMITED
         pages = _Pages(None if unlimited else _FIRST_PAGE)

@@ -112,8 +112,8 @@ class LeaseTerm:
 
 
 _POLL_SECONDS = 0.5
-"""How often a standby reads the Lease (semantics, Leading), and a leader looks at its clock: timers of
-the loop stand still while the machine is suspended."""
+"""How often a standby reads the Lease (docs/explanation/leading.md), and a leader checks its clock:
+the loop's timers stand still while the machine is suspended."""
 _RELEASE_TRIES = 3
 
 

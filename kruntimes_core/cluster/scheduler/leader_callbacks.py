@@ -48,7 +48,7 @@ class SchedulerLeadership:
     # Callbacks of the leadership
 
     def changed(self) -> None:
-        """See `LeaderCallbacks`; and called whenever what is followed changed."""
+        """See `LeaderCallbacks`. Also called when the state of an informer changes."""
         leading = self._leadership.leading
         if leading and self._leadership.since != self._since:
             # A former leader may have bound Runs that no watch has shown yet.
@@ -82,7 +82,7 @@ class SchedulerLeadership:
         self.changed()
 
     async def release(self) -> None:
-        """Let another lead at once, unless a write may still be applied."""
+        """Release the Lease so that a standby can take over at once, unless a write may still be applied."""
         longest = ticks(self._leadership.limits.unknown_outcome_seconds)
         unknown = self._dispatcher.unknown_outcomes(self._clock.now().ticks - longest)
         if unknown:

@@ -344,7 +344,7 @@ class Scheduler:
 
 
 def _queue_ticks(entry: RunEntry, now: Now) -> int:
-    """Queue time (API contract): from the creation; for a later attempt, from when it was seen Pending."""
+    """Queue time: from the creation; for a later attempt, from when it was seen Pending."""
     if entry.run.attempt == 1 and entry.run.created is not None:
         return ticks((now.wall - entry.run.created).total_seconds())
     return now.ticks - entry.pending_since

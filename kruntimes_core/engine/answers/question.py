@@ -173,7 +173,7 @@ def _of_others(seen: RunObservation, last: Decision | None) -> Decision:
 
 
 def _without(snapshot: Snapshot, own: Allocation) -> Snapshot:
-    """A plugin never sees what the Run itself holds (semantics, What a plugin may name)."""
+    """A plugin never sees what the Run itself holds."""
     pods = snapshot.pods
     if (pod := pods.get(own.pod_name)) is not None and own.is_on(pod):
         others = PodAllocations(pod.usage, pod.targets).changed_by(own, -1)

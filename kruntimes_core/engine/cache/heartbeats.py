@@ -1,4 +1,4 @@
-"""Heartbeats of Runtime Pods: for how long a Pod is trusted after its last probe (semantics, Heartbeat)."""
+"""Heartbeats: how long a Runtime Pod is trusted after its last probe (docs/reference/objects.md)."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def next_heartbeat(before: Heartbeat | None, probed_at: datetime | None, now: No
 
     A probe time is judged by the wall clock when that value is first seen for a Pod UID, then by the
     monotonic clock. If each relist or edit judged it again, a dead Pod with a fast clock would look fresh
-    every time (semantics, Heartbeat). limit: in ticks.
+    every time (docs/explanation/differences.md). limit: in ticks.
     """
     if before is not None and before.probed_at == probed_at:
         return before
@@ -51,7 +51,7 @@ class LastHeartbeats:
         self._heartbeats: OrderedDict[tuple[str, str], Heartbeat] = OrderedDict()
 
     def keep(self, pod: tuple[str, str], heartbeat: Heartbeat) -> None:
-        """Remember the last heartbeat of a Pod that goes."""
+        """Remember the last heartbeat of a Pod that leaves the cache."""
         self._heartbeats[pod] = heartbeat
         if len(self._heartbeats) > self._kept:
             self._heartbeats.popitem(last=False)

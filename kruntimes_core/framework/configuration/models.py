@@ -83,7 +83,7 @@ RuntimeName = Annotated[
         pattern=r"^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$",
     ),
 ]
-"""`spec.runtime` of a Run: 1 to 63 characters of a label value (API contract)."""
+"""`spec.runtime` of a Run: 1 to 63 characters of a label value, as in the CRD."""
 
 Name = Annotated[str, StringConstraints(strict=True, min_length=1, max_length=253)]
 
@@ -195,7 +195,7 @@ class Backoff(Section):
     long enough for a watch to catch up."""
 
     max_seconds: float = Field(default=60.0, ge=0.001, le=3_600, allow_inf_nan=False)
-    """Seconds that the delay never exceeds. 60, as the retry delay of the API contract."""
+    """Seconds that the delay never exceeds. The default is 60, like the longest retry delay."""
 
 
 class Events(Section):

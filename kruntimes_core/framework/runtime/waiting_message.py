@@ -1,4 +1,4 @@
-"""The message that a waiting Run shows in its status (semantics, Headline)."""
+"""The message that a waiting Run shows in its status (docs/explanation/waking.md)."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.model.status_patches import status_message
 
 BASE_COMPLETION = 'available runtime pods for runtime "{runtime}"'
-"""The API contract's base text of a waiting Run; the texts of RuntimePodAvailability begin with it."""
+"""The base text of a waiting Run; the texts of RuntimePodAvailability begin with it."""
 
 # The reason of a Run whose Runtime has no Pods at all: no plugin was there to give one.
 NO_RUNTIME_PODS = "NoRuntimePods"

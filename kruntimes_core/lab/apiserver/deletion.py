@@ -62,7 +62,7 @@ def _begun(obj: Object, grace: int, now: datetime) -> Object:
 
 
 def _with_policy(obj: Object, options: DeleteOptions) -> Object:
-    """With the finalizer that the propagation policy asks for, and without that of the other."""
+    """The object with the finalizer of the requested propagation policy, and no other policy's."""
     if options.propagation_policy is None or "deletionTimestamp" in metadata_of(obj):
         return obj
     return with_finalizer(obj, _POLICY_FINALIZERS.get(options.propagation_policy))

@@ -1,4 +1,4 @@
-"""The objects of a load, as their owners and Pods would write them (API contract)."""
+"""The objects of a load, as their owners and Pods would write them."""
 
 from __future__ import annotations
 

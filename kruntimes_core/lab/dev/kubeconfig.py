@@ -53,7 +53,7 @@ def default_path(port: int, environment: Mapping[str, str]) -> Path:
 
 @contextmanager
 def kubeconfig(path: Path, url: str, debug_address: str = "") -> Iterator[None]:
-    """While it is entered, the file exists, and a lock on it tells other processes that its cluster runs.
+    """Write the file, and remove it on exit. A lock on it tells other processes that its cluster runs.
 
     url: of the API. debug_address: `HOST:PORT` of the debug pages, for commands such as `kruntimes why`.
 
@@ -107,7 +107,7 @@ def _create_folder(folder: Path) -> None:
 def _replaceable(path: Path) -> Iterator[None]:
     """While it is entered, no other `kruntimes dev` replaces the file.
 
-    Raises: `InputError` unless it is empty or was left by a process that is gone: the kernel frees its lock.
+    Raises: `InputError` unless the file is empty, or was left by a `kruntimes dev` that has exited.
     """
     if not path.exists():
         yield

@@ -1,4 +1,4 @@
-"""The moment at which a dump was taken, as its objects tell it, and the states of its Runtime Pods then.
+"""The moment at which a dump was taken, inferred from its objects, and the states of its Runtime Pods then.
 
 No object says when `kubectl get` ran. The newest heartbeat comes close, as long as any Runtime Pod still
 sends them. If all heartbeats have stopped, another object is newer.
@@ -31,7 +31,7 @@ class ObjectTimes:
     """Collects the times in objects: creationTimestamp, and lastTransitionTime of conditions."""
 
     def __init__(self) -> None:
-        # By its text: many objects share a time, and to parse one costs more than to look it up.
+        # Keyed by the unparsed time: many objects share one, and parsing costs more than a lookup.
         self._titles: dict[str, str] = {}
 
     def note(self, content: Mapping[str, object]) -> None:

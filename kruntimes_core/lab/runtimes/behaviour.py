@@ -17,7 +17,7 @@ class Behaviour:
     replacement for the Pod whose deletion it awaits.
     """
     heartbeat_seconds: float = 5.0
-    """Between two heartbeats, as runtimed sends them (API contract)."""
+    """Between two heartbeats, as runtimed sends them."""
     run: tuple[float, float] = (2.0, 2.0)
     """How many seconds a Run takes, drawn evenly between both."""
     failure_rate: float = 0.0

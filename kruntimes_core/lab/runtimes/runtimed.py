@@ -1,6 +1,6 @@
 """Runs, as runtimed would execute them: started where they are bound, and ended one way or another.
 
-The status patches are those of the API contract.
+The status patches are those that the platform's runtimed writes.
 """
 
 from __future__ import annotations

@@ -58,7 +58,7 @@ def test_new_labels_of_a_pod_or_of_the_run_end_the_wait(cluster: Cluster) -> Non
         ({"rules": [{"pods": "pool is fast"}]}, r"rules\[0\].pods: .*cannot read"),
         ({"rules": [{"runs": "a"}]}, r"rules\[0\].pods: is required"),
         ({"rules": [{"run": "a", "pods": "b"}]}, "did you mean runs"),
-        ({"matchLabelKeys": ["zone=a"]}, "the key of a label alone"),
+        ({"matchLabelKeys": ["zone=a"]}, "must be a label key"),
     ],
 )
 def test_a_mistake_is_refused_at_the_start(cluster: Cluster, arguments: dict[str, Any], said: str) -> None:

@@ -133,8 +133,8 @@ def test_a_run_of_another_version_of_the_api_is_refused() -> None:
         ),
         (
             "No resources found",
-            "a.yaml:1: expected an object with apiVersion and kind, found a string: give manifests, as kubectl"
-            " get runs,pods,persistentworkspaces -A -o yaml prints them",
+            "a.yaml:1: expected an object with apiVersion and kind, found a string: give manifests, as"
+            " kubectl get runs,pods,persistentworkspaces -A -o yaml prints them",
         ),
         (
             "apiVersion: v1\nkind: List\nitems:\n-\n",

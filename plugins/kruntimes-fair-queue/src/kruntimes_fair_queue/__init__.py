@@ -1,7 +1,8 @@
 """FairQueue: tenants take turns at the Pods of a Runtime, so one tenant's burst does not starve another.
 
 The rule is self-clocked fair queueing. A Run's key is a virtual finish time: one step after the previous Run
-of its flow (a tenant's Runs of one priority), or after the virtual time, which is the greatest key placed.
+of its flow (a tenant's Runs of one priority) or after the virtual time, whichever is later. The virtual time
+is the greatest key that was placed or has aged.
 """
 
 import re
@@ -38,7 +39,7 @@ class VirtualTime:
     """Each key that was greater than all before it, and when it was given."""
 
     def age(self, now: datetime, seconds: float) -> None:
-        """Move past all keys that are `seconds` old, so that no new Run gets ahead of their Runs."""
+        """Advance past all keys that are at least `seconds` old, so that no new Run overtakes their Runs."""
         while self.records:
             given, key = self.records[0]
             if key > self.reached and (now - given).total_seconds() < seconds:

@@ -19,7 +19,7 @@ def _selector(text: str) -> str:
 
 def _key(text: str) -> str:
     if [one.key for one in LabelSelector.parse(text).requirements] != [text]:
-        raise ValueError("must be the key of a label alone")
+        raise ValueError("must be a label key, without an operator or a value")
     return text
 
 

@@ -1,8 +1,8 @@
 """LeastLoaded: the Pod that will be least loaded with the Run on it is the best.
 
-The rule is the API contract's: of the ratios (usage + request) / capacity over every advertised
-resource, the highest decides, then their sum. All of it is exact: equal loads are equal in whatever
-order the resources come, and the Pod's name then decides.
+The rule (docs/reference/plugins.md): of the ratios (usage + request) / capacity over every advertised
+resource, the highest decides, then their sum. The arithmetic is exact, so equal loads tie regardless of
+the order of resources, and the Pod's name breaks the tie.
 """
 
 from collections.abc import Sequence
@@ -40,16 +40,16 @@ def _spare(capacity: Capacity, usage: FrozenMap[str, int], request: Request) -> 
 
 @lru_cache(maxsize=4096)
 def _units(capacity: Capacity) -> tuple[int, dict[str, int]]:
-    """A measure that all of the capacity's ratios are whole numbers of.
+    """A common denominator for the loads of all resources, so that loads are integers.
 
-    Returns: how much of it a full Pod is, and how much one of each resource is.
+    Returns: the denominator, and what one unit of each resource adds to the numerator.
     """
     whole = lcm(*[Fraction(limit).numerator for limit in capacity.values()])
     return whole, {name: int(whole / Fraction(limit)) for name, limit in capacity.items()}
 
 
 def by_place(scores: Sequence[Spare]) -> list[int]:
-    """(n-1-s) * 100 // (n-1) for a group of equals that starts at place s of n; 100 for one alone."""
+    """Score by rank: (n-1-s) * 100 // (n-1), where s of the n Pods are better. A single Pod gets 100."""
     last = len(scores) - 1
     if last < 1:
         return [100] * len(scores)
@@ -72,7 +72,7 @@ class LeastLoaded:
 
     @hookimpl
     def prefilter(self, request: Request) -> Request:
-        """The request itself is the state: Runs that ask for the same share all scores."""
+        """The request itself is the state: Runs with equal requests share all scores."""
         return request
 
     @hookimpl

@@ -42,7 +42,7 @@ class MostLoaded:
 
     @hookimpl
     def prefilter(self, request: Request) -> Request:
-        """The request itself is the state: Runs that ask for the same share all scores."""
+        """The request itself is the state: Runs with equal requests share all scores."""
         return request
 
     @hookimpl

@@ -1,6 +1,6 @@
 """PreferredRunAffinity: the more preferred affinity terms a Pod meets, by weight, the better.
 
-The rule is the API contract's: the weights of the affinity terms with a target on the Pod plus the
+The score (docs/reference/plugins.md) is the weights of the affinity terms with a target on the Pod plus the
 weights of the anti-affinity terms with none on it. A preference never makes a Pod infeasible.
 """
 
@@ -27,7 +27,7 @@ def weigh(targets: Targets, preferences: Preferences) -> int:
 
 
 def share_of_highest(scores: Sequence[int]) -> list[int]:
-    """Each score as whole percents of the highest, rounded down; all 0 when the highest is 0."""
+    """Each score as a percentage of the highest, rounded down; all 0 when the highest is 0."""
     highest = max(scores, default=0)
     return [score * 100 // highest if highest else 0 for score in scores]
 
@@ -36,7 +36,7 @@ class PreferredRunAffinity:
     """The scorer."""
 
     host_api: ClassVar[str] = ">=1,<2"
-    # raw * 100 // highest is 100 for the highest alone: less than it, rounded down, is at most 99.
+    # raw * 100 // highest is 100 only for the highest score: any lower one rounds down to 99 or less.
     normalize_keeps_best: ClassVar[bool] = True
 
     @hookimpl
@@ -53,5 +53,5 @@ class PreferredRunAffinity:
 
     @hookimpl
     def normalize(self, scores: Sequence[int]) -> list[int]:
-        """Percents of the highest raw score among the feasible Pods."""
+        """Percentages of the highest raw score among the feasible Pods."""
         return share_of_highest(scores)

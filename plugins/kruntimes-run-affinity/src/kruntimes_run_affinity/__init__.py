@@ -1,6 +1,6 @@
 """RunAffinity: required affinity and anti-affinity between Runs, with the bootstrap rule.
 
-The rule is the API contract's "Affinity". Targets are the active and assumed Runs of the namespace.
+The rule is in docs/reference/objects.md. Targets are the active and assumed Runs of the namespace.
 Only the incoming Run's own terms count: anti-affinity is not symmetric, unlike kube-scheduler's.
 """
 
@@ -25,7 +25,7 @@ class Required:
     present: frozenset[LabelSelector] = frozenset()
     absent: frozenset[LabelSelector] = frozenset()
     unmet: bool = False
-    """Some term has no target in the namespace and the Run cannot seed it: no Pod will do."""
+    """Some term has no target in the namespace and does not match the Run itself: no Pod will do."""
 
 
 _UNMET = Required(unmet=True)
@@ -48,8 +48,8 @@ class RunAffinity:
     def prefilter(self, affinity: Affinity, labels: LabelSet, targets: Targets) -> Required | None:
         """What the required terms ask of a Pod, given the namespace's targets; None when nothing.
 
-        A term without any target is seeded by a Run whose own labels match it: it then asks nothing.
-        That is decided for each term by itself.
+        The bootstrap rule: an affinity term without any target is met on every Pod if the Run's own labels
+        match it. The rule applies to each term separately.
         """
         present = set()
         for selector in (term.selector for term in affinity.required):
@@ -62,7 +62,7 @@ class RunAffinity:
 
     @hookimpl
     def filter(self, pod: RuntimePod, state: Required | None) -> Reject | None:
-        """None where every term is met; else which kind of term is not, affinity before anti-affinity."""
+        """Reject a Pod that fails a required term. Affinity is checked before anti-affinity."""
         if state is None:
             return None
         if state.unmet:

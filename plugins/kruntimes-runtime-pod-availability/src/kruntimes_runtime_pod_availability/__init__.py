@@ -1,6 +1,6 @@
 """RuntimePodAvailability: a Run goes only to a Pod that is available and has room for all of it.
 
-The rule is the API contract's "Runtime Pod" and "Resources": the Pod runs, is ready, its runtimed
+The rule (docs/reference/objects.md): the Pod runs, is ready, its runtimed
 has a fresh heartbeat, and usage + request <= capacity for every requested resource, exactly.
 """
 
@@ -12,7 +12,7 @@ from typing import ClassVar
 
 from kruntimes_core import Reject, Request, RuntimePod, Unavailability, hookimpl
 
-# The contract's base text, which is all that a Run shows when Pods are merely full.
+# The base text, which is all that a Run shows when Pods are merely full.
 _TEXT = 'available runtime pods for runtime "{runtime}"'
 INSUFFICIENT_CAPACITY = "InsufficientCapacity"
 POD_TOO_SMALL = "PodTooSmall"
@@ -49,7 +49,7 @@ def _too_small(resource: str, asked: int, limit: int | Fraction | None) -> Rejec
 
 
 class RuntimePodAvailability:
-    """The filter that knows capacity; a host without one refuses to schedule."""
+    """The filter that knows capacity; by default, a host without one refuses to start."""
 
     host_api: ClassVar[str] = ">=1,<2"
     provides: ClassVar[frozenset[str]] = frozenset({"capacity"})
@@ -69,12 +69,12 @@ class RuntimePodAvailability:
 
     @hookimpl
     def prefilter(self, request: Request) -> Request:
-        """The request itself is the state: Runs that ask for the same share all answers."""
+        """The request itself is the state: Runs with equal requests share all answers."""
         return request
 
     @hookimpl
     def filter(self, pod: RuntimePod, state: Request) -> Reject | None:
-        """None for an available Pod with room; else what is amiss: its size, its availability, its room."""
+        """Reject a Pod that is too small, unavailable or full, with the first of these reasons."""
         no_room = fit(pod, state)
         # Size comes first: a Pod that is too small does not help the Run by becoming available.
         if pod.unavailable is None or (no_room is not None and no_room.reason == POD_TOO_SMALL):

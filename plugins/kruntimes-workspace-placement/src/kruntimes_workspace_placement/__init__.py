@@ -1,7 +1,7 @@
 """WorkspacePlacement: a Run that names a PersistentWorkspace goes to the Pod that holds it.
 
-The rule is the API contract's "Workspace": only `boundPod`, only while the workspace is Bound, only
-with the Run's own Runtime. Anything else is waited for, and never a failure of the Run. With
+The rule (docs/reference/plugins.md): only `boundPod`, only while the workspace is Bound, only
+with the Run's own Runtime. In any other case the Run waits; it never fails. With
 `unbound: place`, a workspace that was never bound holds no Run back.
 """
 
@@ -47,7 +47,7 @@ _OTHER_POD = Reject("WorkspaceOnOtherPod", pinned_elsewhere=True)
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """What matters of a workspace here. Not its name: workspaces on one Pod make equal Runs."""
+    """A workspace without its name, so that Runs whose workspaces are on the same Pod share a state."""
 
     phase: WorkspacePhase
     runtime: str
@@ -84,7 +84,7 @@ class WorkspacePlacement:
         """None on the workspace's Pod, and for Runs without a workspace; else what is missing.
 
         `pod.runtime` is the Run's Runtime: a Run is offered the Pods of its Runtime only. A mismatch comes
-        before the phase, for no change of phase would help.
+        before the phase, because no change of phase would help.
         """
         if state is None:
             return None
