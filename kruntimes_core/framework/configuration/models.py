@@ -195,7 +195,7 @@ class Backoff(Section):
     long enough for a watch to catch up."""
 
     max_seconds: float = Field(default=60.0, ge=0.001, le=3_600, allow_inf_nan=False)
-    """Seconds that the delay never exceeds. The default is 60, like the longest retry delay."""
+    """Seconds that the delay never exceeds. The default equals the longest retry delay."""
 
 
 class Events(Section):

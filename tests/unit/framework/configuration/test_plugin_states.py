@@ -259,7 +259,7 @@ def test_one_object_is_not_in_two_profiles(environment: Any, value: str) -> None
     )
     environment.install("Shared", source, value=value)
     two = "profiles: [{name: batch, runtimes: [torch]"
-    with pytest.raises(LoadError, match="which profile default has already"):
+    with pytest.raises(LoadError, match="that profile default already uses"):
         build_profiles(load_configuration(two + "}]", "c.yaml"), environment.registry())
     apart = load_configuration(two + ", plugins: {disabled: [Shared]}}]", "c.yaml")
     assert len(build_profiles(apart, environment.registry()).all) == 2
