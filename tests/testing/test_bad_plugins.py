@@ -1,7 +1,9 @@
 """Plugins with one realistic mistake each, which `check` names with its line; and honest ones, which pass."""
 
+import gc
 import sys
 import textwrap
+import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -621,3 +623,14 @@ def test_a_service_is_not_called_again_and_what_was_not_run_is_not_ok(checked: C
     report = checked("hook filter(self): SEEN[len(SEEN)] = socket.socket().close()")
     assert len(sys.modules["plugin_Rule"].SEEN) == 1
     assert report.outcome(Check.OBJECTS)[0] is CheckStatus.SKIPPED
+
+
+def test_what_runs_in_a_garbage_collection_is_not_blamed_on_the_hook(checked: Checked) -> None:
+    thresholds = gc.get_threshold()
+    gc.callbacks.append(lambda *_: time.time())
+    gc.set_threshold(100, 10**6)
+    try:
+        assert checked("hook score(self): return len([[n] for n in range(500)]) % 100").findings() == []
+    finally:
+        gc.set_threshold(*thresholds)
+        gc.callbacks.pop()

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import dis
-import gc
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -19,6 +17,7 @@ from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.testing.builders import make_pod, make_snapshot
+from kruntimes_core.testing.conformance.observer import no_garbage_collection
 from kruntimes_core.testing.conformance.own_code import code_of
 from kruntimes_core.testing.conformance.report import Check
 from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial
@@ -101,7 +100,7 @@ class _Meter:
         self._nanoseconds.clear()
         self.calls = 0
         try:
-            with _no_garbage_collection():
+            with no_garbage_collection():
                 self._runner.plan(run, snapshot)
         except PluginError as error:
             if self._seconds > _TOO_SLOW_SECONDS:
@@ -139,18 +138,6 @@ class _Meter:
             return answer
 
         return lambda *arguments: self._trial.current.call([plugin], lambda: timed(*arguments))
-
-
-@contextmanager
-def _no_garbage_collection() -> Iterator[None]:
-    """As `timeit` does: one full collection in a large test process would count as the plugin's time."""
-    enabled = gc.isenabled()
-    gc.disable()
-    try:
-        yield
-    finally:
-        if enabled:
-            gc.enable()
 
 
 def _costly_arguments(plugin: ActivePlugin) -> list[tuple[str, str]]:

@@ -5,13 +5,15 @@ It sees clocks, randomness, files and sockets, also where a library or an alias 
 
 from __future__ import annotations
 
+import gc
 import io
 import os
 import random
 import socket
 import sys
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import date
 from enum import Enum
@@ -90,6 +92,18 @@ _HARMLESS = frozenset(
 _LOOKUPS = frozenset(one.__code__ for one in (FrozenMap.get, FrozenMap.__getitem__, FrozenMap.__contains__))
 
 
+@contextmanager
+def no_garbage_collection() -> Iterator[None]:
+    """Pause the collector: its time, and the finalizers of other code, would be blamed on the plugin."""
+    enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if enabled:
+            gc.enable()
+
+
 class CallObserver:
     """Calls functions of one plugin, on one thread, and notes what they do."""
 
@@ -112,12 +126,13 @@ class CallObserver:
         self.effects, self.returned_at = [], None
         self._seeded.clear()
         former = sys.getprofile()
-        sys.setprofile(self)
-        try:
-            return function(*arguments)
-        finally:
-            # A profiler written in C, such as cProfile, cannot be put back from here.
-            sys.setprofile(former if callable(former) else None)
+        with no_garbage_collection():
+            sys.setprofile(self)
+            try:
+                return function(*arguments)
+            finally:
+                # A profiler written in C, such as cProfile, cannot be put back from here.
+                sys.setprofile(former if callable(former) else None)
 
     def __call__(self, frame: FrameType, event: str, argument: Any) -> None:
         """Handle an event of `sys.setprofile`."""

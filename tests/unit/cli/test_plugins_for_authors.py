@@ -150,7 +150,8 @@ def test_new_takes_any_spelling_and_overwrites_nothing(plugins: Plugins, given: 
 @pytest.mark.parametrize("hook", HOOKS)
 def test_a_new_package_has_no_finding_but_its_mark(plugins: Plugins, hook: str) -> None:
     plugins("new", f"marked-{hook}", "--hook", hook)
-    code, out, _ = plugins("check", *map(str, Path().glob("kruntimes-*")), "--strict", "-o", "json")
+    code, out, errors = plugins("check", *map(str, Path().glob("kruntimes-*")), "--strict", "-o", "json")
+    assert not errors
     assert (code, [one["check"] for one in json.loads(out)["plugins"][0]["findings"]]) == (1, ["template"])
 
 
