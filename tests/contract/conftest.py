@@ -1,6 +1,6 @@
 """Fixtures of the contract suite."""
 
-from contract.stage import embedded, stage
 from realcluster.fixtures import cluster
+from tests.contract.stage import embedded, stage
 
 __all__ = ["cluster", "embedded", "stage"]

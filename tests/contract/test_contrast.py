@@ -6,11 +6,12 @@ from collections.abc import Mapping, Sequence
 
 import pytest
 
-from contract import Site, Stage
 from contrast import CREATIONS, OTHER_CREATIONS, STATUS_WRITES, UPDATES, Create, Update, Write
 from contrast.cases import at_path, named, run_spec
 from contrast.others import template
 from realcluster.client import RUNS, RUNTIMES, WORKSPACES, Answer, Object, Resource
+from tests.contract.site import Site
+from tests.contract.stage import Stage
 
 SPECS = {
     RUNS: run_spec(),

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from contract import Site, contract
+from tests.contract.site import Site
+from tests.contract.stage import contract
 
 GROUPS = ("kruntimes.io", "coordination.k8s.io", "events.k8s.io", "apiextensions.k8s.io")
 AGGREGATED = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from contract import Site, contract
 from embedded.bodies import pod_body, run_body
 from realcluster.client import PODS, RUNS
+from tests.contract.site import Site
+from tests.contract.stage import contract
 
 ODD_RUN = {**run_body(spec={"surprise": 1, "retryPolicy": {"odd": 2}}), "extra": True}
 ODD_POD = pod_body(spec={"surprise": 1})

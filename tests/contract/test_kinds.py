@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from contract import Site, contract
 from embedded.bodies import event_body, lease_body
 from realcluster.client import CRDS, NAMESPACES, Object, Resource
+from tests.contract.site import Site
+from tests.contract.stage import contract
 
 LEASES = Resource("coordination.k8s.io", "v1", "leases")
 EVENTS = Resource("events.k8s.io", "v1", "events")

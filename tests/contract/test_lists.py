@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from contract import Site, contract
 from embedded.bodies import pod_body, run_body
 from realcluster.client import PODS, RUNS
+from tests.contract.site import Site
+from tests.contract.stage import contract
 
 LETTERS = ("a", "b", "c", "d", "e")
 FAR = 10**12

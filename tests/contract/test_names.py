@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from contract import Site, contract
 from embedded.bodies import lease_body, pod_body, run_body
 from realcluster.client import NAMESPACES, PODS, RUNS
+from tests.contract.site import Site
+from tests.contract.stage import contract
 
 BAD_NAMES = ("Upper", "under_score", "-first", "last-", "a..b", "x" * 254, "a/b", "a%b", "..")
 BAD_KEYS = ("", "a/b/c", "-a", "Bad_/name", "x" * 64, "a/" + "x" * 64, "ä")

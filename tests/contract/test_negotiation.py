@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from contract import Site, contract
-from contract.site import METADATA_LIST, TABLE
 from embedded.bodies import pod_body, run_body
 from realcluster.client import JSON, NAMESPACES, PODS, RUNS
+from tests.contract.site import METADATA_LIST, TABLE, Site
+from tests.contract.stage import contract
 
 AGGREGATED = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
 OTHER_ORDER = "application/json;as=APIGroupDiscoveryList;v=v2;g=apidiscovery.k8s.io"

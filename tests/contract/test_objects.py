@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from contract import Site, contract
 from embedded.bodies import pod_body, run_body, workspace_body
 from realcluster.client import PODS, RUNS, WORKSPACES
+from tests.contract.site import Site
+from tests.contract.stage import contract
 
 
 @contract

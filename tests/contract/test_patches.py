@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from contract import Site, contract
 from embedded.bodies import pod_body, run_body
 from realcluster.client import PODS, RUNS
+from tests.contract.site import Site
+from tests.contract.stage import contract
 
 MERGES: tuple[dict[str, Any], ...] = (
     {},

@@ -9,8 +9,9 @@ import base64
 import copy
 from typing import Any
 
-from contract import Site, contract
 from realcluster.client import RUNS, RUNTIMES, WORKSPACES, Object, Resource
+from tests.contract.site import Site
+from tests.contract.stage import contract
 
 NOW, LATER = "2026-01-02T03:04:05Z", "2026-01-02T03:05:06Z"
 KINDS = {RUNS: "Run", RUNTIMES: "Runtime", WORKSPACES: "PersistentWorkspace"}

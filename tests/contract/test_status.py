@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from contract import Site, contract
 from embedded.bodies import pod_body, run_body
 from kruntimes_core.testing import condition_object
 from realcluster.client import PODS, RUNS, RUNTIMES, WORKSPACES
+from tests.contract.site import Site
+from tests.contract.stage import contract
 
 
 @contract

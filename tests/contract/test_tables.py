@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from contract import Site, contract
-from contract.site import METADATA, METADATA_LIST, TABLE
 from embedded.bodies import event_body, lease_body, pod_body, run_body, workspace_body
 from realcluster.client import NAMESPACES, PODS, RUNS, RUNTIMES, WORKSPACES, Resource
+from tests.contract.site import METADATA, METADATA_LIST, TABLE, Site
+from tests.contract.stage import contract
 
 LEASES = Resource("coordination.k8s.io", "v1", "leases")
 EVENTS = Resource("events.k8s.io", "v1", "events")

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from contract.compare import KNOWN, Difference, Known, differences, unexpected
-from contract.normal import Normal
+from tests.contract.compare import KNOWN, Difference, Known, differences, unexpected
+from tests.contract.normal import Normal
 
 A, B = "00000000-0000-4000-8000-00000000000a", "00000000-0000-4000-8000-00000000000b"
 

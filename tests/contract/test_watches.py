@@ -5,10 +5,10 @@ from __future__ import annotations
 from contextlib import ExitStack
 from typing import Any
 
-from contract import Site, contract
-from contract.site import METADATA, TABLE
 from embedded.bodies import event_body, lease_body, pod_body, run_body
 from realcluster.client import JSON, PODS, RUNS, Resource
+from tests.contract.site import METADATA, TABLE, Site
+from tests.contract.stage import contract
 
 LEASES = Resource("coordination.k8s.io", "v1", "leases")
 EVENTS = Resource("events.k8s.io", "v1", "events")

@@ -9,13 +9,13 @@ import pytest
 import yaml
 
 from deployment.chart import DEPLOY, NAMESPACE, Rendered, render, value_sets
-from deployment.image import Image
-from deployment.scratch import Builder
-from deployment.site import Site
 from kruntimes_core.crds import crds
 from realcluster.access import install_crds
 from realcluster.fixtures import cluster, kubectl, namespace
 from realcluster.servers import Cluster, running_cluster
+from tests.deploy.image import Image
+from tests.deploy.scratch import Builder
+from tests.deploy.site import Site
 
 __all__ = ["cluster", "image", "kubectl", "namespace", "place", "rendered", "site"]
 
@@ -79,7 +79,7 @@ def environment(kubectl: str, untouched: Cluster, tmp_path: Path) -> dict[str, s
     programs.mkdir()
     (programs / "kubectl").symlink_to(kubectl)
     helm = programs / "helm"
-    helm.write_text(f'#!/bin/sh\nexec {sys.executable} -m deployment.helm "$@"\n')
+    helm.write_text(f'#!/bin/sh\nexec {sys.executable} "{Path(__file__).with_name("helm.py")}" "$@"\n')
     helm.chmod(0o755)
     path = f"{programs}:{os.environ['PATH']}"
     return {**os.environ, "PATH": path, "KUBECONFIG": str(untouched.kubeconfig), "HOME": str(tmp_path)}

@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 
 from deployment.chart import DEPLOY, render
-from deployment.dockerfile import Instruction, instructions, stages
-from deployment.image import BuildError
 from deployment.locks import NAMES, ROOT, lock
-from deployment.scratch import Builder
 from kruntimes_core import __version__
+from tests.deploy.dockerfile import Instruction, instructions, stages
+from tests.deploy.image import BuildError
+from tests.deploy.scratch import Builder
 
 HOST = DEPLOY / "Dockerfile"
 DERIVED = DEPLOY / "examples" / "with-plugins.Dockerfile"

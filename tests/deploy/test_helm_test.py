@@ -16,8 +16,8 @@ from typing import Any
 import pytest
 
 from deployment.chart import Rendered, render
-from deployment.site import Site
 from kruntimes_core.cluster.observability.metrics import PREFIX
+from tests.deploy.site import Site
 
 RESOLVE = socket.getaddrinfo
 SERVICE = "kruntimes-scheduler.kruntimes-system.svc"

@@ -11,9 +11,9 @@ import pytest
 from packaging.utils import canonicalize_name
 
 from deployment.chart import DEPLOY, render
-from deployment.image import Image
 from kruntimes_core import __version__
 from kruntimes_core.framework.configuration import SUPPLIED
+from tests.deploy.image import Image
 
 PLUGINS = [*SUPPLIED, "FairQueue", "LabelFilter", "MostLoaded"]
 pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(300)]

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from deployment.chart import MANIFESTS, NAMESPACE, Object, Release, Rendered, render
-from deployment.site import Site
 from realcluster.client import CRDS, PODS, Resource
+from tests.deploy.site import Site
 
 pytestmark = pytest.mark.xdist_group("cluster")
 

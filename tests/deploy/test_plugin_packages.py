@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from deployment.chart import DEPLOY, Rendered, render
-from deployment.image import BuildError, Image
-from deployment.scratch import Builder
 from kruntimes_core import __version__
+from tests.deploy.image import BuildError, Image
+from tests.deploy.scratch import Builder
 
 pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(300)]
 PLUGIN = "ZoneSpread"

@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from deployment.chart import DEPLOY, NAMESPACE, Object, render
-from deployment.site import Site
 from realcluster.client import PODS, RUNS, Client
 from realcluster.workload import Workload, now_text, workload_in
+from tests.deploy.site import Site
 from tests.docs.pages import Block, Page
 
 pytestmark = pytest.mark.xdist_group("cluster")

@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 
 from deployment.chart import render
-from deployment.image import Image
-from deployment.site import Site
 from realcluster.client import Resource
 from realcluster.scheduler import COMMAND
 from realcluster.workload import placed, workload_in
+from tests.deploy.image import Image
+from tests.deploy.site import Site
 
 pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(300)]
 

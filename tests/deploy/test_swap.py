@@ -15,8 +15,6 @@ import pytest
 import yaml
 
 from deployment.chart import NAMESPACE, Object, Release, Rendered, render
-from deployment.image import Image
-from deployment.site import Site
 from kruntimes_core.model.quantity import read_quantity
 from realcluster.client import RUNS, RUNTIMES, WORKSPACES, Resource
 from realcluster.leases import LEASE, LEASES
@@ -24,7 +22,9 @@ from realcluster.scheduler import Scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed, workload_in
 from tests.contract import test_platform_objects as platform
+from tests.deploy.image import Image
 from tests.deploy.reader import GUIDE, PLATFORM_CHART, follow
+from tests.deploy.site import Site
 
 pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(300)]
 

@@ -8,12 +8,12 @@ import pytest
 import yaml
 
 from deployment.chart import CHART, ChartError, lint, render
-from deployment.meaning import meaning
 from deployment.readme import README, REFERENCE, readme, reference
 from deployment.schema import complete_schema, documented_values, paths_of, written_schema
 from kruntimes_core.cluster.leader_election.elector import LeaseDurations
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.times import parse_duration
+from tests.deploy.meaning import meaning
 from tests.docs.pages import Page, first_column
 
 DIGEST = "sha256:" + "0" * 64

@@ -1,9 +1,9 @@
 """Fixtures of the tests in which the scheduler is a process on a real API server."""
 
-from realcluster.bench import bench
-from realcluster.electing import join, lease_log, traffic
 from realcluster.fixtures import cluster, kubectl, namespace, service_account
-from realcluster.hosts import proxy, start, work
+from tests.e2e.bench import bench
+from tests.e2e.electing import join, lease_log, traffic
+from tests.e2e.hosts import proxy, start, work
 
 __all__ = [
     "bench",

@@ -12,10 +12,10 @@ import pytest
 
 from kruntimes_core.lab.bench.live.load import BenchLoad, Mode
 from kruntimes_core.lab.bench.objects import BENCH_LABEL
-from realcluster.bench import Bench
 from realcluster.client import NAMESPACES, PODS, RUNS
 from realcluster.scheduler import COMMAND
 from realcluster.servers import Cluster
+from tests.e2e.bench import Bench
 
 FAULTS = ["overcommitted", "boundTwice", "emptyWrite"]
 """All of them are tried on the embedded server."""

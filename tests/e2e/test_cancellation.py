@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from kruntimes_core.testing.objects import condition_object
-from realcluster.places import place, work
 from realcluster.workload import BASE_TEXT, TOO_LARGE_TEXT, Workload, condition, now_text, placed, saying
+from tests.e2e.places import place, work
 
 __all__ = ["place", "work"]
 

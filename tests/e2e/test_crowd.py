@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from kruntimes_core.lab.bench.live.load import BenchLoad, Mode
 from kruntimes_core.lab.bench.live.results import Results
-from realcluster.bench import WAITS, Bench
+from tests.e2e.bench import WAITS, Bench
 
 MOST_TIMES_SLOWER = 6.0
 """Without a share for texts it is 40 times at the median, on a machine with 2 processors."""

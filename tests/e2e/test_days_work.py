@@ -23,10 +23,10 @@ from realcluster.access import (
     rights_of,
 )
 from realcluster.audit import Audited
-from realcluster.electing import SHORT, standby
 from realcluster.scheduler import HASTY, Scheduler, running_scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import BASE_TEXT, Workload, placed, saying
+from tests.e2e.electing import SHORT, standby
 
 Join = Callable[[], Scheduler]
 FOLLOWED = ("runs", "pods", "persistentworkspaces")

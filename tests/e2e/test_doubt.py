@@ -6,9 +6,9 @@ import pytest
 
 from faultproxy.faults import Fault, Match, Reply, refusal
 from faultproxy.proxy import FaultProxy
-from realcluster.hosts import Start
 from realcluster.ledger import Statuses
 from realcluster.workload import BASE_TEXT, Workload, in_phase, placed, saying
+from tests.e2e.hosts import Start
 
 BIND = Match("patch", "runs", "r1")
 READ = Match("get", "runs", "r1")

@@ -6,8 +6,8 @@ import pytest
 
 from faultproxy.faults import Fault, Match, refusal
 from faultproxy.proxy import FaultProxy
-from realcluster.hosts import Start
 from realcluster.workload import BASE_TEXT, NOT_READY_TEXT, Workload, in_phase, placed, saying
+from tests.e2e.hosts import Start
 
 OFFERED = "b2ZmZXJlZA"
 """A token that goes on at another version, as the server offers it with a 410."""

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from realcluster.client import Client, Object
-from realcluster.electing import SHORT, SLACK_SECONDS, Join, LeaseLog
 from realcluster.leases import LEASE, LEASES, seconds_between
 from realcluster.scheduler import Scheduler
 from realcluster.servers import Cluster
-from realcluster.traffic import Traffic
+from tests.e2e.electing import SHORT, SLACK_SECONDS, Join, LeaseLog
+from tests.e2e.traffic import Traffic
 
 GO = "kruntimes-scheduler-5d9c7b6f4-x2k8p_0f8c2f7e-1b2c-4d3e-8f90-a1b2c3d4e5f6"
 LEASE_SECONDS = 3

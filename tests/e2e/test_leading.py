@@ -6,12 +6,12 @@ import signal
 from pathlib import Path
 
 from realcluster.access import RULES
-from realcluster.electing import SHORT, Figures, Join, standby
 from realcluster.fixtures import ServiceAccounts
 from realcluster.leases import LeaseLog, seconds_between
 from realcluster.scheduler import Scheduler, running_scheduler
 from realcluster.servers import Cluster
-from realcluster.traffic import Traffic
+from tests.e2e.electing import SHORT, Figures, Join, standby
+from tests.e2e.traffic import Traffic
 
 CLEAN_SECONDS = 1.0
 CRASH_SECONDS = SHORT.lease + 2.0

@@ -21,11 +21,11 @@ from realcluster.access import (
     make_service_account,
     without,
 )
-from realcluster.electing import SHORT
 from realcluster.leases import LEASE, LEASES
 from realcluster.scheduler import HASTY, Scheduler, running_scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed, workload_in
+from tests.e2e.electing import SHORT
 
 LONGEST_SECONDS = 30
 """Much longer than the longest pause after what fails in these tests."""

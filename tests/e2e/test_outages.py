@@ -9,10 +9,10 @@ from faultproxy.proxy import FaultProxy
 from realcluster.access import RULES, change_rules
 from realcluster.client import PODS, Client
 from realcluster.fixtures import ServiceAccounts
-from realcluster.hosts import Start
-from realcluster.scheduler import IMPATIENT
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed
+from tests.e2e.hosts import Start
+from tests.e2e.impatient import IMPATIENT
 
 
 @pytest.mark.parametrize("watching", ["runs", "pods", None])

@@ -12,9 +12,9 @@ import yaml
 from realcluster.access import RULES, ServiceAccount
 from realcluster.client import Client, Object, Resource
 from realcluster.fixtures import ServiceAccounts
-from realcluster.hosts import Start
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed
+from tests.e2e.hosts import Start
 
 EXAMPLE = Path(__file__).parents[2] / "deploy" / "examples" / "priority-and-fairness.yaml"
 GROUP = "flowcontrol.apiserver.k8s.io"

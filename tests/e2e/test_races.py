@@ -10,7 +10,6 @@ from faultproxy.faults import Disturbance, Fault, Match
 from faultproxy.proxy import FaultProxy
 from kruntimes_core.testing.objects import condition_object
 from realcluster.client import RUNS, Object
-from realcluster.hosts import Start
 from realcluster.scheduler import Scheduler
 from realcluster.workload import (
     BASE_TEXT,
@@ -23,6 +22,7 @@ from realcluster.workload import (
     placed,
     saying,
 )
+from tests.e2e.hosts import Start
 
 IN_FLIGHT = 32
 """How many writes the scheduler has in flight at most."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kruntimes_core.lab.bench.live.load import BenchLoad, Mode
-from realcluster.bench import Bench
+from tests.e2e.bench import Bench
 
 LEAST_SHARE = 0.3
 MOST_PROCESSOR_SECONDS = 0.01

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from realcluster.hosts import Start
 from realcluster.workload import TOO_LARGE_TEXT, Workload, condition, in_phase, saying
+from tests.e2e.hosts import Start
 
 RUNS, PODS, SLOTS = 1_000, 20, 25
 INVALID, CANCELLED, GPU = 20, 20, 20

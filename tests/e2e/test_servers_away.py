@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from realcluster.client import RUNS
-from realcluster.electing import LONG, SHORT, Figures, Join
 from realcluster.leases import LeaseLog, seconds_between
 from realcluster.scheduler import Scheduler, running_scheduler
 from realcluster.servers import Cluster
-from realcluster.traffic import Traffic
+from tests.e2e.electing import LONG, SHORT, Figures, Join
+from tests.e2e.traffic import Traffic
 
 Away = Callable[[Cluster], AbstractContextManager[None]]
 

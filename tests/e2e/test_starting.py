@@ -15,10 +15,10 @@ import pytest
 from kruntimes_core.testing.objects import affinity_object, term_object
 from realcluster.access import RULES, Rule
 from realcluster.fixtures import ServiceAccounts
-from realcluster.hosts import Start
 from realcluster.scheduler import COMMAND, STEADY, Scheduler, running_scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed
+from tests.e2e.hosts import Start
 
 Starting = Callable[..., str]
 FREE = ("--metrics-bind-address=0", "--health-probe-bind-address=0")

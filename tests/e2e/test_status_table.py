@@ -10,7 +10,6 @@ import pytest
 
 from kruntimes_core.testing.objects import affinity_object, condition_object, term_object
 from realcluster.client import RUNS
-from realcluster.places import place, work
 from realcluster.workload import (
     BASE_TEXT,
     NO_PODS_TEXT,
@@ -22,6 +21,7 @@ from realcluster.workload import (
     placed,
     saying,
 )
+from tests.e2e.places import place, work
 
 __all__ = ["place", "work"]
 

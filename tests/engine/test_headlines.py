@@ -5,12 +5,13 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from engine_scenes import BASE_TEXT, NO_PODS_TEXT, condition, decision
+from engine_scenes import BASE_TEXT, NO_PODS_TEXT, condition
 
 from kruntimes_core import InvalidRun, Reject
-from kruntimes_core.engine.decisions import NeverFits
+from kruntimes_core.engine.decisions import Decision, NeverFits
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.testing import affinity_object, term_object
+from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import RUNS, Host
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 
@@ -18,6 +19,14 @@ ANTI_TEXT = "waiting for a runtime pod without the runs that required run anti-a
 
 
 # Headlines
+
+
+def decision(host: Host, name: str = "r") -> Decision:
+    """The last one on this Run."""
+    entry = host.engine.find(NAMESPACE, name)
+    assert entry is not None
+    assert entry.decision is not None
+    return entry.decision
 
 
 def judge(name: str, verdicts: dict[str, Reject]) -> ActivePlugin:

@@ -9,7 +9,6 @@ from functools import partial
 from typing import Any
 
 import pytest
-from large_selectors import NAMESPACE, Scheduler, fill, one_large, rounds
 
 from kruntimes_core.engine.decisions import JOURNAL_BYTES, Decision, Journal, Outcome
 from kruntimes_core.engine.runs import Stage
@@ -17,6 +16,7 @@ from kruntimes_core.model import selectors
 from kruntimes_core.model.selectors import Affinity
 from kruntimes_core.testing import make_affinity, make_run, matching
 from kruntimes_core.testing.objects import Object
+from tests.engine.large_selectors import NAMESPACE, Scheduler, fill, one_large, rounds
 
 VALUES = 1_000
 """Of one selector: 15 kB as text, 100 kB as objects."""

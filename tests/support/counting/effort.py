@@ -1,4 +1,4 @@
-"""How much code runs, how much memory is taken and how often a clock is read, to do one thing.
+"""How much code runs, how much memory is taken and how many timers are set, to do one thing.
 
 If code and memory are the same in a cluster of twice the size, nothing loops over what exists: neither in
 Python, which shows as lines, nor in C, where a copy of a large table shows as memory.
@@ -16,9 +16,6 @@ from dataclasses import dataclass
 from itertools import islice
 from types import FrameType
 from typing import Any
-
-from kruntimes_core.cluster.clock import Clock
-from kruntimes_core.engine.clock import Now
 
 _OURS = "kruntimes_"
 _APART = ("kruntimes_core.testing", "kruntimes_core.lab")
@@ -98,19 +95,6 @@ def _peak_bytes(action: Callable[[], object]) -> int:
         return tracemalloc.get_traced_memory()[1] - before
     finally:
         tracemalloc.stop()
-
-
-class CountedClock:
-    """A `Clock` that knows how often it was read."""
-
-    def __init__(self, clock: Clock) -> None:
-        self._clock = clock
-        self.readings = 0
-
-    def now(self) -> Now:
-        """See `Clock`."""
-        self.readings += 1
-        return self._clock.now()
 
 
 @contextmanager

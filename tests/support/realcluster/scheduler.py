@@ -29,9 +29,6 @@ HASTY = f"{STEADY}events: {{afterSeconds: 1, repeatSeconds: 1, perSecond: 100}}\
 
 A scheduler of all namespaces announces the Runs that other tests left waiting, too."""
 
-IMPATIENT = (sys.executable, "-m", "realcluster.impatient")
-"""The same with short watches."""
-
 _PAUSE_SECONDS = 0.05
 
 

@@ -3,15 +3,30 @@
 from collections.abc import Callable
 
 import pytest
-from counting.effort import CountedClock, counted_timers
+from counting.effort import counted_timers
 from virtual.site import Site, play
 from virtual.time import VirtualClock
 
+from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.scheduler.scheduling_loop import SchedulingLoop
+from kruntimes_core.engine.clock import Now
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.builders import NOW
 
 RUNS = 20
+
+
+class CountedClock:
+    """A `Clock` that knows how often it was read."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self.readings = 0
+
+    def now(self) -> Now:
+        """See `Clock`."""
+        self.readings += 1
+        return self._clock.now()
 
 
 def counted(profiles: Profiles, runs: int, act: Callable[[Site, int], None]) -> tuple[int, int]:

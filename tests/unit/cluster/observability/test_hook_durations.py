@@ -5,12 +5,12 @@ from __future__ import annotations
 from itertools import count
 
 import pytest
-from engine_scenes import executed, passing, planning
 
 from kruntimes_core.cluster.observability import hook_durations
 from kruntimes_core.cluster.plugin_worker import ThreadPluginWorker
 from kruntimes_core.testing.harness import Host
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+from tests.unit.cluster.plugin_worker.scene import executed, passing, planning
 
 
 def test_the_first_call_and_then_one_of_many_is_measured_even_if_it_raises(

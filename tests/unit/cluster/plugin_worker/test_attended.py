@@ -10,7 +10,6 @@ from functools import partial, wraps
 from typing import Any
 
 import pytest
-from engine_scenes import work_of
 
 from kruntimes_core.cluster.plugin_thread import LIMIT_SECONDS, AttendedCalls
 from kruntimes_core.engine.plugin_work import Runners, Work, plugins_of
@@ -18,6 +17,7 @@ from kruntimes_core.framework.profile import ActivePlugin, CurrentCall
 from kruntimes_core.framework.runtime import ScheduleResult
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.testing.plugins import fake_plugin
+from tests.unit.cluster.plugin_worker.scene import work_of
 
 LIMIT = 0.1
 ENOUGH = 30.0

@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
-from engine_scenes import executed, planning, work_of
 
 from kruntimes_core.cluster.plugin_thread import AttendedCalls, lift_time_limit
 from kruntimes_core.cluster.plugin_worker import ThreadPluginWorker
@@ -19,6 +18,7 @@ from kruntimes_core.framework.plugin_registry import HangingPluginError
 from kruntimes_core.framework.profile import CurrentCall, InterruptedCallError
 from kruntimes_core.framework.runtime import PluginFailure, ScheduleResult
 from kruntimes_core.testing.plugins import fake_plugin
+from tests.unit.cluster.plugin_worker.scene import executed, planning, work_of
 
 LIMIT = 0.05
 

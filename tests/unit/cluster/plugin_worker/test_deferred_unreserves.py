@@ -7,13 +7,12 @@ import sys
 import threading
 from typing import Any
 
-from engine_scenes import executed, passing, planning, reserve_of, returned
-
 from kruntimes_core.cluster.plugin_thread import failure
 from kruntimes_core.cluster.plugin_worker import ThreadPluginWorker, failed
 from kruntimes_core.engine.plugin_work import PlanWork, ReserveAnswer, ReserveWork, UnreserveWork
 from kruntimes_core.framework.runtime import PluginFailure
 from kruntimes_core.testing.plugins import fake_plugin
+from tests.unit.cluster.plugin_worker.scene import executed, passing, planning, reserve_of, returned
 
 
 def plan_of(reserving: ReserveWork) -> PlanWork:

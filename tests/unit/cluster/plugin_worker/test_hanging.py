@@ -7,13 +7,13 @@ import threading
 from typing import Any
 
 import pytest
-from engine_scenes import executed, passing, planning, returned, work_of
 
 from kruntimes_core.cluster.plugin_worker import ThreadPluginWorker
 from kruntimes_core.engine.plugin_work import EvaluateWork, EvaluationInput
 from kruntimes_core.framework.runtime import PluginFailure, ScheduleResult
 from kruntimes_core.testing.builders import make_pod, make_run, make_snapshot
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+from tests.unit.cluster.plugin_worker.scene import executed, passing, planning, returned, work_of
 
 
 def test_a_loop_without_end_is_interrupted_and_named() -> None:

@@ -9,7 +9,6 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from engine_scenes import executed, planning, returned
 
 from kruntimes_core.cluster.plugin_worker import ThreadPluginWorker
 from kruntimes_core.engine.decisions import Outcome
@@ -17,6 +16,7 @@ from kruntimes_core.framework.profile import ActivePlugin, CurrentCall, PluginEr
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import Host
 from kruntimes_core.testing.plugins import fake_plugin
+from tests.unit.cluster.plugin_worker.scene import executed, planning, returned
 
 HOOKS = ["prefilter", "filter", "score", "normalize", "reserve", "unreserve", "queue_key"]
 

@@ -5,12 +5,11 @@ from __future__ import annotations
 import asyncio
 import threading
 
-from engine_scenes import executed, planning
-
 from kruntimes_core.cluster.plugin_worker import ThreadPluginWorker
 from kruntimes_core.engine.decisions import Outcome
 from kruntimes_core.framework.runtime import PluginFailure, Unschedulable
 from tests.engine.offers.scene import ALL, Scene
+from tests.unit.cluster.plugin_worker.scene import executed, planning
 
 
 async def settle(planner: ThreadPluginWorker, scene: Scene) -> None:

@@ -7,7 +7,6 @@ import threading
 from typing import Any
 
 from counting.effort import counted_timers
-from engine_scenes import executed, passing, planning, work_of
 from virtual.time import InlinePlanner
 
 from kruntimes_core.cluster.plugin_worker import (
@@ -18,6 +17,7 @@ from kruntimes_core.cluster.plugin_worker import (
 from kruntimes_core.engine.plugin_work import PlanWork, Work
 from kruntimes_core.framework.runtime import ScheduleResult
 from kruntimes_core.testing.plugins import fake_plugin
+from tests.unit.cluster.plugin_worker.scene import executed, passing, planning, work_of
 
 
 def test_work_is_executed_beside_the_loop() -> None:

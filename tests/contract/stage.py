@@ -1,4 +1,7 @@
-"""Plays a script to every server that there is, and holds them to one answer."""
+"""Plays a script to every server that there is, and holds them to one answer.
+
+A script is a function of a `Site` that asserts what matters. The comparison of all answers finds the rest.
+"""
 
 from __future__ import annotations
 
@@ -11,16 +14,16 @@ from pathlib import Path
 
 import pytest
 
-from contract.compare import differences, transcript, unexpected
-from contract.site import Site
 from embedded.place import embedded_place
 from realcluster.access import make_namespace
 from realcluster.client import Client, KeptClient
 from realcluster.servers import Cluster
+from tests.contract.compare import differences, transcript, unexpected
+from tests.contract.site import Site
 
 Script = Callable[[Site], None]
 REAL, EMBEDDED = "real", "embedded"
-_STATUSES = Path(__file__).parents[2] / "contract" / "statuses.json"
+_STATUSES = Path(__file__).with_name("statuses.json")
 
 
 @dataclass(frozen=True)

@@ -7,6 +7,8 @@ import sys
 from kruntimes_core.cli.main import main
 from kruntimes_core.cluster.informers import lister_watcher
 
+IMPATIENT = (sys.executable, __file__)
+"""The command that starts this program."""
 SECONDS = 2
 """How long a watch is asked for, and how much longer it may last."""
 

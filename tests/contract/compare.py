@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Any
 
-from contract.normal import Normal
-from contract.site import Site
+from tests.contract.normal import Normal
+from tests.contract.site import Site
 
 ABSENT = "<absent>"
 Transcript = list[tuple[str, Any]]

@@ -1,6 +1,6 @@
 """What Runs with large selectors leave in the memory of an engine, and what many live ones take.
 
-`python tests/support/large_selectors.py` prints the figures of the page on installation sizes: resident
+`python tests/engine/large_selectors.py` prints the figures of the page on installation sizes: resident
 memory after each of ten rounds of creating and deleting, and with 5,000 Runs of 96 terms each.
 """
 

@@ -9,8 +9,8 @@ import shutil
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from deployment.dockerfile import Instruction, expand, stages
-from deployment.image import BuildError, Image
+from tests.deploy.dockerfile import Instruction, expand, stages
+from tests.deploy.image import BuildError, Image
 
 
 class Parts:
@@ -45,7 +45,7 @@ class Parts:
             case "EXPOSE":
                 pass
             case _:
-                raise BuildError(f"{one.name}: not known here: add it to deployment/scratch.py")
+                raise BuildError(f"{one.name}: not known here: add it to tests/deploy/scratch.py")
 
     def image(self) -> Image:
         """The image as it is now."""

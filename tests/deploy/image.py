@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from deployment.dockerfile import expand
+from tests.deploy.dockerfile import expand
 
 # Folders of the image that our Dockerfiles and the chart name; all others are those of this machine.
 _FOLDERS = re.compile(r"(?<![\w./*)-])/(?=(?:build|etc/kruntimes|mnt|opt|plugins|src|tmp|wheels)\b)")

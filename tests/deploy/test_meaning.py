@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from deployment.meaning import meaning
 from kruntimes_core.framework.configuration import Configuration
+from tests.deploy.meaning import meaning
 
 NAMES = {"type": "array", "items": {"type": "string", "minLength": 1}}
 INNER = {"$defs": {"Inner": NAMES}, "properties": {"a": {"$ref": "#/$defs/Inner"}}}

@@ -16,8 +16,8 @@ from realcluster.fixtures import ServiceAccounts
 from realcluster.leases import LeaseLog, lease_log_of
 from realcluster.scheduler import Scheduler, running_scheduler
 from realcluster.servers import Cluster
-from realcluster.traffic import Traffic, traffic_in
 from realcluster.workload import Workload
+from tests.e2e.traffic import Traffic, traffic_in
 
 __all__ = ["Join", "LeaseLog", "Traffic", "join", "lease_log", "traffic"]
 
