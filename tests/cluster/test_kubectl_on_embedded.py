@@ -13,9 +13,7 @@ from embedded.bodies import event_body
 from embedded.place import serving
 from kruntimes_core.lab.apiserver.http.embedded import new_server
 from kruntimes_core.testing import condition_object
-from realcluster.client import RUNS, Client, Resource
-
-EVENTS = Resource("events.k8s.io", "v1", "events")
+from realcluster.client import EVENTS, RUNS, Client
 
 RUN = """
 apiVersion: kruntimes.io/v1alpha1

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from embedded.bodies import lease_body, pod_body, run_body
-from realcluster.client import PODS, RUNS, Object, Resource
+from realcluster.client import LEASES, PODS, RUNS, Object
 from tests.contract.site import Site
 from tests.contract.stage import contract
-
-LEASES = Resource("coordination.k8s.io", "v1", "leases")
 
 
 def outdated(site: Site) -> Object:

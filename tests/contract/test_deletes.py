@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from embedded.bodies import event_body, lease_body, pod_body, run_body
-from realcluster.client import NAMESPACES, PODS, RUNS, Resource
+from realcluster.client import EVENTS, LEASES, NAMESPACES, PODS, RUNS
 from tests.contract.site import Site
 from tests.contract.stage import contract
 
-LEASES = Resource("coordination.k8s.io", "v1", "leases")
-EVENTS = Resource("events.k8s.io", "v1", "events")
 UID = "00000000-0000-4000-8000-000000000000"
 
 

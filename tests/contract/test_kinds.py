@@ -5,13 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from embedded.bodies import event_body, lease_body
-from realcluster.client import CRDS, NAMESPACES, Object, Resource
+from realcluster.client import CRDS, EVENTS, LEASES, NAMESPACES, OLD_EVENTS, Object
 from tests.contract.site import Site
 from tests.contract.stage import contract
-
-LEASES = Resource("coordination.k8s.io", "v1", "leases")
-EVENTS = Resource("events.k8s.io", "v1", "events")
-OLD_EVENTS = Resource("", "v1", "events")
 
 
 def event(site: Site, name: str = "e1", **fields: Any) -> Object:

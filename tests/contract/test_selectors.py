@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from embedded.bodies import event_body, pod_body, run_body
-from realcluster.client import PODS, RUNS, Resource
+from realcluster.client import EVENTS, OLD_EVENTS, PODS, RUNS
 from tests.contract.site import Site
 from tests.contract.stage import contract
 
-EVENTS = Resource("events.k8s.io", "v1", "events")
-OLD_EVENTS = Resource("", "v1", "events")
 BY_LABELS = {
     "cohort=a": ["r1"],
     "cohort==a": ["r1"],

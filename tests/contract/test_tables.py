@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 from embedded.bodies import event_body, lease_body, pod_body, run_body, workspace_body
-from realcluster.client import NAMESPACES, PODS, RUNS, RUNTIMES, WORKSPACES, Resource
+from realcluster.client import (
+    EVENTS,
+    LEASES,
+    NAMESPACES,
+    OLD_EVENTS,
+    PODS,
+    RUNS,
+    RUNTIMES,
+    WORKSPACES,
+)
 from tests.contract.site import METADATA, METADATA_LIST, TABLE, Site
 from tests.contract.stage import contract
-
-LEASES = Resource("coordination.k8s.io", "v1", "leases")
-EVENTS = Resource("events.k8s.io", "v1", "events")
-OLD_EVENTS = Resource("", "v1", "events")
 
 
 def columns(table: dict[str, list[dict[str, str]]]) -> list[str]:

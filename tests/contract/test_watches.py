@@ -6,13 +6,9 @@ from contextlib import ExitStack
 from typing import Any
 
 from embedded.bodies import event_body, lease_body, pod_body, run_body
-from realcluster.client import JSON, PODS, RUNS, Resource
+from realcluster.client import EVENTS, JSON, LEASES, OLD_EVENTS, PODS, RUNS
 from tests.contract.site import METADATA, TABLE, Site
 from tests.contract.stage import contract
-
-LEASES = Resource("coordination.k8s.io", "v1", "leases")
-EVENTS = Resource("events.k8s.io", "v1", "events")
-OLD_EVENTS = Resource("", "v1", "events")
 
 
 @contract

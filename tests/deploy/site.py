@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from deployment.chart import Object, Rendered
-from realcluster.scheduler import COMMAND, Scheduler
+from realcluster.scheduler import COMMAND, FREE_PORTS, Scheduler
 from realcluster.servers import Cluster
 
 _RESTRICTED = {f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn")}
@@ -64,9 +64,7 @@ class Site:
                 *there,
                 f"--kubeconfig={self.cluster.kubeconfig_of(token.strip(), folder)}",
                 f"--lease-namespace={account['namespace']}",
-                "--metrics-bind-address=127.0.0.1:0",
-                "--health-probe-bind-address=127.0.0.1:0",
-                "--debug-bind-address=127.0.0.1:0",
+                *FREE_PORTS,
             ],
             program,
         )

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from deployment.chart import render
-from realcluster.client import Resource
+from realcluster.client import LEASES
 from realcluster.scheduler import COMMAND
 from realcluster.workload import placed, workload_in
 from tests.deploy.image import Image
@@ -17,7 +17,6 @@ from tests.deploy.site import Site
 
 pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(300)]
 
-LEASES = Resource("coordination.k8s.io", "v1", "leases")
 TEAMS = ("team-a", "team-b")
 
 Works = Callable[[dict[str, Any], Sequence[str]], None]

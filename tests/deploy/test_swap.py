@@ -16,8 +16,8 @@ import yaml
 
 from deployment.chart import NAMESPACE, Object, Release, Rendered, render
 from kruntimes_core.model.quantity import read_quantity
-from realcluster.client import RUNS, RUNTIMES, WORKSPACES, Resource
-from realcluster.leases import LEASE, LEASES
+from realcluster.client import LEASES, RUNS, RUNTIMES, WORKSPACES, Resource
+from realcluster.leases import LEASE
 from realcluster.scheduler import Scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed, workload_in

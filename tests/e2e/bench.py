@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import sys
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Protocol
 
 import pytest
 
@@ -22,8 +22,12 @@ __all__ = ["Bench", "bench"]
 WAITS = Waits(other_scheduler=0.5, quiet=0.5, namespaces=0.0)
 
 
-class Bench(Protocol):
+@dataclass(frozen=True)
+class Bench:
     """What the fixture `bench` gives."""
+
+    kubeconfig: Path
+    folder: Path
 
     def __call__(
         self,
@@ -35,32 +39,22 @@ class Bench(Protocol):
         waits: Waits = WAITS,
     ) -> Results:
         """Measure. command: of another scheduler than ours. patches: that measure the ceiling."""
+        settings = BenchSettings(
+            load=load,
+            command=command,
+            repeat=repeat,
+            kubeconfig=str(self.kubeconfig),
+            ceiling_patches=patches,
+            waits=waits,
+        )
+        log = Log(sys.stderr, SystemClock(), Level.WARNING)
+        return asyncio.run(measure(settings, self.folder, _tell, log))
 
 
 @pytest.fixture
 def bench(cluster: Cluster, tmp_path: Path) -> Bench:
     """Measure schedulers on the real API server."""
-
-    def run(
-        load: BenchLoad,
-        *,
-        command: str | None = None,
-        repeat: int = 1,
-        patches: int = 100,
-        waits: Waits = WAITS,
-    ) -> Results:
-        settings = BenchSettings(
-            load=load,
-            command=command,
-            repeat=repeat,
-            kubeconfig=str(cluster.kubeconfig),
-            ceiling_patches=patches,
-            waits=waits,
-        )
-        log = Log(sys.stderr, SystemClock(), Level.WARNING)
-        return asyncio.run(measure(settings, tmp_path, _tell, log))
-
-    return run
+    return Bench(cluster.kubeconfig, tmp_path)
 
 
 def _tell(line: str) -> None:

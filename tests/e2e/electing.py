@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from itertools import count
 from pathlib import Path
@@ -13,7 +13,7 @@ import pytest
 
 from realcluster.access import ELECTING_RULES, RULES
 from realcluster.fixtures import ServiceAccounts
-from realcluster.leases import LeaseLog, lease_log_of
+from realcluster.leases import LeaseLog
 from realcluster.scheduler import Scheduler, running_scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload
@@ -114,7 +114,7 @@ def join(
 @pytest.fixture
 def lease_log(cluster: Cluster, namespace: str) -> Iterator[LeaseLog]:
     """The Lease of the test's namespace, from its beginning."""
-    with lease_log_of(cluster.client(), namespace) as log:
+    with closing(LeaseLog(cluster.client(), namespace)) as log:
         yield log
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 import signal
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
+from badscheduler import bad_scheduler
 
 from kruntimes_core.lab.bench.live.load import BenchLoad, Mode
 from kruntimes_core.lab.bench.objects import BENCH_LABEL
@@ -19,11 +19,6 @@ from tests.e2e.bench import Bench
 
 FAULTS = ["overcommitted", "boundTwice", "emptyWrite"]
 """All of them are tried on the embedded server."""
-
-
-def bad(fault: str) -> str:
-    """The command of a scheduler that does one thing wrong."""
-    return f"{sys.executable} -m badscheduler {fault} --kubeconfig {{kubeconfig}} --namespace {{namespaces}}"
 
 
 def nothing_is_left(cluster: Cluster) -> bool:
@@ -69,13 +64,13 @@ def test_an_open_load_in_several_places(bench: Bench, cluster: Cluster) -> None:
 
 @pytest.mark.parametrize("fault", FAULTS)
 def test_a_scheduler_that_errs_is_found_out(bench: Bench, fault: str) -> None:
-    results = bench(BenchLoad(runs=12, pods=3), command=bad(fault))
+    results = bench(BenchLoad(runs=12, pods=3), command=bad_scheduler(fault))
     assert results.broken[fault] > 0
     assert not results.passed
 
 
 def test_the_command_says_what_is_broken_and_ends_with_1(cluster: Cluster) -> None:
-    with bench_command(cluster, "--scheduler-cmd", bad("overcommitted")) as running:
+    with bench_command(cluster, "--scheduler-cmd", bad_scheduler("overcommitted")) as running:
         said, _ = running.communicate(timeout=60)
         assert running.returncode == 1
     (line,) = [line for line in said.splitlines() if line.startswith("broken:")]
@@ -83,7 +78,7 @@ def test_the_command_says_what_is_broken_and_ends_with_1(cluster: Cluster) -> No
 
 
 def test_the_command_cleans_up_when_it_is_interrupted(cluster: Cluster) -> None:
-    with bench_command(cluster, "--scheduler-cmd", bad("idle"), "--patience", "100") as running:
+    with bench_command(cluster, "--scheduler-cmd", bad_scheduler("idle"), "--patience", "100") as running:
         assert running.stderr is not None
         while not running.stderr.readline().startswith("round 1"):
             assert running.poll() is None

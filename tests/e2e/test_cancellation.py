@@ -5,9 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from engine_scenes import BASE_TEXT, TOO_LARGE_TEXT
 
 from kruntimes_core.testing.objects import condition_object
-from realcluster.workload import BASE_TEXT, TOO_LARGE_TEXT, Workload, condition, now_text, placed, saying
+from realcluster.workload import Workload, condition, now_text, placed, saying
 from tests.e2e.places import place, work
 
 __all__ = ["place", "work"]

@@ -11,8 +11,10 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from engine_scenes import BASE_TEXT
+from virtual.calls import status
 
-from faultproxy.faults import Fault, Match, refusal
+from faultproxy.faults import Fault, Match
 from faultproxy.proxy import FaultProxy
 from realcluster.access import (
     ELECTING_RULES,
@@ -25,7 +27,7 @@ from realcluster.access import (
 from realcluster.audit import Audited
 from realcluster.scheduler import HASTY, Scheduler, running_scheduler
 from realcluster.servers import Cluster
-from realcluster.workload import BASE_TEXT, Workload, placed, saying
+from realcluster.workload import Workload, placed, saying
 from tests.e2e.electing import SHORT, standby
 
 Join = Callable[[], Scheduler]
@@ -119,7 +121,7 @@ def list_again(work: Workload, proxy: FaultProxy, scheduler: Scheduler) -> None:
     """Watches that broke, from versions that are gone."""
     for plural in FOLLOWED:
         listed = partial(_more, proxy, plural, proxy.count("list", plural))
-        proxy.disturb(Match("watch", plural), Fault(forwarded=False, answer=refusal(410, "Expired")))
+        proxy.disturb(Match("watch", plural), Fault(forwarded=False, answer=status(410, "Expired")))
         proxy.streams(plural).cut()
         scheduler.wait_until(listed)
     scheduler.wait_until(lambda: scheduler.metric("deciding") == 1)

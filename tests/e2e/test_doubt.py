@@ -3,21 +3,24 @@
 from __future__ import annotations
 
 import pytest
+from engine_scenes import BASE_TEXT
+from virtual.calls import status
 
-from faultproxy.faults import Fault, Match, Reply, refusal
+from faultproxy.faults import Fault, Match
 from faultproxy.proxy import FaultProxy
+from kruntimes_core.cluster.client.transport import Response
 from realcluster.ledger import Statuses
-from realcluster.workload import BASE_TEXT, Workload, in_phase, placed, saying
+from realcluster.workload import Workload, in_phase, placed, saying
 from tests.e2e.hosts import Start
 
 BIND = Match("patch", "runs", "r1")
 READ = Match("get", "runs", "r1")
 APPLIED = {
     "connection broken": Fault(dropped=True),
-    "504": Fault(answer=refusal(504, "Timeout")),
-    "408": Fault(answer=refusal(408, "Timeout")),
+    "504": Fault(answer=status(504, "Timeout")),
+    "408": Fault(answer=status(408, "Timeout")),
 }
-REFUSED = {"429": refusal(429, "TooManyRequests", Retry_After="1"), "422": refusal(422, "Invalid")}
+REFUSED = {"429": status(429, "TooManyRequests", retry_after="1"), "422": status(422, "Invalid")}
 
 
 @pytest.mark.parametrize(
@@ -59,7 +62,7 @@ def test_a_bind_that_never_arrived_is_sent_again(work: Workload, proxy: FaultPro
 
 @pytest.mark.parametrize("refused", REFUSED.values(), ids=REFUSED.keys())
 def test_a_refused_bind_frees_its_room_at_once(
-    work: Workload, proxy: FaultProxy, start: Start, refused: Reply
+    work: Workload, proxy: FaultProxy, start: Start, refused: Response
 ) -> None:
     work.pod("py-0", runs=1)
     work.run("r1")

@@ -11,13 +11,12 @@ from typing import Any
 import pytest
 
 from realcluster.access import RULES, Rule, ServiceAccount
-from realcluster.client import Resource
+from realcluster.client import LEASES
 from realcluster.fixtures import ServiceAccounts
 from realcluster.scheduler import COMMAND, Scheduler, running_scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, in_phase
 
-LEASES = Resource("coordination.k8s.io", "v1", "leases")
 READ_ONLY: list[Rule] = [
     {"apiGroups": ["kruntimes.io"], "resources": ["runs"], "verbs": ["get", "list", "watch"]},
     {"apiGroups": ["kruntimes.io"], "resources": ["persistentworkspaces"], "verbs": ["list", "watch"]},

@@ -11,18 +11,18 @@ from pathlib import Path
 from typing import Protocol
 
 import pytest
+from virtual.calls import status
 
-from faultproxy.faults import Fault, Match, refusal
+from faultproxy.faults import Fault, Match
 from faultproxy.proxy import FaultProxy
 from kruntimes_core.cluster.event_recorder.event import CONTROLLER, EventOutcome, EventReason
 from realcluster.access import RULES
-from realcluster.client import PODS, Object, Resource
+from realcluster.client import EVENTS, PODS, Object
 from realcluster.fixtures import ServiceAccounts
 from realcluster.scheduler import STEADY, Scheduler, running_scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed
 
-EVENTS = Resource("events.k8s.io", "v1", "events")
 SECRET = "hunter2"  # noqa: S105 - it is what must not be told
 CONFIGURATION = f"""{STEADY}
 backoff: {{initialSeconds: 0.2, maxSeconds: 0.5}}
@@ -196,7 +196,7 @@ def test_each_reason_is_told_of_and_shown_by_kubectl(
     begin, note = CASES[reason]
     work.pod("py-0", runs=8)
     if reason is EventReason.FAILED_UPDATE_STATUS:
-        refused = Fault(forwarded=False, answer=refusal(422, "Invalid", f"a webhook knows {SECRET}"))
+        refused = Fault(forwarded=False, answer=status(422, "Invalid", f"a webhook knows {SECRET}"))
         proxy.disturb(Match("patch", "runs", "example"), refused, times=None)
     scheduler = announcing(proxy, text=FICKLE)
     run = begin(work)

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import pytest
+from engine_scenes import BASE_TEXT, NOT_READY_TEXT
+from virtual.calls import status
 
-from faultproxy.faults import Fault, Match, refusal
+from faultproxy.faults import Fault, Match
 from faultproxy.proxy import FaultProxy
-from realcluster.workload import BASE_TEXT, NOT_READY_TEXT, Workload, in_phase, placed, saying
+from realcluster.workload import Workload, in_phase, placed, saying
 from tests.e2e.hosts import Start
 
 OFFERED = "b2ZmZXJlZA"
@@ -14,10 +16,10 @@ OFFERED = "b2ZmZXJlZA"
 EXPIRED = {
     # The real server says so in the stream, the proxy by the answer's status.
     "in the stream": Fault(query={"resourceVersion": "1"}),
-    "by status": Fault(forwarded=False, answer=refusal(410, "Expired", "too old resource version")),
+    "by status": Fault(forwarded=False, answer=status(410, "Expired", "too old resource version")),
 }
 BROKEN_PAGES = {
-    "token expired": Fault(forwarded=False, answer=refusal(410, "Expired", token=OFFERED)),
+    "token expired": Fault(forwarded=False, answer=status(410, "Expired", token=OFFERED)),
     "token refused": Fault(query={"continue": "bm90aGluZw"}),
     "connection broken": Fault(dropped=True),
 }

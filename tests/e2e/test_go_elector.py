@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from realcluster.client import Client, Object
-from realcluster.leases import LEASE, LEASES, seconds_between
+from realcluster.client import LEASES, Client, Object
+from realcluster.leases import LEASE, seconds_between
 from realcluster.scheduler import Scheduler
 from realcluster.servers import Cluster
 from tests.e2e.electing import SHORT, SLACK_SECONDS, Join, LeaseLog

@@ -8,8 +8,9 @@ from dataclasses import dataclass
 from itertools import count
 
 import pytest
+from virtual.calls import status
 
-from faultproxy.faults import Fault, Match, refusal
+from faultproxy.faults import Fault, Match
 from faultproxy.proxy import FaultProxy, fault_proxy
 from kruntimes_core.cluster.permissions import REQUIRED, Permission
 from realcluster.access import (
@@ -21,7 +22,8 @@ from realcluster.access import (
     make_service_account,
     without,
 )
-from realcluster.leases import LEASE, LEASES
+from realcluster.client import LEASES
+from realcluster.leases import LEASE
 from realcluster.scheduler import HASTY, Scheduler, running_scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed, workload_in
@@ -91,7 +93,7 @@ def watch_again(site: Site, right: Permission) -> None:
 
 
 def list_again(site: Site, right: Permission) -> None:
-    site.proxy.disturb(Match("watch", right.resource), Fault(forwarded=False, answer=refusal(410, "Expired")))
+    site.proxy.disturb(Match("watch", right.resource), Fault(forwarded=False, answer=status(410, "Expired")))
     site.proxy.streams(right.resource).cut()
 
 

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import pytest
+from virtual.calls import status
 
-from faultproxy.faults import Fault, Match, Reply, refusal
+from faultproxy.faults import Fault, Match
 from faultproxy.proxy import FaultProxy
+from kruntimes_core.cluster.client.transport import Response
 from realcluster.access import RULES, change_rules
 from realcluster.client import PODS, Client
 from realcluster.fixtures import ServiceAccounts
@@ -43,7 +45,7 @@ def test_a_bind_on_a_connection_that_fell_silent_is_settled(
     assert scheduler.metric("requests_total", request="bind", outcome="OutcomeUnknown") == 1
 
 
-def _overloaded(proxy: FaultProxy, verb: str, plural: str, *replies: Reply) -> None:
+def _overloaded(proxy: FaultProxy, verb: str, plural: str, *replies: Response) -> None:
     for reply in replies:
         proxy.disturb(Match(verb, plural), Fault(forwarded=False, answer=reply))
 
@@ -51,17 +53,17 @@ def _overloaded(proxy: FaultProxy, verb: str, plural: str, *replies: Reply) -> N
 def test_an_overloaded_server_is_shown_and_outlasted(work: Workload, proxy: FaultProxy, start: Start) -> None:
     work.pod("py-0")
     scheduler = start(by=proxy)
-    busy, down = refusal(429, "TooManyRequests", Retry_After="1"), refusal(503, "ServiceUnavailable")
-    _overloaded(proxy, "watch", "runs", refusal(410, "Expired"))
+    busy, down = status(429, "TooManyRequests", retry_after="1"), status(503, "ServiceUnavailable")
+    _overloaded(proxy, "watch", "runs", status(410, "Expired"))
     _overloaded(proxy, "list", "runs", busy, down, busy)
-    _overloaded(proxy, "watch", "pods", *[refusal(500, "InternalError")] * 3)
+    _overloaded(proxy, "watch", "pods", *[status(500, "InternalError")] * 3)
     _overloaded(proxy, "patch", "runs", busy)
     proxy.streams("runs").cut()
     proxy.streams("pods").cut()
     scheduler.says("not deciding")
     scheduler.says_like("cannot list runs.kruntimes.io in .*: the API server answered 429")
-    status, why = scheduler.get("probes", "/readyz")
-    assert status == 503
+    code, why = scheduler.get("probes", "/readyz")
+    assert code == 503
     assert "the API server does not answer as it should" in why
     work.run("r")
     work.wait_for("r", placed, seconds=10)
@@ -81,8 +83,8 @@ def test_rights_that_are_taken_are_named_and_given_again_without_a_restart(
     cluster.server.wait_until(lambda: _refused(refused, work.namespace), 20, "refusal of pods")
     proxy.streams("pods").cut()
     scheduler.says_like(f"cannot watch pods in {work.namespace}: forbidden: grant the verb")
-    status, why = scheduler.get("probes", "/readyz")
-    assert status == 503
+    code, why = scheduler.get("probes", "/readyz")
+    assert code == 503
     assert "cannot watch pods: forbidden" in why
     assert f"cannot watch pods in {work.namespace}: forbidden" in scheduler.get("debug", "/checks")[1]
     assert scheduler.get("probes", "/healthz")[0] == 200

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from realcluster.access import RULES, ServiceAccount
-from realcluster.client import Client, Object, Resource
+from realcluster.client import LEASES, Client, Object, Resource
 from realcluster.fixtures import ServiceAccounts
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed
@@ -19,7 +19,6 @@ from tests.e2e.hosts import Start
 EXAMPLE = Path(__file__).parents[2] / "deploy" / "examples" / "priority-and-fairness.yaml"
 GROUP = "flowcontrol.apiserver.k8s.io"
 PLURALS = {"PriorityLevelConfiguration": "prioritylevelconfigurations", "FlowSchema": "flowschemas"}
-LEASES = Resource("coordination.k8s.io", "v1", "leases")
 SECONDS = 30
 DISPATCHED = re.compile(
     r'^apiserver_flowcontrol_dispatched_requests_total\{flow_schema="(.*?)",priority_level="(.*?)"\} (\S+)$',

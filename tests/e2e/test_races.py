@@ -5,23 +5,14 @@ from __future__ import annotations
 import json
 
 import pytest
+from engine_scenes import BASE_TEXT, NO_PODS_TEXT, NOT_READY_TEXT, TOO_LARGE_TEXT
 
 from faultproxy.faults import Disturbance, Fault, Match
 from faultproxy.proxy import FaultProxy
 from kruntimes_core.testing.objects import condition_object
 from realcluster.client import RUNS, Object
 from realcluster.scheduler import Scheduler
-from realcluster.workload import (
-    BASE_TEXT,
-    NO_PODS_TEXT,
-    NOT_READY_TEXT,
-    TOO_LARGE_TEXT,
-    Workload,
-    condition,
-    now_text,
-    placed,
-    saying,
-)
+from realcluster.workload import Workload, condition, now_text, placed, saying
 from tests.e2e.hosts import Start
 
 IN_FLIGHT = 32

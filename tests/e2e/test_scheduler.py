@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from realcluster.workload import TOO_LARGE_TEXT, Workload, condition, in_phase, saying
+from engine_scenes import TOO_LARGE_TEXT
+
+from realcluster.workload import Workload, condition, in_phase, saying
 from tests.e2e.hosts import Start
 
 RUNS, PODS, SLOTS = 1_000, 20, 25

@@ -7,20 +7,11 @@ from datetime import datetime, timedelta
 from typing import Any
 
 import pytest
+from engine_scenes import BASE_TEXT, NO_PODS_TEXT, NOT_READY_TEXT, TOO_LARGE_TEXT
 
 from kruntimes_core.testing.objects import affinity_object, condition_object, term_object
 from realcluster.client import RUNS
-from realcluster.workload import (
-    BASE_TEXT,
-    NO_PODS_TEXT,
-    NOT_READY_TEXT,
-    TOO_LARGE_TEXT,
-    Workload,
-    condition,
-    now_text,
-    placed,
-    saying,
-)
+from realcluster.workload import Workload, condition, now_text, placed, saying
 from tests.e2e.places import place, work
 
 __all__ = ["place", "work"]

@@ -7,9 +7,10 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from http.client import HTTPException
 
+from embedded.bodies import run_body
 from realcluster.client import RUNS, Client, KeptClient
 from realcluster.ledger import Ledger, Statuses
-from realcluster.workload import in_phase, now_text, run_object
+from realcluster.workload import in_phase, now_text
 
 _ROUND_SECONDS = 0.05
 _SECONDS = 40.0
@@ -82,7 +83,7 @@ class Traffic:
     def _make(self, name: str) -> None:
         self._unsure = name
         # 409: a request without an answer had arrived.
-        if self._client.create(RUNS, run_object(name), self._namespace).status in (201, 409):
+        if self._client.create(RUNS, run_body(name), self._namespace).status in (201, 409):
             self._made.append(name)
             self._unsure = None
 

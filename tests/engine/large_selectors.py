@@ -11,7 +11,7 @@ import resource
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -24,14 +24,11 @@ from kruntimes_core.engine.plugin_work import Runners
 from kruntimes_core.framework.configuration import build_profiles, configuration_from
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.model.decode import Decoder
-from kruntimes_core.testing.objects import Object, pod_object, run_object
+from kruntimes_core.testing.builders import NOW
+from kruntimes_core.testing.objects import Object, affinity_object, pod_object, run_object, term_object
 
 NAMESPACE = "tests"
 _PLENTY = "1000000000"
-_START = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
-_TOPOLOGY = "kruntimes.io/runtime-pod"
-_REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
-_PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 _MEGABYTE = 1_000_000
 
 Affinity = Callable[[], Object]
@@ -43,7 +40,7 @@ class Scheduler:
 
     def __init__(self, pods: int = 20, slots: int = 1_000) -> None:
         configuration = configuration_from(None)
-        self._now = Now(_START, 0)
+        self._now = Now(NOW, 0)
         self._version = 1_000
         self._decoder = Decoder()
         self._runners = Runners()
@@ -142,14 +139,13 @@ def one_large(number: int, values: int, seed: int = 0) -> Object:
     named = [f"value-{seed}-{number}-{each}" for each in range(values)]
     match number % 4:
         case 0:
-            return {"runAffinity": {_REQUIRED: [_term("cohort", "In", named)]}}
+            return affinity_object(required=[_term("cohort", "In", named)])
         case 1:
-            return {"runAntiAffinity": {_REQUIRED: [_term("cohort", "In", named)]}}
+            return affinity_object(required_anti=[_term("cohort", "In", named)])
         case 2:
-            preferred = {"weight": 50, "runAffinityTerm": _term("cohort", "In", named)}
-            return {"runAffinity": {_PREFERRED: [preferred]}}
+            return affinity_object(preferred=[(50, _term("cohort", "In", named))])
         case _:
-            return {"runAffinity": {_REQUIRED: [_term("cohort", "NotIn", named)]}}
+            return affinity_object(required=[_term("cohort", "NotIn", named)])
 
 
 def many_terms(name: str, met: bool = False) -> Object:
@@ -161,19 +157,12 @@ def many_terms(name: str, met: bool = False) -> Object:
     operator = "NotIn" if met else "In"
     near = [_term("cohort", operator, [f"near-{name}-{term}"]) for term in range(32)]
     apart = [_term("cohort", "In", [f"apart-{name}-{term}"]) for term in range(32)]
-    rather = [
-        {"weight": 1 + term, "runAffinityTerm": _term("cohort", "In", [f"rather-{name}-{term}"])}
-        for term in range(32)
-    ]
-    return {
-        "runAffinity": {_REQUIRED: near, _PREFERRED: rather},
-        "runAntiAffinity": {_REQUIRED: apart},
-    }
+    rather = [(1 + term, _term("cohort", "In", [f"rather-{name}-{term}"])) for term in range(32)]
+    return affinity_object(required=near, required_anti=apart, preferred=rather)
 
 
 def _term(key: str, operator: str, values: list[str]) -> Object:
-    expression = {"key": key, "operator": operator, "values": values}
-    return {"labelSelector": {"matchExpressions": [expression]}, "topologyKey": _TOPOLOGY}
+    return term_object(expressions=[{"key": key, "operator": operator, "values": values}])
 
 
 # What is measured

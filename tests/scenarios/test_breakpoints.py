@@ -15,7 +15,8 @@ from pathlib import Path
 
 import pytest
 
-from devcluster import COMMAND, Stream, environment, plain
+from devcluster import Stream, environment, plain
+from realcluster.scheduler import COMMAND
 
 EXAMPLE = Path(__file__).parents[2] / "docs/examples/first-plan.yaml"
 RULE = """\

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from engine_scenes import BASE_TEXT
 
 from kruntimes_core.testing import (
     affinity_object,
@@ -17,7 +18,6 @@ from tests.scenarios.conftest import Planned
 from tests.scenarios.planning import Object
 
 NEAR_A = affinity_object(required=[term_object({"app": "a"})])
-BASE_TEXT = 'waiting for available runtime pods for runtime "py"'
 
 
 def created(name: str, second: int, **more: Any) -> Object:

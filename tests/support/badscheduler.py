@@ -113,6 +113,11 @@ FAULTS: Mapping[str, Callable[[BadScheduler, str], None]] = {
 }
 
 
+def bad_scheduler(fault: str) -> str:
+    """The command of a scheduler that does one thing wrong."""
+    return f"{sys.executable} -m badscheduler {fault} --kubeconfig {{kubeconfig}} --namespace {{namespaces}}"
+
+
 def _scheduled(since: str) -> Object:
     return {
         "type": "Scheduled",

@@ -10,14 +10,14 @@ import re
 import signal
 import struct
 import subprocess
-import sys
 import termios
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-COMMAND = str(Path(sys.executable).with_name("kruntimes"))
+from realcluster.scheduler import COMMAND
+
 _SECONDS = 30
 _SEQUENCE = re.compile(r"\x1b\[([0-9;?]*)([A-Za-z])")
 

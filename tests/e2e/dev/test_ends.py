@@ -13,7 +13,8 @@ from urllib.request import urlopen
 
 import pytest
 
-from devcluster import COMMAND, ended, environment, running
+from devcluster import ended, environment, running
+from realcluster.scheduler import COMMAND
 
 QUICK = ("--duration", "50ms", "--exit-when-done")
 

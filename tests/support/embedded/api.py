@@ -66,8 +66,7 @@ class Site:
         return self.api.update(self.resource, self.place, name, body, subresource).object
 
     def merge(self, name: str, document: Object, subresource: str = "") -> Object:
-        patch = Patch(MERGE, document)
-        return self.api.patch(self.resource, self.place, name, patch, subresource).object
+        return self.patch(name, MERGE, document, subresource)
 
     def patch(self, name: str, media_type: str, document: Any, subresource: str = "") -> Object:
         patch = Patch(media_type, document)

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import json
 import threading
-from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from virtual.calls import Target
 from yarl import URL
+
+from kruntimes_core.cluster.client.transport import Response
 
 
 class Request(NamedTuple):
@@ -42,25 +42,6 @@ class Match:
         )
 
 
-@dataclass(frozen=True)
-class Reply:
-    """An answer that the proxy gives in the server's place."""
-
-    status: int
-    headers: Mapping[str, str]
-    body: bytes
-
-
-def refusal(
-    code: int, reason: str = "", message: str = "of the proxy", token: str = "", **headers: str
-) -> Reply:
-    """A refusal as an API server words it. token: for a list to go on with. headers: `Retry_After="1"`."""
-    status: dict[str, object] = {"kind": "Status", "apiVersion": "v1", "metadata": {"continue": token}}
-    status |= {"status": "Failure", "code": code, "reason": reason, "message": message}
-    fields = {name.replace("_", "-"): value for name, value in headers.items()}
-    return Reply(code, {"Content-Type": "application/json", **fields}, json.dumps(status).encode())
-
-
 @dataclass(frozen=True, kw_only=True)
 class Fault:
     """What happens to a request, in this order; by default, nothing."""
@@ -73,7 +54,7 @@ class Fault:
     """Parameters that the server gets in the place of those that were sent."""
     forwarded: bool = True
     """The server gets it at all."""
-    answer: Reply | None = None
+    answer: Response | None = None
     """The client gets this in the place of the server's answer."""
     dropped: bool = False
     """The client gets no answer: its connection breaks."""

@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import pairwise
 from typing import Any
 
-from realcluster.client import Client, Object, Resource
+from realcluster.client import LEASES, Client, Object, Resource
 from realcluster.ledger import Follower
 
-LEASES = Resource("coordination.k8s.io", "v1", "leases")
 LEASE = "kruntimes-scheduler.kruntimes.com"
 
 
@@ -40,7 +38,7 @@ class Record:
 
 
 class LeaseLog:
-    """All records of the Lease of one namespace; made by `lease_log_of`."""
+    """All records of the Lease of one namespace; to be closed."""
 
     def __init__(self, client: Client, namespace: str) -> None:
         self.records: list[Record] = []
@@ -88,13 +86,3 @@ class LeaseLog:
 def seconds_between(first: Record, second: Record) -> float:
     """From when the first was written until the second was."""
     return (second.renewed_at - first.renewed_at).total_seconds()
-
-
-@contextmanager
-def lease_log_of(client: Client, namespace: str) -> Iterator[LeaseLog]:
-    """Follow the Lease until the block ends."""
-    log = LeaseLog(client, namespace)
-    try:
-        yield log
-    finally:
-        log.close()

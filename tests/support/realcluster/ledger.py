@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from http.client import HTTPException
 from typing import Any
@@ -164,7 +163,7 @@ Statuses = Mapping[str, Mapping[str, Any]]
 
 
 class Ledger:
-    """Events of Runs and Pods as they come; made by `ledger_of`.
+    """Events of Runs and Pods as they come; to be closed.
 
     The two watches are independent, but their versions are revisions of one store: so all events have one
     order, in which the invariants are checked when both are complete.
@@ -266,14 +265,3 @@ class Ledger:
                 if event.type == "DELETED":
                     del self._statuses[metadata["name"]]
             self._changed.notify_all()
-
-
-@contextmanager
-def ledger_of(client: Client, namespace: str) -> Iterator[Ledger]:
-    """Follow a namespace until the block ends, and check then what must have held all the time."""
-    ledger = Ledger(client, namespace)
-    try:
-        yield ledger
-        ledger.check()
-    finally:
-        ledger.close()

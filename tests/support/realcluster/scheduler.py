@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 import signal
 import subprocess
@@ -28,6 +27,8 @@ HASTY = f"{STEADY}events: {{afterSeconds: 1, repeatSeconds: 1, perSecond: 100}}\
 """A configuration with which what lasts for a second is announced, and again after another.
 
 A scheduler of all namespaces announces the Runs that other tests left waiting, too."""
+
+FREE_PORTS = tuple(f"--{name}-bind-address=127.0.0.1:0" for name in ("debug", "metrics", "health-probe"))
 
 _PAUSE_SECONDS = 0.05
 
@@ -139,12 +140,6 @@ class Scheduler:
         """The number of its process."""
         return self._process.pid
 
-    @property
-    def processor_seconds(self) -> float:
-        """The processor time that it has used so far."""
-        fields = Path(f"/proc/{self._process.pid}/stat").read_text().rpartition(")")[2].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
     def _said(self, message: str) -> dict[str, Any] | None:
         return next((line for line in list(self.lines) if line["message"] == message), None)
 
@@ -184,9 +179,7 @@ def running_scheduler(
         [
             f"--kubeconfig={cluster.kubeconfig_of(token, folder)}",
             f"--config={config}",
-            "--debug-bind-address=127.0.0.1:0",
-            "--metrics-bind-address=127.0.0.1:0",
-            "--health-probe-bind-address=127.0.0.1:0",
+            *FREE_PORTS,
             *arguments,
         ],
         program,

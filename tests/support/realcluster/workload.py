@@ -7,30 +7,14 @@ from contextlib import closing, contextmanager
 from datetime import UTC, datetime
 from typing import Any
 
+from embedded.bodies import pod_body, run_body, workspace_body
 from realcluster.client import PODS, RUNS, WORKSPACES, Client, KeptClient, Object, Resource
-from realcluster.ledger import Ledger, Statuses, ledger_of
-
-BASE_TEXT = 'waiting for available runtime pods for runtime "py"'
-NO_PODS_TEXT = f"{BASE_TEXT}: there are none"
-NOT_READY_TEXT = f"{BASE_TEXT}: none is ready"
-TOO_LARGE_TEXT = f"{BASE_TEXT}: larger than any of them"
-"""What a Run of Runtime py waits for as long as no Pod can take it (API contract)."""
-
-_KINDS = {RUNS: "Run", PODS: "Pod", WORKSPACES: "PersistentWorkspace"}
+from realcluster.ledger import Ledger, Statuses
 
 
 def now_text() -> str:
     """The time now, as the API writes it."""
     return datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-
-
-def run_object(
-    name: str, *, runtime: str = "py", labels: Mapping[str, str] | None = None, **spec: Any
-) -> Object:
-    """A Run that a server takes. spec: further fields of its spec."""
-    task = {"mode": {"task": {"entrypoint": "main"}}, "source": {"inline": "print('done')"}}
-    metadata = {"name": name, "labels": dict(labels or {})}
-    return {**_head(RUNS), "metadata": metadata, "spec": {"runtime": runtime, **task, **spec}}
 
 
 class Workload:
@@ -49,13 +33,11 @@ class Workload:
         self, name: str, runs: int = 4, runtime: str = "py", *, ready: bool = True, **capacity: int
     ) -> str:
         """A Runtime Pod that is alive, and its UID. capacity: of further resources."""
-        container = {"name": "runtime", "image": "example.invalid/runtime:1"}
         annotations = {
             f"kruntimes.io/capacity.{resource}": str(amount)
             for resource, amount in {"runs": runs, **capacity}.items()
         }
-        metadata = {"name": name, "labels": {"runtime": runtime}, "annotations": annotations}
-        made = self._create(PODS, {"metadata": metadata, "spec": {"containers": [container]}})
+        made = self._create(PODS, pod_body(name, labels={"runtime": runtime}, annotations=annotations))
         self.beat(name, ready=ready)
         return str(made["metadata"]["uid"])
 
@@ -76,11 +58,9 @@ class Workload:
 
     # Runs
 
-    def run(
-        self, name: str, *, runtime: str = "py", labels: Mapping[str, str] | None = None, **spec: Any
-    ) -> Object:
+    def run(self, name: str, *, labels: dict[str, str] | None = None, **spec: Any) -> Object:
         """A Run. spec: further fields of its spec."""
-        return self._create(RUNS, run_object(name, runtime=runtime, labels=labels, **spec))
+        return self._create(RUNS, run_body(name, labels=labels, spec=spec))
 
     def get(self, name: str) -> Object:
         """A Run as it stands."""
@@ -118,7 +98,7 @@ class Workload:
 
     def workspace(self, name: str, bound_pod: str = "", runtime: str = "py") -> None:
         """A PersistentWorkspace, bound to a Pod or pending."""
-        self._create(WORKSPACES, {"metadata": {"name": name}, "spec": {"runtime": runtime}})
+        self._create(WORKSPACES, workspace_body(name) | {"spec": {"runtime": runtime}})
         if bound_pod:
             self.bind_workspace(name, bound_pod)
 
@@ -129,7 +109,7 @@ class Workload:
     # Inside
 
     def _create(self, resource: Resource, obj: Object) -> Object:
-        answer = self.client.create(resource, {**_head(resource), **obj}, self.namespace)
+        answer = self.client.create(resource, obj, self.namespace)
         assert answer.status == 201, answer
         made: Object = answer.body
         self._reach(resource, made)
@@ -146,19 +126,15 @@ class Workload:
             self.ledger.reach(resource, obj)
 
 
-def _head(resource: Resource) -> Object:
-    version = f"{resource.group}/{resource.version}".lstrip("/")
-    return {"apiVersion": version, "kind": _KINDS[resource]}
-
-
 @contextmanager
 def workload_in(client: Client, namespace: str) -> Iterator[Workload]:
     """A namespace to work in; at the end all invariants must have held after every event in it.
 
     client: a connection of it is kept, so all requests are for one thread.
     """
-    with ledger_of(client, namespace) as ledger, closing(KeptClient(client)) as kept:
+    with closing(Ledger(client, namespace)) as ledger, closing(KeptClient(client)) as kept:
         yield Workload(kept, namespace, ledger)
+        ledger.check()
 
 
 def in_phase(statuses: Statuses, *phases: str) -> list[str]:

@@ -8,7 +8,9 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from random import Random
 
-from faultproxy.faults import Fault, Match, refusal
+from virtual.calls import status
+
+from faultproxy.faults import Fault, Match
 from soak.site import LEASE_SECONDS, PODS, Member, Site
 
 FaultFunction = Callable[[Site, Member, Random], None]
@@ -92,7 +94,7 @@ def refuse(site: Site, member: Member, random: Random) -> None:
     code = random.choice([409, 429, 500, 503])
     kinds = [("patch", "runs"), ("list", "runs"), ("watch", "pods"), ("update", "leases")]
     match = Match(*random.choice(kinds))
-    answer = refusal(code, "Conflict" if code == 409 else "")
+    answer = status(code, "Conflict" if code == 409 else "")
     member.proxy.disturb(match, Fault(forwarded=False, answer=answer), random.randint(1, 4))
 
 

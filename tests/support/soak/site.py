@@ -10,13 +10,14 @@ from http.client import HTTPException
 from pathlib import Path
 from random import Random
 
+from embedded.bodies import run_body
 from faultproxy.proxy import FaultProxy, fault_proxy
 from kruntimes_core.lab.bench.objects import near, rather_near
 from realcluster.client import RUNS, Client, KeptClient, Object
 from realcluster.ledger import Ledger, Statuses
 from realcluster.scheduler import Scheduler, running_scheduler
 from realcluster.servers import Cluster
-from realcluster.workload import Workload, now_text, run_object
+from realcluster.workload import Workload, now_text
 
 LEASE_SECONDS = 6.0
 _ELECTION = (
@@ -92,8 +93,6 @@ class Load:
     """
 
     def __init__(self, client: KeptClient, namespace: str, ledger: Ledger, random: Random) -> None:
-        self.ended = 0
-        """How many Runs were placed, and have ended or were deleted since."""
         self.width = _OPEN
         """How many are open at a time."""
         self.spares_waiting = False
@@ -124,11 +123,10 @@ class Load:
 
     def _end(self, name: str) -> None:
         if self._random.random() < 0.1:
-            answer = self._client.delete(RUNS, name, self._namespace)
+            self._client.delete(RUNS, name, self._namespace)
         else:
             status = {"phase": "Succeeded", "completionTime": now_text()}
-            answer = self._client.patch(RUNS, name, {"status": status}, self._namespace, "status")
-        self.ended += answer.status == 200
+            self._client.patch(RUNS, name, {"status": status}, self._namespace, "status")
 
 
 def _run(number: int) -> Object:
@@ -137,12 +135,12 @@ def _run(number: int) -> Object:
     labels = {"cohort": cohort}
     match number % 5:
         case 1:
-            return run_object(name, resources={"requests": {"runs": 2}})
+            return run_body(name, spec={"resources": {"requests": {"runs": 2}}})
         case 2:
-            return run_object(name, labels=labels, affinity=near("cohort", cohort))
+            return run_body(name, labels=labels, spec={"affinity": near("cohort", cohort)})
         case 3:
-            return run_object(name, labels=labels, affinity=rather_near("cohort", cohort))
-    return run_object(name)
+            return run_body(name, labels=labels, spec={"affinity": rather_near("cohort", cohort)})
+    return run_body(name)
 
 
 class Site:

@@ -15,10 +15,12 @@ Fault = Callable[[Call], Awaitable[Response | None]]
 """May answer instead of the server, raise, or wait; None lets the call go on."""
 
 
-def status(code: int, reason: str = "", message: str = "", **headers: str) -> Response:
-    """A refusal as the API server words it."""
-    body = {"kind": "Status", "apiVersion": "v1", "code": code, "reason": reason, "message": message}
-    return Response(code, json.dumps(body).encode(), {k.replace("_", "-"): v for k, v in headers.items()})
+def status(code: int, reason: str = "", message: str = "", token: str = "", **headers: str) -> Response:
+    """A refusal as the API server words it. token: for a list to go on with. headers: `retry_after="1"`."""
+    body: dict[str, object] = {"kind": "Status", "apiVersion": "v1", "metadata": {"continue": token}}
+    body |= {"status": "Failure", "code": code, "reason": reason, "message": message}
+    fields = {name.replace("_", "-"): value for name, value in headers.items()}
+    return Response(code, json.dumps(body).encode(), {"content-type": "application/json", **fields})
 
 
 def line(kind: str, obj: Mapping[str, Any]) -> bytes:

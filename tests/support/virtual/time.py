@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import selectors
 from collections.abc import Callable, Collection, Coroutine, Mapping
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from types import MappingProxyType
 from typing import Any, TypeVar
 
@@ -17,9 +17,9 @@ from kruntimes_core.cluster.plugin_worker import Block, Done
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.plugin_work import PluginWork, Runners
 from kruntimes_core.framework.profile import Profile
+from kruntimes_core.testing.builders import NOW
 
 _T = TypeVar("_T")
-_START = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 
 
 class StandstillError(RuntimeError):
@@ -67,7 +67,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 class VirtualClock:
     """The clocks of one host on a `VirtualLoop`."""
 
-    def __init__(self, start: datetime = _START) -> None:
+    def __init__(self, start: datetime = NOW) -> None:
         """start: what the wall clock shows at the beginning of virtual time."""
         self._wall = start
         self._slept = 0.0

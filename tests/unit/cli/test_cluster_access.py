@@ -16,7 +16,6 @@ from typing import Any
 
 import pytest
 
-from devcluster import COMMAND
 from embedded.api import Site, new_api
 from embedded.bodies import lease_body, namespace_body, pod_body, run_body
 from embedded.place import serving
@@ -36,6 +35,7 @@ from kruntimes_core.lab.dev.kubeconfig import kubeconfig
 from kruntimes_core.testing import pod_object
 from kruntimes_core.testing.access_rules import AccessRules, PolicyRule
 from kruntimes_core.testing.api_server import in_thread
+from realcluster.scheduler import COMMAND
 
 SYSTEM = "kruntimes-system"
 STAY = f"exec {shutil.which('sleep')} 60"

@@ -6,6 +6,7 @@ import re
 from datetime import timedelta
 
 import pytest
+from engine_scenes import BASE_TEXT
 from prometheus_client.parser import text_string_to_metric_families
 from virtual.calls import always, status
 from virtual.site import Site
@@ -21,7 +22,6 @@ from tests.unit.cluster.played import scheduler_scene
 PAGE = page("docs/explanation/differences.md")
 TABLES = "".join(PAGE.section(title) for title in ("Placement", "Status", "Metrics and rights", "Edge cases"))
 SAID = {row[0]: row[-1] for row in rows(TABLES)}
-BASE_TEXT = 'waiting for available runtime pods for runtime "py"'
 BESIDE_A = affinity_object(required=[term_object({"app": "a"})])
 
 

@@ -8,8 +8,7 @@ from embedded.bodies import NAMESPACE, run_body
 from embedded.place import serving
 from kruntimes_core.lab.apiserver.http.embedded import EmbeddedServer
 from kruntimes_core.testing.access_rules import AccessRules, PolicyRule
-from realcluster.client import PODS, RUNS, Client
-from realcluster.leases import LEASES
+from realcluster.client import LEASES, PODS, RUNS, Client
 
 
 def rule(verbs: str, groups: str, resources: str, **more: frozenset[str]) -> PolicyRule:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -26,8 +25,3 @@ def kubeconfig(place: Reachable, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     """The way to it, for a bench and for the scheduler that it starts."""
     monkeypatch.setenv("PYTHONPATH", str(SUPPORT), prepend=":")
     return str(place.kubeconfig_of(ADMINISTRATOR, tmp_path))
-
-
-def bad_scheduler(fault: str) -> str:
-    """The command of a scheduler that does one thing wrong."""
-    return f"{sys.executable} -m badscheduler {fault} --kubeconfig {{kubeconfig}} --namespace {{namespaces}}"

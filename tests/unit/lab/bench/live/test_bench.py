@@ -11,6 +11,7 @@ from statistics import harmonic_mean
 from typing import Any
 
 import pytest
+from badscheduler import bad_scheduler
 
 from kruntimes_core.cli.bench.report import ROWS
 from kruntimes_core.cluster.client.connection import Connection
@@ -27,7 +28,6 @@ from kruntimes_core.lab.bench.live.scheduler import SchedulerEndedError
 from kruntimes_core.lab.bench.objects import BENCH_LABEL
 from kruntimes_core.model.messages import InputError
 from realcluster.client import NAMESPACES, PODS, RUNS, Reachable
-from tests.unit.lab.bench.live.conftest import bad_scheduler
 
 QUICK = Waits(other_scheduler=0.0, quiet=0.05, longest_quiet=5.0, namespaces=0.0)
 Told = list[str]
