@@ -195,6 +195,8 @@ def test_a_namespace_waits_for_a_finalizer(kubectl: Kubectl) -> None:
     assert kubectl("get", "pods") == "No resources found in team-a namespace.\n"
     assert "is being terminated" in kubectl("apply", "-f", "-", text=POD, fails=True)
     with kubectl.start("delete", "namespace", "team-a") as waiting:
+        # If the patch came first, kubectl would find no namespace to wait for.
+        assert any("deleted" in line for line in waiting.stdout or ())
         kubectl("patch", "run", "r1", "--type=merge", "-p", '{"metadata": {"finalizers": null}}')
         out, _ = waiting.communicate(timeout=20)
     assert waiting.returncode == 0, out
