@@ -92,34 +92,39 @@ def _version(body: bytes) -> str:
 
 # Ticks between two other calls while Runs are placed. At this pace 20,000 texts are written within 9 minutes.
 _PACE = SECOND // 40
-# Ticks after the last call for a placement. Then no Runs are being placed, and other calls need not give way.
+# Ticks by which other calls may fall behind that pace while they wait for a moment without requests.
+_MOST_LAG = SECOND
+# Runs count as being placed for this many ticks after a call for a placement.
 _PLACING = SECOND
-# After this number of calls for placements the other calls have a turn, because otherwise they might never
-# have one.
+# After this many calls for placements the other calls go first, so that they cannot starve.
 _PLACEMENTS_IN_A_ROW = 4
 
 
 class RequestShares:
     """Divides the requests in flight between calls that placements wait for, and all other calls.
 
-    At most an eighth of the requests in flight are other calls. An other call has a turn only while no call
-    for a placement waits and, as long as Runs are being placed, only once in 25 ms. But after four calls for
-    placements an other call goes next, so that these cannot starve. So other calls get at least a fifth of
-    all calls, or 40 a second, whichever is fewer.
+    At most an eighth of the requests in flight are other calls. While Runs are being placed, they get 40
+    turns a second, and each turn waits up to a second until no request is in flight: so they add no load
+    to an API server that is slow for a moment. In the long run they get at least a fifth of all calls, or
+    40 a second, whichever is fewer.
     """
 
     def __init__(self, in_flight: int) -> None:
         """in_flight: requests at a time, of all priorities."""
-        self.most_others = max(1, in_flight // 8)
-        self.next_other_at = 0
-        """The earliest time at which an other call has a turn, in ticks."""
+        self._most_others = max(1, in_flight // 8)
+        self._other_due_at = 0
         self._placed_at: int | None = None
         self._placements = 0
         """The number of calls for placements since the last other call."""
 
-    def turns(self, others: int, now: int) -> Sequence[CallPriority]:
-        """The priorities that have a turn now, the most urgent first. others: other calls in flight."""
-        if others >= self.most_others or now < self.next_other_at:
+    def next_other_at(self, now: int, *, busy: bool) -> int:
+        """When the other calls have their next turn, in ticks. busy: whether any request is in flight."""
+        return self._other_due_at + (_MOST_LAG if busy and self._placing(now) else 0)
+
+    def turns(self, in_flight: Sequence[CallPriority], now: int) -> Sequence[CallPriority]:
+        """The priorities that have a turn now, the most urgent first. in_flight: those of open requests."""
+        full = in_flight.count(CallPriority.OTHER) >= self._most_others
+        if full or now < self.next_other_at(now, busy=bool(in_flight)):
             return (CallPriority.PLACEMENT,)
         if self._placements >= _PLACEMENTS_IN_A_ROW:
             return (CallPriority.OTHER, CallPriority.PLACEMENT)
@@ -127,16 +132,19 @@ class RequestShares:
 
     def sent(self, priority: CallPriority, now: int) -> None:
         """Note that a call of this priority is sent now."""
-        placing = self._placed_at is not None and now - self._placed_at < _PLACING
+        placing = self._placing(now)
         if priority is CallPriority.OTHER:
             self._placements = 0
             # A late turn does not delay the turns after it.
-            self.next_other_at = max(self.next_other_at + _PACE, now) if placing else now
+            self._other_due_at = max(self._other_due_at + _PACE, now - _MOST_LAG) if placing else now
             return
         self._placements += 1
         self._placed_at = now
         if not placing:
-            self.next_other_at = now + _PACE
+            self._other_due_at = now + _PACE
+
+    def _placing(self, now: int) -> bool:
+        return self._placed_at is not None and now - self._placed_at < _PLACING
 
 
 class ApiDispatcher:
@@ -194,7 +202,7 @@ class ApiDispatcher:
 
     def wake_at(self, now: int) -> int | None:
         """When the next other call has its turn, in ticks; None if it has its turn now, or if none waits."""
-        at = self._shares.next_other_at
+        at = self._shares.next_other_at(now, busy=bool(self._calls))
         return at if at > now and self._engine.waits(CallPriority.OTHER) else None
 
     @property
@@ -244,8 +252,7 @@ class ApiDispatcher:
         """The priorities that have a turn now. A dry run sends no writes, so all priorities have a turn."""
         if self._take_write is not None:
             return tuple(CallPriority)
-        others = sum(request.priority is CallPriority.OTHER for request, _ in self._calls.values())
-        return self._shares.turns(others, now.ticks)
+        return self._shares.turns([request.priority for request, _ in self._calls.values()], now.ticks)
 
     def _begin(self, request: Request, call: Coroutine[None, None, None]) -> None:
         def done(task: asyncio.Task[None]) -> None:

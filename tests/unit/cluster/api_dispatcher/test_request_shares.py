@@ -104,38 +104,51 @@ def test_other_calls_get_a_fifth_beside_placements_without_end(in_flight: int) -
     for now in range(0, 20 * SECOND, MS):
         under_way = [(priority, end) for priority, end in under_way if end > now]
         while len(under_way) < in_flight:
-            first = shares.turns(sum(priority is OTHER for priority, _ in under_way), now)[0]
+            first = shares.turns([priority for priority, _ in under_way], now)[0]
             shares.sent(first, now)
             under_way.append((first, now + 30 * MS))
             sent.append(first)
-    expected = min(len(sent) / 5, 20 * 40)
+    expected = min(len(sent) / 5, 19 * 40)  # they may lag by a second
     assert expected * 0.95 <= sent.count(OTHER) <= expected * 1.05
 
 
 def test_placements_go_first_and_others_have_a_pace_while_runs_are_placed() -> None:
     shares = RequestShares(32)
-    assert shares.turns(3, 0) == (PLACEMENT, OTHER)
-    assert shares.turns(4, 0) == (PLACEMENT,)
+    assert shares.turns([OTHER] * 3, 0) == (PLACEMENT, OTHER)
+    assert shares.turns([OTHER] * 4, 0) == (PLACEMENT,)
     shares.sent(OTHER, 0)
-    assert shares.turns(1, 0) == (PLACEMENT, OTHER)  # nothing is being placed: no pace
+    assert shares.turns([OTHER], 0) == (PLACEMENT, OTHER)  # nothing is being placed: no pace
     shares.sent(PLACEMENT, 10 * MS)
-    assert shares.turns(1, 34 * MS) == (PLACEMENT,)
-    assert shares.turns(1, 35 * MS) == (PLACEMENT, OTHER)
+    assert shares.turns([], 34 * MS) == (PLACEMENT,)
+    assert shares.turns([], 35 * MS) == (PLACEMENT, OTHER)
     shares.sent(OTHER, 35 * MS)
-    assert shares.next_other_at == 60 * MS
-    assert shares.turns(1, 1_100 * MS) == (PLACEMENT, OTHER)
+    assert shares.next_other_at(35 * MS, busy=False) == 60 * MS
+    assert shares.turns([OTHER], 1_100 * MS) == (PLACEMENT, OTHER)
     shares.sent(OTHER, 1_100 * MS)
-    assert shares.next_other_at == 1_100 * MS
+    assert shares.next_other_at(1_100 * MS, busy=True) == 1_100 * MS
+
+
+@pytest.mark.parametrize("slow", CallPriority)
+def test_others_wait_up_to_a_second_for_a_slow_request_and_then_catch_up(slow: CallPriority) -> None:
+    shares = RequestShares(32)
+    shares.sent(PLACEMENT, 0)
+    shares.sent(PLACEMENT, 900 * MS)
+    assert shares.turns([slow], 1_024 * MS) == (PLACEMENT,)
+    assert shares.turns([slow], 1_025 * MS) == (PLACEMENT, OTHER)
+    for _ in range(42):  # the late turn, the turn of now, and those of one second
+        assert OTHER in shares.turns([], 1_800 * MS)
+        shares.sent(OTHER, 1_800 * MS)
+    assert shares.turns([], 1_800 * MS) == (PLACEMENT,)
 
 
 def test_after_four_placements_the_next_turn_is_of_the_others() -> None:
     shares = RequestShares(1)
     for number in range(4):
-        assert shares.turns(0, number * SECOND // 2 + SECOND)[0] is PLACEMENT
+        assert shares.turns([], number * SECOND // 2 + SECOND)[0] is PLACEMENT
         shares.sent(PLACEMENT, number * SECOND // 2 + SECOND)
-    assert shares.turns(0, 10 * SECOND) == (OTHER, PLACEMENT)
+    assert shares.turns([], 10 * SECOND) == (OTHER, PLACEMENT)
     shares.sent(OTHER, 10 * SECOND)
-    assert shares.turns(0, 10 * SECOND) == (PLACEMENT, OTHER)
+    assert shares.turns([], 10 * SECOND) == (PLACEMENT, OTHER)
 
 
 @pytest.mark.parametrize("in_flight", [1, 8])

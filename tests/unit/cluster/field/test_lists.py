@@ -67,7 +67,7 @@ async def test_a_reserved_run_that_vanished_unseen_frees_its_room_with_the_list(
     site.run("reserved")
     await site.passes(0.5)
     site.run("r")
-    await site.passes(0.5)
+    await site.passes(0.75)  # until the waiting text of r is written, which gives way to that bind
     assert (site.host.dispatcher.in_flight, site.pod_of("r")) == (1, None)
     await missed(site, lambda: site.delete("reserved"))
     assert site.pod_of("r") == "py-0"
