@@ -200,7 +200,9 @@ class Reflector:
                     return
                 if self.handler.behind():
                     return
-                await asyncio.sleep(self._backoff.next())
+                # New Runs go unseen during a pause, so only a watch that ended early gets one.
+                if self._clock.now().ticks - began < _STEADY_TICKS:
+                    await asyncio.sleep(self._backoff.next())
 
     async def _watch_once(self) -> bool:
         """Watch once. Returns whether the server sent anything."""

@@ -233,3 +233,15 @@ async def test_no_part_of_a_list_is_ever_believed(site: Site, second_page: str) 
     assert site.host.engine.sizes == known
     assert site.why_not_ready() == []
     assert not site.server.invariants.binds
+
+
+@scheduler_scene()
+async def test_a_watch_that_ran_its_time_is_renewed_without_a_gap(site: Site) -> None:
+    site.pod("py-0", runs=40)
+    site.start()
+    await site.passes(39)
+    for number in range(40):
+        site.run(f"r{number}")
+        await site.passes(0.05)
+        assert site.pod_of(f"r{number}") == "py-0"
+    assert site.api.count(*WATCH) == 2
