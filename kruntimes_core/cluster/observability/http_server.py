@@ -97,6 +97,8 @@ class RequestProblems(logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
         """See `logging.Handler`."""
         error = record.exc_info[1] if record.exc_info else None
+        if isinstance(error, asyncio.InvalidStateError) and record.msg == "Unhandled exception":
+            return  # a race inside aiohttp: an answer ended together with the grace period of a shutdown
         malformed = isinstance(error, HttpProcessingError | RequestPayloadError)
         self._warn(
             "a client sent invalid HTTP" if malformed else "an HTTP request failed",
