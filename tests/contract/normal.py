@@ -56,6 +56,9 @@ class Normal:
             return "<prose>"
         if name == "causes":
             return sorted({f"{cause.get('reason')} at {cause.get('field')}" for cause in value})
+        if name == "finalizers" and "foregroundDeletion" in (value or ()):
+            # A kube-apiserver that deletes a namespace rebuilds this list from a Go map, in random order.
+            return sorted(value)
         if name == "warnings":
             # What stands after a field's name is prose.
             return [self._text(warning).partition(": ")[0] for warning in value]

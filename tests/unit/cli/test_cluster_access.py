@@ -263,7 +263,12 @@ def test_a_signal_leaves_no_port_forward_behind(here: Workstation, number: signa
     os.mkfifo(alive := here.folder / "alive")
     here.kubectl(f"exec 3>{alive}; echo 'Forwarding from {here.address} -> 8082'; {STAY}0")
     with (
-        subprocess.Popen([COMMAND, "ui", "--no-browser"], stderr=subprocess.PIPE) as ui,
+        subprocess.Popen(
+            [COMMAND, "ui", "--no-browser"],
+            stderr=subprocess.PIPE,
+            # A shell starts its background jobs with SIGINT ignored.
+            preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
+        ) as ui,
         alive.open() as pipe,
     ):
         assert ui.stderr is not None
