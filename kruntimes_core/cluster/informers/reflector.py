@@ -201,7 +201,7 @@ class Reflector:
                 if self.handler.behind():
                     return
                 # New Runs go unseen during a pause, so only a watch that ended early gets one.
-                if self._clock.now().ticks - began < _STEADY_TICKS:
+                if not self._was_steady(began):
                     await asyncio.sleep(self._backoff.next())
 
     async def _watch_once(self) -> bool:
@@ -249,9 +249,12 @@ class Reflector:
             self.following, self.relisted, self.problem = True, True, None
             self._changed()
 
+    def _was_steady(self, began: int) -> bool:
+        return self._clock.now().ticks - began >= _STEADY_TICKS
+
     def _note_steady(self, began: int) -> None:
         """Forget earlier failures if this watch was open for long enough."""
-        if self._clock.now().ticks - began >= _STEADY_TICKS:
+        if self._was_steady(began):
             self._backoff.reset()
             self._expiry_backoff.reset()
 
