@@ -90,6 +90,8 @@ class QueueListing:
 
     def find_first(self, most: int) -> Iterator[None]:
         """Find the first `most` Runs. Yields after each Run, so the engine may go on meanwhile."""
+        if not most:
+            return
         heap: list[tuple[int, Order, int]] = []
         for position, member in enumerate(self._members):
             if member.bucket in self._indexes:
