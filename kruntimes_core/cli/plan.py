@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import gc
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -143,10 +141,12 @@ def plan(
         raise click.UsageError("--all-pods says how to explain: give --explain too")
     # Imported late, as below: help needs neither YAML nor the engine.
     from kruntimes_core.cli import plan_output
+    from kruntimes_core.cluster.garbage_collection import no_garbage_collection
 
     options = question.parsed()
     named = [run_reference(run, namespace) for run in dict.fromkeys(runs)]
-    with _without_garbage_collection():
+    # Nearly every object lives until the plan ends; collections took a fifth of the time of 10,000 Runs.
+    with no_garbage_collection():
         read = partial(_read_live, cluster, all_namespaces) if live else partial(_read, filenames, recursive)
         reading, planner, calls = _planned(read, namespace, now, config, plugin_files, options.what_if, named)
         decisions = list(planner.decision_documents(explain=False))
@@ -246,21 +246,6 @@ def _planned(
     planner = Planner(world, profiles, configuration, at, namespace, registry.current)
     follow(calls.values(planner.decisions()), "planning", pending)
     return reading, planner, calls
-
-
-@contextmanager
-def _without_garbage_collection() -> Iterator[None]:
-    """Switch the collector off: nearly every object of a plan lives until the plan ends.
-
-    The cyclic collector, which looks through it again and again, took a fifth of the time of 10,000 Runs.
-    """
-    was_enabled = gc.isenabled()
-    gc.disable()
-    try:
-        yield
-    finally:
-        if was_enabled:
-            gc.enable()
 
 
 def _given_time(text: str | None) -> datetime | None:

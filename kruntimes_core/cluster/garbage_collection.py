@@ -8,11 +8,11 @@ now and then a full collection frees these too, so rarely that it takes a ten-th
 
 from __future__ import annotations
 
-import asyncio
 import ctypes
 import gc
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 THRESHOLDS = (5_000, 4, 1_000)
 """A collection visits at most 25,000 objects, which takes less than 20 ms."""
@@ -22,6 +22,18 @@ _FULL_SECONDS = 600.0
 """The shortest time between two full collections."""
 _FULL_SHARE = 10_000
 """The next full collection waits this many times as long as the last one took."""
+
+
+@contextmanager
+def no_garbage_collection() -> Iterator[None]:
+    """Pause the collector for a block."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
 
 
 def collect_young_objects() -> None:
@@ -61,6 +73,8 @@ def release_free_memory() -> None:
 
 async def freeze_regularly(deciding: Callable[[], bool]) -> None:
     """Freeze all objects once the first lists are in, and then new objects every minute."""
+    import asyncio  # Imported late: `plan` uses this module, and needs no event loop.
+
     collect_young_objects()
     while not deciding():
         await asyncio.sleep(1.0)

@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
+from kruntimes_core.cluster.garbage_collection import no_garbage_collection
 from kruntimes_core.framework.profile import ActivePlugin, Hook, PluginError, wrap_hooks
 from kruntimes_core.framework.runtime import Runner
 from kruntimes_core.framework.runtime.state_equality import share_key
@@ -17,7 +18,6 @@ from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.testing.builders import make_pod, make_snapshot
-from kruntimes_core.testing.conformance.observer import no_garbage_collection
 from kruntimes_core.testing.conformance.own_code import code_of
 from kruntimes_core.testing.conformance.report import Check
 from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial
@@ -100,6 +100,7 @@ class _Meter:
         self._nanoseconds.clear()
         self.calls = 0
         try:
+            # A full collection in a large process would count as the plugin's time.
             with no_garbage_collection():
                 self._runner.plan(run, snapshot)
         except PluginError as error:

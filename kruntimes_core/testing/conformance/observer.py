@@ -5,15 +5,13 @@ It sees clocks, randomness, files and sockets, also where a library or an alias 
 
 from __future__ import annotations
 
-import gc
 import io
 import os
 import random
 import socket
 import sys
 import traceback
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import date
 from enum import Enum
@@ -21,6 +19,7 @@ from functools import cache
 from types import CodeType, FrameType
 from typing import Any
 
+from kruntimes_core.cluster.garbage_collection import no_garbage_collection
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.testing.conformance.own_code import OwnCode
 
@@ -92,18 +91,6 @@ _HARMLESS = frozenset(
 _LOOKUPS = frozenset(one.__code__ for one in (FrozenMap.get, FrozenMap.__getitem__, FrozenMap.__contains__))
 
 
-@contextmanager
-def no_garbage_collection() -> Iterator[None]:
-    """Pause the collector: its time, and the finalizers of other code, would be blamed on the plugin."""
-    enabled = gc.isenabled()
-    gc.disable()
-    try:
-        yield
-    finally:
-        if enabled:
-            gc.enable()
-
-
 class CallObserver:
     """Calls functions of one plugin, on one thread, and notes what they do."""
 
@@ -126,6 +113,7 @@ class CallObserver:
         self.effects, self.returned_at = [], None
         self._seeded.clear()
         former = sys.getprofile()
+        # Finalizers of other code would be blamed on the plugin.
         with no_garbage_collection():
             sys.setprofile(self)
             try:
