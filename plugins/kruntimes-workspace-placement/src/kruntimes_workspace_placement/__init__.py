@@ -46,7 +46,7 @@ _OTHER_POD = Reject("WorkspaceOnOtherPod", pinned_elsewhere=True)
 
 
 @dataclass(frozen=True, slots=True)
-class Placement:
+class WorkspaceBinding:
     """A workspace without its name, so that Runs whose workspaces are on the same Pod share a state."""
 
     phase: WorkspacePhase
@@ -73,14 +73,14 @@ class WorkspacePlacement:
         self._never_bound = None if (arguments or self.Arguments()).unbound == "place" else _NEVER_BOUND
 
     @hookimpl
-    def prefilter(self, workspace: Workspace | None) -> Placement | None:
+    def prefilter(self, workspace: Workspace | None) -> WorkspaceBinding | None:
         """Where the workspace stands; None for a Run that names none."""
         if workspace is None:
             return None
-        return Placement(workspace.phase, workspace.runtime, workspace.bound_pod)
+        return WorkspaceBinding(workspace.phase, workspace.runtime, workspace.bound_pod)
 
     @hookimpl
-    def filter(self, pod: RuntimePod, state: Placement | None) -> Reject | None:
+    def filter(self, pod: RuntimePod, state: WorkspaceBinding | None) -> Reject | None:
         """None on the workspace's Pod, and for Runs without a workspace; else what is missing.
 
         `pod.runtime` is the Run's Runtime: a Run is offered the Pods of its Runtime only. A mismatch comes
