@@ -12,7 +12,7 @@ import pytest
 from faultproxy.proxy import FaultProxy, fault_proxy
 from realcluster.access import RULES
 from realcluster.fixtures import ServiceAccounts
-from realcluster.scheduler import COMMAND, Scheduler, running_scheduler
+from realcluster.scheduler import COMMAND, STEADY, Scheduler, running_scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, workload_in
 
@@ -23,7 +23,12 @@ class Start(Protocol):
     """What the fixture `start` gives."""
 
     def __call__(
-        self, by: FaultProxy | None = None, *, token: str | None = None, program: Sequence[str] = (COMMAND,)
+        self,
+        by: FaultProxy | None = None,
+        *,
+        token: str | None = None,
+        program: Sequence[str] = (COMMAND,),
+        configuration: str = STEADY,
     ) -> Scheduler:
         """A scheduler of the test's namespace that decides, with the rights of the contract alone.
 
@@ -54,11 +59,22 @@ def start(
     with ExitStack() as running:
 
         def start(
-            by: FaultProxy | None = None, *, token: str | None = None, program: Sequence[str] = (COMMAND,)
+            by: FaultProxy | None = None,
+            *,
+            token: str | None = None,
+            program: Sequence[str] = (COMMAND,),
+            configuration: str = STEADY,
         ) -> Scheduler:
             bearer, reached = token or service_account(RULES).token, by.cluster if by is not None else cluster
             scheduler = running.enter_context(
-                running_scheduler(reached, bearer, tmp_path, f"--namespaces={namespace}", program=program)
+                running_scheduler(
+                    reached,
+                    bearer,
+                    tmp_path,
+                    f"--namespaces={namespace}",
+                    program=program,
+                    configuration=configuration,
+                )
             )
             scheduler.says("deciding")
             return scheduler

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import Protocol
@@ -19,9 +18,10 @@ from kruntimes_core.cluster.event_recorder.event import CONTROLLER, EventOutcome
 from realcluster.access import RULES
 from realcluster.client import EVENTS, PODS, Object
 from realcluster.fixtures import ServiceAccounts
-from realcluster.scheduler import STEADY, Scheduler, running_scheduler
+from realcluster.scheduler import STEADY, Scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed
+from tests.e2e.hosts import Start
 
 SECRET = "hunter2"  # noqa: S105 - it is what must not be told
 CONFIGURATION = f"""{STEADY}
@@ -57,29 +57,16 @@ class StartAnnouncing(Protocol):
 
 
 @pytest.fixture
-def announcing(
-    cluster: Cluster, namespace: str, service_account: ServiceAccounts, tmp_path: Path
-) -> Iterator[StartAnnouncing]:
+def announcing(start: Start, service_account: ServiceAccounts) -> StartAnnouncing:
     """Start schedulers of the test's namespace; they are gone after the test."""
-    with ExitStack() as running:
 
-        def start(
-            by: FaultProxy | None = None, *, may_announce: bool = True, text: str = CONFIGURATION
-        ) -> Scheduler:
-            rules = [rule for rule in RULES if may_announce or rule["resources"] != ["events"]]
-            scheduler = running.enter_context(
-                running_scheduler(
-                    by.cluster if by is not None else cluster,
-                    service_account(rules).token,
-                    tmp_path,
-                    f"--namespaces={namespace}",
-                    configuration=text,
-                )
-            )
-            scheduler.says("deciding")
-            return scheduler
+    def started(
+        by: FaultProxy | None = None, *, may_announce: bool = True, text: str = CONFIGURATION
+    ) -> Scheduler:
+        rules = [rule for rule in RULES if may_announce or rule["resources"] != ["events"]]
+        return start(by, token=service_account(rules).token, configuration=text)
 
-        yield start
+    return started
 
 
 @pytest.fixture
