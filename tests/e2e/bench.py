@@ -36,7 +36,6 @@ class Bench:
         command: str | None = None,
         repeat: int = 1,
         patches: int = 100,
-        waits: Waits = WAITS,
     ) -> Results:
         """Measure. command: of another scheduler than ours. patches: that measure the ceiling."""
         settings = BenchSettings(
@@ -45,7 +44,7 @@ class Bench:
             repeat=repeat,
             kubeconfig=str(self.kubeconfig),
             ceiling_patches=patches,
-            waits=waits,
+            waits=WAITS,
         )
         log = Log(sys.stderr, SystemClock(), Level.WARNING)
         return asyncio.run(measure(settings, self.folder, _tell, log))

@@ -1,40 +1,171 @@
 """Runs that fit are placed as fast as ever while many others get their first waiting text.
 
-`KRUNTIMES_CROWD=20000` measures it beside so many, until all of them have their text.
+Two schedulers take turns on one API server. One has the crowd in its namespace, and the other has not. Each
+is suspended outside its turns, so that no texts are written during the other's. Short turns expose both to
+the same noise of the machine, and to the same periodic work of the API server.
+
+`KRUNTIMES_CROWD=20000` measures at full size, and checks the targets of docs/performance/live.md.
 """
 
 from __future__ import annotations
 
+import asyncio
 import os
+import secrets
+import signal
+import sys
+import time
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
+from pathlib import Path
+from random import Random
 
+from kruntimes_core.cluster.client.connection import connect
+from kruntimes_core.cluster.client.http import HttpTransport
+from kruntimes_core.cluster.clock import SystemClock
+from kruntimes_core.cluster.garbage_collection import no_garbage_collection
+from kruntimes_core.cluster.observability.log import Level, Log
+from kruntimes_core.lab.bench.figures import Latency, latency
+from kruntimes_core.lab.bench.live.api import Api, beside
+from kruntimes_core.lab.bench.live.cluster import HOPELESS, PROBE, LoadedCluster, add_background
 from kruntimes_core.lab.bench.live.load import BenchLoad, Mode
-from kruntimes_core.lab.bench.live.results import Results
-from tests.e2e.bench import WAITS, Bench
+from kruntimes_core.lab.bench.live.round import LoadRound
+from kruntimes_core.lab.bench.live.watch import BenchWatch
+from kruntimes_core.lab.bench.objects import ROLE_LABEL
+from kruntimes_core.lab.invariants import RunVersion
+from realcluster.scheduler import Scheduler, running_scheduler
+from realcluster.servers import Cluster
 
+CROWD = int(os.environ.get("KRUNTIMES_CROWD", "500"))
+FULL_SIZE = CROWD > 500
+"""The short test places too few Runs for a p99, and shares its machine with other tests."""
 MOST_TIMES_SLOWER = 6.0
-"""Without a share for texts it is 40 times at the median, on a machine with 2 processors."""
 LEAST_SECONDS = 0.01
 """What a machine that does ten things at once may take for anything."""
-CROWD = int(os.environ.get("KRUNTIMES_CROWD", "500"))
-# A percentile of 99 needs some thousand Runs.
-SECONDS = 6 if CROWD <= 500 else 60
-ALONE = BenchLoad(mode=Mode.OPEN, rate=20, seconds=SECONDS, heartbeat_seconds=0)
-AT_ONCE = replace(WAITS, longest_quiet=0)
-"""The load does not wait until all texts are written."""
+TARGET_TIMES_SLOWER = 1.5
+TARGET_SECONDS_A_TEXT = 600 / 20_000
+PATIENCE_SECONDS = 60.0
+TURN = BenchLoad(mode=Mode.OPEN, rate=20, seconds=5, slots=10_000, heartbeat_seconds=0)
 
 
-def test_texts_of_many_runs_do_not_hold_up_binds(bench: Bench) -> None:
-    alone = figures(bench(ALONE))
-    # 40 texts a second leave while Runs are being placed.
-    seconds = max(ALONE.seconds, CROWD / 38)
-    beside = figures(bench(replace(ALONE, hopeless=CROWD, seconds=seconds), waits=AT_ONCE))
-    print(alone, beside)  # noqa: T201 - `pytest -rP` shows it
-    assert beside["writesBeside"] > 20
-    assert beside["p50Seconds"] <= MOST_TIMES_SLOWER * max(alone["p50Seconds"], LEAST_SECONDS)
+def test_texts_of_many_runs_do_not_hold_up_binds(cluster: Cluster, tmp_path: Path) -> None:
+    alone, crowded = asyncio.run(take_turns(cluster, tmp_path))
+    print(f"without: {alone}\nbeside: {crowded}")  # noqa: T201 - `pytest -rP` shows it
+    assert crowded.texts_during_load > 20
+    assert crowded.latency.p50 <= MOST_TIMES_SLOWER * max(alone.latency.p50, LEAST_SECONDS)
+    if FULL_SIZE:
+        assert crowded.latency.p50 <= TARGET_TIMES_SLOWER * alone.latency.p50
+        assert crowded.latency.p99 <= TARGET_TIMES_SLOWER * alone.latency.p99
+        assert crowded.seconds <= TARGET_SECONDS_A_TEXT * CROWD
 
 
-def figures(results: Results) -> dict[str, float]:
-    """Those of the only round that are known."""
-    (round_,) = results.rounds
-    return {name: value for name, value in round_.figures.items() if value is not None}
+async def take_turns(cluster: Cluster, folder: Path) -> tuple[Side, Side]:
+    """Load both sides in turn, until each Run of the crowd has its text."""
+    async with (
+        side(cluster, folder, TURN) as alone,
+        side(cluster, folder, replace(TURN, hopeless=CROWD)) as crowded,
+    ):
+        with no_garbage_collection():
+            while len(crowded.with_text) < CROWD:
+                await alone.take_turn()
+                await crowded.take_turn()
+    return alone, crowded
+
+
+class Side:
+    """A scheduler with a namespace of its own, and what its turns have shown."""
+
+    def __init__(self, loaded: LoadedCluster, scheduler: Scheduler) -> None:
+        self.seconds = 0.0
+        """For how long the scheduler has run, its start included."""
+        self.with_text: set[str] = set()
+        self.texts_during_load = 0
+        self._loaded = loaded
+        self._scheduler = scheduler
+        self._turns = 0
+        self._waits: list[float] = []
+        loaded.watch.listeners.append(self._note_text)
+
+    def __str__(self) -> str:
+        texts = f"{len(self.with_text)} texts ({self.texts_during_load} during the load)"
+        return f"{len(self._waits)} placements and {texts} in {self.seconds:.0f} s, {self.latency}"
+
+    @property
+    def latency(self) -> Latency:
+        found = latency(self._waits)
+        assert found is not None
+        return found
+
+    async def warm_up(self) -> None:
+        with self._resumed():
+            await self._place_probe()
+
+    async def take_turn(self) -> None:
+        self._turns += 1
+        with self._resumed():
+            await self._place_probe()
+            await self._place_load()
+
+    @contextmanager
+    def _resumed(self) -> Iterator[None]:
+        began = time.monotonic()
+        self._scheduler.send(signal.SIGCONT)
+        yield
+        self._scheduler.send(signal.SIGSTOP)
+        self.seconds += time.monotonic() - began
+
+    async def _place_probe(self) -> None:
+        """Wait until the scheduler has caught up with its start, or with the time that it was suspended."""
+        where, name = self._loaded.cells[0], f"probe-{self._turns}"
+        await self._loaded.add_run(where, name, PROBE)
+        assert await self._loaded.is_placed(where, name, PATIENCE_SECONDS)
+
+    async def _place_load(self) -> None:
+        async with asyncio.TaskGroup() as group:
+            round_ = LoadRound(self._loaded, group, self._turns, PATIENCE_SECONDS)
+            self._loaded.watch.listeners.append(round_.heard)
+            round_.release(lambda: None)
+            await round_.create()
+            await round_.follow()
+            self._loaded.watch.listeners.remove(round_.heard)
+        assert round_.done
+        self._waits += [run.placed_at - run.created_at for run in round_.runs.values() if run.placed_at]
+        self.texts_during_load += len(round_.beside_versions)
+
+    def _note_text(self, run: RunVersion, _at: float) -> None:
+        """Only the scheduler changes a Run of the crowd."""
+        if run.labels.get(ROLE_LABEL) == HOPELESS and not run.gone:
+            self.with_text.add(run.name)
+
+
+@asynccontextmanager
+async def side(cluster: Cluster, folder: Path, load: BenchLoad) -> AsyncIterator[Side]:
+    """A side whose scheduler has started, and is suspended."""
+    async with loaded_cluster(cluster, load) as loaded:
+        await loaded.add_pods()
+        await add_background(loaded, scheduled=False)
+        await loaded.watch.until(lambda: len(loaded.watch.runs) == load.hopeless)
+        namespaces = f"--namespaces={loaded.namespaces[0]}"
+        with running_scheduler(cluster, cluster.token, folder, namespaces) as scheduler:
+            started = Side(loaded, scheduler)
+            await started.warm_up()
+            yield started
+
+
+@asynccontextmanager
+async def loaded_cluster(cluster: Cluster, load: BenchLoad) -> AsyncIterator[LoadedCluster]:
+    """A new namespace, and the bench's watches of it."""
+    clock, name = SystemClock(), secrets.token_hex(4)
+    connection = await connect(str(cluster.kubeconfig), None, os.environ, clock)
+    async with HttpTransport(connection, user_agent="crowd", connections=160) as transport:
+        watch = BenchWatch(transport, clock, Random(0), Log(sys.stderr, clock, Level.WARNING), name)
+        async with beside(watch.tasks()):
+            await watch.started()
+            loaded = LoadedCluster(Api(transport, 64), watch, load, name)
+            await loaded.open()
+            try:
+                yield loaded
+            finally:
+                if not FULL_SIZE:  # deleting the full crowd takes minutes, and that test runs alone
+                    await loaded.remove_everything(0)
