@@ -1,4 +1,4 @@
-"""Runs that fit are placed as fast as ever while many others get their first waiting text.
+"""Runs that fit are placed almost as fast while many others get their first waiting text.
 
 Two schedulers take turns on one API server. One has the crowd in its namespace, and the other has not. Each
 is suspended outside its turns, so that no texts are written during the other's. Short turns expose both to
@@ -21,6 +21,8 @@ from dataclasses import replace
 from pathlib import Path
 from random import Random
 
+import pytest
+
 from kruntimes_core.cluster.client.connection import connect
 from kruntimes_core.cluster.client.http import HttpTransport
 from kruntimes_core.cluster.clock import SystemClock
@@ -33,30 +35,35 @@ from kruntimes_core.lab.bench.live.load import BenchLoad, Mode
 from kruntimes_core.lab.bench.live.round import LoadRound
 from kruntimes_core.lab.bench.live.watch import BenchWatch
 from kruntimes_core.lab.bench.objects import ROLE_LABEL
-from kruntimes_core.lab.invariants import RunVersion
+from kruntimes_core.lab.invariants import ENDED, RunVersion
 from realcluster.scheduler import Scheduler, running_scheduler
 from realcluster.servers import Cluster
 
 CROWD = int(os.environ.get("KRUNTIMES_CROWD", "500"))
-FULL_SIZE = CROWD > 500
+FULL_SIZE = CROWD >= 20_000
 """The short test places too few Runs for a p99, and shares its machine with other tests."""
 MOST_TIMES_SLOWER = 6.0
 LEAST_SECONDS = 0.01
-"""What a machine that does ten things at once may take for anything."""
+"""A faster baseline counts as this, because a busy machine adds delays of this size."""
 TARGET_TIMES_SLOWER = 1.5
 TARGET_SECONDS_A_TEXT = 600 / 20_000
 PATIENCE_SECONDS = 60.0
-TURN = BenchLoad(mode=Mode.OPEN, rate=20, seconds=5, slots=10_000, heartbeat_seconds=0)
+GIVE_UP_SECONDS = PATIENCE_SECONDS + TARGET_SECONDS_A_TEXT * CROWD
+TURN = BenchLoad(mode=Mode.OPEN, rate=20, seconds=5 if FULL_SIZE else 1, slots=10_000, heartbeat_seconds=0)
+"""Even unpaced texts must outlast a turn, or the median would not show them."""
 
 
+@pytest.mark.timeout(4 * GIVE_UP_SECONDS)
 def test_texts_of_many_runs_do_not_hold_up_binds(cluster: Cluster, tmp_path: Path) -> None:
     alone, crowded = asyncio.run(take_turns(cluster, tmp_path))
     print(f"without: {alone}\nbeside: {crowded}")  # noqa: T201 - `pytest -rP` shows it
-    assert crowded.texts_during_load > 20
+    assert len(crowded.with_text) == CROWD
+    assert crowded.texts_during_load > (0.9 * CROWD if FULL_SIZE else 20)
     assert crowded.latency.p50 <= MOST_TIMES_SLOWER * max(alone.latency.p50, LEAST_SECONDS)
     if FULL_SIZE:
         assert crowded.latency.p50 <= TARGET_TIMES_SLOWER * alone.latency.p50
         assert crowded.latency.p99 <= TARGET_TIMES_SLOWER * alone.latency.p99
+        assert max(crowded.probe_seconds) < 1
         assert crowded.seconds <= TARGET_SECONDS_A_TEXT * CROWD
 
 
@@ -67,7 +74,7 @@ async def take_turns(cluster: Cluster, folder: Path) -> tuple[Side, Side]:
         side(cluster, folder, replace(TURN, hopeless=CROWD)) as crowded,
     ):
         with no_garbage_collection():
-            while len(crowded.with_text) < CROWD:
+            while len(crowded.with_text) < CROWD and crowded.seconds < GIVE_UP_SECONDS:
                 await alone.take_turn()
                 await crowded.take_turn()
     return alone, crowded
@@ -81,6 +88,8 @@ class Side:
         """For how long the scheduler has run, its start included."""
         self.with_text: set[str] = set()
         self.texts_during_load = 0
+        self.probe_seconds: list[float] = []
+        """From each resumption to the first placement, which meets texts that are not paced yet."""
         self._loaded = loaded
         self._scheduler = scheduler
         self._turns = 0
@@ -89,7 +98,8 @@ class Side:
 
     def __str__(self) -> str:
         texts = f"{len(self.with_text)} texts ({self.texts_during_load} during the load)"
-        return f"{len(self._waits)} placements and {texts} in {self.seconds:.0f} s, {self.latency}"
+        latencies = f"load: {self.latency}\n  probes: {latency(self.probe_seconds)}"
+        return f"{len(self._waits)} placements and {texts} in {self.seconds:.0f} s\n  {latencies}"
 
     @property
     def latency(self) -> Latency:
@@ -103,15 +113,16 @@ class Side:
 
     async def take_turn(self) -> None:
         self._turns += 1
-        with self._resumed():
+        with self._resumed() as began:
             await self._place_probe()
+            self.probe_seconds.append(time.monotonic() - began)
             await self._place_load()
 
     @contextmanager
-    def _resumed(self) -> Iterator[None]:
+    def _resumed(self) -> Iterator[float]:
         began = time.monotonic()
         self._scheduler.send(signal.SIGCONT)
-        yield
+        yield began
         self._scheduler.send(signal.SIGSTOP)
         self.seconds += time.monotonic() - began
 
@@ -134,8 +145,8 @@ class Side:
         self.texts_during_load += len(round_.beside_versions)
 
     def _note_text(self, run: RunVersion, _at: float) -> None:
-        """Only the scheduler changes a Run of the crowd."""
-        if run.labels.get(ROLE_LABEL) == HOPELESS and not run.gone:
+        """Count a Run of the crowd that changed and still waits."""
+        if run.labels.get(ROLE_LABEL) == HOPELESS and not (run.gone or run.pod_uid or run.phase in ENDED):
             self.with_text.add(run.name)
 
 
