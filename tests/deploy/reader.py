@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import subprocess
+import shlex
 from collections.abc import Iterable
 from pathlib import Path
 
 from tests.docs.pages import ROOT, Block, page
+from tests.docs.shell import typed
 
 ROLE = "on a cluster"
 GUIDE = page("docs/how-to/replace-the-go-scheduler.md")
@@ -26,8 +27,6 @@ def follow(blocks: Iterable[Block], environment: dict[str, str], folder: Path) -
             target.parent.mkdir(exist_ok=True)
             target.write_text(block.text)
         if block.role == ROLE:
-            script = ["/bin/bash", "-euc", block.text]
-            done = subprocess.run(
-                script, cwd=checkout, env=environment, capture_output=True, text=True, check=False
-            )
-            assert done.returncode == 0, f"{block.text}{done.stdout}{done.stderr}"
+            line = f"/bin/bash -euc {shlex.quote(block.text)} < /dev/null"
+            printed, status = typed([line, "echo $?"], checkout, environment)
+            assert status == "0\n", f"{block.text}{printed}"

@@ -6,17 +6,23 @@ import os
 import re
 import shlex
 import shutil
+import signal
 import subprocess
 import sys
 import sysconfig
+import time
 import venv
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+from selectors import EVENT_READ, DefaultSelector
+from tempfile import TemporaryFile
 
 from tests.docs.pages import ROOT
 
 _MARK = "--- end of output ---"
+_COMMAND_SECONDS = 180
 _SECONDS = re.compile(r" in \d+\.\d+s\b")
 
 # pip fetches nothing: what the packages of a page need is there already.
@@ -29,6 +35,8 @@ _PIP = {
     "PIP_DISABLE_PIP_VERSION_CHECK": "1",
     "PIP_ROOT_USER_ACTION": "ignore",
 }
+# This profile of Hypothesis draws the same examples in every run, and has no time limits.
+_PYTEST = {"PYTEST_ADDOPTS": "--hypothesis-profile=ci"}
 _SHIMS = {"kruntimes": "kruntimes_core.cli", "pip": "pip"}
 # What a checkout has for a reader who installs from it.
 _CHECKOUT = (
@@ -80,23 +88,63 @@ class Shell:
 
     def __init__(self, folder: Path, environment: dict[str, str]) -> None:
         self.folder = folder
-        self._environment = {"HOME": str(folder), "LANG": "C.UTF-8", **_PIP, **environment}
+        self._environment = {"HOME": str(folder), "LANG": "C.UTF-8", **_PIP, **_PYTEST, **environment}
 
     def run(self, lines: Iterable[str]) -> list[str]:
-        """Run commands one after the other in one shell; gives what each printed, errors included."""
+        """What each of these commands prints; see `typed`."""
+        return typed(lines, self.folder, self._environment)
+
+
+def typed(
+    lines: Iterable[str], folder: Path, environment: Mapping[str, str], seconds: float = _COMMAND_SECONDS
+) -> list[str]:
+    """Run commands one after the other in one shell; gives what each printed, errors included.
+
+    Raises `TimeoutError` for a command that takes more than `seconds`. All that the shell started is ended.
+    """
+    lines, printed = list(lines), bytearray()
+    with TemporaryFile("w+") as script:
         # The status goes on from command to command, so that `echo $?` shows what the reader would see.
-        script = "".join(f"{line}\nstatus=$?; echo '{_MARK}'; (exit $status)\n" for line in lines)
-        done = subprocess.run(
+        script.writelines(f"{line}\nstatus=$?; echo '{_MARK}'; (exit $status)\n" for line in lines)
+        script.seek(0)
+        with subprocess.Popen(
             ["/bin/bash", "--noprofile", "--norc"],
-            input=script,
-            cwd=self.folder,
-            env=self._environment,
+            stdin=script,
+            cwd=folder,
+            env=environment,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
-            text=True,
-            check=False,
-        )
-        return done.stdout.split(f"{_MARK}\n")[:-1]
+            start_new_session=True,
+        ) as shell:
+            try:
+                _read_to_the_end(shell.stdout.fileno(), printed, seconds)
+            except BaseException as error:  # also the time limit of the whole test, and Ctrl-C
+                *done, unfinished = _outputs(printed)
+                line = [*lines, "(something that was left in the background)"][len(done)]
+                error.add_note(f"$ {line.rstrip()}\n{unfinished}")
+                raise
+            finally:
+                with suppress(ProcessLookupError):
+                    os.killpg(shell.pid, signal.SIGKILL)
+    return _outputs(printed)[:-1]
+
+
+def _read_to_the_end(pipe: int, printed: bytearray, seconds: float) -> None:
+    deadline = time.monotonic() + seconds
+    with DefaultSelector() as selector:
+        selector.register(pipe, EVENT_READ)
+        while (left := deadline - time.monotonic()) > 0 and selector.select(left):
+            ended, piece = printed.count(_MARK.encode()), os.read(pipe, 65_536)
+            if not piece:
+                return
+            printed += piece
+            if printed.count(_MARK.encode()) > ended:
+                deadline = time.monotonic() + seconds
+    raise TimeoutError(f"this command did not end within {seconds:g} s:")
+
+
+def _outputs(printed: bytearray) -> list[str]:
+    return printed.decode(errors="replace").split(f"{_MARK}\n")
 
 
 def installed(folder: Path, examples: str = "docs/examples") -> Shell:

@@ -1,8 +1,11 @@
 """The checker of the documentation can say no."""
 
+import os
 from pathlib import Path
 
-from tests.docs.shell import Command, alike, commands, installed, writing
+import pytest
+
+from tests.docs.shell import Command, alike, commands, installed, typed, writing
 
 
 def test_commands_and_their_outputs_are_told_apart() -> None:
@@ -38,3 +41,37 @@ def test_a_reader_has_the_supplied_plugins_and_no_example(tmp_path: Path) -> Non
     (listed,) = installed(tmp_path).run(["kruntimes plugins list -o name\n"])
     assert "LeastLoaded" in listed.split()
     assert "ZoneSpread" not in listed.split()
+
+
+@pytest.mark.parametrize(
+    ("last", "named"),
+    [("sleep 999", "$ sleep 999"), ("sleep 999 &", "$ (something that was left in the background)")],
+)
+def test_a_command_without_an_end_is_named_and_all_that_it_started_is_ended(tmp_path, last, named):
+    os.mkfifo(tmp_path / "held")
+    with open(os.open(tmp_path / "held", os.O_RDONLY | os.O_NONBLOCK), "rb") as held:
+        with pytest.raises(TimeoutError, match="did not end within 2 s") as raised:
+            typed(["exec 3> held; echo before", last], tmp_path, os.environ, seconds=2)
+        assert raised.value.__notes__ == [f"{named}\n"]
+        os.set_blocking(held.fileno(), True)
+        assert held.read() == b""  # it ends when no process has the pipe open any more
+
+
+def test_a_command_that_prints_for_ever_is_shown_with_its_output(tmp_path):
+    line = "while echo waiting; do sleep 0.1; done"
+    with pytest.raises(TimeoutError) as raised:
+        typed(["echo before", line, "echo after"], tmp_path, os.environ, seconds=2)
+    assert raised.value.__notes__[0].startswith(f"$ {line}\nwaiting\n")
+
+
+def test_a_property_test_of_a_page_draws_the_same_examples_each_time(tmp_path):
+    test = (
+        "from hypothesis import given, strategies\n"
+        "@given(strategies.integers())\n"
+        "def test_it(number):\n"
+        "    print('drawn', number)\n"
+    )
+    run = "python -m pytest -q -s test_it.py | grep drawn"
+    _, first, second = installed(tmp_path).run([writing("test_it.py", test), run, run])
+    assert len(set(first.splitlines())) > 10
+    assert first == second
