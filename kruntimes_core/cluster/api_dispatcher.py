@@ -8,9 +8,8 @@ from collections import Counter
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from datetime import datetime
 
-from pydantic_core import from_json
-
 from kruntimes_core.cluster.client.errors import Status, retry_after, status_of
+from kruntimes_core.cluster.client.json_body import read_json
 from kruntimes_core.cluster.client.resources import RUNS
 from kruntimes_core.cluster.client.transport import Call, NotSentError, Response, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock
@@ -64,7 +63,7 @@ def read_answer(response: Response, wall: datetime, decoder: Decoder) -> ReadAns
     """The Run that was read, or that it does not exist; every other answer is an unknown outcome."""
     if response.status == 200:
         try:
-            body = from_json(response.body)
+            body = read_json(response.body)
         except ValueError:
             return OutcomeUnknown()
         observation = decoder.run(body) if isinstance(body, Mapping) else None
@@ -84,7 +83,7 @@ def _is_not_about_a_run(status: Status) -> bool:
 
 def _version(body: bytes) -> str:
     try:
-        version = from_json(body)["metadata"]["resourceVersion"]
+        version = read_json(body)["metadata"]["resourceVersion"]
     except (ValueError, TypeError, KeyError):
         return ""
     return version if isinstance(version, str) else ""

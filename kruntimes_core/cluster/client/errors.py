@@ -9,8 +9,7 @@ from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from enum import Enum
 
-from pydantic_core import from_json
-
+from kruntimes_core.cluster.client.json_body import read_json
 from kruntimes_core.cluster.client.transport import Response, TransportError
 
 _SECONDS = re.compile(r"[0-9]{1,9}", re.ASCII)
@@ -38,7 +37,7 @@ def status_of(response: Response, wall: datetime) -> Status:
     """The refusal in an answer. wall: now, for a Retry-After that is a date."""
     seconds = retry_after(response.headers.get("retry-after"), wall)
     try:
-        body = from_json(response.body)
+        body = read_json(response.body)
     except ValueError:
         body = None
     if isinstance(body, Mapping) and body.get("kind") == "Status":

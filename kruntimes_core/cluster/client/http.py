@@ -18,6 +18,7 @@ from aiohttp.abc import AbstractStreamWriter
 
 from kruntimes_core.cluster.client.connection import Connection
 from kruntimes_core.cluster.client.transport import (
+    AnswerTooLongError,
     Call,
     Gate,
     MaybeSentError,
@@ -96,7 +97,8 @@ class HttpTransport:
         try:
             answer = await self._answer(call, headers, body)
             try:
-                return Response(answer.status, await answer.read(), answer.headers)
+                read = answer.read() if call.most_bytes is None else _read_at_most(answer, call.most_bytes)
+                return Response(answer.status, await read, answer.headers)
             finally:
                 answer.release()
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
@@ -153,6 +155,16 @@ class HttpTransport:
         if call.body is None:
             return None
         return _Body(call.body, headers.pop("content-type", "application/json"), self._gate, call.gate)
+
+
+async def _read_at_most(answer: aiohttp.ClientResponse, most_bytes: int) -> bytes:
+    chunks, length = [], 0
+    while chunk := await answer.content.readany():
+        chunks.append(chunk)
+        length += len(chunk)
+        if length > most_bytes:
+            raise AnswerTooLongError(f"the answer has more than {most_bytes} bytes")
+    return b"".join(chunks)
 
 
 @lru_cache(maxsize=32)

@@ -23,6 +23,8 @@ class Call:
     timeout_seconds: float
     gate: Gate | None = field(default=None, repr=False, compare=False)
     """Called beside the transport's own gate, in the step that hands over the body."""
+    most_bytes: int | None = None
+    """A longer answer is not read to its end: `AnswerTooLongError`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +52,10 @@ class NotSentError(TransportError):
 
 class MaybeSentError(TransportError):
     """The server may have acted on the request."""
+
+
+class AnswerTooLongError(MaybeSentError):
+    """The answer has more bytes than the call allows."""
 
 
 class StreamRefusedError(Exception):

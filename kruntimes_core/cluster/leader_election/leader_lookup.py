@@ -5,9 +5,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from pydantic_core import from_json
-
 from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind, refused, status_of, unavailable
+from kruntimes_core.cluster.client.json_body import read_json
 from kruntimes_core.cluster.client.resources import LEASE, LEASES, PODS, ApiResource
 from kruntimes_core.cluster.client.transport import Call, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock
@@ -104,7 +103,7 @@ class LeaderLookup:
             response = await self._transport.request(call)
             if response.status not in (200, 404):
                 raise refused(status_of(response, self._clock.now().wall), verb, title)
-            return dict(from_json(response.body)) if response.status == 200 else {}
+            return dict(read_json(response.body)) if response.status == 200 else {}
         except TransportError as error:
             raise unavailable(verb, title, error) from error
         except (ValueError, TypeError) as error:

@@ -13,10 +13,9 @@ from pathlib import Path
 from typing import Any
 from uuid import uuid4
 
-from pydantic_core import from_json
-
 from kruntimes_core.cluster.client.connection import SERVICE_ACCOUNT
 from kruntimes_core.cluster.client.errors import ApiFailure, refused, status_of, unavailable
+from kruntimes_core.cluster.client.json_body import read_json
 from kruntimes_core.cluster.client.resources import LEASE, LEASES
 from kruntimes_core.cluster.client.transport import Call, Gate, Response, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock
@@ -195,7 +194,7 @@ class LeaseLock:
 
     def _lease(self, verb: str, response: Response) -> Lease:
         try:
-            body = from_json(response.body)
+            body = read_json(response.body)
             known = isinstance(body["metadata"]["resourceVersion"], str)
         except (ValueError, TypeError, KeyError) as error:
             raise self._failed(verb, "the answer is not a Lease") from error

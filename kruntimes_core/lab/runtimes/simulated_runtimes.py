@@ -8,8 +8,7 @@ from collections.abc import Callable
 from functools import partial
 from random import Random
 
-from pydantic_core import from_json
-
+from kruntimes_core.cluster.client.json_body import read_json
 from kruntimes_core.cluster.client.resources import ApiResource
 from kruntimes_core.cluster.client.transport import Call, Response, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock
@@ -111,7 +110,7 @@ class SimulatedRuntimes:
         """Observe the object in an answer. Returns whether the answer showed a change."""
         resource, now = request.resource, self._clock.now()
         if response.status in (200, 201):
-            body = from_json(response.body)
+            body = read_json(response.body)
             if body["kind"] == "Status":
                 self._simulation.gone(resource, request.namespace, request.name)
                 return True

@@ -16,6 +16,7 @@ from aiohttp import web
 from kruntimes_core.cluster.client.connection import Connection
 from kruntimes_core.cluster.client.http import HttpTransport
 from kruntimes_core.cluster.client.transport import (
+    AnswerTooLongError,
     Call,
     Gate,
     MaybeSentError,
@@ -83,6 +84,22 @@ def failed(handler: Handler, asked: Call, gate: Gate | None = None) -> Transport
     with pytest.raises(TransportError) as raised:
         answered(handler, asked, gate)
     return raised.value
+
+
+def test_an_answer_past_its_bound_is_not_read_to_its_end() -> None:
+    async def endless(request: Any) -> web.StreamResponse:
+        response = web.StreamResponse()
+        await response.prepare(request)
+        await response.write(b"x" * 1_001)
+        await asyncio.sleep(60)
+        return response
+
+    async def fitting(request: Any) -> web.Response:
+        return web.Response(body=b"x" * 1_000)
+
+    bounded = replace(call(), most_bytes=1_000)
+    assert isinstance(failed(endless, bounded), AnswerTooLongError)
+    assert answered(fitting, bounded).body == b"x" * 1_000
 
 
 def test_a_call_arrives_as_it_was_made() -> None:
