@@ -1,6 +1,6 @@
 """What the engine counts, under closed label sets. A driver turns it into metrics.
 
-Names and labels are listed in docs/reference/metrics.md; only the optional label `runtime` holds a
+Names and labels are listed in docs/reference/metrics-and-events.md; only the optional label `runtime` holds a
 user's value.
 """
 
@@ -41,7 +41,7 @@ class WakeupSource(StrEnum):
 OTHER = "_other"
 """The label for all undeclared reasons, because they may contain user input."""
 MAX_RUNTIME_LABELS = 100
-"""How many Runtimes are counted by name (docs/reference/metrics.md): users choose these names."""
+"""How many Runtimes are counted by name (docs/reference/metrics-and-events.md): users choose these names."""
 
 
 class Counters:

@@ -2,7 +2,7 @@
 
 If the Run is on the Pod, the bind was applied. If the Run is unassigned and has a new version, the bind can
 no longer be applied. If the Run still has the guarded version, the bind may yet be applied, so the engine
-repeats or withdraws it (docs/explanation/reservations.md).
+repeats or withdraws it (docs/design/scheduling.md).
 """
 
 from __future__ import annotations

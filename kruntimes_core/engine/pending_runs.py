@@ -1,7 +1,7 @@
 """The Pending Runs in groups. Gauges, the log, Events, `queue` and the live page all use this view.
 
 A Run's text changes only in its own cycles. A group has the latest answer for the Run's equivalence class
-(docs/explanation/waking.md).
+(docs/design/scheduling.md).
 """
 
 from __future__ import annotations

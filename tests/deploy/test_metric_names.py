@@ -15,7 +15,7 @@ from deployment.chart import render
 from deployment.dashboard import DASHBOARD, dashboard_json
 from tests.docs.pages import page
 
-REFERENCE = page("docs/reference/metrics.md")
+REFERENCE = page("docs/reference/metrics-and-events.md")
 TARGET = frozenset({"instance", "job", "namespace"})
 """Labels that Prometheus adds to what it scrapes."""
 OF_HISTOGRAM = ("_bucket", "_sum", "_count")

@@ -1,4 +1,4 @@
-"""The map shows the rooms, the stages and the modules that there are."""
+"""The map shows the packages, the stages and the modules that there are."""
 
 import re
 from configparser import ConfigParser
@@ -7,7 +7,7 @@ from kruntimes_core.engine.api_calls import CallPriority, WriteKind
 from kruntimes_core.engine.runs import Stage
 from tests.docs.pages import ROOT, first_column, page, rows
 
-MAP = page("docs/architecture.md")
+MAP = page("docs/design/architecture.md")
 
 
 def rules() -> ConfigParser:
@@ -16,14 +16,14 @@ def rules() -> ConfigParser:
     return parser
 
 
-def test_the_rooms_are_those_that_are_enforced() -> None:
-    assert first_column(MAP.section("Rooms")) == re.findall(
+def test_the_layers_are_those_that_are_enforced() -> None:
+    assert first_column(MAP.section("Layers")) == re.findall(
         r"\((\w+)\)", rules()["importlinter:contract:rooms"]["layers"]
     )
 
 
 def test_what_the_engine_never_imports_is_what_is_enforced() -> None:
-    (row,) = [row for row in rows(MAP.section("Rooms")) if row[0] == "engine"]
+    (row,) = [row for row in rows(MAP.section("Layers")) if row[0] == "engine"]
     forbidden = rules()["importlinter:contract:engine"]["forbidden_modules"].split()
     assert set(re.findall(r"\w+", row[2])) - {"imports", "or"} == set(forbidden)
 
@@ -32,16 +32,11 @@ def test_the_stages_are_those_of_the_engine() -> None:
     assert first_column(MAP.section("Where a Run stands")) == [stage.name for stage in Stage]
 
 
-def test_the_drawn_states_are_those_of_the_table() -> None:
-    section = MAP.section("The life of a reservation")
-    drawn = set(re.findall(r"^ +(\w+) --> |--> (\w+)", section, re.MULTILINE))
-    assert {name for pair in drawn for name in pair if name} == set(first_column(section))
-
-
-def test_every_state_but_the_last_two_leads_on() -> None:
-    section = MAP.section("The life of a reservation")
-    leads = set(re.findall(r"^ +(\w+) --> (?:\w+|\[\*\]):", section, re.MULTILINE))
-    assert leads == set(first_column(section))
+def test_every_state_of_a_reservation_is_reached_and_leads_on() -> None:
+    table = page("docs/design/scheduling.md").section("Reservations").partition("\n###")[0]
+    leads = {state: set(re.findall(r"\w+", following)) for state, _, following in rows(table)}
+    assert set(leads) - set().union(*leads.values()) == {"Reserved"}
+    assert [state for state in leads if not leads[state] & set(leads)] == ["Bound", "NotBound"]
 
 
 def test_requests_are_named_by_urgency() -> None:

@@ -3,11 +3,11 @@
 from kruntimes_core.cluster.event_recorder.event import CONTROLLER, EventOutcome, EventReason, Lane
 from tests.docs.pages import first_column, page, rows
 
-EVENTS = page("docs/reference/events.md")
+EVENTS = page("docs/reference/metrics-and-events.md")
 
 
 def test_the_reasons_are_a_closed_set_with_type_and_action() -> None:
-    said = [row[:3] for row in rows(EVENTS.text.partition("\n## ")[0])]
+    said = [row[:3] for row in rows(EVENTS.section("Event reasons"))]
     assert said == [[one.value, one.type, one.action] for one in EventReason]
 
 
@@ -20,5 +20,5 @@ def test_the_outcomes_are_those_that_are_counted() -> None:
 
 
 def test_the_lanes_are_named_beside_their_metric() -> None:
-    (row,) = [row for row in rows(page("docs/reference/metrics.md").section("Events")) if "queue" in row[0]]
+    (row,) = [row for row in rows(EVENTS.section("Event metrics")) if "queue" in row[0]]
     assert all(f"`{lane.value}`" in row[2] or lane.value in row[2] for lane in Lane)

@@ -18,22 +18,21 @@ from kruntimes_core.framework.plugin_registry import checks as declared
 from kruntimes_core.testing import run_object
 from tests.docs.pages import ROOT, first_column, page, rows
 
-HOOKS = page("docs/reference/hooks.md")
-NAMES = page("docs/reference/names.md")
-ATTRIBUTES = page("docs/reference/attributes.md")
+API = page("docs/reference/plugin-api.md")
+ATTRIBUTES = API.section("Plugin attributes")
 PLUGINS = page("docs/reference/plugins.md")
 
 CLASSES = [name for name in kruntimes_core.__all__ if inspect.isclass(getattr(kruntimes_core, name))]
 
 
 def test_hooks_stand_in_the_order_of_a_cycle() -> None:
-    assert re.findall(r"^## (\w+)$", HOOKS.text, re.MULTILINE) == list(hook_names())
+    assert re.findall(r"^### (\w+)$", API.section("Hooks"), re.MULTILINE) == list(hook_names())
 
 
 @pytest.mark.parametrize("hook", hook_names())
 def test_a_hook_has_the_signature_of_its_specification(hook: str) -> None:
     function = getattr(SchedulerHooks, hook)
-    section = HOOKS.section(hook)
+    section = API.section(hook)
     specified = f"def {hook}{inspect.signature(function)}: ...".replace("'", "")
     (shown,) = re.findall(r"```python\n(.*?)```", section, re.DOTALL)
     assert ast.dump(ast.parse(shown)) == ast.dump(ast.parse(specified))
@@ -43,11 +42,13 @@ def test_a_hook_has_the_signature_of_its_specification(hook: str) -> None:
 @pytest.mark.parametrize("hook", hook_names())
 def test_a_hook_is_introduced_as_by_its_specification(hook: str) -> None:
     first_sentence = (inspect.getdoc(getattr(SchedulerHooks, hook)) or "").partition(".")[0]
-    assert HOOKS.section(hook).strip().startswith(first_sentence)
+    assert API.section(hook).strip().startswith(first_sentence)
 
 
 def test_every_public_name_is_listed_once() -> None:
-    assert sorted(first_column(NAMES.text.partition("\n## ")[0])) == sorted(kruntimes_core.__all__)
+    assert sorted(first_column(API.section("Public names").partition("\n### ")[0])) == sorted(
+        kruntimes_core.__all__
+    )
 
 
 @pytest.mark.parametrize("name", CLASSES)
@@ -65,7 +66,7 @@ def test_members_have_their_values(name: str) -> None:
     # What stands for no value of the API is described instead.
     described = {"UNKNOWN", "MISSING", "FORBIDDEN"}
     values = {member.name: member.value for member in getattr(kruntimes_core, name)}
-    said = dict(rows(NAMES.section(name)))
+    said = dict(rows(API.section(name)))
     assert {key: said[key] for key in said if key not in described} == {
         key: values[key] for key in values if key not in described
     }
@@ -89,22 +90,22 @@ def signatures(name: str) -> list[str]:
 
 @pytest.mark.parametrize("name", CLASSES)
 def test_the_signatures_are_those_of_the_code(name: str) -> None:
-    shown = NAMES.section("Signatures").replace("\n    ", " ").splitlines()
+    shown = API.section("Public names").replace("\n    ", " ").splitlines()
     assert [line for line in shown if line.startswith((f"{name}(", f"{name}."))] == signatures(name)
 
 
 def _section_or_nothing(name: str) -> str:
-    return NAMES.section(name) if f"\n## {name}\n" in NAMES.text else ""
+    return API.section(name) if f"\n### {name}\n" in API.text else ""
 
 
 def test_the_attributes_are_those_that_are_read() -> None:
     read = {field.name for field in fields(declared.Declaration)} - {"arguments"} | {"Arguments", "host_api"}
-    assert set(first_column(ATTRIBUTES.text)) == read
+    assert set(first_column(ATTRIBUTES)) == read
 
 
 def test_the_defaults_of_attributes_are_those_of_a_plugin_that_says_nothing() -> None:
     defaults = declared.Declaration()
-    said = {row[0]: row[2] for row in rows(ATTRIBUTES.text)}
+    said = {row[0]: row[2] for row in rows(ATTRIBUTES)}
     for name in ("stateful", "normalize_keeps_best", "on_by_default"):
         assert said[name] == str(getattr(defaults, name))
     assert not defaults.reasons
@@ -113,7 +114,7 @@ def test_the_defaults_of_attributes_are_those_of_a_plugin_that_says_nothing() ->
 
 
 def test_the_host_api_is_the_one_that_is_named() -> None:
-    (row,) = [row for row in rows(ATTRIBUTES.text) if row[0] == "host_api"]
+    (row,) = [row for row in rows(ATTRIBUTES) if row[0] == "host_api"]
     assert row[3].endswith(f"this host has {HOST_API}")
 
 

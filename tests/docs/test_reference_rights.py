@@ -6,7 +6,7 @@ from kruntimes_core.cluster.permissions import REQUIRED
 from realcluster.access import ELECTING_RULES, RULES, rights_of
 from tests.docs.pages import first_column, page
 
-RIGHTS = page("docs/reference/rights.md")
+RIGHTS = page("docs/reference/scheduler.md")
 
 
 def test_the_manifests_grant_what_is_needed_and_nothing_else() -> None:
@@ -16,4 +16,6 @@ def test_the_manifests_grant_what_is_needed_and_nothing_else() -> None:
 
 
 def test_the_page_has_a_row_for_each_right() -> None:
-    assert first_column(RIGHTS.text) == [f"{right.verb} {right.title}" for right in REQUIRED]
+    assert first_column(RIGHTS.section("RBAC permissions")) == [
+        f"{right.verb} {right.title}" for right in REQUIRED
+    ]

@@ -7,7 +7,7 @@ import re
 from kruntimes_core.engine import batch_retry, plugin_work
 from tests.docs.pages import page
 
-BATCHED_RETRY = page("docs/explanation/waking.md").section("Batched retry")
+BATCHED_RETRY = page("docs/design/scheduling.md").section("Batched retry")
 
 
 def test_a_batch_has_the_bounds_that_are_said() -> None:

@@ -58,7 +58,7 @@ class Figures:
     leaderless: float
     """For how long nobody held the Lease, by what its records say."""
     bound: float
-    """For how long that may be, on a quiet machine (docs/explanation/leading.md)."""
+    """For how long that may be, on a quiet machine (docs/design/leader-election.md)."""
     until_bind: float
     """From the beginning of that time until the next bind, by what the watches said."""
     lists: float = 0.0

@@ -1,8 +1,8 @@
-"""The order of hook calls in one cycle, and the diagram in the documentation that shows it."""
+"""The order of hook calls in one cycle, and the listing in the documentation that shows it."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -11,22 +11,20 @@ from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.testing.harness import RUNS, Host
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 
-PAGE = Path(__file__).parents[2] / "docs" / "explanation" / "cycle.md"
+PAGE = Path(__file__).parents[2] / "docs" / "design" / "scheduling.md"
 
 REJECTED, TURNED_DOWN = "py-0", "py-1"
 
 
 class Recorder:
-    """A plugin with every hook: each call is a line of the diagram."""
+    """A plugin with every hook: each call is a line of the listing."""
 
     def __init__(self, name: str, lines: list[str]) -> None:
         self.name = name
         self.lines = lines
 
     def note(self, call: str, answer: str = "") -> None:
-        self.lines.append(f"host->>{self.name}: {call}")
-        if answer:
-            self.lines.append(f"{self.name}-->>host: {answer}")
+        self.lines.append(f"{self.name}: {call}" + (f" -> {answer}" if answer else ""))
 
     def queue_key(self, run: Run) -> int:
         self.note("queue_key", "1")
@@ -79,28 +77,21 @@ def one_cycle() -> list[str]:
     host.watches.hold(RUNS)
     host.work()
     while host.send():
-        lines.append(f"host->>API: bind r to {host.pod_of('r')}")
+        lines.append(f"API server: bind r to {host.pod_of('r')}")
     host.watches.resume(RUNS)
     host.observe()
-    lines.append("API->>host: r is Scheduled")
+    lines.append("watch: r is Scheduled")
     host.work()
     return lines
 
 
-def drawn() -> Iterator[str]:
-    """The lines of the diagram in the documentation."""
-    _, _, diagram = PAGE.read_text().partition("```mermaid\nsequenceDiagram\n")
-    for line in diagram.partition("```")[0].splitlines():
-        if "->>" in line:
-            yield line.strip()
+def test_the_listing_of_a_cycle_shows_the_calls_as_they_are_made() -> None:
+    listing = PAGE.read_text().partition("```text\n")[2].partition("```")[0]
+    assert listing.splitlines() == one_cycle()
 
 
-def test_the_diagram_of_a_cycle_shows_the_calls_as_they_are_made() -> None:
-    assert list(drawn()) == one_cycle()
-
-
-def test_every_hook_is_in_the_diagram_and_explained_beside_it() -> None:
+def test_every_hook_is_in_the_listing_and_explained_beside_it() -> None:
     hooks = ["queue_key", "prefilter", "filter", "score", "normalize", "reserve", "unreserve"]
     text = PAGE.read_text()
-    assert [hook for hook in hooks if f"->>A: {hook}" not in text] == []
+    assert [hook for hook in hooks if f"A: {hook}" not in text] == []
     assert [hook for hook in hooks if f"`{hook}`" not in text] == []

@@ -1,4 +1,4 @@
-"""What one Event says, bounded as the API demands; `docs/reference/events.md` lists the reasons."""
+"""What one Event says, bounded as the API demands; docs/reference/metrics-and-events.md has the reasons."""
 
 from __future__ import annotations
 

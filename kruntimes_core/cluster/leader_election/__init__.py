@@ -1,5 +1,5 @@
 """Leader election by a Lease, compatible with client-go, so that Go and Python electors can take turns.
 
 A scheduler leads by its own clock alone: until the renew deadline after the last renewal that it sent. No
-fence stops a write that the network delays; `docs/explanation/leading.md` says what then happens.
+fence stops a write that the network delays; `docs/design/leader-election.md` says what then happens.
 """

@@ -112,7 +112,7 @@ class LeaseTerm:
 
 
 _POLL_SECONDS = 0.5
-"""How often a standby reads the Lease (docs/explanation/leading.md), and a leader checks its clock:
+"""How often a standby reads the Lease (docs/design/leader-election.md), and a leader checks its clock:
 the loop's timers stand still while the machine is suspended."""
 _RELEASE_TRIES = 3
 

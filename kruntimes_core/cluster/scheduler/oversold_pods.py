@@ -1,7 +1,7 @@
 """Pods that hold more than they advertise are counted, and named in the log.
 
 No fence stops a write of a former leader that a network held back for longer than the Lease
-(docs/explanation/leading.md), and a Pod's owner may lower what it advertises. The watches show the result.
+(docs/design/leader-election.md), and a Pod's owner may lower what it advertises. The watches show the result.
 """
 
 from __future__ import annotations

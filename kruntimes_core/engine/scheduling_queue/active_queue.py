@@ -24,7 +24,7 @@ class EquivalenceClass:
     """Waiting Runs of one namespace, Runtime and profile with equal plugin states.
 
     One answer holds for all of them, so a freed slot costs one evaluation for each class and changed
-    Pod, and one cycle for each Run that is placed, however many Runs wait (docs/explanation/waking.md).
+    Pod, and one cycle for each Run that is placed, however many Runs wait (docs/design/scheduling.md).
     """
 
     key: ClassKey

@@ -34,7 +34,7 @@ class RunBackoff:
         return self.until(entry.fail(), at_least)
 
     def retry_due(self, entry: RunEntry) -> int:
-        """When the retry delay of a re-queued Run ends, in ticks (docs/explanation/waking.md).
+        """When the retry delay of a re-queued Run ends, in ticks (docs/design/scheduling.md).
 
         Computed once, when this attempt is first seen. The Run never waits longer than the full delay from
         then, even if a wrong clock wrote its stop time.

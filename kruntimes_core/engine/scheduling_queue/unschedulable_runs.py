@@ -1,7 +1,7 @@
 """Unschedulable Runs, and what wakes them: a change wakes the Runs whose answers depend on it.
 
 Changes are noted as they happen and turned into queue entries when the next work is taken, so a
-hundred changes of one Runtime's Pods wake each class once (docs/explanation/waking.md).
+hundred changes of one Runtime's Pods wake each class once (docs/design/scheduling.md).
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 One rule: an answer holds until an argument that the hook names changes. So for one state, a hook is called
 again only for Pods that changed, once for each Pod, however many states other plugins have. See
-docs/explanation/result-cache.md.
+docs/design/scheduling.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The message that a waiting Run shows in its status (docs/explanation/waking.md)."""
+"""The message that a waiting Run shows in its status (docs/design/scheduling.md)."""
 
 from __future__ import annotations
 

@@ -2,7 +2,7 @@
 
 from kruntimes_core.framework.hookspecs import argument_names, hook_names
 
-# The arguments that each hook may name (docs/reference/hooks.md).
+# The arguments that each hook may name (docs/reference/plugin-api.md).
 PROMISED = {
     "queue_key": ("run", "now", "last", "last_of_runtime"),
     "prefilter": ("request", "labels", "affinity", "workspace", "targets", "run", "snapshot"),

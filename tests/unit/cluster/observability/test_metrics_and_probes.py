@@ -95,7 +95,7 @@ def comparer_of(site: Site) -> DryRunComparer:
 
 
 def test_the_reference_names_all_metrics_of_a_host(profiles: Profiles) -> None:
-    page = (Path(__file__).parents[4] / "docs" / "reference" / "metrics.md").read_text()
+    page = (Path(__file__).parents[4] / "docs" / "reference" / "metrics-and-events.md").read_text()
 
     async def scene(site: Site) -> None:
         site.start()

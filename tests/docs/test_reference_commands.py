@@ -1,0 +1,109 @@
+"""The reference of the commands and of the plan document is what the code says."""
+
+import json
+import re
+from collections.abc import Iterator
+from typing import Any
+
+import click
+import pytest
+
+from kruntimes_core.cli.commands import Exit
+from kruntimes_core.cli.main import app
+from kruntimes_core.cli.options import FORMS
+from kruntimes_core.engine.decisions import Outcome
+from kruntimes_core.framework.configuration import ActivationState
+from tests.docs.pages import ROOT, all_pages, first_column, page, rows
+from tests.docs.shell import installed
+
+COMMAND = page("docs/reference/cli.md")
+DOCUMENT = page("docs/reference/plan-document.md")
+
+
+def leaves(command: click.Command, path: str) -> Iterator[tuple[str, click.Command]]:
+    """Every command that does something by itself, with the words that call it."""
+    if not isinstance(command, click.Group):
+        yield path, command
+        return
+    if getattr(command, "works_alone", False):
+        yield path, command
+    for name in command.list_commands(click.Context(command)):
+        below = command.get_command(click.Context(command), name)
+        assert below is not None
+        yield from leaves(below, f"{path} {name}")
+
+
+COMMANDS = {"kruntimes": app, **dict(leaves(app, "kruntimes"))}
+# A command has a page, or a section of the page of its group.
+DESCRIBED = {
+    title: described.section(title)
+    for described in (
+        COMMAND,
+        *(
+            one
+            for one in all_pages()
+            if one.name.startswith(("docs/reference/cli/", "docs/reference/scheduler"))
+        ),
+    )
+    for title in re.findall(r"^##? (kruntimes.*)$", described.text, re.MULTILINE)
+}
+
+
+def test_every_command_is_described() -> None:
+    assert sorted(DESCRIBED) == sorted(COMMANDS)
+
+
+@pytest.mark.parametrize("path", COMMANDS)
+def test_a_command_has_these_options(path: str) -> None:
+    said = re.findall(r"(?<!\S)--?[\w-]+", " ".join(c for c in first_column(DESCRIBED[path]) if c[0] == "-"))
+    options = [one for one in COMMANDS[path].params if isinstance(one, click.Option)]
+    taken = [option for parameter in options for option in parameter.opts]
+    assert sorted(option.strip(",") for option in said) == sorted(
+        taken + ["-h", "--help"] * (path == "kruntimes")
+    )
+
+
+@pytest.mark.parametrize("path", ["kruntimes plan", "kruntimes plugins list"])
+def test_the_forms_of_output_are_named(path: str) -> None:
+    assert all(f"`{form}`" in DESCRIBED[path] for form in FORMS)
+
+
+def test_exit_codes_are_those_of_the_command() -> None:
+    assert first_column(COMMAND.section("Exit codes")) == [str(code.value) for code in Exit]
+
+
+def test_states_of_plugins_are_those_that_are_shown() -> None:
+    listed = [cell for cell in first_column(DESCRIBED["kruntimes plugins list"]) if cell[0] != "-"]
+    assert listed == [state.value for state in ActivationState]
+
+
+def test_outcomes_are_those_of_the_record() -> None:
+    assert ", ".join(f"`{outcome.value}`" for outcome in Outcome) in DOCUMENT.section("decision")
+
+
+@pytest.fixture(scope="module")
+def printed(tmp_path_factory: pytest.TempPathFactory) -> Any:
+    shell = installed(tmp_path_factory.mktemp("reader"))
+    (text,) = shell.run(["kruntimes plan -f docs/examples/first-plan.yaml --explain -o json"])
+    return json.loads(text)
+
+
+def keys(title: str) -> list[str]:
+    return [key for cell in first_column(DOCUMENT.section(title)) for key in cell.split(", ")]
+
+
+def test_the_plan_document_has_these_keys(printed: Any) -> None:
+    decision = printed["decisions"][0]
+    candidate = decision["candidates"][0]
+    assert keys("document") == list(printed)
+    assert keys("plugin") == list(printed["plugins"][0])
+    assert keys("decision") == list(decision)
+    assert keys("candidate") == list(candidate)
+    assert keys("score") == list(next(iter(candidate["scores"].values())))
+
+
+def test_the_reasons_of_the_host_stand_in_its_code() -> None:
+    source = "\n".join(path.read_text() for path in (ROOT / "kruntimes_core").rglob("*.py"))
+    for reason, outcome, _ in rows(DOCUMENT.section("Reasons of the host")):
+        assert f'"{reason}"' in source
+        assert outcome in set(Outcome)
