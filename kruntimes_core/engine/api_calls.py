@@ -23,7 +23,7 @@ class CallPriority(Enum):
     """How urgent a call is, most urgent first. The driver shares out its requests by priority."""
 
     PLACEMENT = "placement"
-    """Binds, and what ends a reservation or a conflict: a read of the Run, a withdrawal."""
+    """Binds, take-backs, and what ends a reservation or a conflict: a read of the Run, a withdrawal."""
     OTHER = "other"
     """Terminal statuses, waiting texts, and reads that no placement waits for."""
 
@@ -34,13 +34,15 @@ class WriteKind(Enum):
     BIND = "bind"
     WITHDRAW = "withdraw"
     """Changes the Run's text and thus its version, so that an earlier bind can no longer be applied."""
+    TAKE_BACK = "take_back"
+    """Makes a stranded Run Pending again."""
     TERMINAL = "terminal"
     TEXT = "text"
 
     @property
     def priority(self) -> CallPriority:
         """Whether a placement waits for such a write; a withdrawal frees the room that the Run holds."""
-        placement = self in (WriteKind.BIND, WriteKind.WITHDRAW)
+        placement = self in (WriteKind.BIND, WriteKind.WITHDRAW, WriteKind.TAKE_BACK)
         return CallPriority.PLACEMENT if placement else CallPriority.OTHER
 
 
@@ -86,7 +88,17 @@ class PendingWithdrawal:
     kind = WriteKind.WITHDRAW
 
 
-Pending = PendingBind | PendingTerminal | PendingText | PendingWithdrawal
+@dataclass(frozen=True, slots=True)
+class PendingTakeBack:
+    """Take a stranded Run off its Pod. conditions: those of the Run in the version that was read."""
+
+    conditions: tuple[object, ...]
+    pod_name: str
+
+    kind = WriteKind.TAKE_BACK
+
+
+Pending = PendingBind | PendingTakeBack | PendingTerminal | PendingText | PendingWithdrawal
 
 
 # What is handed to the driver.
@@ -163,6 +175,8 @@ class Found:
     """The Run as it was read."""
 
     observation: RunObservation
+    conditions: tuple[object, ...] | None = None
+    """`status.conditions`, if they were read. An observation keeps them only while the Run is Pending."""
 
 
 @dataclass(frozen=True, slots=True)

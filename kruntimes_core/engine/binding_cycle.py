@@ -17,6 +17,7 @@ from kruntimes_core.engine.api_calls import (
     OutcomeUnknown,
     Pending,
     PendingBind,
+    PendingTakeBack,
     PendingTerminal,
     PendingWithdrawal,
     Read,
@@ -33,7 +34,7 @@ from kruntimes_core.engine.run_event_handlers import RunEventHandlers
 from kruntimes_core.engine.runs import Assumption, RunEntry, Runs, Stage
 from kruntimes_core.engine.scheduling_queue import SchedulingQueue
 from kruntimes_core.model.run import Phase, RunObservation
-from kruntimes_core.model.status_patches import bind_patch, terminal_patch, waiting_patch
+from kruntimes_core.model.status_patches import bind_patch, take_back_patch, terminal_patch, waiting_patch
 
 # The text of a Run whose assignment is not wanted any more, but may still be applied.
 WITHDRAWAL_TEXT = "waiting for an earlier assignment to be withdrawn"
@@ -119,6 +120,8 @@ class BindingCycle:
             return bind_patch(seen, pod.name, pod.uid, now)
         if isinstance(pending, PendingTerminal):
             return terminal_patch(seen, pending.phase, pending.reason, pending.message, now)
+        if isinstance(pending, PendingTakeBack):
+            return take_back_patch(seen, pending.conditions, now)
         return waiting_patch(seen, pending.message)
 
     def _unwanted(self, entry: RunEntry, assumption: Assumption) -> None:
@@ -153,6 +156,8 @@ class BindingCycle:
         if isinstance(pending, PendingBind):
             self._bound(entry, pending.assumption, answer)
             return
+        if isinstance(pending, PendingTakeBack):
+            return  # `StrandedRuns` gets these answers
         phase = pending.phase if isinstance(pending, PendingTerminal) else Phase.PENDING
         self._run_handlers.written(entry, write.guard, answer.version, phase, pending.message)
         if isinstance(pending, PendingWithdrawal) and entry.assumption is pending.assumption:

@@ -116,6 +116,13 @@ class PodObservation:
     version: str = ""
     probed_at: datetime | None = None
     """lastProbeTime of the condition `kruntimes.io/RuntimedReady`; None makes the Pod unavailable."""
+    ended: bool = False
+    """See `has_ended`."""
+
+
+def has_ended(obj: Mapping[str, object]) -> bool:
+    """Whether a Pod object is Succeeded or Failed: its containers never start again."""
+    return members(obj.get("status")).get("phase") in ("Succeeded", "Failed")
 
 
 def shortage(pod: RuntimePod, request: Request) -> str | None:
@@ -187,7 +194,8 @@ class PodDecoder:
             targets=self._no_targets,
             unavailable=_unavailable(metadata, status, trusted, probed_at is not None and _is_true(runtimed)),
         )
-        return PodObservation(pod=pod, version=text(metadata.get("resourceVersion")), probed_at=probed_at)
+        version = text(metadata.get("resourceVersion"))
+        return PodObservation(pod=pod, version=version, probed_at=probed_at, ended=has_ended(fields))
 
     def _capacity(self, advertised: _Advertised) -> Capacity:
         """Keep positive amounts only; `runs` is 2 if it is not among them (docs/reference/objects.md)."""

@@ -51,6 +51,20 @@ def bind_patch(observation: RunObservation, pod_name: str, pod_uid: str, now: da
     return _guarded(observation, status)
 
 
+def take_back_patch(
+    observation: RunObservation, conditions: Iterable[object], now: datetime
+) -> dict[str, Any]:
+    """Make a stranded Run Pending again, without a Pod. conditions: those that it has in this version."""
+    text = "the assigned runtime pod went away before the run started"
+    status = {
+        "phase": Phase.PENDING.value,
+        "assignedPod": None,
+        "assignedPodUID": None,
+        "conditions": with_conditions(conditions, [condition("Scheduled", "False", "PodGone", text, now)]),
+    }
+    return _guarded(observation, status)
+
+
 def waiting_patch(observation: RunObservation, message: str) -> dict[str, Any] | None:
     """Say what a Pending Run waits for; None when its status says so already."""
     text = _cut(message, _MAX_MESSAGE)
