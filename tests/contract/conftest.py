@@ -1,6 +1,6 @@
 """Fixtures of the contract suite."""
 
-from realcluster.fixtures import cluster
+from realcluster.fixtures import cluster, cluster_if_any
 from tests.contract.stage import embedded, stage
 
-__all__ = ["cluster", "embedded", "stage"]
+__all__ = ["cluster", "cluster_if_any", "embedded", "stage"]

@@ -63,13 +63,11 @@ def embedded() -> Iterator[Client]:
         yield place.client()
 
 
-@pytest.fixture(params=["alone", pytest.param("both", marks=pytest.mark.real_server)])
-def stage(request: pytest.FixtureRequest, embedded: Client) -> Stage:
+@pytest.fixture
+def stage(embedded: Client, cluster_if_any: Cluster | None) -> Stage:
     """Where scripts are played."""
-    if request.param == "alone":
-        return Stage({EMBEDDED: embedded})
-    cluster: Cluster = request.getfixturevalue("cluster")
-    return Stage({REAL: cluster.client(), EMBEDDED: embedded})
+    real = {REAL: cluster_if_any.client()} if cluster_if_any else {}
+    return Stage({**real, EMBEDDED: embedded})
 
 
 def contract(script: Script) -> Callable[[Stage], None]:

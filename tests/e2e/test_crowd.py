@@ -4,7 +4,8 @@ Two schedulers take turns on one API server. One has the crowd in its namespace,
 is suspended outside its turns, so that no texts are written during the other's. Short turns expose both to
 the same noise of the machine, and to the same periodic work of the API server.
 
-`KRUNTIMES_CROWD=20000` measures at full size, and checks the targets of docs/performance/live.md.
+As a benchmark it checks the targets of docs/performance/live.md. Its short form shows that all is placed and
+written. In which order is counted in tests/unit/cluster/api_dispatcher/test_request_shares.py.
 """
 
 from __future__ import annotations
@@ -38,29 +39,24 @@ from kruntimes_core.lab.bench.objects import ROLE_LABEL
 from kruntimes_core.lab.invariants import ENDED, RunVersion
 from realcluster.scheduler import Scheduler, running_scheduler
 from realcluster.servers import Cluster
+from timed import TIMED
 
-CROWD = int(os.environ.get("KRUNTIMES_CROWD", "500"))
-FULL_SIZE = CROWD >= 20_000
-"""The short test places too few Runs for a p99, and shares its machine with other tests."""
-MOST_TIMES_SLOWER = 6.0
-LEAST_SECONDS = 0.01
-"""A faster baseline counts as this, because a busy machine adds delays of this size."""
+CROWD = 20_000 if TIMED else 60
 TARGET_TIMES_SLOWER = 1.5
 TARGET_SECONDS_A_TEXT = 600 / 20_000
 PATIENCE_SECONDS = 60.0
 GIVE_UP_SECONDS = PATIENCE_SECONDS + TARGET_SECONDS_A_TEXT * CROWD
-TURN = BenchLoad(mode=Mode.OPEN, rate=20, seconds=5 if FULL_SIZE else 1, slots=10_000, heartbeat_seconds=0)
-"""Even unpaced texts must outlast a turn, or the median would not show them."""
+TURN = BenchLoad(mode=Mode.OPEN, rate=20, seconds=5 if TIMED else 1, slots=10_000, heartbeat_seconds=0)
 
 
+@pytest.mark.benchmark
 @pytest.mark.timeout(4 * GIVE_UP_SECONDS)
 def test_texts_of_many_runs_do_not_hold_up_binds(cluster: Cluster, tmp_path: Path) -> None:
     alone, crowded = asyncio.run(take_turns(cluster, tmp_path))
     print(f"without: {alone}\nbeside: {crowded}")  # noqa: T201 - `pytest -rP` shows it
     assert len(crowded.with_text) == CROWD
-    assert crowded.texts_during_load > (0.9 * CROWD if FULL_SIZE else 20)
-    assert crowded.latency.p50 <= MOST_TIMES_SLOWER * max(alone.latency.p50, LEAST_SECONDS)
-    if FULL_SIZE:
+    if TIMED:
+        assert crowded.texts_during_load > 0.9 * CROWD
         assert crowded.latency.p50 <= TARGET_TIMES_SLOWER * alone.latency.p50
         assert crowded.latency.p99 <= TARGET_TIMES_SLOWER * alone.latency.p99
         assert max(crowded.probe_seconds) < 1
@@ -74,9 +70,11 @@ async def take_turns(cluster: Cluster, folder: Path) -> tuple[Side, Side]:
         side(cluster, folder, replace(TURN, hopeless=CROWD)) as crowded,
     ):
         with no_garbage_collection():
-            while len(crowded.with_text) < CROWD and crowded.seconds < GIVE_UP_SECONDS:
+            while True:
                 await alone.take_turn()
                 await crowded.take_turn()
+                if len(crowded.with_text) == CROWD or crowded.seconds > GIVE_UP_SECONDS:
+                    break
     return alone, crowded
 
 
@@ -178,5 +176,5 @@ async def loaded_cluster(cluster: Cluster, load: BenchLoad) -> AsyncIterator[Loa
             try:
                 yield loaded
             finally:
-                if not FULL_SIZE:  # deleting the full crowd takes minutes, and that test runs alone
+                if not TIMED:  # deleting the full crowd takes minutes, and its server ends after it
                     await loaded.remove_everything(0)

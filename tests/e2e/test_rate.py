@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import pytest
+
 from kruntimes_core.lab.bench.live.load import BenchLoad, Mode
 from tests.e2e.bench import Bench
+from timed import TIMED
 
 LEAST_SHARE = 0.3
 MOST_PROCESSOR_SECONDS = 0.01
-"""Bounds that a machine which does ten things at once keeps too; what was measured is printed."""
 
 
+@pytest.mark.benchmark
 def test_placements_a_second_and_their_cost(bench: Bench) -> None:
     results = bench(BenchLoad(mode=Mode.DRAIN, runs=200, pods=20), patches=250)
     (round_,) = results.rounds
@@ -21,6 +24,7 @@ def test_placements_a_second_and_their_cost(bench: Bench) -> None:
         f"{known['perSecond']:.0f} binds a second, {share:.0%} of {known['ceilingPerSecond']:.0f} bare"
         f" patches a second; {seconds * 1_000:.2f} ms of processor a placement"
     )
-    assert share >= LEAST_SHARE
-    assert seconds <= MOST_PROCESSOR_SECONDS
     assert known["writesPerRun"] == 1.0
+    if TIMED:
+        assert share >= LEAST_SHARE
+        assert seconds <= MOST_PROCESSOR_SECONDS

@@ -1,4 +1,4 @@
-"""Two minutes of the soak, and that its judge finds what it is there for."""
+"""The soak with each fault once, and that its judge finds what it is there for."""
 
 from __future__ import annotations
 
@@ -15,17 +15,14 @@ from soak.soak import Judge, fitting, soak
 from kruntimes_core.testing import pod_object, run_object
 from realcluster.ledger import Event
 
-SECONDS = 100.0
-
 
 @pytest.mark.timeout(420)
 @pytest.mark.usefixtures("kubectl")  # skips where there are no binaries
-def test_two_minutes_of_faults_break_no_rule(tmp_path: Path) -> None:
-    figures = soak(SECONDS, 7, _say, tmp_path)
+def test_no_kind_of_fault_breaks_a_rule(tmp_path: Path) -> None:
+    figures = soak(lambda one: one.run_each_fault(placements=50), 7, _say, tmp_path)
     assert figures.broken == []
-    assert figures.calms >= 2
-    assert figures.placements > 50
-    assert len([name for name, times in figures.faults.items() if times]) >= 4
+    assert figures.placements >= 50
+    assert set(figures.faults.values()) == {1}
 
 
 class Told:

@@ -14,10 +14,10 @@ import pytest
 
 from kruntimes_core.crds import crds
 from realcluster.access import Rule, ServiceAccount, install_crds, make_namespace, make_service_account
-from realcluster.assets import ETCD, KUBE_APISERVER, KUBECTL, AssetsError, Tool, require
+from realcluster.assets import ETCD, KUBE_APISERVER, KUBECTL, AssetsError, Tool, locate, require
 from realcluster.servers import Cluster, running_cluster
 
-__all__ = ["ServiceAccounts", "cluster", "kubectl", "namespace", "service_account"]
+__all__ = ["ServiceAccounts", "cluster", "cluster_if_any", "kubectl", "namespace", "service_account"]
 
 
 class ServiceAccounts(Protocol):
@@ -34,6 +34,13 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     with running_cluster(tmp_path_factory.mktemp("cluster")) as started:
         install_crds(started, crds())
         yield started
+
+
+@pytest.fixture
+def cluster_if_any(request: pytest.FixtureRequest) -> Cluster | None:
+    """`cluster`, or None where that would skip the test."""
+    expected = os.environ.get("CI") or all(map(locate, (ETCD, KUBE_APISERVER)))
+    return request.getfixturevalue("cluster") if expected else None
 
 
 @pytest.fixture

@@ -10,9 +10,10 @@ import json
 import sys
 import tempfile
 from dataclasses import asdict
+from functools import partial
 from pathlib import Path
 
-from soak.soak import soak
+from soak.soak import Soak, soak
 
 
 def main() -> int:
@@ -22,8 +23,9 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--slower", type=float, default=1.0, help="stretch the pauses of faults and load")
     asked = parser.parse_args()
+    plan = partial(Soak.run, seconds=asked.minutes * 60, slower=asked.slower)
     with tempfile.TemporaryDirectory(prefix="kruntimes-soak-") as folder:
-        figures = soak(asked.minutes * 60, asked.seed, _say, Path(folder), asked.slower)
+        figures = soak(plan, asked.seed, _say, Path(folder), asked.slower)
     sys.stdout.write(f"{json.dumps(asdict(figures), indent=2)}\n")
     return 1 if figures.broken else 0
 

@@ -119,19 +119,32 @@ class Soak:
         while self._seconds < seconds:
             until = min(self._seconds + _FAULTS_SECONDS, seconds)
             while self._seconds < until:
-                self._strike()
-                for member in self._site.members:
-                    member.require_running()
+                self._strike(self._random.choice(list(FAULTS)))
                 self._site.pause(self._random.uniform(0.1, 1.5) * slower)
             self._calm()
+        self._drain()
+
+    def run_each_fault(self, placements: int) -> None:
+        """Strike once with each kind of fault between two calms, and go on until so many Runs were placed."""
+        self._site.ledger.wait(lambda now: any("assignedPod" in one for one in now.values()), _CALM_SECONDS)
+        self._calm()
+        for name in self._random.sample(list(FAULTS), len(FAULTS)):
+            self._strike(name)
+            self._site.pause(self._random.uniform(0.1, 0.5))
+        self._calm()
+        while self._figures.placements < placements:
+            self._calm()
+        self._drain()
+
+    def _drain(self) -> None:
         self._load.width = 0
         self._load.spares_waiting = True
         self._site.ledger.wait(lambda now: all(name.startswith(HOPELESS) for name in now), _CALM_SECONDS)
         self._figures.seconds = round(self._seconds, 1)
 
-    def _strike(self) -> None:
+    def _strike(self, name: str) -> None:
         """One fault. Its chances are drawn from a seed of its own, so that what it meets changes no other."""
-        name, number = self._random.choice(list(FAULTS)), self._random.randrange(3)
+        number = self._random.randrange(3)
         chances = Random(self._random.random())
         # The first scheduler is spared, so that its memory can be followed.
         member = self._site.members[max(number, 1) if name in ENDING else number]
@@ -139,6 +152,8 @@ class Soak:
         # A server that is away, or a Pod that is gone already: then the fault does less.
         with suppress(OSError, HTTPException, AssertionError):
             FAULTS[name](self._site, member, chances)
+        for one in self._site.members:
+            one.require_running()
 
     def _calm(self) -> None:
         """All Runs that are open now are placed, those that fit nowhere say so, and no rule was broken."""
@@ -188,8 +203,10 @@ def fitting(now: Statuses) -> set[str]:
     }
 
 
-def soak(seconds: float, seed: int, say: Callable[[str], None], folder: Path, slower: float = 1.0) -> Figures:
-    """Run it; what was broken is in the figures. slower: a factor for the pauses of faults and load."""
+def soak(
+    plan: Callable[[Soak], None], seed: int, say: Callable[[str], None], folder: Path, slower: float = 1.0
+) -> Figures:
+    """Run it; what was broken is in the figures. slower: a factor for the pauses of the load."""
     figures, random = Figures(seed), Random(seed)
     with running_cluster(folder) as cluster:
         install_crds(cluster, crds())
@@ -199,7 +216,7 @@ def soak(seconds: float, seed: int, say: Callable[[str], None], folder: Path, sl
             site_on(cluster, namespace, ledger, folder, random, slower) as (site, load),
         ):
             try:
-                Soak(site, load, figures, random, say).run(seconds, slower)
+                plan(Soak(site, load, figures, random, say))
             except (SoakError, AssertionError) as error:
                 figures.broken.append(str(error)[:4_000])
                 for member in site.members:

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import subprocess
 import sys
+import tracemalloc
 from time import process_time
+
+import pytest
 
 from embedded.api import Site, new_api
 from embedded.bodies import run_body
 from kruntimes_core.testing import condition_object
+from timed import TIMED
 
 
 def test_the_pure_server_needs_no_aiohttp_and_no_loop() -> None:
@@ -22,11 +26,23 @@ def test_the_pure_server_needs_no_aiohttp_and_no_loop() -> None:
     assert done.stdout == "[]\n"
 
 
-def test_a_status_patch_costs_well_under_a_millisecond() -> None:
+@pytest.mark.benchmark
+def test_a_status_patch_does_not_copy_the_spec_and_costs_well_under_a_millisecond() -> None:
     runs = Site(new_api(), "runs")
     runs.create(run_body(spec={"source": {"inline": "x" * 200_000}}))
-    conditions = [condition_object("Scheduled")]
+
+    def patch(number: int) -> None:
+        status = {"message": str(number), "conditions": [condition_object("Scheduled")]}
+        runs.merge("r1", {"status": status}, "status")
+
     begun = process_time()
     for number in range(200):
-        runs.merge("r1", {"status": {"message": str(number), "conditions": conditions}}, "status")
-    assert (process_time() - begun) / 200 < 0.001
+        patch(number)
+    if TIMED:
+        assert (process_time() - begun) / 200 < 0.001
+    tracemalloc.start()
+    try:
+        patch(200)
+        assert tracemalloc.get_traced_memory()[1] < 200_000
+    finally:
+        tracemalloc.stop()
