@@ -31,6 +31,12 @@ class Status:
     is_api: bool = False
     namespace_gone: bool = False
     """Whether the namespace is being deleted, or is gone: no permission is missing."""
+    about: tuple[str, str] = ("", "")
+    """The resource and the name of the object that it is about; empty for a refusal of a path."""
+
+    def says_missing(self, plural: str, name: str) -> bool:
+        """Whether it says that this object does not exist. Other 404s are about a path or a namespace."""
+        return (self.code, self.reason, self.about) == (404, "NotFound", (plural, name))
 
 
 def status_of(response: Response, wall: datetime) -> Status:
@@ -53,7 +59,8 @@ def status_object(body: Mapping[str, object], code: int = 0, header: float | Non
     code, header: status and Retry-After of the response that carried the object; they take precedence.
     """
     own_code, details = body.get("code"), body.get("details")
-    seconds = details.get("retryAfterSeconds") if isinstance(details, Mapping) else None
+    details = details if isinstance(details, Mapping) else {}
+    seconds = details.get("retryAfterSeconds")
     if header is None and type(seconds) is int and seconds > 0:
         header = float(seconds)
     return Status(
@@ -63,6 +70,7 @@ def status_object(body: Mapping[str, object], code: int = 0, header: float | Non
         header,
         is_api=True,
         namespace_gone=_is_namespace_gone(body),
+        about=(_line(details.get("kind")), _line(details.get("name"))),
     )
 
 

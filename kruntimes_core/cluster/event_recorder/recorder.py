@@ -199,8 +199,8 @@ class EventSender:
         status = await self._request("create", namespace, None, "application/json", body)
         if isinstance(status, ApiFailure):
             return SendResult(EventOutcome.FAILED, status)
-        # No other scheduler uses this name, so 409 means that an unanswered request of ours arrived.
-        if status.code in (200, 201, 409):
+        # No other scheduler uses this name: if it exists, an unanswered request of ours arrived.
+        if status.code in (200, 201) or status.reason == "AlreadyExists":
             self._correlator.written(content, event, self._clock.now().ticks)
             return SendResult(EventOutcome.CREATED)
         if not _later(status):

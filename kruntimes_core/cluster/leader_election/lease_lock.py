@@ -102,6 +102,12 @@ def released(before: Lease, now: datetime) -> dict[str, Any]:
     }
 
 
+def _changed_terms(written: Json, stored: Json) -> str:
+    """The fields by which other electors judge a record, if they were not stored as written."""
+    terms = ("holderIdentity", "leaseDurationSeconds", "renewTime")
+    return ", ".join(term for term in terms if (stored.get(term) or None) != (written.get(term) or None))
+
+
 class LeaseConflictError(Exception):
     """Another process updated or created the Lease first."""
 
@@ -172,7 +178,7 @@ class LeaseLock:
             raise LeaseConflictError
         if response is None:
             raise self._failed(verb, "there is no such namespace: create it, or give --lease-namespace")
-        return self._lease(verb, response)
+        return self._lease(verb, response, body["spec"])
 
     async def _send(self, verb: str, call: Call) -> Response | None:
         """The answer, if the request succeeded; None where the object does not exist."""
@@ -183,16 +189,19 @@ class LeaseLock:
         status = status_of(response, self._clock.now().wall)
         if response.status in (200, 201):
             return response
-        if status.code == 404 and status.is_api and status.reason == "NotFound":
+        if status.says_missing(LEASES.plural, LEASE) or (status.code == 404 and status.namespace_gone):
             self.outcomes[verb, "missing"] += 1
             return None
+        if response.status == 404:
+            raise self._failed(verb, f"the answer 404 is not about the Lease ({status.message})")
         if response.status == 409:
             self.outcomes[verb, "conflict"] += 1
             raise LeaseConflictError
         self.outcomes[verb, "failed"] += 1
         raise refused(status, verb, self._title)
 
-    def _lease(self, verb: str, response: Response) -> Lease:
+    def _lease(self, verb: str, response: Response, written: Json | None = None) -> Lease:
+        """written: the record that was sent, which a mutating webhook may have changed."""
         try:
             body = read_json(response.body)
             known = isinstance(body["metadata"]["resourceVersion"], str)
@@ -200,8 +209,13 @@ class LeaseLock:
             raise self._failed(verb, "the answer is not a Lease") from error
         if not known:
             raise self._failed(verb, "the answer has no version")
+        if body["metadata"].get("name") != LEASE:
+            raise self._failed(verb, "the answer is another object")
+        lease = Lease(body)
+        if written is not None and (changed := _changed_terms(written, lease.spec)):
+            raise self._failed(verb, f"the API server stored another {changed}: check the mutating webhooks")
         self.outcomes[verb, "done"] += 1
-        return Lease(body)
+        return lease
 
     def _failed(self, verb: str, problem: object) -> ApiFailure:
         self.outcomes[verb, "failed"] += 1

@@ -50,6 +50,7 @@ FAULTS: dict[str, tuple[Fault, EventOutcome, int]] = {
     "401": (answering(401), EventOutcome.REFUSED, 1),
     "403": (answering(403, FORBIDDEN), EventOutcome.REFUSED, 1),
     "404": (answering(404), EventOutcome.REFUSED, 1),
+    "409 of a quota or a webhook": (answering(409), EventOutcome.REFUSED, 1),
     "422": (answering(422), EventOutcome.REFUSED, 1),
     "408": (answering(408), EventOutcome.FAILED, 4),
     "429": (answering(429, retry_after="1"), EventOutcome.FAILED, 4),

@@ -14,7 +14,12 @@ from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.leader_election.lease_lock import Lease, LeaseConflictError, LeaseLock
 
 GOOD = {
-    "metadata": {"name": "x", "uid": "u", "resourceVersion": "7", "labels": {"a": "b"}},
+    "metadata": {
+        "name": "kruntimes-scheduler.kruntimes.com",
+        "uid": "u",
+        "resourceVersion": "7",
+        "labels": {"a": "b"},
+    },
     "spec": {"strategy": "S"},
 }
 
@@ -24,13 +29,13 @@ class Answering:
 
     def __init__(self, answer: Response | Exception) -> None:
         self.calls: list[Call] = []
-        self._answer = answer
+        self.answer = answer
 
     async def request(self, call: Call) -> Response:
         self.calls.append(call)
-        if isinstance(self._answer, Exception):
-            raise self._answer
-        return self._answer
+        if isinstance(self.answer, Exception):
+            raise self.answer
+        return self.answer
 
     async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
         yield b""
@@ -50,6 +55,11 @@ def refusal(code: int, reason: str) -> Response:
     return Response(code, json.dumps({"kind": "Status", "code": code, "reason": reason}).encode())
 
 
+def missing(kind: str = "leases", name: str = "kruntimes-scheduler.kruntimes.com") -> Response:
+    body = {"kind": "Status", "code": 404, "reason": "NotFound", "details": {"kind": kind, "name": name}}
+    return Response(404, json.dumps(body).encode())
+
+
 def good(code: int = 200) -> Response:
     return Response(code, json.dumps(GOOD).encode())
 
@@ -59,6 +69,7 @@ def test_a_lease_is_read_and_written_where_it_is() -> None:
     found = asyncio.run(reading.get())
     assert found is not None
     assert found.spec == {"strategy": "S"}
+    transport.answer = Response(200, json.dumps({**GOOD, "spec": {"holderIdentity": "a"}}).encode())
     asyncio.run(reading.replace(found, {"holderIdentity": "a"}, lambda: True))
     asyncio.run(reading.create({"holderIdentity": "a"}))
     get, put, post = transport.calls
@@ -76,12 +87,12 @@ def test_a_lease_is_read_and_written_where_it_is() -> None:
 
 
 def test_no_lease_is_no_failure() -> None:
-    reading, _ = leases(refusal(404, "NotFound"))
+    reading, _ = leases(missing())
     assert asyncio.run(reading.get()) is None
     assert reading.outcomes == {("get", "missing"): 1}
 
 
-@pytest.mark.parametrize("answer", [refusal(409, "Conflict"), refusal(404, "NotFound"), Response(409, b"")])
+@pytest.mark.parametrize("answer", [refusal(409, "Conflict"), missing(), Response(409, b"")])
 def test_a_version_that_is_not_there_any_more_is_a_conflict(answer: Response) -> None:
     writing, _ = leases(answer)
     with pytest.raises(LeaseConflictError):
@@ -99,6 +110,9 @@ def test_a_lease_that_another_created_is_a_conflict() -> None:
     [
         MaybeSentError("the connection broke"),
         Response(404, b"404 page not found"),
+        refusal(404, "NotFound"),
+        missing("leases", "another"),
+        Response(200, b'{"metadata": {"name": "another", "resourceVersion": "7"}}'),
         refusal(403, "Forbidden"),
         refusal(500, "InternalError"),
         Response(302),
@@ -119,3 +133,15 @@ def test_everything_else_is_a_failure_that_names_the_verb(answer: Response | Exc
     with pytest.raises(ApiFailure, match=f"cannot {verb} leases.coordination.k8s.io"):
         asyncio.run(ways[verb]())
     assert asking.outcomes == {(verb, "failed"): 1}
+
+
+@pytest.mark.parametrize(
+    ("term", "stored"),
+    [("holderIdentity", "b"), ("leaseDurationSeconds", 1), ("renewTime", "2026-01-02T03:04:03.000000Z")],
+)
+def test_a_record_that_a_webhook_changed_is_no_renewal(term: str, stored: object) -> None:
+    record = {"holderIdentity": "a", "leaseDurationSeconds": 15, "renewTime": "2026-01-02T03:04:05.000000Z"}
+    writing, _ = leases(Response(200, json.dumps({**GOOD, "spec": record | {term: stored}}).encode()))
+    with pytest.raises(ApiFailure, match=f"stored another {term}: check the mutating webhooks"):
+        asyncio.run(writing.replace(Lease(GOOD), record, None))
+    assert writing.outcomes == {("update", "failed"): 1}

@@ -236,7 +236,8 @@ async def test_a_namespace_that_is_not_there_is_named(site: Site) -> None:
     ours = site.replica("ours")
 
     async def missing(call: Call) -> Response | None:
-        return status(404, "NotFound", 'namespaces "x" not found')
+        body = b'{"kind": "Status", "reason": "NotFound", "details": {"kind": "namespaces", "name": "x"}}'
+        return Response(404, body)
 
     ours.lease_wire.after.append(missing)
     await site.passes(10)
