@@ -1,4 +1,4 @@
-# Every value, with its default. values.schema.json checks them, and docs/reference/chart.md lists them.
+# Every value, with its default. values.schema.json checks them, and README.md lists them.
 
 # Another name for the chart in the names of the objects.
 nameOverride: ""
@@ -43,7 +43,7 @@ revisionHistoryLimit: 10
 dryRun: false
 # Place Runs in these namespaces only, with a Role in each instead of the ClusterRole. Empty: in all namespaces.
 namespaces: []
-# The configuration of the host, as docs/reference/configuration.md describes it; a change restarts the Pods.
+# The configuration of the host, as docs/operate/configure.md describes it; a change restarts the Pods.
 config: {}
 log:
   # Format of the log lines: json or text.
@@ -170,7 +170,7 @@ containerSecurityContext:
 livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
 # When a Pod counts as ready, as core/v1 Probe without the request, which is /readyz.
 readinessProbe: {periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 3}
-# Requests and limits of the host. Memory grows with what the cluster holds: docs/how-to/size-an-installation.md has the formula.
+# Requests and limits of the host. Memory grows with what the cluster holds: docs/operate/sizing.md has the formula.
 resources:
   requests: {cpu: 100m, memory: 256Mi}
   limits: {memory: 1Gi}

@@ -10,7 +10,7 @@ from tests.docs.pages import ROOT, Block, page
 from tests.docs.shell import typed
 
 ROLE = "on a cluster"
-GUIDE = page("docs/how-to/replace-the-go-scheduler.md")
+GUIDE = page("docs/operate/replace-the-go-scheduler.md")
 PLATFORM_CHART = Path(__file__).with_name("data") / "platform-chart"
 
 

@@ -17,7 +17,7 @@ from deployment.chart import DEPLOY, Object, alert_rules, render
 from tests.docs.pages import page, rows
 
 ENABLED = {"prometheusRule": {"enabled": True}}
-OPERATOR = page("docs/how-to/monitor.md")
+OPERATOR = page("docs/operate/monitor.md")
 RUNBOOKS = DEPLOY.parent / "docs" / "runbooks"
 PREFIX = "KruntimesScheduler"
 

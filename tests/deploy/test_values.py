@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from deployment.chart import CHART, ChartError, lint, render
-from deployment.readme import README, REFERENCE, readme, reference
+from deployment.readme import README, readme
 from deployment.schema import complete_schema, documented_values, paths_of, written_schema
 from kruntimes_core.cluster.leader_election.elector import LeaseDurations
 from kruntimes_core.model.messages import InputError
@@ -24,9 +24,8 @@ def test_every_value_is_explained_and_checked() -> None:
     assert explained == list(paths_of(written_schema()))
 
 
-def test_the_readme_and_the_reference_say_what_the_values_say() -> None:
+def test_the_readme_says_what_the_values_say() -> None:
     assert README.read_text() == readme(), "run `python -m deployment`"
-    assert REFERENCE.read_text() == reference(), "run `python -m deployment`"
     assert first_column(Page(README).section("Values")) == [value.path for value in documented_values()]
 
 

@@ -1,5 +1,9 @@
 """Links lead to a file that exists, and to a heading in it."""
 
+import re
+
+import yaml
+
 from tests.docs.pages import ROOT, Page
 
 DOCS = ROOT / "docs"
@@ -19,12 +23,23 @@ def test_links_lead_somewhere(page: Page) -> None:
 def test_a_page_says_what_it_is_about(page: Page) -> None:
     assert page.text.startswith("# ")
     assert "TODO" not in page.text
+    assert not re.search(r"This (page|tutorial) is for", page.text)
+
+
+def test_the_site_loads_nothing_from_elsewhere() -> None:
+    menu = (ROOT / "mkdocs.yml").read_text()
+    assert "://" not in menu
+    # Otherwise the theme takes highlight.js from a CDN.
+    assert yaml.safe_load(menu)["theme"]["highlightjs"] is False
 
 
 def test_the_index_and_the_menu_lead_to_every_page() -> None:
     """The examples are packages, and their pages are read beside their code."""
     pages = {path for path in DOCS.rglob("*.md") if path.relative_to(DOCS).parts[0] != "examples"}
+    alerts = Page(DOCS / "operate" / "monitor.md")
+    runbooks = [link for link in alerts.links if link.startswith("../runbooks/")]
     linked = {INDEX, *((DOCS / link).resolve() for link in Page(INDEX).links)}
+    linked |= {(alerts.path.parent / link).resolve() for link in runbooks}
     assert sorted(pages - linked) == []
     menu = (ROOT / "mkdocs.yml").read_text()
     assert sorted(path.name for path in pages if f" {path.relative_to(DOCS)}\n" not in menu) == []

@@ -29,9 +29,8 @@ from kruntimes_core.cluster.permissions import REQUIRED, Permission
 from kruntimes_core.testing.builders import make_run
 from tests.docs.pages import first_column, page, rows
 
-REPORT = page("docs/reference/dry-run.md")
-EXPLANATION = page("docs/explanation/dry-run.md")
-HOW_TO = page("docs/how-to/replace-the-go-scheduler.md")
+REPORT = page("docs/operate/dry-run.md")
+HOW_TO = page("docs/operate/replace-the-go-scheduler.md")
 
 
 @pytest.mark.parametrize(
@@ -53,7 +52,7 @@ def test_the_time_that_is_named_is_kept() -> None:
     assert all(
         f"within {said}" in table[kind] for kind in (DifferenceKind.LEFT_WAITING, DifferenceKind.LEFT_UNENDED)
     )
-    assert f"nothing is seen for {PATIENCE_SECONDS:g} seconds" in EXPLANATION.text
+    assert f"nothing is seen for {PATIENCE_SECONDS:g} seconds" in REPORT.text
 
 
 def differing(

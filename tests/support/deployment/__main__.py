@@ -10,7 +10,7 @@ import sys
 from deployment.chart import DEPLOY, MANIFESTS, alert_rules, plain_manifests
 from deployment.dashboard import DASHBOARD, dashboard_json
 from deployment.locks import NAMES, lock
-from deployment.readme import README, REFERENCE, readme, reference
+from deployment.readme import README, readme
 from deployment.schema import SCHEMA, complete_schema, text_of
 from kruntimes_core.crds import crd_texts
 
@@ -21,7 +21,6 @@ def main() -> None:
         (DEPLOY / "crds" / name).write_text(text)
     SCHEMA.write_text(text_of(complete_schema()))
     README.write_text(readme())
-    REFERENCE.write_text(reference())
     for name, text in plain_manifests().items():
         (MANIFESTS / name).write_text(text)
     DASHBOARD.write_text(dashboard_json())

@@ -1,14 +1,13 @@
-"""The chart's README and the page of its values: both are made from `values.yaml` and `Chart.yaml`."""
+"""The chart's README, which the manual includes: it is made from `values.yaml` and `Chart.yaml`."""
 
 from __future__ import annotations
 
 import yaml
 
-from deployment.chart import CHART, DEPLOY
+from deployment.chart import CHART
 from deployment.schema import Value, documented_values
 
 README = CHART / "README.md"
-REFERENCE = DEPLOY.parent / "docs" / "reference" / "chart.md"
 
 _END = "...\n"
 """What YAML writes after a bare scalar."""
@@ -24,8 +23,25 @@ helm test {name} --namespace kruntimes-system
 ```
 
 `image.repository` must name an image that you built from `deploy/Dockerfile` and pushed. The chart contains
-no CustomResourceDefinitions: the chart of the platform owns them. `docs/how-to/install-in-a-cluster.md` has
-all steps, and `docs/reference/chart.md` says what belongs together.
+no CustomResourceDefinitions: the chart of the platform owns them. `docs/operate/install.md` has all steps.
+
+## Notes on the values
+
+- `values.schema.json` checks every value, and Helm prints the path of a wrong one.
+- `commonLabels` are on every object and on the Pods; `podLabels`, and the labels of a ServiceMonitor, a
+  PrometheusRule or the dashboard, win over them. Selectors never have them, so an upgrade can change them.
+- `extraVolumes`, `extraVolumeMounts` and `env` give the scheduler a file or a value, such as a Secret that a
+  plugin reads. The container that installs `plugins.requirements` gets none of them.
+- `podSecurityContext`, `containerSecurityContext` (of every container), `livenessProbe` and `readinessProbe`
+  are merged with the defaults key by key; `null` removes a key. The defaults satisfy the Pod Security level
+  `restricted`.
+- `extraObjects` are installed and removed with the release, and may have templates:
+  `{{{{ .Release.Namespace }}}}`, `{{{{ include "kruntimes.fullname" . }}}}`.
+- `rbac.aggregateClusterRoles` lets the roles `view`, `edit` and `admin` read Runs, Runtimes and
+  PersistentWorkspaces, and the last two create, change and delete them, but not their status. It is off,
+  because the chart of the platform owns these kinds.
+- `helm test` starts a Pod that asks each replica for its metrics. It succeeds when, within a minute, all
+  serve them and exactly one decides.
 
 """
 
@@ -33,11 +49,6 @@ all steps, and `docs/reference/chart.md` says what belongs together.
 def readme() -> str:
     """The README of the chart."""
     return _README.format(**yaml.safe_load((CHART / "Chart.yaml").read_text())) + _values()
-
-
-def reference() -> str:
-    """The page of the documentation, with the table of values as it is now."""
-    return REFERENCE.read_text().partition(_TABLE)[0] + _values()
 
 
 def _values() -> str:

@@ -19,8 +19,8 @@ from kruntimes_core.testing.objects import affinity_object, term_object, time_te
 from tests.docs.pages import page, rows
 from tests.unit.cluster.played import scheduler_scene
 
-PAGE = page("docs/explanation/differences.md")
-TABLES = "".join(PAGE.section(title) for title in ("Placement", "Status", "Metrics and rights", "Edge cases"))
+PAGE = page("docs/operate/replace-the-go-scheduler.md")
+TABLES = "".join(PAGE.section(title) for title in ("Placement", "Status", "Metrics and RBAC", "Edge cases"))
 SAID = {row[0]: row[-1] for row in rows(TABLES)}
 BESIDE_A = affinity_object(required=[term_object({"app": "a"})])
 
