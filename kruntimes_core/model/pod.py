@@ -198,7 +198,7 @@ class PodDecoder:
         return PodObservation(pod=pod, version=version, probed_at=probed_at, ended=has_ended(fields))
 
     def _capacity(self, advertised: _Advertised) -> Capacity:
-        """Keep positive amounts only; `runs` is 2 if it is not among them (docs/reference/objects.md)."""
+        """Keep positive amounts only; `runs` is 2 if it is not among them (docs/concepts.md)."""
         amounts = {resource: capacity_amount(quantity) for resource, quantity in advertised}
         capacity = {resource: amount for resource, amount in amounts.items() if amount is not None}
         capacity.setdefault(_RUNS, DEFAULT_RUNS)

@@ -75,7 +75,7 @@ def read_quantity(value: object) -> int | Fraction:
 def request_amount(value: object) -> int:
     """The amount of one requested resource: a non-negative integer of at most 2^63-1, zero included.
 
-    Raises `QuantityError` for everything else (docs/reference/objects.md).
+    Raises `QuantityError` for everything else (docs/concepts.md).
     """
     amount = read_quantity(value)
     if amount < 0:
@@ -90,7 +90,7 @@ def request_amount(value: object) -> int:
 def capacity_amount(value: object) -> int | Fraction | None:
     """The amount that a Pod advertises of one resource; None unless it is a positive quantity.
 
-    What is above 2^63-1 counts as 2^63-1, however large it was written (docs/reference/objects.md).
+    What is above 2^63-1 counts as 2^63-1, however large it was written (docs/concepts.md).
     """
     try:
         amount = read_quantity(value)

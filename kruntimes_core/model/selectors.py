@@ -323,7 +323,7 @@ _WITH_VALUES = frozenset({Operator.IN, Operator.NOT_IN})
 def compile_affinity(value: object) -> Affinity:
     """Compile `spec.affinity`; empty when absent.
 
-    Raises `DecodeError` for the first term that breaks a rule of docs/reference/objects.md.
+    Raises `DecodeError` for the first term that breaks a rule of docs/concepts.md.
     """
     affinity = optional_members(value, "spec.affinity")
     return Affinity(

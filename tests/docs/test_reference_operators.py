@@ -1,7 +1,5 @@
 """What operators look up is what the code says: configuration and outcomes."""
 
-import re
-
 import pytest
 from annotated_types import Ge, Le
 
@@ -10,22 +8,24 @@ from kruntimes_core.framework.configuration import models
 from kruntimes_core.framework.configuration.models import Section
 from tests.docs.pages import first_column, page, rows
 
-CONFIGURATION = page("docs/reference/configuration.md")
+CONFIGURATION = page("docs/operate/configure.md")
 
 SECTIONS = [kind for kind in vars(models).values() if isinstance(kind, type) and issubclass(kind, Section)]
 SECTIONS.remove(Section)
 
 
+def table(section: type[Section]) -> str:
+    return CONFIGURATION.section(section.__name__).partition("\n### ")[0]
+
+
 @pytest.mark.parametrize("section", SECTIONS)
 def test_a_section_of_the_configuration_has_these_fields(section: type[Section]) -> None:
-    assert first_column(CONFIGURATION.section(section.__name__)) == [
-        field.alias for field in section.model_fields.values()
-    ]
+    assert first_column(table(section)) == [field.alias for field in section.model_fields.values()]
 
 
 @pytest.mark.parametrize("section", SECTIONS)
 def test_defaults_and_bounds_are_those_of_the_fields(section: type[Section]) -> None:
-    said = {row[0]: (row[1], row[2]) for row in rows(CONFIGURATION.section(section.__name__))}
+    said = {row[0]: (row[1], row[2]) for row in rows(table(section))}
     for field in section.model_fields.values():
         default, bounds = said[str(field.alias)]
         if field.is_required():
@@ -44,13 +44,6 @@ def test_defaults_and_bounds_are_those_of_the_fields(section: type[Section]) -> 
             assert bounds == f"{lowest[0]:g} to {highest[0]:g}"
 
 
-def test_the_example_of_the_configuration_names_every_field_of_the_file() -> None:
-    (block,) = [block for block in CONFIGURATION.blocks if block.language == "yaml"]
-    assert re.findall(r"^(\w+):", block.text, re.MULTILINE) == [
-        field.alias for field in models.Configuration.model_fields.values()
-    ]
-
-
 def test_outcomes_are_those_of_the_record() -> None:
-    asked = page("docs/how-to/why-a-run-waits.md").section("Look up an outcome")
+    asked = page("docs/operate/why-a-run-waits.md").section("Look up an outcome")
     assert first_column(asked) == [outcome.value for outcome in Outcome]

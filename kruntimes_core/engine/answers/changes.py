@@ -145,7 +145,7 @@ class RunChange(Change):
 
 
 def least_amount(resource: str) -> int:
-    """The least that a Run can request: each takes at least one of `runs` (docs/reference/objects.md)."""
+    """The least that a Run can request: each takes at least one of `runs` (docs/concepts.md)."""
     return 1 if resource == "runs" else 0
 
 

@@ -1,4 +1,4 @@
-"""Heartbeats: how long a Runtime Pod is trusted after its last probe (docs/reference/objects.md)."""
+"""Heartbeats: how long a Runtime Pod is trusted after its last probe (docs/concepts.md)."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def next_heartbeat(before: Heartbeat | None, probed_at: datetime | None, now: No
 
     A probe time is judged by the wall clock when that value is first seen for a Pod UID, then by the
     monotonic clock. If each relist or edit judged it again, a dead Pod with a fast clock would look fresh
-    every time (docs/explanation/differences.md). limit: in ticks.
+    every time (docs/operate/replace-the-go-scheduler.md). limit: in ticks.
     """
     if before is not None and before.probed_at == probed_at:
         return before

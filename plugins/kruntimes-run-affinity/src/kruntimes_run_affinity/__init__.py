@@ -1,6 +1,6 @@
 """RunAffinity: required affinity and anti-affinity between Runs, with the bootstrap rule.
 
-The rule is in docs/reference/objects.md. Targets are the active and assumed Runs of the namespace.
+The rule is in docs/concepts.md. Targets are the active and assumed Runs of the namespace.
 Only the incoming Run's own terms count: anti-affinity is not symmetric, unlike kube-scheduler's.
 """
 

@@ -1,6 +1,6 @@
 """RuntimePodAvailability: a Run goes only to a Pod that is available and has room for all of it.
 
-The rule (docs/reference/objects.md): the Pod runs, is ready, its runtimed
+The rule (docs/concepts.md): the Pod runs, is ready, its runtimed
 has a fresh heartbeat, and usage + request <= capacity for every requested resource, exactly.
 """
 
