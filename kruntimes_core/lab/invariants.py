@@ -34,7 +34,7 @@ class Invariant(StrEnum):
     OVERCOMMITTED = "overcommitted"
     """No Pod (by UID) carries more than it advertises, in any resource."""
     BOUND_TWICE = "boundTwice"
-    """A Run is bound once in an attempt, and not moved while it is active."""
+    """A Run is not bound again without a return to Pending, and not moved while it is active."""
     POD_NOT_ALIVE = "podNotAlive"
     """A bind goes to a Pod that exists, has that name and UID, is ready and is not being deleted."""
     OTHER_RUNTIME = "otherRuntime"
@@ -42,7 +42,9 @@ class Invariant(StrEnum):
     COHORT_APART = "cohortApart"
     """A Run of a cohort goes to a Pod that carries a Run of the same cohort, if there is such a Pod."""
     RUN_LOST = "runLost"
-    """Only the Pod or the owner of a Run takes the Run off its Pod, ends it, or deletes it."""
+    """Only the Pod or the owner of a Run takes the Run off its Pod, ends it, or deletes it. A scheduler may
+    take back a Scheduled Run whose Pod is gone or has ended.
+    """
     EMPTY_WRITE = "emptyWrite"
     """Each write that gives a Run a new resourceVersion also changes something else."""
 
@@ -89,12 +91,18 @@ class RunVersion(ObjectVersion):
         """Whether the Run holds room on a Pod. A Run in an unknown (later) phase does, too."""
         return not self.gone and bool(self.pod_uid) and self.phase not in _INACTIVE
 
+    @property
+    def unassigned(self) -> bool:
+        """Whether the Run is Pending and names no Pod."""
+        return self.phase == "Pending" and not (self.pod or self.pod_uid)
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PodVersion(ObjectVersion):
     """One version of a Pod."""
 
     ready: bool = False
+    ended: bool = False
     runtime: str = ""
     capacity: Mapping[str, int | Fraction]
 
@@ -113,6 +121,8 @@ class InvariantChecker:
         self._cohort_label = cohort_label
         self._pods: dict[str, PodVersion] = {}
         self._runs: dict[str, RunVersion] = {}
+        self._bound_in: dict[str, int] = {}
+        """The attempt in which each Run was bound, until the Run is Pending without a Pod again."""
         self._usage: dict[str, Counter[str]] = {}
         self._cohorts: dict[tuple[str, str], Counter[str]] = {}
         """For each cohort, by namespace and value of the label: how many of its active Runs each Pod carries.
@@ -142,16 +152,24 @@ class InvariantChecker:
             self._account(before, -1)
         if not run.gone:
             self._runs[run.uid] = run
+        if run.gone or run.unassigned:
+            self._bound_in.pop(run.uid, None)
         apart = self._is_apart(run)
         if run.active:
             self._account(run, 1)
         if not judged:
             return []
-        broken = [] if before is None else list(_changed(before, run))
+        broken = [] if before is None or self._is_take_back(before, run) else list(_changed(before, run))
         if run.active and (before is None or not before.active or before.pod_uid != run.pod_uid):
             broken += self._bound(run, before, apart=apart)
         named = f"run {run.namespace}/{run.name} at version {run.version}"
         return [Violation(invariant, f"{named}: {text}") for invariant, text in broken]
+
+    def _is_take_back(self, before: RunVersion, run: RunVersion) -> bool:
+        """Whether a Run that never started was taken off a Pod that is gone or has ended."""
+        pod = self._pods.get(before.pod_uid)
+        stranded = before.phase == "Scheduled" and (pod is None or pod.ended)
+        return stranded and run.unassigned and not run.gone
 
     def _account(self, run: RunVersion, number: int) -> None:
         """Add the requests of a Run to the usage of its Pod (1), or subtract them (-1)."""
@@ -169,12 +187,13 @@ class InvariantChecker:
 
     def _bound(self, run: RunVersion, before: RunVersion | None, *, apart: bool) -> Iterator[_Broken]:
         """The rules that a bind broke."""
-        attempt = run.uid, run.attempt
-        self.binds[attempt] += 1
+        self.binds[run.uid, run.attempt] += 1
+        again = self._bound_in.get(run.uid) == run.attempt
+        self._bound_in[run.uid] = run.attempt
         if before is not None and before.active:
             yield Invariant.BOUND_TWICE, f"it was moved from pod {before.pod} to pod {run.pod}"
-        elif self.binds[attempt] > 1:
-            yield Invariant.BOUND_TWICE, f"it was bound twice in attempt {run.attempt}"
+        elif again:
+            yield Invariant.BOUND_TWICE, "it was bound again without a return to Pending"
         pod = self._pods.get(run.pod_uid)
         yield from self._place(run, pod)
         if apart:
@@ -259,6 +278,7 @@ def pod_version(obj: Mapping[str, Any], *, gone: bool = False) -> PodVersion:
         **_identity(metadata),
         gone=gone,
         ready=true >= _READY and status.get("phase") == "Running" and "deletionTimestamp" not in metadata,
+        ended=status.get("phase") in ("Succeeded", "Failed"),
         runtime=_members(metadata.get("labels")).get("runtime", ""),
         capacity={"runs": _DEFAULT_SLOTS} | capacity,
     )

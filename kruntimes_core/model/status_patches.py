@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any
 
+from kruntimes_core.model.fields import members
 from kruntimes_core.model.run import Phase, RunObservation
 from kruntimes_core.model.times import format_time
 
@@ -49,6 +50,12 @@ def bind_patch(observation: RunObservation, pod_name: str, pod_uid: str, now: da
     if is_waiting_text(observation.message):
         status["message"] = None
     return _guarded(observation, status)
+
+
+def status_conditions(obj: Mapping[str, object]) -> tuple[object, ...]:
+    """The conditions of a Run object, unchanged, for a patch that must repeat them."""
+    conditions = members(obj.get("status")).get("conditions")
+    return tuple(conditions) if isinstance(conditions, list) else ()
 
 
 def take_back_patch(

@@ -58,8 +58,8 @@ def bound(version: int, name: str, pod: str = "0") -> dict[str, Any]:
         pytest.param([bound(2, "a"), bound(3, "a", "1")], ["boundTwice"], id="a Run that is moved"),
         pytest.param(
             [bound(2, "a"), pending(3, "a"), bound(4, "a")],
-            ["runLost", "boundTwice"],
-            id="a Run that is taken off its Pod and bound again in one attempt",
+            ["runLost"],
+            id="a Run that is taken off a living Pod and bound again",
         ),
         pytest.param([bound(2, "a"), bound(3, "a")], ["emptyWrite"], id="a write that changes nothing"),
         pytest.param([bound(2, "a"), bound(3, "b")], [], id="all as it should be"),

@@ -22,6 +22,7 @@ from kruntimes_core.lab.runtimes.objects import (
     delete,
     patch_status,
 )
+from kruntimes_core.model.pod import has_ended
 from kruntimes_core.model.run import ACTIVE_PHASES, TERMINAL_PHASES
 from kruntimes_core.model.status_patches import condition, with_conditions
 from kruntimes_core.model.times import format_time, parse_duration
@@ -137,9 +138,13 @@ def run_step(behaviour: Behaviour, seen: KnownObject, world: ObjectIndex) -> Nex
         return _removal(seen)
     if phase not in ACTIVE_PHASES:
         return None
+    pod = _assigned_pod(run, world)
+    if phase == "Scheduled" and (pod is None or has_ended(pod)):
+        # Only the runtimed of its Pod moves a Scheduled Run on. The scheduler takes this one back.
+        return None
     if run["spec"].get("cancelRequested") or "deletionTimestamp" in run["metadata"]:
         return NextRequest(seen.since, partial(cancelled, run))
-    if not _has_pod(run, world):
+    if pod is None:
         return NextRequest(seen.since + _BEHIND, partial(failed, run, *POD_LOST))
     if phase == "Scheduled":
         return NextRequest(seen.since, partial(started, run))
@@ -175,8 +180,8 @@ def _removal(seen: KnownObject) -> NextRequest | None:
     return _after(seen, seconds, lambda run, _: delete(RUNS, run))
 
 
-def _has_pod(run: Object, world: ObjectIndex) -> bool:
-    """Whether the very Pod that the Run was bound to is still there."""
+def _assigned_pod(run: Object, world: ObjectIndex) -> Object | None:
+    """The very Pod that the Run was bound to, if it is still there."""
     status = run["status"]
     pod = world.object(PODS, run["metadata"]["namespace"], status.get("assignedPod", ""))
-    return pod is not None and status.get("assignedPodUID") in (None, pod["metadata"]["uid"])
+    return pod if pod is not None and status.get("assignedPodUID") in (None, pod["metadata"]["uid"]) else None

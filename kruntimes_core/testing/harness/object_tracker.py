@@ -20,8 +20,9 @@ from kruntimes_core.lab.apiserver.patches import merge_patched
 from kruntimes_core.lab.apiserver.requests import AcceptedWrite, Patch
 from kruntimes_core.lab.apiserver.server import ApiServer
 from kruntimes_core.lab.apiserver.storage import StorageEvent, Table
-from kruntimes_core.lab.invariants import READERS, Invariant, InvariantChecker
+from kruntimes_core.lab.invariants import ENDED, READERS, Invariant, InvariantChecker, RunVersion
 from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.status_patches import status_conditions
 from kruntimes_core.testing.builders import NAMESPACE, NOW
 from kruntimes_core.testing.objects import Object
 
@@ -121,7 +122,8 @@ class ObjectTracker:
         """A consistent read of a Run."""
         if not self.exists(RUNS, namespace, name):
             return NotFound()
-        return Found(self.decoder.run(self.get(RUNS, namespace, name)))
+        obj = self.get(RUNS, namespace, name)
+        return Found(self.decoder.run(obj), status_conditions(obj))
 
     def list(self, kind: str) -> Listing:
         """All objects of a kind."""
@@ -179,11 +181,11 @@ class ObjectTracker:
         obj = write.after or write.before
         if reader is not None and obj is not None:
             # Only a scheduler writes a status through the server; all else is done by the test.
-            violations = self.invariants.take(
-                reader(obj, gone=write.after is None), judged=write.subresource == "status"
-            )
+            version = reader(obj, gone=write.after is None)
+            violations = self.invariants.take(version, judged=write.subresource == "status")
             # A scheduler does end Runs: those that are cancelled or cannot be read.
-            broken = [one.text for one in violations if one.invariant is not Invariant.RUN_LOST]
+            ended = isinstance(version, RunVersion) and version.phase in ENDED
+            broken = [one.text for one in violations if not (ended and one.invariant is Invariant.RUN_LOST)]
             if broken:
                 raise BrokenInvariantError("; ".join(broken))
 

@@ -38,6 +38,13 @@ class Event:
         read = pod_version if self.resource == "pods" else run_version
         return read(self.object, gone=self.type == "DELETED")
 
+    @property
+    def is_take_back(self) -> bool:
+        """Whether it shows a Run that a scheduler took back, which it may do only from a Pod that is gone."""
+        status = self.object.get("status", {})
+        reasons = [one.get("reason") for one in status.get("conditions", ())]
+        return self.type == "MODIFIED" and status.get("phase") == "Pending" and "PodGone" in reasons
+
 
 _WATCH_SECONDS = 600
 _PAUSE_SECONDS = 0.05
@@ -231,7 +238,8 @@ class Ledger:
         self.complete()
         checker = InvariantChecker()
         for event in sorted(self.events, key=lambda event: event.version):
-            broken = [one.text for one in checker.take(event.seen) if one.invariant in _RULES]
+            rules = _RULES | {Invariant.RUN_LOST} if event.is_take_back else _RULES
+            broken = [one.text for one in checker.take(event.seen) if one.invariant in rules]
             assert not broken, f"{'; '.join(broken)}: {event}"
 
     def take(self, version: int, seconds: float) -> list[Event]:

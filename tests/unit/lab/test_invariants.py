@@ -105,9 +105,31 @@ def test_a_rule_that_is_broken_is_named_once(rule: Invariant, history: tuple[Obj
     assert broken(*history) == [rule.value]
 
 
-def test_a_run_is_bound_once_in_an_attempt() -> None:
-    history = (pod(1), run(2, "a", "Scheduled"), run(3, "a", "Pending"), run(4, "a", "Scheduled"))
-    assert broken(*history, own=("3",)) == ["boundTwice"]
+@pytest.mark.parametrize(
+    ("between", "expected"),
+    [
+        (run(3, "a", "Pending"), []),
+        (run(3, "a", "Pending", pod="pod-0"), ["boundTwice"]),
+        (run(3, "a", "Failed"), ["boundTwice"]),
+    ],
+)
+def test_a_second_bind_needs_a_return_to_pending(between: RunVersion, expected: list[str]) -> None:
+    history = (pod(1), run(2, "a", "Scheduled"), between, run(4, "a", "Scheduled"))
+    assert broken(*history, own=("3",)) == expected
+
+
+@pytest.mark.parametrize(
+    ("phase", "fate", "expected"),
+    [
+        ("Scheduled", {"gone": True}, []),
+        ("Scheduled", {"ended": True}, []),
+        ("Scheduled", {"ready": False}, ["runLost"]),
+        ("Running", {"gone": True}, ["runLost"]),
+    ],
+)
+def test_only_a_stranded_run_may_be_taken_back(phase: str, fate: dict[str, Any], expected: list[str]) -> None:
+    before = (pod(1), pod(2, "P1"), run(3, "a", phase), pod(4, **fate))
+    assert broken(*before, run(5, "a", "Pending"), run(6, "a", "Scheduled", "P1")) == expected
 
 
 def test_a_cohort_may_begin_again_where_none_of_it_is_left_and_another_one_where_it_likes() -> None:
@@ -234,5 +256,6 @@ def test_a_pod_is_ready_by_both_conditions_and_its_phase() -> None:
     assert dict(read(*both).capacity) == {"runs": 2, "gpu": 2}
     assert read(*both).runtime == "py"
     assert not read("Ready").ready
+    assert [read(phase=one).ended for one in ("Running", "Succeeded", "Failed")] == [False, True, True]
     assert not read(*both, phase="Pending").ready
     assert not read(*both, deletionTimestamp="T").ready

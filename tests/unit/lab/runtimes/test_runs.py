@@ -176,15 +176,35 @@ def test_a_run_whose_pod_is_gone_fails() -> None:
     play(scene)
 
 
-def test_a_run_is_not_taken_over_by_a_pod_of_the_same_name() -> None:
+def test_a_running_run_is_not_taken_over_by_a_pod_of_the_same_name() -> None:
     async def scene(site: Site) -> None:
         site.runtime()
         await passes(2)
         site.run("r", retryPolicy={"maxAttempts": 2})
-        status = {"phase": "Scheduled", "assignedPod": "py-0", "assignedPodUID": "of-another"}
+        status = {"phase": "Running", "assignedPod": "py-0", "assignedPodUID": "of-another"}
         site.change("runs", "r", "status", status=status)
         await passes(2)
         assert (site.status("r")["phase"], site.status("r")["attempt"]) == ("Pending", 2)
+
+    play(scene)
+
+
+@pytest.mark.parametrize("cancelled", [False, True])
+@pytest.mark.parametrize("pod", ["gone", "replaced", "ended"])
+def test_a_scheduled_run_without_a_living_pod_is_left_alone(pod: str, cancelled: bool) -> None:
+    async def scene(site: Site) -> None:
+        site.runtime()
+        await passes(2)
+        if pod == "ended":
+            site.change("pods", "py-0", "status", status={"phase": "Failed"})
+        site.run("r", cancelRequested=cancelled)
+        await passes(1)
+        uid = site.get("pods", "py-0")["metadata"]["uid"] if pod == "ended" else "of-another"
+        name = "py-9" if pod == "gone" else "py-0"
+        status = {"phase": "Scheduled", "assignedPod": name, "assignedPodUID": uid}
+        site.change("runs", "r", "status", status=status)
+        await passes(60)
+        assert site.status("r") == status
 
     play(scene)
 
