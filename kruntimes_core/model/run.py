@@ -145,7 +145,7 @@ def run_identity(run: Run) -> Run:
 
 
 class InvalidReason(StrEnum):
-    """The host's own reasons for which a Run ends as Failed (docs/reference/plan-document.md)."""
+    """The host's own reasons for which a Run ends as Failed (docs/reference/formats.md)."""
 
     OBJECT = "InvalidObject"
     RESOURCES = "InvalidResources"

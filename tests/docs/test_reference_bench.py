@@ -13,9 +13,9 @@ from kruntimes_core.lab.bench.live.scheduler import PLACEHOLDERS
 from kruntimes_core.lab.invariants import Invariant
 from tests.docs.pages import first_column, page
 
-DOCUMENT = page("docs/reference/bench-document.md")
-HOW_TO = page("docs/how-to/measure.md")
-COMMAND = page("docs/reference/cli/bench.md").text
+DOCUMENT = page("docs/reference/formats.md")
+HOW_TO = page("docs/benchmarking.md")
+COMMAND = page("docs/reference/cli.md").section("kruntimes bench")
 
 
 @pytest.fixture(scope="module")
@@ -48,12 +48,16 @@ def document() -> dict[str, Any]:
 
 
 def keys(title: str) -> list[str]:
-    return [key for cell in first_column(DOCUMENT.section(title)) for key in cell.split(", ")]
+    return [
+        key
+        for cell in first_column(DOCUMENT.section(title).partition("\n###")[0])
+        for key in cell.split(", ")
+    ]
 
 
 def test_the_document_has_these_keys(document: dict[str, Any]) -> None:
     (round_,) = document["rounds"]
-    assert keys("document") == list(document)
+    assert keys("Bench") == list(document)
     assert keys("load") == list(document["load"])
     assert keys("ceiling") == list(document["ceiling"])
     assert keys("figures") == list(document["summary"]) == list(ROWS)
@@ -63,15 +67,13 @@ def test_the_document_has_these_keys(document: dict[str, Any]) -> None:
     ]
     assert keys("window") == list(round_["windows"][0])
     for part in ("server", "machine", "scheduler"):
-        (row,) = [
-            line for line in DOCUMENT.section("document").splitlines() if line.startswith(f"| `{part}`")
-        ]
+        (row,) = [line for line in DOCUMENT.section("Bench").splitlines() if line.startswith(f"| `{part}`")]
         assert all(f"`{key}`" in row for key in document[part])
     assert f"`{API_VERSION}`" in DOCUMENT.text
 
 
 def test_the_rules_are_the_invariants() -> None:
-    assert first_column(HOW_TO.section("Check the rules of placement")) == [rule.value for rule in Invariant]
+    assert first_column(HOW_TO.section("Rules of placement")) == [rule.value for rule in Invariant]
 
 
 def test_the_most_runs_of_a_round_are_said() -> None:

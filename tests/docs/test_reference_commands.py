@@ -2,6 +2,7 @@
 
 import json
 import re
+import signal
 from collections.abc import Iterator
 from typing import Any
 
@@ -9,15 +10,14 @@ import click
 import pytest
 
 from kruntimes_core.cli.commands import Exit
-from kruntimes_core.cli.main import app
+from kruntimes_core.cli.main import app, main
 from kruntimes_core.cli.options import FORMS
 from kruntimes_core.engine.decisions import Outcome
 from kruntimes_core.framework.configuration import ActivationState
-from tests.docs.pages import ROOT, all_pages, first_column, page, rows
-from tests.docs.shell import installed
+from tests.docs.pages import ROOT, first_column, page, rows
 
 COMMAND = page("docs/reference/cli.md")
-DOCUMENT = page("docs/reference/plan-document.md")
+DOCUMENT = page("docs/reference/formats.md")
 
 
 def leaves(command: click.Command, path: str) -> Iterator[tuple[str, click.Command]]:
@@ -34,19 +34,11 @@ def leaves(command: click.Command, path: str) -> Iterator[tuple[str, click.Comma
 
 
 COMMANDS = {"kruntimes": app, **dict(leaves(app, "kruntimes"))}
-# A command has a page, or a section of the page of its group.
 DESCRIBED = {
-    title: described.section(title)
-    for described in (
-        COMMAND,
-        *(
-            one
-            for one in all_pages()
-            if one.name.startswith(("docs/reference/cli/", "docs/reference/scheduler"))
-        ),
-    )
-    for title in re.findall(r"^##? (kruntimes.*)$", described.text, re.MULTILINE)
+    title: COMMAND.section(title) for title in re.findall(r"^## (kruntimes.*)$", COMMAND.text, re.MULTILINE)
 }
+DESCRIBED["kruntimes scheduler"] = page("docs/reference/scheduler.md").section("Options")
+SHARED = {cell.split()[0] for cell in first_column(COMMAND.section("Shared options"))}
 
 
 def test_every_command_is_described() -> None:
@@ -56,6 +48,8 @@ def test_every_command_is_described() -> None:
 @pytest.mark.parametrize("path", COMMANDS)
 def test_a_command_has_these_options(path: str) -> None:
     said = re.findall(r"(?<!\S)--?[\w-]+", " ".join(c for c in first_column(DESCRIBED[path]) if c[0] == "-"))
+    for sentence in re.findall(r"^Shared options: (.+?)\n\n", DESCRIBED[path], re.MULTILINE | re.DOTALL):
+        said += SHARED.intersection(re.findall(r"`(--[\w-]+)`", sentence))
     options = [one for one in COMMANDS[path].params if isinstance(one, click.Option)]
     taken = [option for parameter in options for option in parameter.opts]
     assert sorted(option.strip(",") for option in said) == sorted(
@@ -69,7 +63,9 @@ def test_the_forms_of_output_are_named(path: str) -> None:
 
 
 def test_exit_codes_are_those_of_the_command() -> None:
-    assert first_column(COMMAND.section("Exit codes")) == [str(code.value) for code in Exit]
+    assert first_column(COMMAND.section("Exit codes")) == [
+        str(code) for code in (*map(int, Exit), 128 + signal.SIGTERM)
+    ]
 
 
 def test_states_of_plugins_are_those_that_are_shown() -> None:
@@ -81,25 +77,33 @@ def test_outcomes_are_those_of_the_record() -> None:
     assert ", ".join(f"`{outcome.value}`" for outcome in Outcome) in DOCUMENT.section("decision")
 
 
-@pytest.fixture(scope="module")
-def printed(tmp_path_factory: pytest.TempPathFactory) -> Any:
-    shell = installed(tmp_path_factory.mktemp("reader"))
-    (text,) = shell.run(["kruntimes plan -f docs/examples/first-plan.yaml --explain -o json"])
-    return json.loads(text)
+@pytest.fixture
+def printed(capsys: pytest.CaptureFixture[str]) -> Any:
+    main(["plan", "-f", str(ROOT / "docs/examples/first-plan.yaml"), "--explain", "-o", "json"])
+    return json.loads(capsys.readouterr().out)
 
 
 def keys(title: str) -> list[str]:
-    return [key for cell in first_column(DOCUMENT.section(title)) for key in cell.split(", ")]
+    return [
+        key
+        for cell in first_column(DOCUMENT.section(title).partition("\n###")[0])
+        for key in cell.split(", ")
+    ]
 
 
 def test_the_plan_document_has_these_keys(printed: Any) -> None:
     decision = printed["decisions"][0]
     candidate = decision["candidates"][0]
-    assert keys("document") == list(printed)
+    assert keys("Plan") == list(printed)
     assert keys("plugin") == list(printed["plugins"][0])
     assert keys("decision") == list(decision)
     assert keys("candidate") == list(candidate)
     assert keys("score") == list(next(iter(candidate["scores"].values())))
+
+
+def test_the_plugins_document_has_these_keys(capsys: pytest.CaptureFixture[str]) -> None:
+    main(["plugins", "list", "-o", "json"])
+    assert keys("Plugins") == list(json.loads(capsys.readouterr().out)["plugins"][0])
 
 
 def test_the_reasons_of_the_host_stand_in_its_code() -> None:

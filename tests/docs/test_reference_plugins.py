@@ -131,7 +131,7 @@ def test_the_versions_of_this_release() -> None:
 
 
 def test_the_supplied_plugins_stand_in_their_order() -> None:
-    assert re.findall(r"^## (\w+)$", PLUGINS.text, re.MULTILINE) == list(SUPPLIED)
+    assert re.findall(r"^### (\w+)$", PLUGINS.section("Default plugins"), re.MULTILINE) == list(SUPPLIED)
 
 
 @pytest.mark.parametrize("name", SUPPLIED)
@@ -151,7 +151,7 @@ def test_the_readme_of_a_supplied_plugin_names_its_reasons(name: str) -> None:
     )
 
 
-@pytest.mark.parametrize("name", first_column(page("docs/reference/optional-plugins.md").text))
+@pytest.mark.parametrize("name", first_column(PLUGINS.section("Optional plugins")))
 def test_the_readme_of_an_optional_plugin_is_true(name: str) -> None:
     registry = PluginRegistry()
     declaration = registry.load(name).declaration

@@ -12,15 +12,19 @@ from kruntimes_core.testing.api_server import ServedApi
 from kruntimes_core.testing.conformance import Check
 from tests.docs.pages import ROOT, first_column, page
 
-KIT = page("docs/reference/testing.md")
+KIT = page("docs/plugins/testing.md")
 
 
 def as_shown(owner: object, name: str) -> str:
     member = getattr(owner, name, None)
     if not inspect.isfunction(member):
         return name
-    names = [str(one).partition(":")[0] for one in inspect.signature(member).parameters.values()]
-    return f"{name}({', '.join(one for one in names if one != 'self')})"
+    bare = [
+        one.replace(annotation=one.empty, default=one.empty)
+        for one in inspect.signature(member).parameters.values()
+        if one.name != "self"
+    ]
+    return f"{name}{inspect.Signature(bare)}"
 
 
 @pytest.mark.parametrize("kind", [testing.Cluster, testing.Placement, testing.PluginContract, ServedApi])
@@ -37,7 +41,7 @@ def test_functions_strategies_and_checks_are_listed() -> None:
     assert set(first_column(KIT.section("Strategies"))) == {
         as_shown(strategies, name) for name in strategies.__all__
     }
-    assert first_column(page("docs/reference/cli/plugins.md").section("The checks")) == list(Check)
+    assert first_column(KIT.section("The checks").partition("\n###")[0]) == list(Check)
 
 
 @pytest.mark.parametrize("package", sorted(ROOT.glob("plugins/*/")), ids=lambda package: package.name)

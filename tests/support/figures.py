@@ -1,74 +1,179 @@
-"""`python figures.py REPORT...` prints the figures of reports as the page of performance has them.
+"""`python tests/support/figures.py` measures the figures of docs/performance.md, and writes them there.
 
-A report is a document of `kruntimes bench -o json` or `kruntimes bench engine -o json`. Reports of one load
-in one call are rounds of it: their medians are one row, with the lowest and the highest.
+It starts its own etcd and kube-apiserver, and needs a quiet machine. With `--tiny` it only tries every
+command at a tiny size, and prints the page.
 """
 
 from __future__ import annotations
 
+import argparse
 import json
+import os
+import platform
+import re
+import subprocess
 import sys
-from collections.abc import Callable, Iterator, Sequence
+import tempfile
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from statistics import median
 from typing import Any
 
-Document = dict[str, Any]
-Shown = Callable[[float], str]
+from kruntimes_core.crds import crds
+from realcluster.access import install_crds
+from realcluster.build import ensure
+from realcluster.servers import running_cluster
+
+Report = Mapping[str, Any]
+PAGE = Path(__file__).parents[2] / "docs" / "performance.md"
+
+NAMESPACES = 50
+STEADY = "--mode open --rate 40 --seconds 10 --duration 500ms"
+BURST = "--mode burst --runs 50 --pods 2 --repeat 3"
+BACKLOG = "--runs 1000 --repeat 3"
+SPREAD = f"--runs 1000 --namespaces {NAMESPACES} --pods {NAMESPACES}"
+MEMORY = "engine --workload memory --pods 5000 --known 90000 --waiting 10000 --repeat 1"
+
+# A row is its title and the arguments of `kruntimes bench`.
+LATENCIES = {
+    "40 Runs a second, 20 Pods": f"{STEADY} --repeat 3",
+    "the same beside 1,000 Runs that never fit": f"{STEADY} --hopeless 1000",
+    "the same with heartbeats of 200 Pods": f"{STEADY} --pods 200",
+    "50 Runs at once, 2 Pods": BURST,
+}
+BACKLOGS = {
+    "1,000 Runs, 20 Pods": BACKLOG,
+    f"1,000 Runs in {NAMESPACES} namespaces": SPREAD,
+    "5,000 Runs, 500 Pods": "--runs 5000 --pods 500",
+}
+DECISIONS = {
+    "among 1,000 Pods": "engine --workload placements --waiting 0",
+    "among 5,000 Pods": "engine --workload placements --waiting 0 --pods 5000 --known 25000",
+    "1,000 Pods, required affinity": "engine --workload affinity --waiting 0",
+    "1,000 Pods, preferred affinity": "engine --workload preferences --waiting 0",
+    "1,000 Pods, a request not seen before": "engine --workload new-states --waiting 0",
+}
+COMMANDS = [*LATENCIES.values(), *BACKLOGS.values(), *DECISIONS.values(), MEMORY]
+
+# A column is its key in the report, and the factor to its unit.
+CPU = ("processorSecondsPerRun", 1_000)
+LATENCY_COLUMNS = [("p50Seconds", 1_000), ("p99Seconds", 1_000), CPU]
+BACKLOG_COLUMNS = [("perSecond", 1), ("shareOfCeiling", 100), ("firstSeconds", 1), CPU]
 
 
-def number(value: float) -> str:
-    """Any number, in two digits at least."""
-    if value >= 20:
-        return f"{value:,.0f}"
-    return f"{value:.1f}" if value >= 10 else f"{value:.2f}"
+def measured(*, tiny: bool) -> dict[str, Report]:
+    """The report of each command."""
+    ensure()
+    with tempfile.TemporaryDirectory(prefix="kruntimes-cluster-") as folder:
+        with running_cluster(Path(folder)) as cluster:
+            install_crds(cluster, crds())
+            return {one: _report(one, cluster.kubeconfig, tiny=tiny) for one in COMMANDS}
 
 
-COLUMNS: tuple[tuple[str, str, Shown], ...] = (
-    ("placed a second", "perSecond", number),
-    ("share of the ceiling", "shareOfCeiling", lambda share: f"{share:.0%}"),
-    ("p50, ms", "p50Seconds", lambda seconds: number(seconds * 1_000)),
-    ("p95, ms", "p95Seconds", lambda seconds: number(seconds * 1_000)),
-    ("p99, ms", "p99Seconds", lambda seconds: number(seconds * 1_000)),
-    ("writes a Run", "writesPerRun", number),
-    ("processor a Run, ms", "processorSecondsPerRun", lambda seconds: number(seconds * 1_000)),
-    ("resident, MB", "residentBytes", lambda size: number(size / 1_000_000)),
-)
-"""Heading, key in the report, and how it is written."""
+def _report(command: str, kubeconfig: Path, *, tiny: bool) -> Report:
+    sys.stderr.write(f"kruntimes bench {command}\n")
+    arguments = [*command.split(), "-o", "json"]
+    if not command.startswith("engine"):
+        arguments += ["--kubeconfig", str(kubeconfig)]
+    if tiny:
+        caps = {"--runs": 50, "--pods": 50, "--known": 200, "--waiting": 5, "--hopeless": 5, "--seconds": 1}
+        for at, word in enumerate(arguments):
+            if word in caps:
+                arguments[at + 1] = str(min(caps[word], int(arguments[at + 1])))
+        arguments += [
+            "--repeat",
+            "1",
+            *(["--runs", "5"] if command.startswith("engine") else ["--ceiling-patches", "40"]),
+        ]
+    done = subprocess.run(
+        [sys.executable, "-m", "kruntimes_core.cli", "bench", *arguments],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    if done.returncode:
+        sys.exit(f"{done.stderr}{done.stdout}\nexit code {done.returncode}: the page was not changed")
+    report: Report = json.loads(done.stdout)
+    return report
 
 
-def rows(documents: Sequence[Document]) -> Iterator[str]:
-    """The lines of the tables."""
-    live = [one for one in documents if one["apiVersion"] == "kruntimes.io/bench/v1"]
-    if live:
-        yield _line(["load", *(heading for heading, _, _ in COLUMNS)])
-    loads = {json.dumps(one["load"]): one["load"] for one in live}
-    for load in loads.values():
-        rounds = [one for document in live if document["load"] == load for one in document["rounds"]]
-        asked = ", ".join(f"{key} {value}" for key, value in load.items() if value)
-        yield _line([asked, *(_cell([one[key] for one in rounds], shown) for _, key, shown in COLUMNS)])
-    for document in documents:
-        for workload in document.get("workloads", ()):
-            for figure in workload["figures"]:
-                ends = f"{number(figure['lowest'])} to {number(figure['highest'])}"
-                median_ = f"{number(figure['median'])} {figure['unit']}"
-                yield _line([workload["name"], figure["name"], median_, ends])
+def rewritten(page: str, reports: Mapping[str, Report]) -> str:
+    """The page with these figures in the rows of its four tables, and with this machine."""
+    decisions = [
+        [title, _cell(_figure(reports[one], "decide")), _quoted(one)] for title, one in DECISIONS.items()
+    ]
+    tables = [
+        _loads(LATENCIES, LATENCY_COLUMNS, reports),
+        _loads(BACKLOGS, BACKLOG_COLUMNS, reports),
+        decisions,
+        _memory(reports),
+    ]
+    bodies = ["".join(f"| {' | '.join(row)} |\n" for row in table) for table in tables]
+    page = re.sub(r"(<!-- measured -->\n\n.*\n.*\n)(?:\|.*\n)*", lambda found: found[1] + bodies.pop(0), page)
+    return re.sub(r"(?m)^Hardware: .*", lambda _: _hardware(reports[BACKLOG]), page)
 
 
-def _cell(values: Sequence[float | None], shown: Shown) -> str:
-    """The median, with the lowest and the highest where they are written otherwise."""
-    known = [value for value in values if value is not None]
-    if not known:
+def _loads(
+    loads: Mapping[str, str], columns: Sequence[tuple[str, int]], reports: Mapping[str, Report]
+) -> Iterable[list[str]]:
+    for title, command in loads.items():
+        summary = reports[command]["summary"]
+        yield [title, *(_cell(summary[key], factor) for key, factor in columns), _quoted(command)]
+
+
+def _memory(reports: Mapping[str, Report]) -> Iterable[list[str]]:
+    def megabytes(command: str) -> float:
+        return float(reports[command]["summary"]["residentBytes"]["median"]) / 1e6
+
+    namespace = (megabytes(SPREAD) - megabytes(BACKLOG)) / (NAMESPACES - 1)
+    yield ["the scheduler with a nearly empty cache", f"{_number(megabytes(BURST))} MB", _quoted(BURST)]
+    yield ["each Pod", f"{_cell(_figure(reports[MEMORY], 'a Pod'), 1e-3)} kB", _quoted(MEMORY)]
+    yield ["each Run", f"{_cell(_figure(reports[MEMORY], 'a Run'), 1e-3)} kB", "the same"]
+    yield [
+        "each namespace of `--namespaces`",
+        f"{_number(namespace)} MB",
+        "the difference between the two backlogs of 1,000 Runs",
+    ]
+
+
+def _figure(report: Report, name: str) -> Report:
+    (workload,) = report["workloads"]
+    return next(figure for figure in workload["figures"] if figure["name"] == name)
+
+
+def _cell(spread: Report | None, factor: float = 1) -> str:
+    """The median, with the lowest and the highest value where they differ."""
+    if spread is None:
         return "-"
-    if len({shown(value) for value in known}) == 1:
-        return shown(known[0])
-    return f"{shown(median(known))} ({shown(min(known))} to {shown(max(known))})"
+    median, lowest, highest = (_number(spread[key] * factor) for key in ("median", "lowest", "highest"))
+    return median if lowest == highest else f"{median} ({lowest} to {highest})"
 
 
-def _line(cells: Sequence[str]) -> str:
-    return f"| {' | '.join(cells)} |"
+def _number(value: float) -> str:
+    return f"{value:,.{0 if value >= 10 else 1 if value >= 1 else 2}f}"
+
+
+def _quoted(command: str) -> str:
+    return f"`kruntimes bench {command}`"
+
+
+def _hardware(report: Report) -> str:
+    info = Path("/proc/cpuinfo")
+    model = re.search(r"model name\s*: (.*)", info.read_text() if info.exists() else "")
+    memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30
+    return (
+        f"Hardware: {report['machine']['processors']} CPUs ({model[1] if model else platform.machine()}), "
+        f"{memory:.0f} GiB of memory, Python {platform.python_version()}, "
+        f"kube-apiserver {report['server']['version']}."
+    )
 
 
 if __name__ == "__main__":
-    for line in rows([json.loads(Path(name).read_text()) for name in sys.argv[1:]]):
-        print(line)  # noqa: T201 - its answer
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--tiny", action="store_true")
+    is_tiny = parser.parse_args().tiny
+    all_reports = measured(tiny=is_tiny)
+    text = rewritten(PAGE.read_text(), all_reports)
+    if is_tiny:
+        sys.stdout.write(text)
+    else:
+        PAGE.write_text(text)

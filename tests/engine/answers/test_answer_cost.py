@@ -1,6 +1,6 @@
 """What answers cost: a decision, while no user asks; and the plugins' thread, while one does.
 
-`pytest -s` prints the figures of docs/performance/engine.md.
+`pytest -s` prints the figures.
 """
 
 from __future__ import annotations

@@ -47,7 +47,7 @@ def test_plan_reads_the_dump_of_a_running_scheduler(
     assert (path.parent, stat.S_IMODE(path.stat().st_mode)) == (tmp_path, 0o600)
     assert "hunter2" not in path.read_text()
     assert json.loads(path.read_text())["items"][1:] == served["items"][1:]
-    documented = first_column(page("docs/reference/state-dump.md").section("The document"))
+    documented = first_column(page("docs/reference/formats.md").section("State dump").partition("\n###")[0])
     assert ", ".join(served) == ", ".join(documented)
     configuration = tmp_path / "dumped.json"
     configuration.write_text(json.dumps(served["configuration"]))

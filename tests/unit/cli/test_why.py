@@ -135,11 +135,16 @@ def test_a_screen_loses_no_word(command: Command, columns: int, asked: QuestionO
 
 
 def test_the_reference_has_the_keys_of_the_document(command: Command) -> None:
-    answer, reference = document(command, "why large"), page("docs/reference/answer-document.md")
-    parts = {"answer": answer, "help": answer["help"], "basis": answer["basis"]}
-    parts |= {name: answer[name][0] for name in ("funnel", "groups", "history")}
+    answer, reference = document(command, "why large"), page("docs/reference/formats.md")
+    parts = {
+        "Answer": answer,
+        "Pod groups": answer["groups"][0],
+        "help": answer["help"],
+        "basis": answer["basis"],
+    }
+    parts |= {name: answer[name][0] for name in ("funnel", "history")}
     for name, part in parts.items():
-        assert ", ".join(first_column(reference.section(name))) == ", ".join(part)
+        assert ", ".join(first_column(reference.section(name).partition("\n###")[0])) == ", ".join(part)
 
 
 @pytest.mark.parametrize(

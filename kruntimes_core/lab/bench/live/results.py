@@ -1,6 +1,6 @@
 """The results of a bench: per round, overall, and as a document.
 
-docs/reference/bench-document.md says what each key means.
+docs/reference/formats.md says what each key means.
 """
 
 from __future__ import annotations

@@ -55,12 +55,12 @@ async def test_the_forms_of_a_namespace(site: Site, capsys: Capture) -> None:
         "",
     )
 
-    document, reference = await terminal.document("queue -A"), page("docs/reference/cli/queue.md")
+    document, reference = await terminal.document("queue -A"), page("docs/reference/formats.md")
     assert yaml.safe_load((await terminal.kruntimes("queue -A -o yaml"))[1]) == document
-    assert list(document) == first_column(reference.section("The document"))
+    assert list(document) == first_column(reference.section("Queue").partition("\n###")[0])
     assert list(document["groups"][0]) == first_column(reference.section("A group"))
     assert list(document["runs"][0]) == first_column(reference.section("A Run"))
-    assert shown in reference.text
+    assert shown in page("docs/reference/cli.md").text
     narrow = list(queue_lines(document, Screen(70), None, wide=True))
     assert max(map(len, narrow)) <= 70
     assert "REASON" in narrow[1]

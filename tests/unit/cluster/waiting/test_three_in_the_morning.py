@@ -134,7 +134,7 @@ async def test_one_queue_and_one_why_lead_to_cause_and_remedy(
     assert [row[1:4] for row in rows] == [
         [str(n), TIER_LABELS[tier], reason] for _, reason, tier, n in FIVE_CAUSES
     ]
-    assert f"$ kruntimes queue -A\n{shown}{hint}" in page("docs/reference/cli/queue.md").text
+    assert f"$ kruntimes queue -A\n{shown}{hint}" in page("docs/reference/cli.md").text
 
     asked = [hint.partition("kruntimes ")[2], *(f"why team-a/{row[6]}" for row in rows[1:])]
     for line, (cause, remedy) in zip(asked, CAUSE_AND_REMEDY, strict=True):
