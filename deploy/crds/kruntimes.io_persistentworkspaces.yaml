@@ -1,4 +1,4 @@
-# PersistentWorkspace: files that outlive a Run, on one Runtime Pod. Written from the API contract.
+# PersistentWorkspace: files that outlive a Run, on one Runtime Pod.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -1,4 +1,4 @@
-# Run: one execution on a warm Runtime Pod. Written from the API contract: bounds, defaults and rules.
+# Run: one execution on a warm Runtime Pod.
 # Where a rule (CEL) reads a field, that field is bounded, or else the API server refuses the rule as
 # too expensive.
 apiVersion: apiextensions.k8s.io/v1

@@ -1,5 +1,5 @@
-# Runtime: a set of warm Pods that Runs are placed on. Written from the API contract. The scheduler never
-# reads it. Of the Pod template only what the contract says is checked here; the rest is checked by the API
+# Runtime: a set of warm Pods that Runs are placed on. The scheduler never reads it.
+# Only a few fields of the Pod template are checked here; the rest is checked by the API
 # server when a Pod is made of it.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition

@@ -1,7 +1,7 @@
 """API calls: what the engine wants written and read, the answers, and the queue in which calls wait.
 
 A pending call waits in the call queue; a `Write` or `Read` is what the driver is handed; an answer says
-whether it was applied, refused, or has an unknown outcome (docs/explanation/reservations.md).
+whether it was applied, refused, or has an unknown outcome (docs/design/scheduling.md).
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 Refused means that the patch was not applied. Any other failure leaves its outcome unknown, and only a
 consistent read resolves that. The reservation stays until the Run shows the outcome
-(docs/explanation/reservations.md).
+(docs/design/scheduling.md).
 """
 
 from __future__ import annotations

@@ -50,7 +50,7 @@ class Reject:
     pinned_elsewhere: bool = False
 
 
-class InvalidRun(Exception):  # noqa: N818 - the public name that the specification's authors chose
+class InvalidRun(Exception):  # noqa: N818 - a public name
     """Raised by `prefilter` for a Run that can never be scheduled: the Run ends as Failed.
 
     reason: a CamelCase name, at most 1,024 characters: the reason of the Run's conditions.
@@ -152,7 +152,7 @@ class SchedulerHooks:
 
 
 def hook_names() -> tuple[str, ...]:
-    """The seven hooks, in the order of the specification class."""
+    """The seven hooks, in the order in which they are declared."""
     return tuple(name for name in vars(SchedulerHooks) if not name.startswith("_"))
 
 

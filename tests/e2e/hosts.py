@@ -30,7 +30,7 @@ class Start(Protocol):
         program: Sequence[str] = (COMMAND,),
         configuration: str = STEADY,
     ) -> Scheduler:
-        """A scheduler of the test's namespace that decides, with the rights of the contract alone.
+        """A scheduler of the test's namespace that decides, with only the required permissions.
 
         by: the proxy through which it reaches the API server. token: of its account, else a new one is
         made. program: what is started.

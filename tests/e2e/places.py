@@ -30,7 +30,7 @@ class Place:
 
 @pytest.fixture(scope="module", params=["real", "embedded"])
 def place(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Place]:
-    """A server with a scheduler of all its namespaces, which has the rights of the contract alone."""
+    """A server with a scheduler of all its namespaces, which has only the required permissions."""
     folder = tmp_path_factory.mktemp("scheduler")
     with ExitStack() as running:
         server: Reachable

@@ -1,4 +1,4 @@
-"""Every row of the specification's table of statuses and retries, by a scheduler as its own process."""
+"""The status and the retry in each situation of a Run, by a scheduler as its own process."""
 
 from __future__ import annotations
 

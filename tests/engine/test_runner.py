@@ -157,7 +157,7 @@ scorers = st.lists(
 def test_the_highest_total_wins_and_equal_totals_go_to_the_smallest_name(
     chosen: list[tuple[str, int, dict[str, int]]], changes: list[tuple[str, bool]], excluded: set[str]
 ) -> None:
-    """By one runner that follows the changes, as by hand for each picture anew."""
+    """By one runner that follows the changes, as by a plain calculation for each picture anew."""
     plugins = [
         fake_plugin(f"S{place}", weight=weight, score=by_table(table), **SHAPES[shape])
         for place, (shape, weight, table) in enumerate(chosen)

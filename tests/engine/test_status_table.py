@@ -1,4 +1,4 @@
-"""The specification's table of situations, phases and what the scheduler does."""
+"""For each situation of a Run: its phase, and what the scheduler does."""
 
 from __future__ import annotations
 

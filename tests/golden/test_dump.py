@@ -1,4 +1,4 @@
-"""The plan of what kubectl printed for a small busy cluster, each placement reasoned out by hand.
+"""The plan of what kubectl printed for a small busy cluster, each placement derived step by step.
 
 The two namespaces hold the same story under other names. For each Runtime: what the Pods hold at the
 start, then a line for each Run, in the order of arrival, with the loads (usage + request) / capacity.

@@ -1,4 +1,4 @@
-"""A second planner, written straight from the API contract and the semantics, to hold the first one to.
+"""A second planner, written straight from the rules of placement, to hold the first one to.
 
 Slow and plain on purpose: it reads the JSON objects itself, keeps no index, shares nothing, and after
 each placement tries every waiting Run again, from the first. It imports nothing of the project.

@@ -1,6 +1,6 @@
 """What the reference planner reads off JSON objects: amounts, selectors and the state of Pods.
 
-Plain readings of the API contract, without a value type of the project.
+Plain readings of the objects' fields, without a value type of the project.
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ from typing import Any
 from kruntimes_core.testing.harness import Host
 
 BASE_TEXT = 'waiting for available runtime pods for runtime "py"'
-"""Of a Run that waits for room on any Pod (specification, Status and Retry Semantics)."""
+"""Of a Run that waits for room on any Pod."""
 NO_PODS_TEXT = f"{BASE_TEXT}: there are none"
 NOT_READY_TEXT = f"{BASE_TEXT}: none is ready"
 TOO_LARGE_TEXT = f"{BASE_TEXT}: larger than any of them"

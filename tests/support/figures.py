@@ -63,10 +63,9 @@ BACKLOG_COLUMNS = [("perSecond", 1), ("shareOfCeiling", 100), ("firstSeconds", 1
 def measured(*, tiny: bool) -> dict[str, Report]:
     """The report of each command."""
     ensure()
-    with tempfile.TemporaryDirectory(prefix="kruntimes-cluster-") as folder:
-        with running_cluster(Path(folder)) as cluster:
-            install_crds(cluster, crds())
-            return {one: _report(one, cluster.kubeconfig, tiny=tiny) for one in COMMANDS}
+    with tempfile.TemporaryDirectory(prefix="kruntimes-") as folder, running_cluster(Path(folder)) as cluster:
+        install_crds(cluster, crds())
+        return {one: _report(one, cluster.kubeconfig, tiny=tiny) for one in COMMANDS}
 
 
 def _report(command: str, kubeconfig: Path, *, tiny: bool) -> Report:

@@ -15,7 +15,7 @@ MOST = 2**63 - 1
 
 
 def naive(pod: RuntimePod, request: Request) -> tuple[Fraction, Fraction]:
-    """The contract's formula in exact rationals: the highest ratio, and the sum; less is better."""
+    """The README's formula in exact rationals: the highest ratio, and the sum; less is better."""
     loads = {name: pod.usage.get(name, 0) + request.get(name, 0) for name in pod.capacity}
     ratios = [Fraction(load) / Fraction(pod.capacity[name]) for name, load in loads.items() if load > 0]
     return max(ratios, default=Fraction(0)), sum(ratios, Fraction(0))

@@ -151,7 +151,7 @@ def test_reasons_are_bounded_texts_without_names() -> None:
 def by_the_contract(
     placement: Placement, affinity: Affinity, labels: Labels, elsewhere: Sequence[Labels], pod: str
 ) -> str | None:
-    """The contract's sentences, read literally and without any preparation."""
+    """The README's rules, read literally and without any preparation."""
     everywhere = [target for targets in placement.values() for target in targets] + list(elsewhere)
     for term in affinity.required:
         if not any(term.selector.matches(target) for target in everywhere):

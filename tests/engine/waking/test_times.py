@@ -53,7 +53,7 @@ def test_retry_at_is_not_forgotten_while_the_only_run_of_its_class_is_in_work() 
     host.server.change(PODS, NAMESPACE, "py-0", {"metadata": {"annotations": {"edit": "1"}}})
     host.observe()
     work = host.take()
-    assert host.engine.wake_at is not None  # a driver may ask at any time; it used to drop the alarm
+    assert host.engine.wake_at is not None  # a driver may ask at any time, and the alarm stays
     host.finish(work)
     host.silence("py-0")
     host.advance(8)

@@ -80,7 +80,7 @@ class Environment:
         (info / "entry_points.txt").write_text(f"[kruntimes.plugins]\n{entry}\n")
 
     def supplied(self) -> None:
-        """Install stand-ins for the specification's five."""
+        """Install stand-ins for the five default plugins."""
         self.install("RuntimePodAvailability", CAPACITY, distribution="kruntimes-runtime-pod-availability")
         self.install("RunAffinity")
         self.install("WorkspacePlacement")

@@ -169,5 +169,5 @@ def test_what_is_nested_without_end_is_decoded() -> None:
     observation = Decoder().run(run_object(spec=spec, metadata={"labels": {"a": deep}}))
     assert observation.invalid is not None
     assert observation.invalid.path == "metadata.labels"
-    while deep:  # taken apart by hand: comparing or dropping it whole may exhaust the stack
+    while deep:  # taken apart level by level: comparing or dropping it whole may exhaust the stack
         deep = deep.pop()

@@ -1,6 +1,6 @@
 """LeastLoaded: the Pod that will be least loaded with the Run on it is the best.
 
-The rule (docs/reference/plugins.md): of the ratios (usage + request) / capacity over every advertised
+The rule (README.md): of the ratios (usage + request) / capacity over every advertised
 resource, the highest decides, then their sum. The arithmetic is exact, so equal loads tie regardless of
 the order of resources, and the Pod's name breaks the tie.
 """

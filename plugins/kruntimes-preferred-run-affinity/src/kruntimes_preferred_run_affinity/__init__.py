@@ -1,6 +1,6 @@
 """PreferredRunAffinity: the more preferred affinity terms a Pod meets, by weight, the better.
 
-The score (docs/reference/plugins.md) is the weights of the affinity terms with a target on the Pod plus the
+The score (README.md) is the weights of the affinity terms with a target on the Pod plus the
 weights of the anti-affinity terms with none on it. A preference never makes a Pod infeasible.
 """
 

@@ -1,6 +1,6 @@
 """WorkspacePlacement: a Run that names a PersistentWorkspace goes to the Pod that holds it.
 
-The rule (docs/reference/plugins.md): only `boundPod`, only while the workspace is Bound, only
+The rule (README.md): only `boundPod`, only while the workspace is Bound, only
 with the Run's own Runtime. In any other case the Run waits; it never fails. With
 `unbound: place`, a workspace that was never bound holds no Run back.
 """

@@ -1,5 +1,5 @@
-# Not the platform's chart: a stand-in for its scheduler's objects, written from the API contract.
-# Names, rights, arguments, probes, user, resources and `scheduler.replicas` are the contract's.
+# Not the platform's chart: a stand-in for its scheduler's objects.
+# Names, rights, arguments, probes, user, resources and `scheduler.replicas` are the platform's.
 # Labels and the value `scheduler.image` are made up.
 apiVersion: v2
 name: platform-stand-in

@@ -1,6 +1,6 @@
 """Status, Event, metric, `why`, `queue` and the live page say the same of a Run that was tried now.
 
-One table has each row of the specification's status table, and each reason of the five supplied plugins.
+One table has each situation of a Pending Run, and each reason of the five supplied plugins.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Percentiles, windows and spreads, computed by hand beside them."""
+"""Percentiles, windows and spreads, each derived beside its test."""
 
 from __future__ import annotations
 

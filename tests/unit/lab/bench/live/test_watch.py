@@ -15,7 +15,7 @@ from kruntimes_core.lab.bench.live.watch import BenchWatch
 
 
 class Scene:
-    """A bench's watch that is told by hand what happens."""
+    """A bench's watch that the test tells what happens."""
 
     def __init__(self) -> None:
         clock = SystemClock()
