@@ -119,7 +119,7 @@ def test_the_host_api_is_the_one_that_is_named() -> None:
 
 
 def test_the_versions_of_this_release() -> None:
-    assert [row[1] for row in rows(page("docs/reference/compatibility.md").section("This release"))] == [
+    assert [row[1] for row in rows(page("docs/operate/upgrade.md").section("This release"))] == [
         kruntimes_core.__version__,
         HOST_API,
         tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["requires-python"],
