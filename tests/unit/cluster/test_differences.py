@@ -122,7 +122,7 @@ async def test_pending_again(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_waiting_texts(site: Site) -> None:
+async def test_waiting_messages(site: Site) -> None:
     site.pod("full", namespace="full")
     site.run("busy", namespace="full", pod="full")
     site.pod("unready", namespace="unready", ready=False)
@@ -207,9 +207,9 @@ async def test_other_metrics(site: Site) -> None:
     assert not [name for name, labels, _ in series(site) if "runtime" in labels]
 
 
-def test_rights() -> None:
+def test_permissions() -> None:
     beyond = {one.title for one in REQUIRED if one.resource not in ("runs", "runs/status", "pods", "leases")}
-    assert beyond == set(re.findall(r"[\w.]+\.io", SAID["rights"]))
+    assert beyond == set(re.findall(r"[\w.]+\.io", SAID["permissions"]))
 
 
 @scheduler_scene()
