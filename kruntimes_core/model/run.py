@@ -327,7 +327,7 @@ class RunDecoder:
         """The complete request: positive integers by resource name, `runs` always among them.
 
         Zero is dropped, but a zero or missing `runs` is 1. The first amount that is not an integer from 0
-        up to 2^63-1 makes the request invalid (docs/reference/objects.md).
+        up to 2^63-1 makes the request invalid (docs/concepts.md).
         """
         entries, invalid = NOTHING, None
         amounts: dict[str, int] = {}
