@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import builtins
 import gc
-import tracemalloc
-from collections.abc import Iterator
+import sys
 from functools import partial
+from importlib.machinery import ModuleSpec
+from types import FunctionType, ModuleType
 from typing import Any
 
 import pytest
@@ -22,26 +24,38 @@ VALUES = 1_000
 """Of one selector: 15 kB as text, 100 kB as objects."""
 
 
-@pytest.fixture
-def traced() -> Iterator[None]:
-    tracemalloc.start()
-    yield
-    tracemalloc.stop()
+ROOMS = ("kruntimes_core.model", "kruntimes_core.framework", "kruntimes_core.engine")
 
 
-def megabytes() -> float:
+def megabytes(scheduler: Scheduler) -> float:
+    """The size of all that a scheduler and the globals of its modules refer to.
+
+    Not what the process has allocated: that includes other tests' threads and the interpreter's own tables.
+    """
     gc.collect()
-    return tracemalloc.get_traced_memory()[0] / 1_000_000
+    todo = [
+        scheduler,
+        *(vars(module) for name, module in sys.modules.copy().items() if name.startswith(ROOMS)),
+    ]
+    found = {id(vars(builtins)): None}
+    while todo:
+        value = todo.pop()
+        if id(value) in found or issubclass(type(value), ModuleType | type | ModuleSpec):
+            continue
+        found[id(value)] = value
+        todo += (value.__closure__ or ()) if isinstance(value, FunctionType) else gc.get_referents(value)
+        if isinstance(value, dict):
+            todo += value  # the collector does not visit keys that are texts
+    return sum(map(sys.getsizeof, found.values())) / 1_000_000
 
 
-@pytest.mark.usefixtures("traced")
 def test_large_runs_that_come_and_go_leave_nothing_behind() -> None:
     """A round is 800 kB of objects. The journal, which has a bound of its own, is left out."""
     scheduler = Scheduler(pods=3)
     left = []
     for _ in rounds(scheduler, 4, 8, VALUES):
         scheduler.engine.journal.latest.clear()
-        left.append(megabytes())
+        left.append(megabytes(scheduler))
     assert left[-1] - left[1] < 0.03
 
 
@@ -65,12 +79,11 @@ KINDS = {"waits": 0, "is placed by anti-affinity": 1, "is placed by preference":
 
 
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.usefixtures("traced")
 def test_of_one_large_run_that_is_gone_nothing_is_kept_but_its_decision(kind: str) -> None:
     scheduler = Scheduler(pods=3)
     for turn in range(2):  # the first time more is made: tables, answers about the Pods
         scheduler.engine.journal.latest.clear()
-        before = megabytes()
+        before = megabytes(scheduler)
         scheduler.create("large", partial(one_large, KINDS[kind], VALUES, turn))
         scheduler.settle()
         scheduler.pass_time()
@@ -78,34 +91,32 @@ def test_of_one_large_run_that_is_gone_nothing_is_kept_but_its_decision(kind: st
         scheduler.delete("large")
         scheduler.settle()
     scheduler.engine.journal.latest.clear()
-    assert megabytes() - before < 0.03
+    assert megabytes(scheduler) - before < 0.03
 
 
-@pytest.mark.usefixtures("traced")
 def test_a_large_affinity_is_forgotten_while_its_run_is_active() -> None:
     scheduler = Scheduler(pods=3)
-    before = megabytes()
+    before = megabytes(scheduler)
     scheduler.create("large", partial(one_large, 1, VALUES, 0))
     scheduler.settle()
     entry = scheduler.engine.find(NAMESPACE, "large")
     assert entry is not None
     assert entry.run.affinity == Affinity()
     scheduler.engine.journal.latest.clear()
-    assert megabytes() - before < 0.03
+    assert megabytes(scheduler) - before < 0.03
 
 
-@pytest.mark.usefixtures("traced")
 @pytest.mark.parametrize("met", [False, True])
 def test_a_waiting_run_takes_little_more_than_the_text_of_its_terms(met: bool) -> None:
     """96 terms of 14 to 20 characters: 480,000 of them fit into 200 MB."""
     scheduler = Scheduler(pods=3, slots=1)
     fill(scheduler, 25, met, "first")
     budgets = (selectors.ANSWER_BYTES, selectors.COMPILED_BYTES)
-    before = megabytes()
+    before = megabytes(scheduler)
     fill(scheduler, 25, met, "second")
     shared = 25 * 96 * 700 / 1_000_000  # what the two caches of selectors still grow by, up to their budgets
     assert sum(budgets) == 32 * 1024 * 1024
-    assert megabytes() - before < 25 * 0.032 + shared
+    assert megabytes(scheduler) - before < 25 * 0.032 + shared
 
 
 def test_a_waiting_large_run_is_woken_and_placed() -> None:
@@ -137,7 +148,6 @@ def test_equal_large_runs_share_one_state() -> None:
     ],
     ids=["labels", "resources"],
 )
-@pytest.mark.usefixtures("traced")
 def test_other_large_parts_of_a_run_go_with_it_too(large: dict[str, Any]) -> None:
     scheduler = Scheduler(pods=3)
 
@@ -157,7 +167,7 @@ def test_other_large_parts_of_a_run_go_with_it_too(large: dict[str, Any]) -> Non
 
     for number in range(2):
         bring(number)
-    before = megabytes()
+    before = megabytes(scheduler)
     for number in range(2, 7):
         bring(number)
-    assert megabytes() - before < 0.3
+    assert megabytes(scheduler) - before < 0.3
