@@ -10,6 +10,7 @@ from __future__ import annotations
 import marshal
 import sys
 from collections.abc import Callable, Hashable, ItemsView, Iterator, Mapping
+from functools import lru_cache
 from typing import Generic, Self, TypeVar, overload
 from weakref import WeakValueDictionary
 
@@ -30,6 +31,7 @@ LONGEST_TEXT = 4 * KIB
 # The estimated size of a cache entry: a fixed part, and a part per byte of text.
 _ENTRY_BYTES = 512
 _COMPILED_FACTOR = 4
+_LONGEST_INTERNED = 256
 
 
 class FrozenMap(Mapping[K, V_co], Generic[K, V_co]):
@@ -93,7 +95,20 @@ class FrozenMap(Mapping[K, V_co], Generic[K, V_co]):
 
 def interned(text: str) -> str:
     """The one object for a text that many objects repeat: a namespace, a Runtime, a Pod's name."""
-    return sys.intern(text) if type(text) is str else text
+    return _intern(text) if type(text) is str else text
+
+
+@lru_cache(maxsize=16_384)
+def _first_seen(text: str) -> str:
+    return text
+
+
+def _intern_recent(text: str) -> str:
+    return _first_seen(text) if len(text) <= _LONGEST_INTERNED else text
+
+
+# Python 3.12 never frees what `sys.intern` was given, such as the label values of deleted Runs.
+_intern = _intern_recent if sys.version_info[:2] == (3, 12) else sys.intern
 
 
 class InternedMaps(Generic[V, M]):
