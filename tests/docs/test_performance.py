@@ -8,7 +8,7 @@ from kruntimes_core.cli.bench.command import bench
 from kruntimes_core.cli.bench.report import settings_of
 from kruntimes_core.cli.main import app
 from kruntimes_core.lab.bench.engine.workloads import WORKLOADS
-from tests.docs.pages import page, rows
+from tests.docs.pages import first_column, page, rows
 
 PAGE = page("docs/performance.md").text
 
@@ -34,7 +34,12 @@ def test_a_measurement_changes_the_figures_and_nothing_else() -> None:
         "machine": {"processors": 7},
         "server": {"version": "v1.37.2"},
     }
-    written = figures.rewritten(PAGE, dict.fromkeys(figures.COMMANDS, report))
+    reports = dict.fromkeys(figures.COMMANDS, report)
+    readme = page("README.md").text
+    headlines = figures.with_headlines(readme, reports)
+    assert "| 2.0 ms at the median, 2.0 ms at p99 |" in headlines
+    assert first_column(headlines) == first_column(readme)
+    written = figures.rewritten(PAGE, reports)
     assert "| 50 Runs at once, 2 Pods | 2.0 (1.0 to 30) |" in written
     assert "\nHardware: 7 CPUs (" in written
     assert [(row[0], len(row), row[-1]) for row in rows(written)] == [

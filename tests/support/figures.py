@@ -1,7 +1,7 @@
 """`python tests/support/figures.py` measures the figures of docs/performance.md, and writes them there.
 
-It starts its own etcd and kube-apiserver, and needs a quiet machine. With `--tiny` it only tries every
-command at a tiny size, and prints the page.
+It also writes the README's headline figures. It starts its own etcd and kube-apiserver, and needs a quiet
+machine. With `--tiny` it only tries every command at a tiny size, and prints the pages.
 """
 
 from __future__ import annotations
@@ -24,10 +24,12 @@ from realcluster.build import ensure
 from realcluster.servers import running_cluster
 
 Report = Mapping[str, Any]
-PAGE = Path(__file__).parents[2] / "docs" / "performance.md"
+ROOT = Path(__file__).parents[2]
 
 NAMESPACES = 50
 STEADY = "--mode open --rate 40 --seconds 10 --duration 500ms"
+ROUNDS_OF_STEADY = f"{STEADY} --repeat 3"
+DECISION = "engine --workload placements --waiting 0"
 BURST = "--mode burst --runs 50 --pods 2 --repeat 3"
 BACKLOG = "--runs 1000 --repeat 3"
 SPREAD = f"--runs 1000 --namespaces {NAMESPACES} --pods {NAMESPACES}"
@@ -35,7 +37,7 @@ MEMORY = "engine --workload memory --pods 5000 --known 90000 --waiting 10000 --r
 
 # A row is its title and the arguments of `kruntimes bench`.
 LATENCIES = {
-    "40 Runs a second, 20 Pods": f"{STEADY} --repeat 3",
+    "40 Runs a second, 20 Pods": ROUNDS_OF_STEADY,
     "the same beside 1,000 Runs that never fit": f"{STEADY} --hopeless 1000",
     "the same with heartbeats of 200 Pods": f"{STEADY} --pods 200",
     "50 Runs at once, 2 Pods": BURST,
@@ -46,7 +48,7 @@ BACKLOGS = {
     "5,000 Runs, 500 Pods": "--runs 5000 --pods 500",
 }
 DECISIONS = {
-    "among 1,000 Pods": "engine --workload placements --waiting 0",
+    "among 1,000 Pods": DECISION,
     "among 5,000 Pods": "engine --workload placements --waiting 0 --pods 5000 --known 25000",
     "1,000 Pods, required affinity": "engine --workload affinity --waiting 0",
     "1,000 Pods, preferred affinity": "engine --workload preferences --waiting 0",
@@ -111,6 +113,26 @@ def rewritten(page: str, reports: Mapping[str, Report]) -> str:
     return re.sub(r"(?m)^Hardware: .*", lambda _: _hardware(reports[BACKLOG]), page)
 
 
+def with_headlines(readme: str, reports: Mapping[str, Report]) -> str:
+    """The README with these figures in the table of its section "Figures"."""
+    backlog, steady = (reports[one]["summary"] for one in (BACKLOG, ROUNDS_OF_STEADY))
+    rate, share = backlog["perSecond"]["median"], min(backlog["shareOfCeiling"]["median"], 1)
+    p50, p99 = (_number(steady[key]["median"] * 1_000) for key in ("p50Seconds", "p99Seconds"))
+    pod, run = (_figure(reports[MEMORY], name)["median"] for name in ("a Pod", "a Run"))
+    memory = _megabytes(reports[BURST]) + (5_000 * pod + 100_000 * run) / 1e6
+    table = (
+        f"| a backlog is placed at | {rate:,.0f} Runs a second, {share:.0%} of what this API server takes |\n"
+        f"| from creation to bind, at 40 Runs a second | {p50} ms at the median, {p99} ms at p99 |\n"
+        f"| a decision among 1,000 Pods | {_figure(reports[DECISION], 'decide')['median']:,.0f} µs |\n"
+        f"| memory for 100,000 Runs and 5,000 Pods | {memory:,.0f} MB |\n"
+    )
+    return re.sub(r"(## Figures\n(?s:.*?)\| --- .*\n)(?:\|.*\n)*", lambda found: found[1] + table, readme)
+
+
+def _megabytes(report: Report) -> float:
+    return float(report["summary"]["residentBytes"]["median"]) / 1e6
+
+
 def _loads(
     loads: Mapping[str, str], columns: Sequence[tuple[str, int]], reports: Mapping[str, Report]
 ) -> Iterable[list[str]]:
@@ -120,11 +142,12 @@ def _loads(
 
 
 def _memory(reports: Mapping[str, Report]) -> Iterable[list[str]]:
-    def megabytes(command: str) -> float:
-        return float(reports[command]["summary"]["residentBytes"]["median"]) / 1e6
-
-    namespace = (megabytes(SPREAD) - megabytes(BACKLOG)) / (NAMESPACES - 1)
-    yield ["the scheduler with a nearly empty cache", f"{_number(megabytes(BURST))} MB", _quoted(BURST)]
+    namespace = (_megabytes(reports[SPREAD]) - _megabytes(reports[BACKLOG])) / (NAMESPACES - 1)
+    yield [
+        "the scheduler with a nearly empty cache",
+        f"{_number(_megabytes(reports[BURST]))} MB",
+        _quoted(BURST),
+    ]
     yield ["each Pod", f"{_cell(_figure(reports[MEMORY], 'a Pod'), 1e-3)} kB", _quoted(MEMORY)]
     yield ["each Run", f"{_cell(_figure(reports[MEMORY], 'a Run'), 1e-3)} kB", "the same"]
     yield [
@@ -171,8 +194,9 @@ if __name__ == "__main__":
     parser.add_argument("--tiny", action="store_true")
     is_tiny = parser.parse_args().tiny
     all_reports = measured(tiny=is_tiny)
-    text = rewritten(PAGE.read_text(), all_reports)
-    if is_tiny:
-        sys.stdout.write(text)
-    else:
-        PAGE.write_text(text)
+    for path, rewrite in ((ROOT / "docs/performance.md", rewritten), (ROOT / "README.md", with_headlines)):
+        text = rewrite(path.read_text(), all_reports)
+        if is_tiny:
+            sys.stdout.write(text)
+        else:
+            path.write_text(text)
