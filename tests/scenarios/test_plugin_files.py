@@ -191,3 +191,13 @@ def test_a_print_is_named_after_its_plugin_and_file(kruntimes: Command, rule: Pa
     rule.write_text(RULE + "    def __init__(self): print('built')")
     errors = kruntimes(*PLAN, "--plugin", "rule.py").stderr
     assert "info from Only.__init__ (plugin Only of rule.py): built\n" in errors
+
+
+def test_a_hook_that_is_never_called_gets_a_warning_and_the_others_work(
+    kruntimes: Command, rule: Path
+) -> None:
+    rule.write_text(RULE + "    @hookimpl\n    def unreserve(self, run):\n        pass\n")
+    assert deciding(kruntimes, "rule.py") == ["Only"]
+    (line,) = kruntimes(*PLAN, "--plugin", "rule.py").stderr.splitlines()
+    assert "Only" in line
+    assert "unreserve is never called, because the plugin has no reserve" in line

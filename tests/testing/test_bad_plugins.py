@@ -53,6 +53,10 @@ BAD = {
         hook score(self): return 0
         """,
     ),
+    "unreserve without reserve": (
+        "warning (load): unreserve is never called",
+        "hook unreserve(self, run): pass  # here",
+    ),
     "another host API": (
         "failed (load): it works with host API >=2",
         """

@@ -6,6 +6,7 @@ The order comes from the configuration, then `SUPPLIED`, then the alphabet; neve
 from __future__ import annotations
 
 import inspect
+import logging
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -36,6 +37,7 @@ from kruntimes_core.framework.plugin_registry import (
     LoadError,
     PluginRegistry,
     build_plugin,
+    never_called,
 )
 from kruntimes_core.framework.profile import ActivePlugin, CurrentCall, PluginError, Profile, Profiles
 from kruntimes_core.framework.runtime.plugin_calls import describe
@@ -250,6 +252,9 @@ class _ProfileBuilder:
                 if plugin.name in self.registry.file_names:
                     raise
                 raise error.advising(self._how_to_disable(plugin)) from error
+        for built in plugins:
+            for _, problem, advice in never_called(built.hooks):
+                logging.getLogger(built.name).warning("%s: %s", problem, advice)
         return Profile(
             name=self.profile.name,
             plugins=tuple(plugins),

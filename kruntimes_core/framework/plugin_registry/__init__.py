@@ -1,6 +1,6 @@
 """From entry points to plugins that this host can safely call: discovered, imported, checked and built."""
 
-from kruntimes_core.framework.plugin_registry.checks import CAPACITY
+from kruntimes_core.framework.plugin_registry.checks import CAPACITY, never_called
 from kruntimes_core.framework.plugin_registry.discovery import ENTRY_POINT_GROUP, DiscoveredPlugin
 from kruntimes_core.framework.plugin_registry.errors import (
     HOST_API,
@@ -30,5 +30,6 @@ __all__ = [
     "PluginFile",
     "PluginRegistry",
     "build_plugin",
+    "never_called",
     "plugin_code",
 ]

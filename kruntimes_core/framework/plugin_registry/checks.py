@@ -108,6 +108,16 @@ def check_specification(plugin: object) -> None:
         raise InvalidPlugin(f"pluggy refuses it: {error}") from error
 
 
+def never_called(hooks: Mapping[str, Hook]) -> Iterator[tuple[str, str, str]]:
+    """The hooks that no host would ever call: each with the problem, and what to do about it.
+
+    Such a plugin still loads, because its other hooks work.
+    """
+    if "unreserve" in hooks and "reserve" not in hooks:
+        problem = "unreserve is never called, because the plugin has no reserve"
+        yield "unreserve", problem, "add a reserve, which may just return None, or remove unreserve"
+
+
 def is_off_by_default(plugin: object) -> bool:
     """Whether a plugin is active only where a configuration names it. Runs none of its code."""
     return inspect.getattr_static(plugin, "on_by_default", True) is False

@@ -19,6 +19,7 @@ from kruntimes_core.framework.plugin_registry import (
     LoadError,
     PluginRegistry,
     build_plugin,
+    never_called,
 )
 from kruntimes_core.framework.profile import ActivePlugin, CurrentCall
 from kruntimes_core.model.messages import counted
@@ -116,6 +117,8 @@ class _Suite:
         if self._loaded.file is None and getattr(self._loaded.value, "host_api", None) is None:
             advice = f'declare host_api = "{HOST_API_RANGE}", so that a host with other hooks refuses it'
             report.warn(Check.LOAD, "", "it does not say which host API it works with", advice)
+        for hook, problem, advice in never_called(self._plugin.hooks):
+            report.warn(Check.LOAD, self._watched.place(hook), problem, advice)
         for file, number, text in self._own.lines():
             if _TEMPLATE_MARK in text:
                 problem = text.partition(_TEMPLATE_MARK)[2].strip(':" \n')
