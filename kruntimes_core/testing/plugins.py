@@ -139,7 +139,9 @@ def watched(profiles: Profiles) -> tuple[Profiles, Calls]:
 
     def noting(plugin: ActivePlugin, name: str, hook: Hook) -> Callable[..., Any]:
         def noted(*arguments: Any) -> Any:
-            calls.append((plugin.name, name, dict(zip(hook.names, arguments, strict=True))))
+            # Without `targets`: a prefilter that keeps them depends on all of them.
+            named = {key: one for key, one in zip(hook.names, arguments, strict=True) if key != "targets"}
+            calls.append((plugin.name, name, named))
             return hook.function(*arguments)
 
         return noted

@@ -6,7 +6,7 @@ from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import Any
-from weakref import WeakValueDictionary
+from weakref import WeakValueDictionary, ref
 
 from immutables import Map
 
@@ -42,10 +42,10 @@ class TargetReads:
 
     __slots__ = ("any_of", "count_of", "whole")
 
-    def __init__(self) -> None:
+    def __init__(self, whole: Targets | None = None) -> None:
         self.any_of: dict[LabelSelector, bool] = {}
         self.count_of: dict[LabelSelector, int] = {}
-        self.whole: Targets | None = None
+        self.whole = whole
 
     def __bool__(self) -> bool:
         return bool(self.any_of or self.count_of or self.whole is not None)
@@ -75,7 +75,7 @@ class TargetReads:
 class ReadTargets(Targets):
     """The namespace's targets as one call of a prefilter sees them: what is read is noted."""
 
-    __slots__ = ("_targets", "reads")
+    __slots__ = ("__weakref__", "_targets", "reads")
 
     def __init__(self, targets: Targets) -> None:
         self._targets = targets
@@ -121,7 +121,7 @@ class PreFilterState:
     """Equal for Runs of one Runtime that every filter answers alike."""
     workspace: Workspace | None = None
     reads_by_plugin: tuple[TargetReads, ...] = field(default=(), compare=False, repr=False)
-    """What each prefilter has read so far; a state may keep `targets`, and a filter may read more of it."""
+    """What each prefilter read of the targets: all of them, if it kept them for later hooks."""
     inputs: tuple[Any, ...] = field(default=(), compare=False, repr=False)
     """The parts of the Run and the workspace that it was made from, if other Runs may share it."""
     own_results: dict[Any, Any] = field(default_factory=dict, compare=False, repr=False)
@@ -129,7 +129,7 @@ class PreFilterState:
 
     @property
     def reads(self) -> TargetReads:
-        """What all prefilters have read so far."""
+        """What all prefilters read."""
         return TargetReads.together(self.reads_by_plugin)
 
     def holds(self, targets: Targets) -> bool:
@@ -262,14 +262,19 @@ class _PluginPreFilter:
         return answer
 
     def _call(self, run: Run, given: dict[str, Any], targets: Targets) -> _Answer | InvalidRunResult:
-        given["targets"] = noting = ReadTargets(targets)
+        given["targets"] = ReadTargets(targets)
+        reads, noting = given["targets"].reads, ref(given["targets"])
         try:
             state = self._function(*[given[name] for name in self._names])
-            reads = noting.reads if "targets" in self._names else None
-            return _Answer(state, StateKey(share_key(state), run_size(run)), reads)
+            key = share_key(state)
+            del given["targets"]
+            if noting() is not None:
+                # The plugin kept the targets for a later hook, which may read any of them.
+                key, reads = (key, targets), TargetReads(whole=targets)
+            return _Answer(state, StateKey(key, run_size(run)), reads if "targets" in self._names else None)
         except InvalidRun as invalid:
             reason, message = plugin_calls.check_invalid_run(self._plugin, invalid)
-            return InvalidRunResult(self._plugin.name, reason, message, noting.reads, given["workspace"])
+            return InvalidRunResult(self._plugin.name, reason, message, reads, given["workspace"])
         except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
             raise plugin_calls.plugin_error(self._plugin, "prefilter", error) from None
 

@@ -95,7 +95,8 @@ def share_key(state: Any) -> Hashable:
             return (kind, plain, state)
         return (kind, frozenset([(share_key(key), share_key(value)) for key, value in state.items()]))
     if isinstance(state, Enum):
-        return (kind, state.name)
+        # A combination of flags, or a member that `_missing_` made, may have no name or that of another.
+        return (kind, state.name if kind.__members__.get(state.name) is state else share_key(state.value))
     if is_dataclass(state) and _by_value(kind):
         return (kind, tuple([share_key(getattr(state, part.name)) for part in fields(state)]))
     return _declared(state)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from enum import IntFlag
+
 import pytest
 
 from kruntimes_core.framework.runtime.state_equality import share_key
@@ -38,3 +40,10 @@ def test_equal_states_have_equal_keys_where_their_type_says_so(kind: type, share
     state = kind()
     assert (share_key(state) == share_key(state)) is shared
     assert (share_key(kind()) == share_key(kind())) is shared
+
+
+def test_flags_without_a_name_are_told_apart_by_their_values() -> None:
+    class Zones(IntFlag):
+        FIRST = 1
+
+    assert share_key(Zones(2)) == share_key(Zones(2)) != share_key(Zones(4))

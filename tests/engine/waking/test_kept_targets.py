@@ -1,0 +1,116 @@
+"""A prefilter may keep `targets` in its state, for a later hook to read."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+import pytest
+
+from kruntimes_core import Reject, Targets
+from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.testing import matching
+from kruntimes_core.testing.harness import Host
+from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+
+DB = matching(app="db")
+
+
+@dataclass(frozen=True)
+class AlwaysEqual:
+    targets: Targets = field(compare=False)
+
+    def __call__(self) -> bool:
+        return self.targets.any(DB)
+
+
+STATES: dict[str, Callable[[Targets], Callable[[], bool]]] = {
+    "a closure": lambda targets: lambda: targets.any(DB),
+    "a field that is not compared": lambda targets: AlwaysEqual(targets),
+}
+"""Prefilters. Calling the state tells whether a database runs."""
+
+
+def near_db(state: Callable[[], bool]) -> Reject | None:
+    return None if state() else Reject("NoDatabase")
+
+
+def host_with(profiles: Profiles, state: str, **hooks: Any) -> Host:
+    plugin = fake_plugin(prefilter=STATES[state], reasons=["NoDatabase"], weight=10, **hooks)
+    return Host(profiles_of(*profiles.all[0].plugins, plugin))
+
+
+def start_db(host: Host) -> None:
+    host.run("db", labels={"app": "db"}, runtime="js", pod="js-0")
+    host.settle()
+
+
+def behind_a_full_pod(host: Host) -> None:
+    """Two Runs wait, and no hook but prefilter has got their state yet."""
+    host.pod("py-0", runs=2)
+    host.run("x", pod="py-0", requests={"runs": "2"})
+    host.run("r1")
+    host.run("r2")
+    host.settle()
+
+
+@pytest.mark.parametrize("state", STATES)
+def test_a_target_wakes_the_runs_whose_filter_asked_for_it_late(profiles: Profiles, state: str) -> None:
+    host = host_with(profiles, state, filter=near_db)
+    behind_a_full_pod(host)
+    host.end("x")
+    host.settle()
+    assert host.pod_of("r1") is None
+    start_db(host)
+    assert (host.pod_of("r1"), host.pod_of("r2"), host.engine.counters.rescues) == ("py-0", "py-0", 0)
+
+
+@pytest.mark.parametrize("hook", ["filter", "reserve"])
+@pytest.mark.parametrize("state", STATES)
+def test_the_first_read_does_not_find_a_target_that_has_ended(
+    profiles: Profiles, state: str, hook: str
+) -> None:
+    host = host_with(profiles, state, **{hook: near_db})
+    start_db(host)
+    behind_a_full_pod(host)
+    host.end("db")
+    host.end("x")
+    host.settle()
+    assert (host.pod_of("r1"), host.pod_of("r2")) == (None, None)
+
+
+SCORERS: dict[str, dict[str, Any]] = {
+    "score": {"score": lambda pod, state: 100 * (pod.name == "py-2" and state())},
+    "normalize": {
+        "score": lambda pod: int(pod.name == "py-2"),
+        "normalize": lambda scores, state: [100 * (one and state()) for one in scores],
+    },
+}
+
+
+@pytest.mark.parametrize("hook", SCORERS)
+@pytest.mark.parametrize("state", STATES)
+def test_a_scorer_reads_the_targets_of_its_own_cycle(profiles: Profiles, state: str, hook: str) -> None:
+    host = host_with(profiles, state, **SCORERS[hook])
+    behind_a_full_pod(host)
+    start_db(host)
+    host.pod("py-1")
+    host.pod("py-2")
+    host.settle()
+    assert host.pod_of("r1") == "py-2"
+
+
+def test_a_state_that_does_not_keep_the_targets_depends_only_on_what_was_read() -> None:
+    plugin = fake_plugin(
+        prefilter=lambda targets: {"db": targets.any(DB)},
+        filter=lambda state: near_db(lambda: state["db"]),
+        reasons=["NoDatabase"],
+    )
+    host = Host(profiles_of(plugin))
+    host.pod("py-0")
+    host.run("r")
+    host.settle()
+    host.run("other", runtime="js", pod="js-0")
+    host.settle()
+    assert host.cycles == 1
