@@ -50,23 +50,20 @@ class CurrentProfiles:
     """The profiles by which the engine decides. Only a reload replaces them."""
 
     def __init__(self, profiles: Profiles) -> None:
-        self.current = profiles
-        self._dependencies: dict[str, ProfileDependencies] = {}
+        self.replace(profiles)
 
     def of(self, run: Run) -> Profile:
         """The profile that places a Run."""
         return self.current.of(run.runtime)
 
     def dependencies(self, profile: Profile) -> ProfileDependencies:
-        """What the profile's answers depend on."""
-        if profile.name not in self._dependencies:
-            self._dependencies[profile.name] = ProfileDependencies.of(profile)
-        return self._dependencies[profile.name]
+        """What the profile's answers depend on. Work that began before a reload asks about a former one."""
+        return self._dependencies.get(profile) or ProfileDependencies.of(profile)
 
     def replace(self, profiles: Profiles) -> None:
         """Decide by these profiles from now on."""
         self.current = profiles
-        self._dependencies.clear()
+        self._dependencies = {profile: ProfileDependencies.of(profile) for profile in profiles.all}
 
     @property
     def queue_plugin(self) -> ActivePlugin | None:
