@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
@@ -107,6 +108,8 @@ class Decision:
     """Pods that refused the reservation in this cycle, by name."""
     verdicts: Mapping[str, Verdict] | None = None
     """The filters' answers, kept if a plugin is stateful, because they cannot be reproduced."""
+    scores: Mapping[str, PodScores] | None = None
+    """The scores of the feasible Pods, kept if a scorer is stateful."""
     error: PluginError | None = None
 
     def same_answer(self, other: Decision) -> bool:
@@ -256,19 +259,17 @@ def decision_document(decision: Decision, uid: Uid, never: bool) -> dict[str, An
 def candidates_document(decision: Decision, runner_of: Callable[[Profile], Runner]) -> list[dict[str, Any]]:
     """The Pods of the Runtime by name: which filter rejected each, and what each scorer gave.
 
-    Where a plugin fails now, the list is empty, unless the decision kept the answers.
+    No stateful plugin is called. The list is empty if the answers were not kept and cannot be had again.
     """
     profile, snapshot = decision.profile, decision.snapshot
     if profile is None or snapshot is None:
         return []
-    verdicts: Mapping[str, Verdict] = {}
-    scored: Mapping[str, PodScores] = {}
-    try:
-        verdicts, scored = runner_of(profile).explain(decision.run, snapshot, frozenset(decision.turned_down))
-    except PluginError:
-        if decision.verdicts is None:
-            return []
-    verdicts = decision.verdicts if decision.verdicts is not None else verdicts
+    verdicts, scored, excluded = decision.verdicts or {}, decision.scores or {}, decision.turned_down.keys()
+    with suppress(PluginError):
+        if decision.verdicts is None and profile.repeatable:
+            verdicts, scored = runner_of(profile).explain(decision.run, snapshot, excluded)
+        elif decision.scores is None:
+            scored = runner_of(profile).scores(decision.run, snapshot, verdicts, excluded)
     chosen = decision.pod.name if decision.pod is not None else None
     filters = profile.implementing("filter")
     filtered = {pod: PodRejection(filters[no[0]].name, no[1]) for pod, no in verdicts.items() if no}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from kruntimes_core.engine.api_calls import CallQueue, PendingTerminal, PendingText
@@ -52,6 +52,15 @@ class FailureHandler:
                 self._retry_at(cycle, outcome, outcome.retry_at, waiting)
         if is_news(entry.decision, cycle.equivalence_class, message):
             self._show(cycle, outcome, message)
+        elif (outcome.verdicts is not None or cycle.turned_down) and entry.decision is not None:
+            # The text stays, but what stateful plugins and `reserve` answered is known only from the record.
+            latest = replace(
+                entry.decision,
+                snapshot=cycle.snapshot,
+                verdicts=outcome.verdicts,
+                turned_down=cycle.turned_down,
+            )
+            entry.decide(latest, self._journal, self._clock.now.wall)
 
     def _retry_at(
         self, cycle: Cycle, outcome: Unschedulable, moment: datetime, waiting: EquivalenceClass
@@ -147,8 +156,7 @@ def reserve_message(cycle: Cycle) -> WaitingMessage:
     completion = BASE_COMPLETION
     for plugin in cycle.profile.plugins:
         if plugin.name == last.plugin:
-            # After a reload, the plugin may declare different reasons.
-            completion = plugin.reasons.get(last.reject.reason, BASE_COMPLETION)
+            completion = plugin.reasons[last.reject.reason]
     text = waiting_text(completion, cycle.run.runtime)
     return WaitingMessage(last.reject.reason, text, last.plugin, len(cycle.profile.plugins))
 

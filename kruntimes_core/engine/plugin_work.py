@@ -35,6 +35,7 @@ from kruntimes_core.framework.runtime import (
     ScheduleResult,
     Unschedulable,
     Verdict,
+    best_pod,
     plugin_calls,
 )
 from kruntimes_core.model.run import Run
@@ -124,6 +125,8 @@ class Cycle:
 
     def renew(self, profile: Profile, snapshot: Snapshot, version: int) -> None:
         """Go on with the Run, its profile and the namespace as they are now."""
+        if profile is not self.profile:
+            self.turned_down = NONE_TURNED_DOWN
         self.run = self.entry.run
         self.profile = profile
         self.snapshot = snapshot
@@ -345,7 +348,8 @@ class EvaluationInput:
     excluded: Set[str] = frozenset()
     """Pods that turned down a reservation."""
     verdicts: Mapping[str, Verdict] | None = None
-    """Answers that were kept, because they cannot be reproduced."""
+    scores: Mapping[str, PodScores] | None = None
+    """These two are what a decision kept, because a stateful plugin cannot be asked for it again."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -364,16 +368,16 @@ class EvaluateWork:
 
 def _evaluate(profile: Profile, given: EvaluationInput) -> Evaluation:
     """Evaluate with a new runner, so that an old snapshot does not disturb the cycles' result cache."""
-    runner, run, snapshot = Runner(profile), given.run, given.snapshot
-    planned = runner.plan(run, snapshot, given.excluded)
-    if isinstance(planned, InvalidRunResult):
-        return Evaluation(invalid=planned)
-    verdicts, scored = runner.explain(run, snapshot, given.excluded)
-    return Evaluation(
-        best=planned.pod.name if isinstance(planned, ScheduleResult) else None,
-        verdicts=verdicts if given.verdicts is None else given.verdicts,
-        scored=scored,
-    )
+    runner, run, snapshot = Runner(profile, records=True), given.run, given.snapshot
+    verdicts, scored = given.verdicts, given.scores
+    if verdicts is None:
+        planned = runner.plan(run, snapshot, given.excluded)
+        if isinstance(planned, InvalidRunResult):
+            return Evaluation(invalid=planned)
+        verdicts, scored = planned.verdicts or {}, planned.scores
+    if scored is None:
+        scored = runner.scores(run, snapshot, verdicts, given.excluded)
+    return Evaluation(best=best_pod(scored), verdicts=verdicts, scored=scored)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -33,8 +33,7 @@ class AssumedRuns:
         alone = self._cache.pods.without_load(pod.namespace, pod.name)
         if current is None or alone is None or current.uid != pod.uid or not current.fits(entry.run.request):
             return None
-        state, verdicts = chosen.prefilter_state, chosen.verdicts
-        assumption = Assumption(entry.run, current, alone, profile, state, verdicts)
+        assumption = Assumption(entry.run, current, alone, profile, chosen.prefilter_state)
         entry.assume(assumption)
         self.allocate(entry, WakeupSource.TARGET)
         return assumption

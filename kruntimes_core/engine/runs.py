@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import Enum
@@ -13,7 +13,7 @@ from kruntimes_core.engine.cache import Allocation, RunKey
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.decisions import Decision, History, Journal, Outcome, with_decision
 from kruntimes_core.framework.profile import ActivePlugin, Profile
-from kruntimes_core.framework.runtime import PreFilterState, Verdict
+from kruntimes_core.framework.runtime import PreFilterState
 from kruntimes_core.model.bounded import KIB
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import TERMINAL_PHASES, Phase, Run, RunObservation, run_identity
@@ -59,8 +59,6 @@ class Assumption:
     """The Pod without usage and targets: a bind that waits is dropped if this changes."""
     profile: Profile
     prefilter_state: PreFilterState
-    verdicts: Mapping[str, Verdict] | None = None
-    """For the record of the decision, if a plugin is stateful."""
     guard: str = ""
     """The version of the Run that the bind requires; empty until the bind is sent."""
     bound_version: str = ""

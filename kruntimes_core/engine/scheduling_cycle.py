@@ -145,6 +145,7 @@ class SchedulingCycle:
 
         False if the Run must be planned again: on a new snapshot, or without the Pods that were rejected.
         """
+        planned, snapshot = chosen, cycle.snapshot
         while not self._unchanged(cycle, chosen):
             self._renew(cycle)
             checked: ScheduleResult | PluginFailure | None = yield CheckWork(
@@ -166,12 +167,14 @@ class SchedulingCycle:
             self._no_room(cycle, chosen.pod)
             return False
         cycle.enter(Stage.BINDING)
+        # The record is of the plan that chose the Pod: a check looks at no other Pod, and scores nothing.
+        cycle.snapshot = snapshot
         if self._profiles.dependencies(cycle.profile).reserves:
-            return (yield from self._reserve(cycle, assumption))
-        self._bind(cycle, assumption)
+            return (yield from self._reserve(cycle, assumption, planned))
+        self._bind(cycle, assumption, planned)
         return True
 
-    def _reserve(self, cycle: Cycle, assumption: Assumption) -> Placing:
+    def _reserve(self, cycle: Cycle, assumption: Assumption, planned: ScheduleResult) -> Placing:
         """Call the plugins' `reserve`, then queue the bind. The assumption may end meanwhile."""
         entry = cycle.entry
         answer: ReserveAnswer = yield ReserveWork(
@@ -180,6 +183,11 @@ class SchedulingCycle:
         assumption.reserved_by(answer.called)
         if entry.assumption is not assumption:
             self._assumed.give_back(assumption, bound=False)
+        elif cycle.profile is not self._profiles.of(cycle.run):  # a reload: the new plugins decide
+            self._assumed.release(entry)
+            if answer.broken is not None:
+                self._failures.count_error(answer.broken)
+            return False
         elif answer.broken is not None:
             self._assumed.release(entry)
             self._failures.plugin_failed(cycle, answer.broken)
@@ -189,7 +197,7 @@ class SchedulingCycle:
             cycle.turn_down(plugin.name, {assumption.pod.name: reject})
             return False
         else:
-            self._bind(cycle, assumption)
+            self._bind(cycle, assumption, planned)
         return True
 
     def _no_room(self, cycle: Cycle, pod: RuntimePod) -> None:
@@ -204,8 +212,8 @@ class SchedulingCycle:
         no_room = {pod.name: Reject(INSUFFICIENT_CAPACITY, shortage(pod, run.request)) for pod in pods}
         cycle.turn_down(None, no_room)
 
-    def _bind(self, cycle: Cycle, assumption: Assumption) -> None:
-        """Queue the bind of an assumed Run."""
+    def _bind(self, cycle: Cycle, assumption: Assumption, planned: ScheduleResult) -> None:
+        """Queue the bind of an assumed Run. planned: the plan that chose its Pod."""
         entry, waiting = cycle.entry, cycle.equivalence_class
         self._calls.put(entry, PendingBind(assumption))
         entry.attempt_ended()
@@ -216,7 +224,8 @@ class SchedulingCycle:
             reason="Assigned",
             message="" if is_waiting_text(standing) else standing,
             pod=assumption.pod,
-            verdicts=assumption.verdicts,
+            verdicts=planned.verdicts,
+            scores=planned.scores,
         )
         entry.decide(decision, self._journal, self._clock.now.wall)
         if waiting is not None and waiting.rescued():

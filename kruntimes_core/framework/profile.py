@@ -146,6 +146,12 @@ class Profile:
         """The plugins with an implementation of `hook`, in order."""
         return tuple(plugin for plugin in self.plugins if hook in plugin.hooks)
 
+    @property
+    def repeatable(self) -> bool:
+        """Whether a plan can be made again with the same answers: no stateful plugin takes part in it."""
+        planning = ("prefilter", "filter", "score")
+        return not any(plugin.stateful for hook in planning for plugin in self.implementing(hook))
+
 
 @dataclass(frozen=True, slots=True)
 class Profiles:

@@ -232,7 +232,10 @@ class Cluster:
     def run(self, name: str) -> Placement:
         """Where a Run is now, or why it waits."""
         self.settle()
-        status, decision = self._host.status(name, self._namespace(RUNS, name)), self._decisions.get(name)
+        namespace = self._namespace(RUNS, name)
+        status, entry = self._host.status(name, namespace), self._host.engine.find(namespace, name)
+        # The journal omits a decision with the same text as the one before it, whatever the plugins answered.
+        decision = (entry and entry.decision) or self._decisions.get(name)
         reason = decision.reason if decision is not None else None
         pod, message = status.get("assignedPod"), status.get("message", "")
         return Placement(name, status["phase"], pod, reason, message, decision)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import replace
+from collections.abc import Callable
 from typing import Any
 
 import pytest
@@ -11,14 +11,16 @@ from hypothesis import given, settings
 
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.engine.counters import WakeupSource
+from kruntimes_core.engine.decisions import candidates_document
 from kruntimes_core.engine.engine import Settings
-from kruntimes_core.engine.plugin_work import BatchRetryWork
+from kruntimes_core.engine.plugin_work import BatchRetryWork, Runners
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES, Host
 from kruntimes_core.testing.plugins import fake_plugin
 from tests.engine.properties.disturbed import Disturbed, disturbances
 from tests.engine.properties.history import History, pictures, placements
+from tests.engine.properties.plugins import UNUSUAL, with_plugin
 from tests.engine.properties.steps import Step, histories
 
 # The histories are eventful: a property that holds because nothing happens says nothing.
@@ -94,7 +96,18 @@ def test_the_state_kept_by_changes_equals_one_built_anew(profiles: Profiles, his
 @settings(max_examples=60)
 @given(histories())
 def test_decisions_with_reuse_equal_those_without(profiles: Profiles, history: list[Step]) -> None:
-    reusing, asking = (History(Host(profiles, reuse=reuse)) for reuse in (True, False))
+    assert_reuse_changes_nothing(lambda: profiles, history)
+
+
+@pytest.mark.parametrize("kind", UNUSUAL)
+@settings(max_examples=15)
+@given(histories())
+def test_so_they_do_with_unusual_plugins(profiles: Profiles, kind: str, history: list[Step]) -> None:
+    assert_reuse_changes_nothing(lambda: with_plugin(profiles, UNUSUAL[kind]()), history)
+
+
+def assert_reuse_changes_nothing(build: Callable[[], Profiles], history: list[Step]) -> None:
+    reusing, asking = (History(Host(build(), reuse=reuse)) for reuse in (True, False))
     for step in history:
         for one in (reusing, asking):
             one.play(step)
@@ -104,6 +117,18 @@ def test_decisions_with_reuse_equal_those_without(profiles: Profiles, history: l
         assert tallies[0] == tallies[1]
     texts = [[write.body["status"] for write in one.host.server.accepted] for one in (reusing, asking)]
     assert texts[0] == texts[1]
+    assert reusing.host.engine.counters.rescues == 0
+    assert records(reusing.host) == records(asking.host)
+
+
+def records(host: Host) -> list[object]:
+    """What `plan --explain` shows of each decision. No Pod may outscore the chosen one."""
+    runners = Runners()
+    shown = [candidates_document(decision, runners.of) for decision in host.engine.journal.latest]
+    for candidates in shown:
+        for chosen in (one for one in candidates if one["verdict"] == "chosen"):
+            assert chosen["total"] == max(one["total"] or 0 for one in candidates)
+    return list(shown)
 
 
 # Nobody is forgotten: waking by classes places what trying everybody each time would.
@@ -175,8 +200,7 @@ class Ledger:
 def with_ledger(profiles: Profiles) -> tuple[Profiles, Ledger]:
     ledger = Ledger()
     plugin: ActivePlugin = fake_plugin("Ledger", reserve=ledger.reserve, unreserve=ledger.unreserve)
-    (profile,) = profiles.all
-    return Profiles((replace(profile, plugins=(*profile.plugins, plugin)),)), ledger
+    return with_plugin(profiles, plugin), ledger
 
 
 @settings(max_examples=60)

@@ -63,6 +63,7 @@ class DivergentPlacement:
                     snapshot=decision.snapshot,
                     excluded=frozenset(decision.turned_down),
                     verdicts=decision.verdicts,
+                    scores=decision.scores,
                 )
             )
         return EvaluateWork(profile=self.profile, inputs=tuple(inputs))

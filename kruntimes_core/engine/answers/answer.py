@@ -147,6 +147,11 @@ class Answer:
             return seen.active or made.snapshot is not None
         return made.outcome not in (Outcome.CANCELLED, Outcome.IGNORED)
 
+    @property
+    def _on_record(self) -> bool:
+        """Whether the question is about a kept decision of the present plugins, as it was made."""
+        return not self._changes and self._question.decision.profile is self._question.profile
+
     def _survey(self, surveyor: Surveyor, found: _Findings) -> Pausing[list[PluginError]]:
         """Survey the Pods, leaving out plugins that fail. Returns their errors."""
         error = found.decision.error
@@ -159,6 +164,8 @@ class Answer:
                 break
             except PluginError as failure:
                 errors.append(in_time(failure))
+        if self._on_record:
+            found.survey.complete_from(found.decision)
         return errors
 
     def _decide(self, survey: Survey, errors: list[PluginError]) -> Decision:
@@ -235,9 +242,12 @@ class Answer:
 
     def _help(self, found: _Findings) -> dict[str, Any]:
         reserving = {plugin.name for plugin in self._question.profile.implementing("reserve")}
+        left_out = {*self._stateful, *reserving} - set(self._options.what_if.without)
+        # The record of a placement has the answers of all plugins.
+        all_shown = self._on_record and found.decision.outcome is Outcome.SCHEDULED
         return {
             "suggestions": [one.document() for one in found.suggestions],
-            "leftOut": sorted({*self._stateful, *reserving} - set(self._options.what_if.without)),
+            "leftOut": [] if all_shown else sorted(left_out),
             "complete": found.complete,
         }
 

@@ -46,7 +46,7 @@ def _filter(survey: Survey, pod: str, plugin: str) -> dict[str, Any]:
         return {"plugin": plugin, "verdict": "failed", "reason": PLUGIN_ERROR, "detail": answer.problem}
     if answer is not None:
         return {"plugin": plugin, "verdict": "rejected", "reason": answer.reason, "detail": answer.detail}
-    verdict = "not asked" if plugin in survey.without else "passed"
+    verdict = "passed" if plugin in survey.answers[pod] else "not asked"
     return {"plugin": plugin, "verdict": verdict, "reason": None, "detail": None}
 
 

@@ -13,10 +13,17 @@ from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar
 
 from kruntimes_core.engine.answers.changes import Situation
-from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY, NONE_TURNED_DOWN, PodRejection
+from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY, NONE_TURNED_DOWN, Decision, PodRejection
 from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.profile import ActivePlugin, PluginError, Profile
-from kruntimes_core.framework.runtime import InvalidRunResult, PodScores, Runner, WaitingMessage, plugin_calls
+from kruntimes_core.framework.runtime import (
+    InvalidRunResult,
+    PodScores,
+    Runner,
+    WaitingMessage,
+    best_pod,
+    plugin_calls,
+)
 from kruntimes_core.framework.runtime.prefilter import PreFilters, PreFilterState
 from kruntimes_core.framework.runtime.waiting_message import choose_waiting_message
 from kruntimes_core.model.pod import RuntimePod, shortage
@@ -48,7 +55,16 @@ class Survey:
     @property
     def best(self) -> str | None:
         """The Pod that a plan chooses."""
-        return _best(self.scores)
+        return best_pod(self.scores)
+
+    def complete_from(self, made: Decision) -> None:
+        """Add what stateful plugins answered in a decision: the Pods that they let pass, and the scores."""
+        stateful = [(place, plugin.name) for place, plugin in enumerate(self.filters) if plugin.stateful]
+        for pod, no in (made.verdicts or {}).items() if stateful else ():
+            if pod in self.answers:
+                self.answers[pod].update({name: None for place, name in stateful if not no or place < no[0]})
+        if made.scores is not None and made.profile is not None:
+            self.scoring, self.scores = made.profile, made.scores
 
     def waiting_message(self, runtime: str) -> WaitingMessage | None:
         """Why the Run waits; None if a Pod passes all filters."""
@@ -136,7 +152,7 @@ class Surveyor:
                 rejected.add(name)
             yield
         _, scores = self._scorer(situation).explain(situation.run, situation.snapshot, rejected)
-        return _best(scores)
+        return best_pod(scores)
 
     def prefilter(self, situation: Situation) -> PreFilterState | InvalidRunResult:
         """The states of the plugins. Raises `PluginError`."""
@@ -198,10 +214,6 @@ def in_time(error: PluginError) -> PluginError:
     if error.overtime:
         raise error
     return error
-
-
-def _best(scores: Mapping[str, PodScores]) -> str | None:
-    return min(scores, key=lambda pod: (-scores[pod].total, pod), default=None)
 
 
 def _first_no(answers: Iterable[tuple[str, FilterAnswer]]) -> tuple[str, FilterAnswer]:

@@ -8,13 +8,14 @@ from kruntimes_core.framework.runtime.plan_results import (
     PlanOutcome,
     PlanResult,
     PluginFailure,
+    PodScores,
     ScheduleResult,
     Unschedulable,
     Verdict,
+    best_pod,
 )
 from kruntimes_core.framework.runtime.prefilter import InvalidRunResult, PreFilterState
 from kruntimes_core.framework.runtime.runner import Runner
-from kruntimes_core.framework.runtime.score import PodScores
 from kruntimes_core.framework.runtime.waiting_message import (
     BASE_COMPLETION,
     NO_RUNTIME_PODS,
@@ -36,5 +37,6 @@ __all__ = [
     "Unschedulable",
     "Verdict",
     "WaitingMessage",
+    "best_pod",
     "waiting_text",
 ]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
+from typing import Any
 
 from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.profile import PluginError
@@ -16,6 +17,20 @@ Verdict = tuple[int, Reject] | None
 """A Pod's first rejection with the place of its filter; None for a Pod that all let pass."""
 
 
+@dataclass(frozen=True, slots=True)
+class PodScores:
+    """The scores of one Pod, one of each scorer in order."""
+
+    raw: tuple[Any, ...]
+    normalized: tuple[int, ...]
+    total: int
+
+
+def best_pod(scores: Mapping[str, PodScores]) -> str | None:
+    """The Pod that a plan chooses by these scores."""
+    return min(scores, key=lambda pod: (-scores[pod].total, pod), default=None)
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PlanResult:
     """The common part of the results of planning one Run on one snapshot."""
@@ -25,6 +40,8 @@ class PlanResult:
     """(plugin, reason) -> how many Pods it rejected; answers of the cache count like new ones."""
     verdicts: Mapping[str, Verdict] | None = None
     """Each Pod's rejection with the place of its plugin; kept only where a plugin is stateful."""
+    scores: Mapping[str, PodScores] | None = None
+    """The scores of the feasible Pods; kept only where a scorer is stateful."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -6,15 +6,16 @@ abandoned, its `Runner` is discarded with the worker.
 
 from __future__ import annotations
 
-from collections.abc import Set
+from collections.abc import Mapping, Set
+from dataclasses import replace
 
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime.filter import FilterAnswers, FilterResult, Filters
-from kruntimes_core.framework.runtime.plan_results import ScheduleResult, Unschedulable, Verdict
+from kruntimes_core.framework.runtime.plan_results import PodScores, ScheduleResult, Unschedulable, Verdict
 from kruntimes_core.framework.runtime.pod_set import PodSet
 from kruntimes_core.framework.runtime.prefilter import InvalidRunResult, PreFilters, PreFilterState
 from kruntimes_core.framework.runtime.result_cache import CachedResults, PlanInputs, ResultCache
-from kruntimes_core.framework.runtime.score import PodScores, ScoreAnswers, Scorers
+from kruntimes_core.framework.runtime.score import ScoreAnswers, Scorers
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
 
@@ -36,8 +37,9 @@ class Runner:
         """
         self.profile = profile
         self._reuse = reuse
-        self._records = records or any(plugin.stateful for plugin in profile.plugins)
+        self._records = records or not profile.repeatable
         self._recorder: Runner | None = None
+        self._scorer: Runner | None = None
         self._prefilters = PreFilters(profile, reuse)
         self._filters = Filters(profile, reuse, self._records)
         self._scorers = Scorers(profile, reuse)
@@ -67,12 +69,17 @@ class Runner:
         feasible = filtered.feasible & ~pods.named(excluded) if excluded else filtered.feasible
         if not feasible:
             return self._unschedulable(inputs, results, filtered)
-        best = self._scorers.best(inputs, results.scores, feasible)
+        if self._scorers.stateful:
+            table = self._scorers.table(inputs, results.scores, feasible)
+            best = snapshot.pods[table.best]
+        else:
+            table, best = None, pods.pod(self._scorers.best(inputs, results.scores, feasible))
         return ScheduleResult(
             prefilter_state=inputs.state,
             rejections=self._filters.counted(filtered),
             verdicts=filtered.verdicts(pods) if self._records else None,
-            pod=pods.pod(best),
+            scores=table,
+            pod=best,
         )
 
     def check(self, run: Run, snapshot: Snapshot, pod_name: str) -> ScheduleResult | None:
@@ -93,7 +100,7 @@ class Runner:
 
     def explain(
         self, run: Run, snapshot: Snapshot, excluded: Set[str] = frozenset()
-    ) -> tuple[dict[str, Verdict], dict[str, PodScores]]:
+    ) -> tuple[dict[str, Verdict], Mapping[str, PodScores]]:
         """For a record: the first rejection of each Pod, and the scores of the feasible Pods.
 
         The place in a verdict is an index into the filters of the profile. Raises `PluginError`.
@@ -109,8 +116,25 @@ class Runner:
         pods, results = inputs.pods, self._cache.of(inputs)
         filtered = self._filters.run(inputs, results.filters, pods.present)
         left = filtered.feasible & ~pods.named(excluded)
-        scored = self._scorers.explain(inputs, results.scores, left)
-        return filtered.verdicts(pods), scored
+        return filtered.verdicts(pods), self._scorers.table(inputs, results.scores, left) if left else {}
+
+    def scores(
+        self, run: Run, snapshot: Snapshot, verdicts: Mapping[str, Verdict], excluded: Set[str]
+    ) -> Mapping[str, PodScores]:
+        """For a record whose verdicts were kept: the scores of the Pods that passed. Calls only scorers.
+
+        Raises `PluginError`.
+        """
+        passed = {name for name, rejection in verdicts.items() if rejection is None} - set(excluded)
+        if not passed:
+            return {}
+        if self._scorer is None:
+            scorers = [
+                replace(plugin, hooks={name: hook for name, hook in plugin.hooks.items() if name != "filter"})
+                for plugin in self.profile.implementing("score")
+            ]
+            self._scorer = Runner(Profile(plugins=tuple(scorers)), self._reuse, records=True)
+        return self._scorer.explain(run, snapshot, verdicts.keys() - passed)[1]
 
     def _prefilter(
         self, run: Run, snapshot: Snapshot, before: PreFilterState | None = None

@@ -5,14 +5,14 @@ Total = sum of normalized * weight; the highest total wins, equal totals go to t
 
 from __future__ import annotations
 
-from bisect import insort
-from collections.abc import Sequence
-from dataclasses import dataclass
+from bisect import bisect_left, insort
+from collections.abc import Iterator, Mapping, Sequence
 from operator import attrgetter
 from typing import Any
 
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime import plugin_calls
+from kruntimes_core.framework.runtime.plan_results import PodScores
 from kruntimes_core.framework.runtime.pod_set import bits_of, members
 from kruntimes_core.framework.runtime.result_cache import HookCache, PlanInputs, PodAnswers
 
@@ -20,6 +20,9 @@ from kruntimes_core.framework.runtime.result_cache import HookCache, PlanInputs,
 KEPT_ANSWERS = 250_000
 # Empty levels may outnumber used ones by this many, because a score often comes back.
 _VOID_LEVELS = 16
+
+_UNKNOWN = object()
+"""In place of a raw score that was not given yet. A plugin can return None, but never this."""
 
 _by_raw = attrgetter("raw")
 
@@ -74,7 +77,7 @@ class ScoreAnswers(PodAnswers):
 
     def grow(self, size: int) -> None:
         """See `PodAnswers`."""
-        self.raw.extend([None] * (size - self.size))
+        self.raw.extend([_UNKNOWN] * (size - self.size))
         self._at.extend([None] * (size - self.size))
         self.size = size
 
@@ -157,13 +160,34 @@ class ScoreAnswers(PodAnswers):
         return self._ordered
 
 
-@dataclass(frozen=True, slots=True)
-class PodScores:
-    """The scores of one Pod, one of each scorer in order."""
+class ScoreTable(Mapping[str, PodScores]):
+    """The scores of Pods by name, in columns: the journal may keep a table for each of its decisions."""
 
-    raw: tuple[Any, ...]
-    normalized: tuple[int, ...]
-    total: int
+    __slots__ = ("_names", "_normalized", "_raw", "_totals")
+
+    def __init__(
+        self, names: list[str], raw: list[list[Any]], normalized: list[list[int]], totals: list[int]
+    ) -> None:
+        """names: sorted. raw, normalized: a column for each scorer, in the order of the names."""
+        self._names, self._raw, self._normalized, self._totals = names, raw, normalized, totals
+
+    @property
+    def best(self) -> str:
+        """The first name among those with the highest total."""
+        return self._names[self._totals.index(max(self._totals))]
+
+    def __getitem__(self, name: str) -> PodScores:
+        row = bisect_left(self._names, name)
+        if self._names[row : row + 1] != [name]:
+            raise KeyError(name)
+        raw, normalized = (tuple([one[row] for one in columns]) for columns in (self._raw, self._normalized))
+        return PodScores(raw, normalized, self._totals[row])
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._names)
+
+    def __len__(self) -> int:
+        return len(self._names)
 
 
 class Scorers:
@@ -172,6 +196,7 @@ class Scorers:
     def __init__(self, profile: Profile, reuse: bool = True) -> None:
         scorers = profile.implementing("score")
         self.caches = tuple(HookCache(profile, plugin, "score", ScoreAnswers, reuse) for plugin in scorers)
+        self.stateful = any(plugin.stateful for plugin in scorers)
         # Whether equal raw scores stay equal, and only the best one becomes the best, for every scorer.
         self._by_raw = reuse and all(
             cache.plugin.normalize_keeps_best or "normalize" not in cache.plugin.hooks
@@ -194,23 +219,13 @@ class Scorers:
         _, totals = self._normalize(inputs, scores, order)
         return order[totals.index(max(totals))]
 
-    def explain(
-        self, inputs: PlanInputs, scores: Sequence[ScoreAnswers], feasible: int
-    ) -> dict[str, PodScores]:
-        """All scores of the Pods in the set `feasible`, by name, for a record. Raises `PluginError`."""
-        if not feasible:
-            return {}
+    def table(self, inputs: PlanInputs, scores: Sequence[ScoreAnswers], feasible: int) -> ScoreTable:
+        """All scores of the Pods in the set `feasible`, which is not empty. Raises `PluginError`."""
         self._update(inputs, scores, feasible)
         order = inputs.pods.ordered_by_name(feasible)
         normalized, totals = self._normalize(inputs, scores, order)
-        return {
-            inputs.pods.pod(position).name: PodScores(
-                tuple([answers.raw[position] for answers in scores]),
-                tuple([values[number] for values in normalized]),
-                totals[number],
-            )
-            for number, position in enumerate(order)
-        }
+        raw = [[answers.raw[position] for position in order] for answers in scores]
+        return ScoreTable([inputs.pods.pod(position).name for position in order], raw, normalized, totals)
 
     def _update(self, inputs: PlanInputs, scores: Sequence[ScoreAnswers], feasible: int) -> None:
         for cache, answers in zip(self.caches, scores, strict=True):

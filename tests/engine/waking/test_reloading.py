@@ -8,6 +8,7 @@ import pytest
 
 from kruntimes_core import Reject, RuntimePod, Snapshot
 from kruntimes_core.engine.counters import WakeupSource
+from kruntimes_core.engine.plugin_work import BatchRetryWork, ReserveWork
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.testing import condition_object
 from kruntimes_core.testing.builders import NOW
@@ -79,6 +80,76 @@ def test_a_plan_by_a_former_profile_is_made_again_after_a_reload() -> None:
     host.finish(work)
     host.settle()
     assert host.pod_of("r") is None
+
+
+def reloaded_during_a_batched_retry(plugin: ActivePlugin) -> Host:
+    """The Run `r` waited, a Pod came, and the profile got `plugin` while the old one planned for `r`."""
+    host = Host(profiles_of(fake_plugin(filter=lambda pod: None)))
+    host.run("r")
+    host.settle()
+    host.pod("py-0", runs=2)
+    host.observe()
+    work = host.take()
+    assert isinstance(work, BatchRetryWork)
+    host.engine.reload(profiles_of(plugin), host.now)
+    host.finish(work)
+    host.settle()
+    return host
+
+
+def test_a_reserve_that_comes_during_a_batched_retry_is_called() -> None:
+    host = reloaded_during_a_batched_retry(fake_plugin(reserve=lambda: Reject("Spent"), reasons=["Spent"]))
+    host.run("later")
+    host.settle()
+    assert (host.pod_of("r"), host.pod_of("later")) == (None, None)
+
+
+def test_a_filter_that_comes_during_a_batched_retry_is_woken_by_what_it_names() -> None:
+    def by_snapshot(snapshot: Snapshot) -> Reject | None:
+        return None if snapshot.targets else Reject("Alone")
+
+    host = reloaded_during_a_batched_retry(fake_plugin(filter=by_snapshot, reasons=["Alone"]))
+    host.run("t", runtime="js", pod="js-0")
+    host.settle()
+    assert host.pod_of("r") == "py-0"
+
+
+@pytest.mark.parametrize(
+    ("former", "new", "pod"),
+    [(lambda: Reject("No"), None, "py-0"), (raising, None, "py-0"), (lambda: None, Reject("No"), None)],
+    ids=["it rejects", "it fails", "it accepts"],
+)
+def test_a_reserve_of_a_former_profile_decides_nothing(
+    former: Any, new: Reject | None, pod: str | None
+) -> None:
+    given_back: list[bool] = []
+    keeper = fake_plugin(
+        reserve=lambda: former(), unreserve=lambda bound: given_back.append(bound), reasons=["No"]
+    )
+    host = Host(profiles_of(keeper))
+    host.pod("py-0")
+    host.run("r")
+    host.observe()
+    host.finish(host.take())
+    work = host.take()
+    assert isinstance(work, ReserveWork)
+    host.engine.reload(profiles_of(fake_plugin(reserve=lambda: new, reasons=["No"])), host.now)
+    host.finish(work)
+    host.settle()
+    assert (host.pod_of("r"), given_back) == (pod, [False])
+
+
+def test_a_pod_that_a_former_profile_turned_down_is_tried_again_in_the_same_cycle() -> None:
+    host = Host(profiles_of(fake_plugin(reserve=lambda: Reject("No"), reasons=["No"])))
+    host.pod("py-0")
+    host.pod("py-1")
+    host.run("r")
+    host.observe()
+    while host.works["PlanWork"] < 2:
+        host.finish(host.take())
+    host.engine.reload(profiles_of(fake_plugin(filter=lambda pod: None)), host.now)
+    host.settle()
+    assert host.pod_of("r") == "py-0"
 
 
 def test_profiles_of_one_name_after_a_reload_have_needs_of_their_own() -> None:

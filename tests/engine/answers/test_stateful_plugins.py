@@ -1,0 +1,174 @@
+"""What is shown of a decision is what the plugins answered in it: a stateful plugin is not asked again."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from engine_scenes import in_work
+
+from kruntimes_core import Reject, RuntimePod, hookimpl
+from kruntimes_core.engine.decisions import candidates_document
+from kruntimes_core.engine.plugin_work import EvaluateWork, EvaluationInput, Runners
+from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.framework.profile import ActivePlugin
+from kruntimes_core.testing import Cluster
+from kruntimes_core.testing.harness import Host
+from kruntimes_core.testing.plugins import Calls, active_plugin, fake_plugin, profiles_of, watched
+from tests.engine.answers.asking import ask
+
+
+class Warm:
+    """Prefers the Pod that got the last Run."""
+
+    stateful = True
+    last = ""
+
+    @hookimpl
+    def score(self, pod: RuntimePod) -> int:
+        return 100 if pod.name == self.last else 0
+
+    @hookimpl
+    def reserve(self, pod: RuntimePod) -> None:
+        self.last = pod.name
+
+
+class Rotation:
+    """Rejects the Pod that got the last Run."""
+
+    stateful = True
+    reasons = {"Resting": "a pod that has rested"}  # noqa: RUF012
+    last = ""
+
+    @hookimpl
+    def filter(self, pod: RuntimePod) -> Reject | None:
+        return Reject("Resting") if pod.name == self.last else None
+
+    @hookimpl
+    def reserve(self, pod: RuntimePod) -> None:
+        self.last = pod.name
+
+
+def host_with(profiles: Profiles, plugin: ActivePlugin, pods: str = "ab") -> tuple[Host, Calls]:
+    noting, calls = watched(profiles_of(plugin))
+    host = Host(profiles_of(*profiles.all[0].plugins, *noting.all[0].plugins))
+    for name in pods:
+        host.pod(name, runs=4)
+    return host, calls
+
+
+def explained(host: Host, name: str) -> list[dict[str, Any]]:
+    """The candidates of `plan --explain`."""
+    decision = next(one for one in reversed(host.engine.journal.latest) if one.run.name == name)
+    return candidates_document(decision, Runners().of)
+
+
+def why(host: Host, name: str) -> list[dict[str, Any]]:
+    return list(ask(host, name)["candidates"])
+
+
+def scores(candidates: list[dict[str, Any]], plugin: str) -> dict[str, tuple[str, int]]:
+    return {one["pod"]: (one["verdict"], one["scores"][plugin]["normalized"]) for one in candidates}
+
+
+@pytest.mark.parametrize("shown", [why, explained])
+def test_the_scores_are_those_of_the_decision(profiles: Profiles, shown: Any) -> None:
+    host, calls = host_with(profiles, active_plugin(Warm, weight=5))
+    host.run("cold")
+    host.run("warm")
+    host.settle()
+    calls.clear()
+    assert scores(shown(host, "cold"), "Warm") == {"a": ("chosen", 0), "b": ("feasible", 0)}
+    assert scores(shown(host, "warm"), "Warm") == {"a": ("chosen", 100), "b": ("feasible", 0)}
+    assert scores(shown(host, "warm"), "LeastLoaded") == {"a": ("chosen", 0), "b": ("feasible", 100)}
+    assert (ask(host, "warm")["help"]["leftOut"], calls) == ([], [])
+
+
+@pytest.mark.parametrize("changed", [False, True], ids=["at once", "after a check"])
+@pytest.mark.parametrize("shown", [why, explained])
+def test_the_verdicts_are_those_of_the_decision(profiles: Profiles, shown: Any, changed: bool) -> None:
+    host, calls = host_with(profiles, active_plugin(Rotation))
+    host.run("first")
+    host.settle()
+    host.run("r")
+    with in_work(host):
+        if changed:
+            host.run("other", pod="b")
+    host.settle()
+    calls.clear()
+    found = {one["pod"]: (one["verdict"], one["reason"], bool(one["scores"])) for one in shown(host, "r")}
+    assert (found, calls) == ({"a": ("rejected", "Resting", False), "b": ("chosen", None, True)}, [])
+
+
+def test_why_says_which_pods_a_stateful_filter_let_pass(profiles: Profiles) -> None:
+    host, _ = host_with(profiles, active_plugin(Rotation))
+    host.ready("b", False)
+    host.run("r")
+    host.settle()
+    said = {one["pod"]: one["filters"][-1]["verdict"] for one in why(host, "r")}
+    assert said == {"a": "passed", "b": "not asked"}
+
+
+@pytest.mark.parametrize("shown", [why, explained])
+def test_a_pod_that_changed_during_the_plan_has_the_score_that_it_won_with(host: Host, shown: Any) -> None:
+    host.pod("a", runs=4)
+    host.pod("b", runs=4)
+    host.run("r")
+    with in_work(host):
+        host.run("other", pod="a")
+    host.settle()
+    assert scores(shown(host, "r"), "LeastLoaded") == {"a": ("chosen", 100), "b": ("feasible", 100)}
+
+
+def test_why_shows_the_latest_answers_about_a_run_that_still_waits(profiles: Profiles) -> None:
+    shut = fake_plugin("Shut", filter=lambda pod: Reject("Shut"), reasons=["Shut"], stateful=True)
+    host, _ = host_with(profiles, shut, pods="a")
+    host.run("r")
+    host.settle()
+    host.pod("b")
+    host.settle()
+    assert {one["pod"]: one["reason"] for one in why(host, "r")} == {"a": "Shut", "b": "Shut"}
+
+
+def test_a_stateful_plugin_that_failed_is_not_called_for_the_record(profiles: Profiles) -> None:
+    host, calls = host_with(profiles, fake_plugin(score=lambda pod: None, stateful=True))
+    host.run("r")
+    host.settle()
+    calls.clear()
+    assert (explained(host, "r"), calls) == ([], [])
+
+
+def test_a_dry_run_asks_once_about_the_present_and_not_at_all_about_its_decision(profiles: Profiles) -> None:
+    host, calls = host_with(profiles, active_plugin(Warm))
+    host.run("r")
+    host.settle()
+    calls.clear()
+    made = host.engine.journal.latest[-1]
+    assert made.snapshot is not None
+    inputs = (
+        EvaluationInput(run=made.run, snapshot=made.snapshot),
+        EvaluationInput(run=made.run, snapshot=made.snapshot, verdicts=made.verdicts, scores=made.scores),
+    )
+    found: Any = EvaluateWork(profile=host.engine.profiles.all[0], inputs=inputs).execute(Runners())
+    assert [one.scored["a"].normalized[-1] for one in found] == [100, 0]
+    assert calls.count("score") == 2
+
+
+def test_the_testing_kit_shows_the_scores_of_the_decision() -> None:
+    cluster = Cluster()
+    cluster.enable(Warm, weight=5)
+    cluster.pods("a", "b")
+    cold, warm = cluster.place("cold"), cluster.place("warm")
+    assert (cold.scores["Warm"], warm.scores["Warm"]) == ({"a": 0, "b": 0}, {"a": 100, "b": 0})
+
+
+def test_the_testing_kit_shows_the_rejections_of_the_plugins_that_are_enabled_now() -> None:
+    def shutting(first: str) -> ActivePlugin:
+        return fake_plugin(filter=lambda pod: Reject("X" if pod.name == first else "Y"), reasons=["X", "Y"])
+
+    cluster = Cluster()
+    cluster.enable(shutting("a"))
+    cluster.pods("a", "b")
+    assert cluster.place("r").rejections == {"a": "X", "b": "Y"}
+    cluster.enable(shutting("b"))
+    assert cluster.run("r").rejections == {"a": "Y", "b": "X"}

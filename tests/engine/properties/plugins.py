@@ -1,0 +1,58 @@
+"""Plugins whose answers are easy to reuse wrongly. Each call of a function here makes a new instance."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from kruntimes_core import Reject
+from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.framework.profile import ActivePlugin
+from kruntimes_core.testing import matching
+from kruntimes_core.testing.plugins import fake_plugin
+
+APP_A = matching(app="a")
+
+
+def late_filter() -> ActivePlugin:
+    return fake_plugin(
+        prefilter=lambda labels, targets: {"follows": labels["app"] != "a", "targets": targets},
+        filter=lambda state: (
+            Reject("Early") if state["follows"] and not state["targets"].any(APP_A) else None
+        ),
+        reasons=["Early"],
+    )
+
+
+def late_scorer() -> ActivePlugin:
+    """It reads the targets only about some Pods, so the first read may come long after prefilter."""
+    return fake_plugin(
+        prefilter=lambda targets: [targets],
+        score=lambda pod, state: 50 if pod.name == "py-0" or not pod.usage else 100 * (state[0].total() % 2),
+        weight=10,
+    )
+
+
+def incomplete_scorer() -> ActivePlugin:
+    return fake_plugin(score=lambda pod: {"py-0": 50, "js-0": 50}.get(pod.name))
+
+
+def stateful_scorer() -> ActivePlugin:
+    last: list[str] = []
+    return fake_plugin(
+        score=lambda pod: 0 if last[-1:] == [pod.name] else 100,
+        reserve=lambda pod: last.append(pod.name),
+        weight=10,
+        stateful=True,
+    )
+
+
+UNUSUAL: dict[str, Callable[[], ActivePlugin]] = {
+    make.__name__: make for make in (late_filter, late_scorer, incomplete_scorer, stateful_scorer)
+}
+
+
+def with_plugin(profiles: Profiles, plugin: ActivePlugin) -> Profiles:
+    """The one profile, with one more plugin at its end."""
+    (profile,) = profiles.all
+    return Profiles((replace(profile, plugins=(*profile.plugins, plugin)),))
