@@ -118,13 +118,12 @@ def with_headlines(readme: str, reports: Mapping[str, Report]) -> str:
     backlog, steady = (reports[one]["summary"] for one in (BACKLOG, ROUNDS_OF_STEADY))
     rate, share = backlog["perSecond"]["median"], min(backlog["shareOfCeiling"]["median"], 1)
     p50, p99 = (_number(steady[key]["median"] * 1_000) for key in ("p50Seconds", "p99Seconds"))
-    pod, run = (_figure(reports[MEMORY], name)["median"] for name in ("a Pod", "a Run"))
-    memory = _megabytes(reports[BURST]) + (5_000 * pod + 100_000 * run) / 1e6
+    base, run = _megabytes(reports[BURST]), _figure(reports[MEMORY], "a Run")["median"] / 1_000
     table = (
         f"| a backlog is placed at | {rate:,.0f} Runs a second, {share:.0%} of what this API server takes |\n"
         f"| from creation to bind, at 40 Runs a second | {p50} ms at the median, {p99} ms at p99 |\n"
         f"| a decision among 1,000 Pods | {_figure(reports[DECISION], 'decide')['median']:,.0f} µs |\n"
-        f"| memory for 100,000 Runs and 5,000 Pods | {memory:,.0f} MB |\n"
+        f"| memory | {base:,.0f} MB, and {run:.1f} kB for each stored Run |\n"
     )
     return re.sub(r"(## Figures\n(?s:.*?)\| --- .*\n)(?:\|.*\n)*", lambda found: found[1] + table, readme)
 
