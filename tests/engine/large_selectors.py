@@ -193,7 +193,6 @@ def fill(scheduler: Scheduler, runs: int, met: bool, prefix: str = "terms") -> N
 
 def resident() -> float:
     """Megabytes of this process."""
-    gc.collect()
     pages = int(Path("/proc/self/statm").read_text().split()[1])
     return pages * resource.getpagesize() / _MEGABYTE
 
@@ -203,6 +202,7 @@ def _say(line: str) -> None:
 
 
 def _print_rounds() -> None:
+    gc.disable()  # a scheduler rarely collects old objects
     scheduler = Scheduler()
     _say(f"before: {resident():.0f} MB")
     for turn, _ in enumerate(rounds(scheduler, 10, 100, 30_000), 1):

@@ -8,16 +8,16 @@ docs/design/scheduling.md.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, ClassVar, Generic, TypeVar
 
 from kruntimes_core.framework.profile import ActivePlugin, Hook, Profile
 from kruntimes_core.framework.runtime import plugin_calls
-from kruntimes_core.framework.runtime.plan_results import Unschedulable
 from kruntimes_core.framework.runtime.pod_set import PodSet, members
 from kruntimes_core.framework.runtime.prefilter import PreFilterState
 from kruntimes_core.framework.runtime.state_equality import StateKey
+from kruntimes_core.framework.runtime.waiting_message import WaitingMessage
 from kruntimes_core.model.bounded import KIB, MIB
 from kruntimes_core.model.run import Run, run_size
 from kruntimes_core.model.snapshot import Snapshot
@@ -218,8 +218,11 @@ class CachedResults(Generic[F, S]):
         self.scores = scores
         self.last_used = 0
         """The number of the plan that last used these results."""
-        self.unschedulable: tuple[Hashable, Unschedulable] | None = None
-        """The result of the last plan that found no Pod, with a key for the answers that it came from."""
+        self.unschedulable: tuple[Hashable, Mapping[tuple[str, str], int], WaitingMessage] | None = None
+        """Why the last plan found no Pod: a key for its answers, the counts of rejections, and the message.
+
+        Not its state: a large one holds these results, and such a cycle would outlive the Run.
+        """
 
     def mark_used(self) -> None:
         """Note in all answers when they were last used."""

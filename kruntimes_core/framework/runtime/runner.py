@@ -145,10 +145,11 @@ class Runner:
         return PlanInputs(run, snapshot, state, self._pod_set(snapshot))
 
     def _unschedulable(self, inputs: PlanInputs, results: Results, filtered: FilterResult) -> Unschedulable:
-        """The outcome of a plan that found no Pod: that of the last plan, if all answers are the same."""
-        made_from = (id(inputs.state), inputs.pods.present, *filtered.made_from())
+        """The outcome of a plan that found no Pod: the last plan's reasons, if no answer changed."""
+        made_from = (inputs.pods.present, *filtered.made_from())
         if results.unschedulable is not None and results.unschedulable[0] == made_from:
-            return results.unschedulable[1]
+            _, rejections, message = results.unschedulable
+            return Unschedulable(prefilter_state=inputs.state, rejections=rejections, waiting_message=message)
         times = self._filters.retry_times(filtered)
         retry_at, retry_by = min([one for one in times if one[0] > inputs.snapshot.now], default=(None, None))
         outcome = Unschedulable(
@@ -160,7 +161,7 @@ class Runner:
             retry_by=retry_by,
         )
         if outcome.verdicts is None and not times:
-            results.unschedulable = (made_from, outcome)
+            results.unschedulable = (made_from, outcome.rejections, outcome.waiting_message)
         return outcome
 
     def _pod_set(self, snapshot: Snapshot) -> PodSet:
