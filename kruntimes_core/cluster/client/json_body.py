@@ -7,6 +7,7 @@ UTF-8, and numbers of thousands of digits. Such a text is repaired first.
 
 from __future__ import annotations
 
+import asyncio
 import json
 import re
 from typing import Any
@@ -33,6 +34,14 @@ def read_json(body: bytes) -> Any:
         return from_json(body)
     except ValueError:
         return _read_repaired(body)
+
+
+async def read_json_async(body: bytes) -> Any:
+    """The same, with a repair on a thread: a page full of brackets would stop the loop for seconds."""
+    try:
+        return from_json(body)
+    except ValueError:
+        return await asyncio.to_thread(_read_repaired, body)
 
 
 def _read_repaired(body: bytes) -> Any:
