@@ -5,6 +5,7 @@ Without this module, Ctrl-C during that time, or after the end of `main`, would 
 Ctrl-C ends the process quietly at any time.
 """
 
+import gc
 import os
 import signal
 import sys
@@ -12,6 +13,7 @@ import sys
 _INPUT, _OUTPUT, _ERRORS = range(3)
 _SIGNALLED = 128
 _INIT = 1
+_YOUNG_OBJECTS = 50_000
 
 
 def start() -> int:
@@ -22,6 +24,8 @@ def start() -> int:
     # a distribution with broken metadata, although it has nothing to do with kruntimes, would end every
     # command.
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")
+    # Imports make many objects and little garbage. With Python's 700, collections take a tenth of the start.
+    gc.set_threshold(_YOUNG_OBJECTS)
     try:
         from kruntimes_core.cli.fork_signals import ForkSignals
         from kruntimes_core.cli.main import main
