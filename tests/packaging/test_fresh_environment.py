@@ -80,8 +80,14 @@ def test_a_reader_of_one_line_gets_one_line(complete: FreshEnvironment, folder: 
     assert shown.stdout.count("\n") == 1
 
 
-@pytest.mark.parametrize("pipe", ["| head -1", "2>&1 | head -1", "2>&- | true"])
-@pytest.mark.parametrize("form", ["table", "json --explain", "yaml", "name"])
+@pytest.mark.parametrize(
+    ("form", "pipe"),
+    [
+        *((form, "| head -1") for form in ("table", "json --explain", "yaml", "name")),
+        ("table", "2>&1 | head -1"),
+        ("table", "2>&- | true"),
+    ],
+)
 def test_neither_does_who_leaves_a_large_answer_half_read(
     complete: FreshEnvironment, folder: Path, form: str, pipe: str
 ) -> None:

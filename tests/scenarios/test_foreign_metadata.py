@@ -34,13 +34,13 @@ def cluster(tmp_path: Path) -> Path:
     return file
 
 
-@pytest.mark.parametrize("kind", BROKEN)
-def test_no_command_dies_of_it_and_lists_are_whole(site: Site, cluster: Path, kind: str) -> None:
-    info = site.root / "oldtool-1.dist-info"
-    info.mkdir()
-    for name, content in zip(("METADATA", "entry_points.txt"), BROKEN[kind], strict=True):
-        if content is not None:
-            (info / name).write_bytes(content)
+def test_no_command_dies_of_it_and_lists_are_whole(site: Site, cluster: Path) -> None:
+    for number, contents in enumerate(BROKEN.values()):
+        info = site.root / f"oldtool{number}-1.dist-info"
+        info.mkdir()
+        for name, content in zip(("METADATA", "entry_points.txt"), contents, strict=True):
+            if content is not None:
+                (info / name).write_bytes(content.replace(b"oldtool", b"oldtool%d" % number))
     planned = site.run("plan", "-f", cluster)
     assert (planned.returncode, planned.stderr) == (0, "2 Runs: 2 Scheduled\n")
     listed = site.run("plugins", "list", "-o", "json")

@@ -71,16 +71,11 @@ CHANGES = {
     "what a signal does": "faulthandler.register(signal.SIGTERM, os.open('/dev/null', 1), chain=False)",
     "nothing": "pass",
 }
-OF_FILES = (
-    "the working directory",
-    "a working directory that is gone",
-    "no environment",
-    "another environment",
-    "no umask",
-    "a strict umask",
-)
+OF_FOLDERS = ("the working directory", "a working directory that is gone")
+OF_VARIABLES = ("no environment", "another environment")
 OF_SCHEDULERS = (
-    *OF_FILES[:4],
+    *OF_FOLDERS,
+    *OF_VARIABLES,
     "the locale",
     "the search path",
     "the filters of warnings",
@@ -113,11 +108,11 @@ def _in_a_folder_with_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
 @pytest.mark.parametrize(
     ("place", "form", "names"),
     [
-        ("in_constructor", "json", list(CHANGES)[:7]),
-        ("in_constructor", "json", list(CHANGES)[7:]),
-        ("in_constructor", "table", ["the time zone", "the locale"]),
-        ("at_import", "json", OF_FILES),
-        ("in_hook", "json", OF_FILES),
+        ("in_constructor", "json", list(CHANGES)),
+        # Each change alone in one place, and all of them together in the others.
+        ("in_constructor", "table", []),
+        ("at_import", "json", []),
+        ("in_hook", "json", []),
     ],
 )
 def test_a_plan_is_the_same_whatever_was_changed(
@@ -174,8 +169,14 @@ def test_a_warning_is_an_error_for_the_plugin_alone_that_wants_it(
 # A development cluster
 
 
-@pytest.mark.parametrize("change", [*OF_FILES, "the kind of event loop", "what a signal does", "all"])
-@pytest.mark.parametrize("given", [True, False], ids=["a path", "the default path"])
+@pytest.mark.parametrize(
+    ("change", "given"),
+    [
+        # A relative path depends on the working directory, and the default one on the environment.
+        *((change, True) for change in (*OF_FOLDERS, "no umask", "the kind of event loop", "all")),
+        *((change, False) for change in (*OF_VARIABLES, "a strict umask", "what a signal does", "all")),
+    ],
+)
 def test_the_kubeconfig_of_dev_is_where_it_should_be_for_the_user_alone(
     tmp_path: Path, change: str, given: bool
 ) -> None:

@@ -95,7 +95,6 @@ HARMLESS = {
     ),
 }
 COMMANDS = {
-    "plan": ("plan", "-f", "{cluster}"),
     "dev": ("dev", "--runs=1", "--duration=10ms", "--exit-when-done"),
     "plugins list": ("plugins", "list"),
 }
@@ -140,14 +139,12 @@ def test_a_plan_ends_as_it_should_and_names_what_was_left(planned: dict[str, Com
     assert any(re.fullmatch(LEFT[kind].named, one) for one in said[1].split("; ")), line
 
 
-@pytest.mark.parametrize("command", COMMANDS)
-def test_every_command_ends(tmp_path: Path, command: str) -> None:
-    cluster = cluster_file(tmp_path)
-    arguments = [one.format(cluster=cluster) for one in COMMANDS[command]]
+@pytest.mark.parametrize("command", ["dev", "plugins list"])
+def test_other_commands_end_too(tmp_path: Path, command: str) -> None:
     kinds = ["a thread", "a pool", "an exit handler"]
-    for kind, ended in run_together(sites_of(tmp_path, kinds, LEFT), *arguments).items():
+    for kind, ended in run_together(sites_of(tmp_path, kinds, LEFT), *COMMANDS[command]).items():
         assert ended.returncode == 0, (kind, ended)
-        assert "r1" in ended.stdout or "1 Succeeded" in ended.stdout or "Leaver" in ended.stdout
+        assert "1 Succeeded" in ended.stdout or "Leaver" in ended.stdout
         assert any(re.fullmatch(f"{SAID}", line) for line in ended.stderr.splitlines()), (kind, ended)
 
 

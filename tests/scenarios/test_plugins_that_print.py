@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 import subprocess
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -115,6 +115,11 @@ def install(folder: Path, kind: Kind) -> tuple[Site, str]:
     return site, kind.line.replace("{module}", module)
 
 
+def all_of(kinds: Sequence[str], place: str) -> Kind:
+    """One plugin that speaks in several ways: a process for each would show no more."""
+    return Kind(place, "; ".join(SPEAKING[kind].statement for kind in kinds), "")
+
+
 def cluster_file(folder: Path) -> Path:
     file = folder / "cluster.yaml"
     file.write_text(yaml.safe_dump_all([pod_object(), run_object("r1")]))
@@ -148,11 +153,10 @@ def test_a_document_stays_whole_and_the_text_is_on_standard_error(
 def test_every_command_writes_whole_documents(tmp_path: Path, command: str) -> None:
     arguments = [one.format(cluster=cluster_file(tmp_path)) for one in COMMANDS[command]]
     kinds = ("print at import", "the descriptor", "a child", "another stream")
-    sites = {kind: install(folder_of(tmp_path, kind), SPEAKING[kind])[0] for kind in kinds}
-    for kind, ended in run_together(sites, *arguments).items():
-        assert ended.returncode == 0, (kind, ended)
-        assert json.loads(ended.stdout), kind
-        assert "said" in ended.stderr or SPEAKING[kind].place != "at_import", kind
+    ended = install(tmp_path, all_of(kinds, "at_import"))[0].run(*arguments)
+    assert ended.returncode == 0, ended
+    assert json.loads(ended.stdout)
+    assert ended.stderr.count("said") == len(kinds)
 
 
 @pytest.mark.parametrize("redirected", ["2>&-", "2>/dev/full", "2>&- <&-", "2>/dev/null"])
@@ -160,19 +164,16 @@ def test_a_document_is_whole_without_a_place_for_the_text(tmp_path: Path, redire
     kinds = ["print in a hook", "a record"]
     if "full" not in redirected:  # where these fail by themselves
         kinds += ["the descriptor", "a child"]
-    for kind in kinds:
-        site, _ = install(folder_of(tmp_path, kind), SPEAKING[kind])
-        arguments = f"{COMMAND} plan -f {cluster_file(tmp_path)} -o name {redirected}"
-        environment = {**os.environ, "PYTHONPATH": str(site.root)}
-        ended = subprocess.run(
-            ["/bin/sh", "-c", arguments],
-            env=environment,
-            stdout=subprocess.PIPE,
-            text=True,
-            check=False,
-            timeout=50,
-        )
-        assert (ended.returncode, ended.stdout) == (0, "run.kruntimes.io/r1 -n team-a\n"), kind
+    site, _ = install(tmp_path, all_of(kinds, "in_hook"))
+    ended = subprocess.run(
+        ["/bin/sh", "-c", f"{COMMAND} plan -f {cluster_file(tmp_path)} -o name {redirected}"],
+        env={**os.environ, "PYTHONPATH": str(site.root)},
+        stdout=subprocess.PIPE,
+        text=True,
+        check=False,
+        timeout=50,
+    )
+    assert (ended.returncode, ended.stdout) == (0, "run.kruntimes.io/r1 -n team-a\n")
 
 
 @pytest.mark.parametrize("redirected", [">&-", ">&- 2>&-", ">&- <&-"])
@@ -237,7 +238,7 @@ SILENCING = {
     "disable": "logging.disable(logging.CRITICAL)",
     "another configuration": "logging.basicConfig(force=True, level=60)",
     "no handlers": "logging.getLogger().handlers.clear()",
-    "existing loggers disabled": "import logging.config; logging.config.dictConfig({'version': 1})",
+    "existing loggers disabled": "from logging import config; config.dictConfig({'version': 1})",
 }
 LOGGED = {
     **{
@@ -307,10 +308,9 @@ def test_a_scheduler_loses_no_line_of_a_fork_a_failed_thread_or_a_talkative_logg
     assert ("error", "thread refresh", "KeyError: 'x'") in said
 
 
-@pytest.mark.parametrize("how", SILENCING)
 def test_a_plugin_that_silences_logging_silences_nothing_of_the_host(
-    tmp_path: Path, kubeconfig: Path, monkeypatch: pytest.MonkeyPatch, how: str
+    tmp_path: Path, kubeconfig: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    kind = Kind("in_constructor", SILENCING[how], "")
+    kind = Kind("in_constructor", "; ".join(SILENCING.values()), "")
     said = [line["message"] for line in lines_of_a_scheduler(tmp_path, kubeconfig, kind, monkeypatch)]
     assert {"started", "deciding", "stopped"} <= set(said)
