@@ -18,6 +18,7 @@ from realcluster.scheduler import Scheduler, running_scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload
 from tests.e2e.traffic import Traffic, traffic_in
+from timed import TIMED
 
 __all__ = ["Join", "LeaseLog", "Traffic", "join", "lease_log", "traffic"]
 
@@ -46,8 +47,8 @@ SHORT = Election()
 LONG = Election(lease=40, deadline=30, retry=0.5)
 """Outlasts a restart of the servers, even on a machine that does ten things at once."""
 
-SLACK_SECONDS = 3.0
-"""For a machine that runs the API server and all else beside: what is promised is promised on a quiet one."""
+SLACK_SECONDS = 3.0 if TIMED else 30.0
+"""The bounds hold on a quiet machine. tests/unit/cluster/leader_election holds them in virtual time."""
 
 
 @dataclass(frozen=True)

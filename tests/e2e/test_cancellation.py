@@ -34,7 +34,7 @@ def test_a_run_is_cancelled_during_its_retry_delay(work: Workload) -> None:
     lost = {**condition_object("Running", False), "lastTransitionTime": now_text()}
     work.write("r", phase="Pending", attempt=2, conditions=[lost])
     work.cancel("r")
-    ended = work.wait_for("r", lambda now: now.get("phase") == "Cancelled", seconds=10)
+    ended = work.wait_for("r", lambda now: now.get("phase") == "Cancelled")
     assert condition(ended, "Completed")["reason"] == "Cancelled"
     assert condition(ended, "Running")["lastTransitionTime"] == lost["lastTransitionTime"]
 

@@ -69,9 +69,9 @@ def test_a_refused_bind_frees_its_room_at_once(
     work.run("r2")
     proxy.disturb(BIND, Fault(forwarded=False, answer=refused))
     start(by=proxy)
-    work.wait_for("r2", placed, seconds=5)
+    work.wait_for("r2", placed)
     work.end(["r2"])
-    work.wait_for("r1", placed, seconds=5)
+    work.wait_for("r1", placed)
     assert proxy.count("get", "runs", "r1") == 0
 
 

@@ -40,7 +40,7 @@ def test_what_was_deleted_in_a_gap_is_noticed(
     proxy.disturb(Match("watch", "runs"), fault)
     proxy.streams("runs").cut()
     proxy.streams("runs").release()
-    work.wait_for("r", placed, seconds=5)
+    work.wait_for("r", placed)
     assert proxy.count("list", "runs") == 2
 
 
@@ -71,7 +71,7 @@ def test_a_watch_that_breaks_within_an_event_loses_nothing(
     start(by=proxy)
     proxy.streams("runs").cut(after_bytes)
     work.run("ra")
-    work.wait_for("ra", placed, seconds=5)
+    work.wait_for("ra", placed)
     assert proxy.count("list", "runs") == 1
 
 
@@ -96,4 +96,4 @@ def test_half_a_list_is_no_list(work: Workload, proxy: FaultProxy, start: Start,
     assert work.get("zz")["status"] == {"phase": "Pending", "message": BASE_TEXT}
     assert not any(OFFERED in str(one.url) for one in proxy.log)
     work.end(["z000"])
-    work.wait_for("zz", placed, seconds=5)
+    work.wait_for("zz", placed)

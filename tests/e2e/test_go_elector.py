@@ -17,6 +17,8 @@ from realcluster.servers import Cluster
 from tests.e2e.electing import SHORT, SLACK_SECONDS, Join, LeaseLog
 from tests.e2e.traffic import Traffic
 
+pytestmark = pytest.mark.benchmark
+
 GO = "kruntimes-scheduler-5d9c7b6f4-x2k8p_0f8c2f7e-1b2c-4d3e-8f90-a1b2c3d4e5f6"
 LEASE_SECONDS = 3
 MICRO_TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z")

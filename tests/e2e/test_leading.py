@@ -5,6 +5,8 @@ from __future__ import annotations
 import signal
 from pathlib import Path
 
+import pytest
+
 from realcluster.access import RULES
 from realcluster.fixtures import ServiceAccounts
 from realcluster.leases import LeaseLog, seconds_between
@@ -12,6 +14,8 @@ from realcluster.scheduler import Scheduler, running_scheduler
 from realcluster.servers import Cluster
 from tests.e2e.electing import SHORT, Figures, Join, standby
 from tests.e2e.traffic import Traffic
+
+pytestmark = pytest.mark.benchmark
 
 CLEAN_SECONDS = 1.0
 CRASH_SECONDS = SHORT.lease + 2.0

@@ -39,7 +39,7 @@ def test_the_room_of_a_run_that_was_deleted_goes_to_the_oldest_that_waits(
 ) -> None:
     work.delete("r1")
     held.release()
-    work.wait_for("r2", placed, seconds=2)
+    work.wait_for("r2", placed)
     assert work.get("r3")["status"]["phase"] == "Pending"
 
 
@@ -48,17 +48,17 @@ def test_a_run_that_was_cancelled_before_its_bind_arrives_is_cancelled(
 ) -> None:
     work.cancel("r1")
     held.release()
-    ended = work.wait_for("r1", lambda now: now.get("phase") == "Cancelled", seconds=2)
+    ended = work.wait_for("r1", lambda now: now.get("phase") == "Cancelled")
     assert "assignedPod" not in ended
     assert ended["completionTime"]
-    work.wait_for("r2", placed, seconds=2)
+    work.wait_for("r2", placed)
 
 
 def test_a_run_that_was_created_again_is_placed_by_its_own_needs(work: Workload, held: Disturbance) -> None:
     work.delete("r1")
     work.run("r1", resources={"requests": {"gpu": 1}})
     held.release()
-    work.wait_for("r2", placed, seconds=2)
+    work.wait_for("r2", placed)
     work.wait_for("r1", saying(TOO_LARGE_TEXT))
     work.pod("py-1", gpu=1)
     assert work.wait_for("r1", placed)["assignedPod"] == "py-1"
@@ -68,7 +68,7 @@ def test_a_condition_that_was_written_meanwhile_survives_the_bind(work: Workload
     theirs = {**condition_object("example.com/Audited"), "lastTransitionTime": now_text()}
     work.write("r1", phase="Pending", conditions=[theirs], outputs={"rows": "12"})
     held.release()
-    bound = work.wait_for("r1", placed, seconds=5)
+    bound = work.wait_for("r1", placed)
     assert condition(bound, "example.com/Audited") == theirs
     assert condition(bound, "Scheduled")["reason"] == "Assigned"
     assert bound["outputs"] == {"rows": "12"}
@@ -106,7 +106,7 @@ def test_a_text_that_meets_a_conflict_is_written_all_the_same(
     text.hit()
     work.label("r1", team="a")
     text.release()
-    work.wait_for("r1", saying(NO_PODS_TEXT), seconds=2)
+    work.wait_for("r1", saying(NO_PODS_TEXT))
     assert work.get("r1")["metadata"]["labels"] == {"team": "a"}
 
 

@@ -89,7 +89,7 @@ def test_what_cannot_be_met_now_waits_with_a_reason_and_is_woken_by_the_change(
     waiting = work.wait_for("r", saying(text))
     assert waiting == {"phase": "Pending", "message": text}
     change(work)
-    bound = work.wait_for("r", placed, seconds=10)
+    bound = work.wait_for("r", placed)
     assert "message" not in bound
     assert [status.get("message") for status in work.ledger.history("r")] == [None, text, None]
 
@@ -104,7 +104,7 @@ def test_a_reason_is_written_once_when_it_becomes_another(work: Workload) -> Non
     work.beat("py-0")
     work.wait_for("r", saying(ANTI_TEXT))
     work.end(["x"])
-    assert work.wait_for("r", placed, seconds=10)["assignedPod"] == "py-0"
+    assert work.wait_for("r", placed)["assignedPod"] == "py-0"
     assert [status.get("message") for status in work.ledger.history("r")] == [
         None,
         NOT_READY_TEXT,
@@ -121,7 +121,7 @@ def test_a_workspace_is_waited_for_state_by_state(work: Workload) -> None:
     work.workspace("ws")
     work.wait_for("r", saying(UNBOUND_TEXT))
     work.bind_workspace("ws", "py-1")
-    assert work.wait_for("r", placed, seconds=10)["assignedPod"] == "py-1"
+    assert work.wait_for("r", placed)["assignedPod"] == "py-1"
     assert len(work.ledger.history("r")) == 4
 
 
@@ -132,7 +132,7 @@ def test_a_retry_delay_that_ends_wakes_its_run(work: Workload) -> None:
     lost = {**condition_object("Running", False), "lastTransitionTime": now_text()}
     work.write("r", phase="Pending", attempt=2, conditions=[lost])
     work.pod("py-1", gpu=1)
-    bound = work.wait_for("r", placed, seconds=10)
+    bound = work.wait_for("r", placed)
     since = datetime.fromisoformat(condition(bound, "Scheduled")["lastTransitionTime"])
     assert since >= datetime.fromisoformat(lost["lastTransitionTime"]) + timedelta(seconds=2)
     assert condition(bound, "Running") == lost

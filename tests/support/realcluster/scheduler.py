@@ -21,8 +21,8 @@ from realcluster.client import Reachable
 COMMAND = str(Path(sys.executable).with_name("kruntimes"))
 """The console script, as it was installed beside this interpreter."""
 
-STEADY = "heartbeatStalenessSeconds: 3600\n"
-"""A configuration for tests that have something else in mind than heartbeats."""
+STEADY = "heartbeatStalenessSeconds: 3600\nsweepIntervalSeconds: 3600\n"
+"""A configuration in which no heartbeat gets stale, and no sweep places a Run that its event should wake."""
 HASTY = f"{STEADY}events: {{afterSeconds: 1, repeatSeconds: 1, perSecond: 100}}\n"
 """A configuration with which what lasts for a second is announced, and again after another.
 
