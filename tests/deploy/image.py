@@ -43,12 +43,14 @@ class Image:
         return self.root / name.lstrip("/")
 
     def copied_to(self, root: Path) -> Image:
-        """The same image in another folder, so that a test may change it."""
-        shutil.copytree(self.root, root, symlinks=True)
+        """The same image in another folder, so that a test may add and replace files. They are hard links."""
+        shutil.copytree(self.root, root, symlinks=True, copy_function=os.link)
         for path in (*root.glob("opt/*/bin/*"), *root.glob("opt/*/lib/*/site-packages/*.pth")):
             text = b"" if path.is_symlink() else path.read_bytes()
             if bytes(self.root) in text:
+                path.unlink()
                 path.write_bytes(text.replace(bytes(self.root), bytes(root)))
+                shutil.copymode(self.root / path.relative_to(root), path)
         return Image(root, self.variables, self.user, self.entry_point, self.command, self.labels)
 
     @property

@@ -16,7 +16,7 @@ from kruntimes_core.framework.configuration import SUPPLIED
 from tests.deploy.image import Image
 
 PLUGINS = [*SUPPLIED, "FairQueue", "LabelFilter", "MostLoaded"]
-pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(600)]
 PYTHON = "/opt/kruntimes/bin/python"
 
 

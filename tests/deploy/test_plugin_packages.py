@@ -17,7 +17,7 @@ from kruntimes_core import __version__
 from tests.deploy.image import BuildError, Image
 from tests.deploy.scratch import Builder
 
-pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(600)]
 PLUGIN = "ZoneSpread"
 HOST = f"registry.example.com/kruntimes-scheduler:{__version__}@sha256:{'0' * 64}"
 

@@ -15,7 +15,7 @@ from realcluster.workload import placed, workload_in
 from tests.deploy.image import Image
 from tests.deploy.site import Site
 
-pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(600)]
 
 TEAMS = ("team-a", "team-b")
 

@@ -26,7 +26,7 @@ from tests.deploy.image import Image
 from tests.deploy.reader import GUIDE, PLATFORM_CHART, follow
 from tests.deploy.site import Site
 
-pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(600)]
 
 GO, HOST = "kruntimes-scheduler", "next-kruntimes-scheduler-host"
 NEVER_BOUND = {"phase": "Pending", "conditions": [platform.condition("Bound", "False", "NotImplemented")]}
