@@ -126,7 +126,7 @@ class SchedulerHooks:
     def normalize(self, scores: Sequence[Any], state: Any, run: Run, snapshot: Snapshot) -> Sequence[int]:
         """Turn this plugin's raw scores of all feasible Pods into 0..100, more is better.
 
-        Called once in a plan, when all raw scores are known. Not called if it cannot change which Pod is
+        Called once in a plan, when all raw scores are known. May be skipped if it cannot change which Pod is
         chosen (see `normalize_keeps_best`).
 
         Returns: one int 0..100 for each score, in the given order.

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.engine.counters import WakeupSource
@@ -99,7 +99,18 @@ def test_decisions_with_reuse_equal_those_without(profiles: Profiles, history: l
     assert_reuse_changes_nothing(lambda: profiles, history)
 
 
+FEASIBLE_LATER = [
+    ("pod", "py-0", 1),
+    ("pod", "py-1", 1),
+    ("ready", "py-1", False),
+    ("create", "r0", {"labels": {"app": "a"}}),
+    ("ready", "py-1", True),
+    ("create", "r1", {"labels": {"app": "a"}}),
+]
+
+
 @pytest.mark.parametrize("kind", UNUSUAL)
+@example(history=FEASIBLE_LATER)
 @settings(max_examples=15)
 @given(histories())
 def test_so_they_do_with_unusual_plugins(profiles: Profiles, kind: str, history: list[Step]) -> None:
