@@ -1,19 +1,19 @@
-"""The API dispatcher: sends the engine's API calls, a bounded number at a time, and reads the answers."""
+"""The API dispatcher: sends the engine's API calls, a bounded number at a time."""
 
 from __future__ import annotations
 
 import asyncio
 import json
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from datetime import datetime
 
-from kruntimes_core.cluster.client.errors import Status, retry_after, status_of
+from kruntimes_core.cluster.client.errors import Status, status_of
 from kruntimes_core.cluster.client.json_body import read_json
 from kruntimes_core.cluster.client.resources import RUNS
 from kruntimes_core.cluster.client.transport import Call, NotSentError, Response, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock
-from kruntimes_core.cluster.observability.log import Level, Log
+from kruntimes_core.cluster.observability.log import Level, Log, RareWarning
 from kruntimes_core.engine.api_calls import (
     Applied,
     CallPriority,
@@ -26,17 +26,16 @@ from kruntimes_core.engine.api_calls import (
     Request,
     Write,
     WriteAnswer,
+    WriteKind,
+    failure_text,
 )
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.fields import members, text
 
 FIELD_MANAGER = "kruntimes-scheduler"
-_PATCH = {
-    "content-type": "application/merge-patch+json",
-    # Only the version in the answer is needed, and a Run may carry 256 KiB of source.
-    "accept": "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1,application/json",
-}
+_PATCH = {"content-type": "application/merge-patch+json"}
 # On a busy machine a time limit may end late, but not by as much as this.
 _GRACE_SECONDS = 30.0
 
@@ -46,47 +45,100 @@ NOT_SENT = Refused(0)
 """The write never left this process, so it certainly was not applied."""
 
 
-def write_answer(response: Response, wall: datetime) -> WriteAnswer:
+_NOT_THIS_RUN = OutcomeUnknown(message="status 200, but not with this Run")
+_IF_THE_RUN_EXISTS = "if the Run exists, check that the Run CRD is installed and has the status subresource"
+_WEBHOOKS = "check the mutating admission webhooks of runs/status"
+
+
+def write_answer(write: Write, response: Response, wall: datetime, decoder: Decoder) -> WriteAnswer:
     """Applied, refused, or with an unknown outcome."""
     if response.status in (200, 201):
-        version = _version(response.body)
-        return Applied(version) if version else OutcomeUnknown()
-    if not 400 <= response.status < 500 or response.status == 408:
-        return OutcomeUnknown(retry_after(response.headers.get("retry-after"), wall))
+        run = _run_in(response, write)
+        return _NOT_THIS_RUN if run is None else _stored(write, run, decoder)
     status = status_of(response, wall)
-    if _is_not_about_a_run(status):
-        return OutcomeUnknown(status.retry_after)
-    return Refused(response.status, status.retry_after)
+    if not 400 <= status.code < 500 or status.code == 408:
+        return _unknown(status)
+    said = (status.message, _IF_THE_RUN_EXISTS if status.code == 404 else "")
+    return Refused(status.code, status.retry_after, "; ".join(filter(None, said)))
 
 
-def read_answer(response: Response, wall: datetime, decoder: Decoder) -> ReadAnswer:
+def read_answer(read: Read, response: Response, wall: datetime, decoder: Decoder) -> ReadAnswer:
     """The Run that was read, or that it does not exist; every other answer is an unknown outcome."""
     if response.status == 200:
-        try:
-            body = read_json(response.body)
-        except ValueError:
-            return OutcomeUnknown()
-        observation = decoder.run(body) if isinstance(body, Mapping) else None
-        if observation is None or not (observation.version and observation.run.uid):
-            return OutcomeUnknown()
-        return Found(observation)
+        run = _run_in(response, read)
+        return _NOT_THIS_RUN if run is None else Found(decoder.run(run))
     status = status_of(response, wall)
-    if response.status == 404 and not _is_not_about_a_run(status):
-        return NotFound()
-    return OutcomeUnknown(status.retry_after)
+    return NotFound() if status.says_missing(RUNS.plural, read.name) else _unknown(status)
 
 
-def _is_not_about_a_run(status: Status) -> bool:
-    """Whether a 404 is about a path and not a Run, or comes from a proxy and not the API server."""
-    return status.code == 404 and not (status.is_api and status.reason == "NotFound")
-
-
-def _version(body: bytes) -> str:
+def _run_in(response: Response, request: Request) -> Mapping[str, object] | None:
+    """The object in an answer, if it is a stored Run with the name that was asked for."""
     try:
-        version = read_json(body)["metadata"]["resourceVersion"]
-    except (ValueError, TypeError, KeyError):
-        return ""
-    return version if isinstance(version, str) else ""
+        obj = members(read_json(response.body))
+    except ValueError:
+        return None
+    metadata = members(obj.get("metadata"))
+    named = (obj.get("kind"), metadata.get("namespace"), metadata.get("name"))
+    stored = text(metadata.get("uid")) and text(metadata.get("resourceVersion"))
+    return obj if stored and named == ("Run", request.namespace, request.name) else None
+
+
+def _stored(write: Write, run: Mapping[str, object], decoder: Decoder) -> WriteAnswer:
+    """Whether the Run that a write returned shows the write."""
+    metadata = members(run["metadata"])
+    if metadata["uid"] != write.uid:
+        return _NOT_THIS_RUN
+    version = text(metadata["resourceVersion"])
+    if version == write.guard:
+        return Refused(200, message=f"the Run that it returns is unchanged; {_WEBHOOKS}")
+    if other := _other_fields(write, members(run.get("status"))):
+        message = f"the Run that it returns has another {' and '.join(other)}; {_WEBHOOKS}"
+        return Refused(200, message=message, stored=decoder.run(run))
+    return Applied(version)
+
+
+def _other_fields(write: Write, stored: Mapping[str, object]) -> list[str]:
+    """The fields of the status that the write is for, and that were not stored as written."""
+    written, fields = write.body["status"], ["phase"]
+    if write.kind in (WriteKind.TEXT, WriteKind.WITHDRAW):
+        fields.append("message")
+    elif write.kind is WriteKind.BIND:
+        # A CRD that does not know the UID prunes it; then the name alone says which Pod is meant.
+        fields += ["assignedPod", "assignedPodUID"] if stored.get("assignedPodUID") else ["assignedPod"]
+    return [f"status.{field}" for field in fields if stored.get(field) != written[field]]
+
+
+def _unknown(status: Status) -> OutcomeUnknown:
+    said = f" ({status.message})" if status.message else ""
+    return OutcomeUnknown(status.retry_after, f"status {status.code}{said}")
+
+
+class FailureLog:
+    """Warns of failed requests, at most once a minute for each kind of request and status."""
+
+    def __init__(self, engine: Engine, log: Log, clock: Clock) -> None:
+        self._engine = engine
+        self._warnings: defaultdict[tuple[str, str], RareWarning] = defaultdict(
+            lambda: RareWarning(log, clock)
+        )
+
+    def note(self, request: Request, kind: str, answer: Refused | OutcomeUnknown) -> None:
+        """Call this after the engine got the answer. kind: `read`, `bind`, and so on."""
+        if self._is_notable(request, answer):
+            what = "read a run" if isinstance(request, Read) else "write the status of a run"
+            run = f"{request.namespace}/{request.name}"
+            self._warnings[kind, answer.headline](
+                f"cannot {what}", request=kind, run=run, why=failure_text(answer)
+            )
+
+    def _is_notable(self, request: Request, answer: Refused | OutcomeUnknown) -> bool:
+        """Races are normal, and the informers report a server that does not answer at all."""
+        if isinstance(answer, OutcomeUnknown):
+            return bool(answer.message)
+        if not answer.may_be_race:
+            return bool(answer.status)
+        entry = self._engine.find(request.namespace, request.name)
+        return entry is not None and entry.write_failure is not None and entry.write_failure.repeated
 
 
 # Ticks between two other calls while Runs are placed. At this pace 20,000 texts are written within 9 minutes.
@@ -186,6 +238,7 @@ class ApiDispatcher:
         self._query = (("fieldManager", FIELD_MANAGER), ("timeout", f"{timeout_seconds:g}s"))
         self._as_json = json.JSONEncoder(separators=(",", ":")).encode
         self._unknown = UnknownOutcomes(engine)
+        self._failures = FailureLog(engine, log, clock)
         self._spawn: Spawn = asyncio.create_task
         self._calls: dict[asyncio.Task[None], tuple[Request, float]] = {}
         """The tasks of the requests in flight, with the request and when it began."""
@@ -275,7 +328,7 @@ class ApiDispatcher:
         except TransportError:
             answer: ReadAnswer = OutcomeUnknown()
         else:
-            answer = read_answer(response, self._clock.now().wall, self._decoder)
+            answer = read_answer(read, response, self._clock.now().wall, self._decoder)
         self._engine.read(read, answer, self._clock.now())
         self._note(read, "read", answer)
 
@@ -287,7 +340,7 @@ class ApiDispatcher:
             now = self._clock.now()
         else:
             now = self._clock.now()
-            answer = write_answer(response, now.wall)
+            answer = write_answer(write, response, now.wall, self._decoder)
         self._written(write, answer, now)
         self._note(write, write.kind.value, answer)
 
@@ -308,6 +361,8 @@ class ApiDispatcher:
     def _note(self, request: Request, kind: str, answer: WriteAnswer | ReadAnswer) -> None:
         """Count and log an answer after the engine got it, and call `answered`."""
         self.outcomes[kind, type(answer).__name__] += 1
+        if isinstance(answer, Refused | OutcomeUnknown):
+            self._failures.note(request, kind, answer)
         if self._log.speaks(Level.TRACE):
             run = f"{request.namespace}/{request.name}"
             self._log.trace("answered", request=kind, run=run, answer=answer)

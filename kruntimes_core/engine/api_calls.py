@@ -147,10 +147,18 @@ class Applied:
 
 @dataclass(frozen=True, slots=True)
 class Refused:
-    """A 4xx answer (not 408): the patch was not applied. `retry_after` in seconds, if given."""
+    """The patch did not take effect, and never will: a 4xx answer (not 408), or a 200 with a Run that lacks
+    the change.
+    """
 
     status: int
+    """0 for a write that was not sent."""
     retry_after: float | None = None
+    """In seconds, if given."""
+    message: str = ""
+    """The server's words, or what is wrong with its answer."""
+    stored: RunObservation | None = None
+    """The Run in a 200."""
 
     @property
     def conflict(self) -> bool:
@@ -158,9 +166,16 @@ class Refused:
         return self.status == 409
 
     @property
-    def not_found(self) -> bool:
-        """Whether the Run does not exist."""
-        return self.status == 404
+    def may_be_race(self) -> bool:
+        """Whether the Run may have been changed or deleted meanwhile. Only a read tells: a webhook may answer
+        with any status, and a missing subresource gets the same 404 as a missing Run.
+        """
+        return self.status in (404, 409)
+
+    @property
+    def headline(self) -> str:
+        """What happened, without the server's words."""
+        return f"the API server answers {self.status}" if self.status else "the request cannot be sent"
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,6 +183,10 @@ class OutcomeUnknown:
     """5xx, 408, timeout, broken connection, unreadable answer: the patch may have been applied."""
 
     retry_after: float | None = None
+    message: str = ""
+    """The server's words, or what is wrong with its answer; empty if there was no answer."""
+
+    headline = "the API server gives no clear answer"
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,6 +205,11 @@ class NotFound:
 
 WriteAnswer = Applied | Refused | OutcomeUnknown
 ReadAnswer = Found | NotFound | OutcomeUnknown
+
+
+def failure_text(answer: Refused | OutcomeUnknown) -> str:
+    """Why a request failed, in one line for an operator."""
+    return f"{answer.headline}: {answer.message}" if answer.message else answer.headline
 
 
 # The queue.

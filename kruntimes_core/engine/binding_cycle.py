@@ -24,11 +24,12 @@ from kruntimes_core.engine.api_calls import (
     Refused,
     Write,
     WriteAnswer,
+    failure_text,
 )
 from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.counters import ConflictStage, Counters, SyncResult
-from kruntimes_core.engine.decisions import WRITE_FAILED
+from kruntimes_core.engine.decisions import WRITE_CONFLICT, WRITE_FAILED, WRITE_REFUSED
 from kruntimes_core.engine.reserve import AssumedRuns
 from kruntimes_core.engine.run_event_handlers import RunEventHandlers
 from kruntimes_core.engine.runs import Assumption, RunEntry, Runs, Stage
@@ -142,14 +143,29 @@ class BindingCycle:
         self._calls.answered(entry)
         if isinstance(answer, Applied):
             self._applied(entry, write, answer)
-        elif isinstance(answer, Refused) and answer.not_found:
-            self._run_handlers.forget(entry)
-        elif isinstance(write.pending, PendingBind):
+            return
+        self._note_failure(entry, write, answer)
+        if isinstance(write.pending, PendingBind):
             self._bind_failed(entry, write, write.pending.assumption, answer)
         elif isinstance(write.pending, PendingTerminal):
             self._terminal_failed(entry, write, answer)
         else:
             self._text_failed(entry, write, answer)
+
+    def _note_failure(self, entry: RunEntry, write: Write, answer: Refused | OutcomeUnknown) -> None:
+        """Keep what the answer says: of the decision, of the Run, and for the operator."""
+        version = write.guard
+        if isinstance(answer, Refused):
+            if not answer.status:
+                return
+            if _settles(write.pending):
+                reason = WRITE_CONFLICT if answer.conflict else WRITE_REFUSED
+                entry.decision_refused(reason, self._clock.now.wall)
+            if answer.stored is not None:
+                # Before the reservation ends: a webhook may have put the Run on another Pod.
+                self._run_handlers.observed(answer.stored)
+                version = answer.stored.version
+        entry.write_failed(failure_text(answer), version)
 
     def _applied(self, entry: RunEntry, write: Write, answer: Applied) -> None:
         pending = write.pending
@@ -185,12 +201,13 @@ class BindingCycle:
         self._assumed.release(entry)
         if answer.conflict:
             self._counters.conflicted(ConflictStage.BIND)
+        if answer.may_be_race:
             self._await_newer(entry, write.guard)
         else:
             self._queue.back_off(entry, WRITE_FAILED, answer.retry_after)
 
     def _await_newer(self, entry: RunEntry, guard: str) -> None:
-        """The Run was changed by another client: go on from the newer version, read it if need be."""
+        """The Run may have been changed or deleted: go on from the newer version, read it if need be."""
         if entry.observation.version != guard:
             self._queue.requeue(entry)
             return
@@ -203,7 +220,7 @@ class BindingCycle:
         if isinstance(answer, OutcomeUnknown):
             entry.refuse_in(write.guard)  # sent again with backoff, if it has not landed
             self._await_newer(entry, write.guard)
-        elif answer.conflict:
+        elif answer.may_be_race:
             self._await_newer(entry, write.guard)
         else:
             self._queue.back_off(entry, WRITE_FAILED, answer.retry_after)
@@ -211,11 +228,18 @@ class BindingCycle:
     def _text_failed(self, entry: RunEntry, write: Write, answer: Refused | OutcomeUnknown) -> None:
         """Read the Run after a text write failed; the text is then written again if it still applies.
 
-        The first conflict triggers the read at once. A second one on the same version is not a race, so the
-        read waits for a backoff.
+        What may be a race triggers the read at once. A second failure on the same version is not a race, so
+        the read waits for a backoff.
         """
-        if isinstance(answer, Refused) and answer.conflict and entry.refused_in != write.guard:
+        if isinstance(answer, Refused) and answer.may_be_race and entry.refused_in != write.guard:
             entry.refuse_in(write.guard)
             self._calls.read(entry)
             return
         self._calls.read_later(entry, self._queue.backoff.after_failure(entry, answer.retry_after))
+
+
+def _settles(pending: Pending) -> bool:
+    """Whether a refusal of this write shows that the decision did not take effect."""
+    if isinstance(pending, PendingBind):
+        return not pending.assumption.outcome_unknown
+    return isinstance(pending, PendingTerminal)

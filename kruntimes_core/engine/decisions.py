@@ -73,6 +73,8 @@ class Cause(NamedTuple):
 
 RETRY_DELAY = Cause(None, HOST, "RetryDelay", "the delay before the next attempt has not ended")
 WRITE_FAILED = Cause(Tier.ERROR, HOST, "FailedUpdateStatus", "the decision cannot be written")
+# The reasons in a Run's history for a decision that did not take effect.
+WRITE_REFUSED, WRITE_CONFLICT = "WriteRefused", "WriteConflict"
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,6 +137,16 @@ def with_decision(history: History, decision: Decision, at: datetime, woken_by: 
     if history and pod is None and history[-1][1] is outcome and history[-1][2] == reason:
         return history
     return (*history[1 - HISTORY_LENGTH :], (at, outcome, reason, pod.name if pod else None, woken_by))
+
+
+def with_refusal(history: History, reason: str, at: datetime) -> History:
+    """The history with a refusal in place of the last decision, which did not take effect."""
+    *before, (_, outcome, _, _, woken_by) = history
+    if outcome not in (Outcome.SCHEDULED, Outcome.FAILED, Outcome.CANCELLED):
+        return history
+    if before and before[-1][1:3] == (Outcome.BACKOFF, reason):
+        return tuple(before)
+    return (*before, (at, Outcome.BACKOFF, reason, None, woken_by))
 
 
 JOURNAL_BYTES = 8 * MIB

@@ -23,7 +23,7 @@ from kruntimes_core.engine.clock import Timers
 from kruntimes_core.engine.decisions import WRITE_FAILED
 from kruntimes_core.engine.run_event_handlers import RunEventHandlers
 from kruntimes_core.engine.runs import Assumption, RunEntry, Runs, Stage
-from kruntimes_core.engine.scheduling_queue import SchedulingQueue
+from kruntimes_core.engine.scheduling_queue import PendingState, SchedulingQueue
 from kruntimes_core.model.run import RunObservation
 from kruntimes_core.model.status_patches import waiting_patch
 
@@ -48,7 +48,10 @@ class OutcomeResolver:
         if isinstance(answer, NotFound):
             self._run_handlers.forget(entry)
         elif isinstance(answer, OutcomeUnknown):
-            self._calls.read_later(entry, self._queue.backoff.after_failure(entry, answer.retry_after))
+            again = self._queue.backoff.after_failure(entry, answer.retry_after)
+            self._calls.read_later(entry, again)
+            if entry.stage is Stage.AWAITING_READ:
+                self._queue.index.put(entry, PendingState.BACKOFF, WRITE_FAILED, again)
         elif answer.observation.run.uid != entry.run.uid:
             self._run_handlers.forget(entry)
             self._run_handlers.observed(answer.observation, consistent=True)

@@ -11,7 +11,7 @@ from typing import Any
 
 from kruntimes_core.engine.cache import Allocation, RunKey
 from kruntimes_core.engine.clock import SECOND, Now
-from kruntimes_core.engine.decisions import Decision, History, Journal, Outcome, with_decision
+from kruntimes_core.engine.decisions import Decision, History, Journal, Outcome, with_decision, with_refusal
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime import PreFilterState
 from kruntimes_core.model.bounded import KIB
@@ -96,6 +96,17 @@ class Assumption:
         return self.repeats
 
 
+@dataclass(frozen=True, slots=True)
+class WriteFailure:
+    """Why a write of a Run's status failed."""
+
+    text: str
+    version: str
+    """The newest known version of the Run at that time."""
+    repeated: bool
+    """Whether the write before failed for the same version, which rules out a race."""
+
+
 @dataclass(slots=True, eq=False)
 class RunEntry:
     """The engine's state about one Run. Only the engine changes it, with the methods below."""
@@ -129,6 +140,8 @@ class RunEntry:
     refused_in: str = ""
     """The version for which a write last failed. A second failure on it is not a race, and backs off.
     """
+    write_failure: WriteFailure | None = None
+    """The last one."""
     waiting_text: str | None = None
     """The text that the Run should show while it waits."""
     decision: Decision | None = None
@@ -248,6 +261,16 @@ class RunEntry:
         """Note that a write was refused in the newest known version."""
         self.refused_in = version
 
+    def write_failed(self, text: str, version: str) -> None:
+        """Keep why a write failed for this version of the Run."""
+        before = self.write_failure
+        self.write_failure = WriteFailure(text, version, before is not None and before.version == version)
+
+    def decision_refused(self, reason: str, at: datetime) -> None:
+        """Correct the history: the bind or the terminal status that was decided last did not take effect."""
+        if self.history:
+            self.history = with_refusal(self.history, reason, at)
+
     def decide(self, decision: Decision, journal: Journal, at: datetime) -> None:
         """Keep the last decision, and record it."""
         former, self.decision = self.decision, decision
@@ -264,8 +287,7 @@ class RunEntry:
         A decision that is kept here keeps a snapshot of the Pods in memory, which takes twice as much as the
         Run itself, and most Runs have ended. The journal keeps the latest decisions anyway.
         """
-        self.waiting_text = None
-        self.prefilter_state = None
+        self.waiting_text = self.prefilter_state = self.write_failure = None
         if self.decision is not None and self.decision.snapshot is not None:
             self.decision = None
         seen = self.observation
@@ -278,7 +300,7 @@ class RunEntry:
         """Keep only the identity of a Run that was deleted: old entries of queues and timers may still refer
         to it.
         """
-        self.waiting_text = self.prefilter_state = self.decision = None
+        self.waiting_text = self.prefilter_state = self.decision = self.write_failure = None
         self.history = ()
         self.observation = replace(self.observation, run=run_identity(self.run), conditions=())
 

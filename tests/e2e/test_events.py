@@ -164,7 +164,10 @@ CASES: dict[EventReason, tuple[Callable[[Workload], Object], str]] = {
     ),
     EventReason.HEARTBEAT_STALE: (beats_no_more, ": no fresh heartbeat"),
     EventReason.PLUGIN_ERROR: (fails_in_a_plugin, "plugin Fickle (fickle 1.0) fails in filter"),
-    EventReason.FAILED_UPDATE_STATUS: (asks_for_a_pod, "cannot be written: the API server answers 422"),
+    EventReason.FAILED_UPDATE_STATUS: (
+        asks_for_a_pod,
+        "cannot be written: the API server answers 422: not today",
+    ),
     EventReason.INVALID_RUN: (is_invalid, "can never be scheduled (InvalidResources)"),
     EventReason.SCHEDULED: (asks_for_a_pod, "assigned to a runtime pod"),
 }
@@ -183,7 +186,7 @@ def test_each_reason_is_told_of_and_shown_by_kubectl(
     begin, note = CASES[reason]
     work.pod("py-0", runs=8)
     if reason is EventReason.FAILED_UPDATE_STATUS:
-        refused = Fault(forwarded=False, answer=status(422, "Invalid", f"a webhook knows {SECRET}"))
+        refused = Fault(forwarded=False, answer=status(422, "Invalid", "not today"))
         proxy.disturb(Match("patch", "runs", "example"), refused, times=None)
     scheduler = announcing(proxy, text=FICKLE)
     run = begin(work)

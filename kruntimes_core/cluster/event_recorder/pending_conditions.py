@@ -65,6 +65,8 @@ class PendingCondition:
     """When it was observed last."""
     refusal: str = ""
     """UNWRITTEN only: the result of the last write."""
+    said: str = ""
+    """The API server's words for it. They often name the Run, so they are no part of a shared cause."""
     arrival: int = 0
     """The place of the Run in the order of arrival; known once its cause is."""
     shares: SharedCause | None = None
@@ -97,7 +99,9 @@ class SharedCause:
     def content(self) -> EventContent:
         """An Event regarding the oldest of the Runs."""
         run = reference_to_run(self.cause.namespace, *self.oldest())
-        return EventContent(self.cause.reason, run, shared_note(self.cause.note, self.count - 1))
+        condition = self.conditions.get((run.namespace, run.uid))
+        note = f"{self.cause.note}: {condition.said}" if condition and condition.said else self.cause.note
+        return EventContent(self.cause.reason, run, shared_note(note, self.count - 1))
 
     def oldest(self) -> tuple[str, str]:
         """The name and the UID of the oldest Run."""
@@ -144,7 +148,9 @@ class PendingConditions:
 
     # What is observed
 
-    def observe(self, key: RunKey, name: str, kind: ConditionKind, now: int, refusal: str = "") -> bool:
+    def observe(
+        self, key: RunKey, name: str, kind: ConditionKind, now: int, refusal: str = "", said: str = ""
+    ) -> bool:
         """Note that a Run is held back; False if too many are."""
         found = self._conditions.get(key)
         if found is None:
@@ -154,7 +160,7 @@ class PendingConditions:
         elif found.kind is not kind:
             found.kind, found.since = kind, now
         found.last = now
-        found.refusal = refusal
+        found.refusal, found.said = refusal, said
         return True
 
     def end(self, key: RunKey) -> None:

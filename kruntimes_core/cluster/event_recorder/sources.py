@@ -1,7 +1,8 @@
 """What a scheduler records Events about, and what they say.
 
 A note names no Pods, no other Runs (it counts them) and no selectors. Of what plugins and users wrote, it
-repeats only the `status.message` of a waiting Run: more people may read Events than Runs.
+repeats only the `status.message` of a waiting Run: more people may read Events than Runs. The API server's
+reason for a failed write is passed on as it is.
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ from kruntimes_core.cluster.event_recorder.pending_conditions import (
 from kruntimes_core.engine import events
 from kruntimes_core.engine.api_calls import (
     Applied,
+    OutcomeUnknown,
     PendingBind,
     PendingTerminal,
     ReadAnswer,
@@ -45,7 +47,6 @@ from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import Phase, Run
 
-_NOT_FOUND = 404
 _OF_TIER = {Tier.NOW: EventReason.FAILED_SCHEDULING, Tier.NEVER: EventReason.NEVER_FITS}
 # These outcomes take effect only once they are written, and the write may keep failing.
 _TO_BE_WRITTEN = (Outcome.SCHEDULED, Outcome.FAILED, Outcome.CANCELLED)
@@ -92,10 +93,9 @@ class EventSources:
         if isinstance(answer, Applied):
             self._conditions.end(key)
             self._applied(request)
-        elif isinstance(answer, Refused) and answer.status == _NOT_FOUND:
-            self._conditions.end(key)
-        else:
-            self._held_back(key, request.name, ConditionKind.UNWRITTEN, _refusal(answer))
+        elif isinstance(answer, Refused | OutcomeUnknown):
+            refusal = f"{WRITE_FAILED.message}: {answer.headline}"
+            self._held_back(key, request.name, ConditionKind.UNWRITTEN, refusal, answer.message)
 
     def observed(self, event: events.Event) -> None:
         """The engine handled an event."""
@@ -122,8 +122,10 @@ class EventSources:
             scheduled = EventContent(EventReason.SCHEDULED, run, "assigned to a runtime pod", pod)
             self._add(Lane.PLACEMENTS, scheduled)
 
-    def _held_back(self, key: RunKey, name: str, kind: ConditionKind, refusal: str = "") -> None:
-        if not self._conditions.observe(key, name, kind, self._clock.now().ticks, refusal):
+    def _held_back(
+        self, key: RunKey, name: str, kind: ConditionKind, refusal: str = "", said: str = ""
+    ) -> None:
+        if not self._conditions.observe(key, name, kind, self._clock.now().ticks, refusal, said):
             self._dropped(kind.value)
 
     def _is_unwritten(self, key: RunKey) -> bool:
@@ -190,10 +192,3 @@ def _ended(condition: PendingCondition, entry: RunEntry, decision: Decision) -> 
 def _invalid(namespace: str, name: str, uid: str, reason: str) -> EventContent:
     note = f"can never be scheduled ({reason}): status.message says what to correct"
     return EventContent(EventReason.INVALID_RUN, reference_to_run(namespace, name, uid), note)
-
-
-def _refusal(answer: WriteAnswer | ReadAnswer) -> str:
-    """Why the status write failed."""
-    if isinstance(answer, Refused) and answer.status:
-        return f"{WRITE_FAILED.message}: the API server answers {answer.status}"
-    return f"{WRITE_FAILED.message}: the API server gives no clear answer"

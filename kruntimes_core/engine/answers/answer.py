@@ -308,6 +308,8 @@ class Answer:
             failing := found.situation.without - self._situation.without
         ):
             yield f"not shown, because of an error in this answer: {', '.join(sorted(failing))}"
+        if question.write_failure and made.reason != WRITE_FAILED.reason:
+            yield f"the last write of its status failed: {question.write_failure}"
         if found.situation.run.workspace and found.situation.snapshot.workspaces_forbidden:
             yield "an operator must let the scheduler list and watch persistentworkspaces"
         if self._situation.run.affinity is DISCARDED_AFFINITY:

@@ -59,6 +59,8 @@ class Question:
     """What all Runs hold; only for a Run with required affinity."""
     runtimes: Mapping[str, Pods]
     """The Pods of the Run's namespace, by Runtime."""
+    write_failure: str = ""
+    """Why the last write failed, if the Run has not changed since."""
 
     @property
     def recorded(self) -> dict[str, PodRejection]:
@@ -98,7 +100,7 @@ class Questions:
         entry = self._runs.named(namespace, name)
         if entry is None:
             return None
-        seen = entry.observation
+        seen, failure = entry.observation, entry.write_failure
         pending = seen.phase is Phase.PENDING
         last, kept = (None, ()) if pending else self._journal.last_of(seen.run)
         history = entry.history or kept
@@ -117,17 +119,19 @@ class Questions:
             ahead=_ahead(entry),
             allocations=self._cache.all_allocations() if seen.run.affinity.required else (),
             runtimes={key[1]: pods for key, pods in self._cache.runtimes().items() if key[0] == namespace},
+            write_failure=failure.text if failure and failure.version == seen.version else "",
         )
 
     def _of_pending(self, entry: RunEntry, now: Now) -> Decision:
         made, run, invalid = entry.decision, entry.run, entry.observation.invalid
         group = self._pending.of(entry, now) if entry.stage is not Stage.UNSCHEDULABLE else None
         if group is not None and group.reason == WRITE_FAILED.reason:
+            failure = entry.write_failure
             return Decision(
                 run=run,
                 outcome=Outcome.BACKOFF,
                 reason=group.reason,
-                message=group.message,
+                message=f"{group.message}: {failure.text}" if failure else group.message,
                 until=group.next_try,
             )
         if made is not None and _stands(made, entry):

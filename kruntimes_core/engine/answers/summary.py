@@ -81,7 +81,7 @@ def _remedy(answer: _Document) -> Iterator[str]:
     if answer["error"]:
         yield f"Correct or upgrade the plugin ({Job.OPERATOR})"
     elif answer["reason"] == WRITE_FAILED.reason:
-        yield f"The scheduler's log says why the API server refuses the write ({Job.OPERATOR})"
+        yield f"Let the API server accept the scheduler's writes of runs/status ({Job.OPERATOR})"
     elif found["suggestions"]:
         best = found["suggestions"][0]
         yield f"It fits if {best['text']} ({', '.join(best['jobs'])})"

@@ -5,20 +5,14 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Awaitable, Callable
-from datetime import UTC, datetime
 
 import pytest
 from virtual.calls import Fault, status, target
 from virtual.site import Site
 
-from kruntimes_core.cluster.api_dispatcher import read_answer, write_answer
 from kruntimes_core.cluster.client.transport import Call, MaybeSentError, NotSentError, Response
-from kruntimes_core.engine.api_calls import Applied, Found, NotFound, OutcomeUnknown, Refused
-from kruntimes_core.model.decode import Decoder
-from kruntimes_core.testing.objects import run_object
 from tests.unit.cluster.played import scheduler_scene
 
-NOW = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 Then = Callable[[Site, Call], Awaitable[Response | None]]
 
 
@@ -209,52 +203,3 @@ async def test_a_clean_stop_waits_for_answers_and_begins_nothing(site: Site) -> 
     placed = [f"r{number:02}" for number in range(20) if site.pod_of(f"r{number:02}")]
     assert placed == ["r00", "r01", "r02", "r03"]
     assert site.host.dispatcher.in_flight == 0
-
-
-# Answers, one by one
-
-
-def _body(code: int, reason: str) -> bytes:
-    return json.dumps({"kind": "Status", "code": code, "reason": reason}).encode()
-
-
-@pytest.mark.parametrize(
-    ("response", "answer"),
-    [
-        (Response(200, b'{"metadata": {"resourceVersion": "7"}}'), Applied("7")),
-        (Response(200, b'{"metadata": {}}'), OutcomeUnknown()),
-        (Response(200, b"not json"), OutcomeUnknown()),
-        (Response(200, b"[]"), OutcomeUnknown()),
-        (Response(409, _body(409, "Conflict")), Refused(409)),
-        (Response(404, _body(404, "NotFound")), Refused(404)),
-        (Response(404, b"404 page not found"), OutcomeUnknown()),
-        (Response(422, b""), Refused(422)),
-        (Response(403, b""), Refused(403)),
-        (Response(429, b"", {"retry-after": "9"}), Refused(429, 9.0)),
-        (Response(408, b""), OutcomeUnknown()),
-        (Response(500, b""), OutcomeUnknown()),
-        (Response(503, b"", {"retry-after": "3"}), OutcomeUnknown(3.0)),
-        (Response(504, _body(504, "Timeout")), OutcomeUnknown()),
-        (Response(302, b""), OutcomeUnknown()),
-        (Response(101, b""), OutcomeUnknown()),
-    ],
-)
-def test_what_an_answer_proves_about_a_write(response: Response, answer: object) -> None:
-    assert write_answer(response, NOW) == answer
-
-
-@pytest.mark.parametrize(
-    ("response", "kind"),
-    [
-        (Response(200, json.dumps(run_object("r1")).encode()), Found),
-        (Response(200, b'{"metadata": {"uid": "u"}}'), OutcomeUnknown),
-        (Response(200, b"[]"), OutcomeUnknown),
-        (Response(200, b"<html>"), OutcomeUnknown),
-        (Response(404, _body(404, "NotFound")), NotFound),
-        (Response(404, b"nginx"), OutcomeUnknown),
-        (Response(410, b""), OutcomeUnknown),
-        (Response(503, b""), OutcomeUnknown),
-    ],
-)
-def test_what_an_answer_proves_about_a_run(response: Response, kind: type) -> None:
-    assert isinstance(read_answer(response, NOW, Decoder()), kind)

@@ -1,0 +1,84 @@
+"""Admission webhooks for one namespace of a real API server, served on loopback by the test."""
+
+from __future__ import annotations
+
+import base64
+import json
+import ssl
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager
+
+import trustme
+from aiohttp import web
+
+from embedded.bodies import run_body
+from kruntimes_core.testing.api_server import in_thread
+from realcluster.client import RUNS, Object, Resource
+from realcluster.servers import Cluster
+
+Review = Callable[[Object, Object], Object]
+"""Gets the new and the old object; returns fields of the AdmissionResponse, or none to let the write pass."""
+
+_HOST = "127.0.0.1"
+_GROUP = "admissionregistration.k8s.io"
+_PROBE = "webhook-probe"
+
+
+def denied(message: str, code: int = 403) -> Object:
+    return {"allowed": False, "status": {"code": code, "message": message}}
+
+
+def replaced(path: str, value: object) -> Object:
+    patch = json.dumps([{"op": "add", "path": path, "value": value}])
+    return {"patchType": "JSONPatch", "patch": base64.b64encode(patch.encode()).decode()}
+
+
+@contextmanager
+def status_webhook(cluster: Cluster, namespace: str, kind: str, review: Review) -> Iterator[None]:
+    """A webhook on `runs/status`, in force until the block ends. kind: `Mutating` or `Validating`."""
+    client, authority = cluster.client(), trustme.CA()
+    configurations = Resource(_GROUP, "v1", f"{kind.lower()}webhookconfigurations")
+    with in_thread(_serving(authority, review)) as url:
+        rule = {"apiGroups": [RUNS.group], "apiVersions": ["*"], "resources": ["runs", "runs/status"]}
+        webhook = {
+            "name": "policy.example.com",
+            "clientConfig": {"url": url, "caBundle": base64.b64encode(authority.cert_pem.bytes()).decode()},
+            "rules": [{**rule, "operations": ["CREATE", "UPDATE"]}],
+            "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
+            "sideEffects": "None",
+            "admissionReviewVersions": ["v1"],
+        }
+        made = client.create(configurations, {"metadata": {"name": namespace}, "webhooks": [webhook]})
+        assert made.status == 201, made
+
+        def in_force() -> bool:
+            answer = client.request("POST", RUNS.path(namespace), run_body(_PROBE), query={"dryRun": "All"})
+            return answer.status != 201 and "in force" in answer.message
+
+        try:
+            cluster.server.wait_until(in_force, 20, "call of the webhook")
+            yield
+        finally:
+            client.delete(configurations, namespace)
+
+
+@asynccontextmanager
+async def _serving(authority: trustme.CA, review: Review) -> AsyncIterator[str]:
+    async def handle(http: web.BaseRequest) -> web.Response:
+        asked = await http.json()
+        request, response = asked.pop("request"), {}
+        if request["name"] == _PROBE:
+            response = denied("in force")
+        elif request.get("subResource") == "status":
+            response = review(request["object"], request["oldObject"])
+        return web.json_response({**asked, "response": {"uid": request["uid"], "allowed": True, **response}})
+
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority.issue_cert(_HOST).configure_cert(context)
+    runner = web.ServerRunner(web.Server(handle), shutdown_timeout=0.1)
+    await runner.setup()
+    await web.TCPSite(runner, _HOST, 0, ssl_context=context).start()
+    try:
+        yield f"https://{_HOST}:{runner.addresses[0][1]}"
+    finally:
+        await runner.cleanup()

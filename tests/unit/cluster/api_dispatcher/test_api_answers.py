@@ -1,0 +1,134 @@
+"""What one answer proves about a write, or about a Run."""
+
+from __future__ import annotations
+
+import json
+from datetime import UTC, datetime
+from typing import Any
+
+import pytest
+
+from kruntimes_core.cluster.api_dispatcher import read_answer, write_answer
+from kruntimes_core.cluster.client.transport import Response
+from kruntimes_core.engine.api_calls import (
+    Applied,
+    CallPriority,
+    Found,
+    NotFound,
+    OutcomeUnknown,
+    Read,
+    Refused,
+    Write,
+    WriteKind,
+)
+from kruntimes_core.model.decode import Decoder
+
+NOW = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
+RUN = {"namespace": "a", "name": "r", "uid": "u"}
+BOUND = {"phase": "Scheduled", "assignedPod": "py-0", "assignedPodUID": "p"}
+WAITING = {"phase": "Pending", "message": "waiting for room"}
+
+
+def returned(status: object = BOUND, kind: str = "Run", **metadata: object) -> Response:
+    run = {"kind": kind, "metadata": {**RUN, "resourceVersion": "7", **metadata}, "status": status}
+    return Response(200, json.dumps(run).encode())
+
+
+def refusal(code: int, reason: str, message: str = "", **details: str) -> Response:
+    body = {"kind": "Status", "code": code, "reason": reason, "message": message, "details": details}
+    return Response(code, json.dumps(body).encode())
+
+
+def answer_to(response: Response, kind: WriteKind = WriteKind.BIND, status: Any = BOUND) -> Any:
+    write = Write(**RUN, kind=kind, guard="6", body={"status": status}, pending=None)
+    return write_answer(write, response, NOW, Decoder())
+
+
+OTHER_OBJECTS = [
+    Response(200, b"<html>"),
+    Response(200, b"[]"),
+    Response(200, b'{"metadata": {"resourceVersion": "7"}}'),
+    returned(kind="Pod"),
+    returned(name="other"),
+    returned(namespace="other"),
+    returned(resourceVersion=""),
+    returned(uid=None),
+]
+OTHER_404S = [
+    Response(404, b"404 page not found"),
+    refusal(404, "NotFound", "the server could not find the requested resource"),
+    refusal(404, "NotFound", kind="namespaces", name="r"),
+    refusal(404, "NotFound", kind="runs", name="other"),
+]
+MISSING = refusal(404, "NotFound", kind="runs", name="r")
+
+
+@pytest.mark.parametrize(
+    ("kind", "written", "stored"),
+    [
+        (WriteKind.BIND, BOUND, BOUND),
+        (WriteKind.BIND, BOUND, {"phase": "Scheduled", "assignedPod": "py-0"}),
+        (WriteKind.TEXT, WAITING, WAITING | {"added": "by a webhook"}),
+        (WriteKind.TERMINAL, {"phase": "Failed", "message": "a"}, {"phase": "Failed", "message": "b"}),
+        (WriteKind.TAKE_BACK, {"phase": "Pending", "assignedPod": None}, {"phase": "Pending"}),
+    ],
+)
+def test_a_run_that_shows_the_write_proves_it(kind: WriteKind, written: object, stored: object) -> None:
+    assert answer_to(returned(stored), kind, written) == Applied("7")
+
+
+@pytest.mark.parametrize(
+    ("kind", "written", "stored", "field"),
+    [
+        (WriteKind.BIND, BOUND, None, "phase"),
+        (WriteKind.BIND, BOUND, BOUND | {"phase": "Pending"}, "phase"),
+        (WriteKind.BIND, BOUND, BOUND | {"assignedPod": "py-1"}, "assignedPod"),
+        (WriteKind.BIND, BOUND, BOUND | {"assignedPodUID": "q"}, "assignedPodUID"),
+        (WriteKind.TEXT, WAITING, {"phase": "Pending"}, "message"),
+        (WriteKind.TERMINAL, {"phase": "Cancelled"}, WAITING, "phase"),
+        (WriteKind.TAKE_BACK, {"phase": "Pending", "assignedPod": None}, BOUND, "phase"),
+    ],
+)
+def test_a_run_that_lacks_the_write_is_a_refusal(
+    kind: WriteKind, written: object, stored: object, field: str
+) -> None:
+    answer = answer_to(returned(stored), kind, written)
+    assert (type(answer), answer.stored.version) == (Refused, "7")
+    assert f"another status.{field}" in answer.message
+
+
+def test_a_withdrawal_that_keeps_the_version_withdraws_nothing() -> None:
+    assert isinstance(answer_to(returned(WAITING, resourceVersion="6"), WriteKind.WITHDRAW, WAITING), Refused)
+
+
+@pytest.mark.parametrize(
+    "response",
+    [*OTHER_OBJECTS, returned(uid="other"), *(Response(code) for code in (101, 302, 408, 500, 504))],
+)
+def test_these_answers_prove_nothing_about_a_write(response: Response) -> None:
+    assert isinstance(answer_to(response), OutcomeUnknown)
+
+
+@pytest.mark.parametrize("response", [MISSING, *OTHER_404S, *(Response(code) for code in (403, 409, 422))])
+def test_a_4xx_is_a_refusal(response: Response) -> None:
+    answer = answer_to(response)
+    assert (type(answer), answer.status) == (Refused, response.status)
+
+
+def test_an_answer_keeps_the_pause_and_a_bounded_line_of_the_servers_words() -> None:
+    assert answer_to(Response(429, b"slow\ndown", {"retry-after": "9"})) == Refused(429, 9.0, "slow down")
+    assert answer_to(Response(503, b"no", {"retry-after": "3"})) == OutcomeUnknown(3.0, "status 503 (no)")
+    assert len(answer_to(refusal(403, "Forbidden", "x" * 100_000)).message) == 300
+
+
+@pytest.mark.parametrize(
+    ("response", "kind"),
+    [
+        (returned(), Found),
+        (returned(uid="of a later Run"), Found),
+        (MISSING, NotFound),
+        *((one, OutcomeUnknown) for one in (*OTHER_OBJECTS, *OTHER_404S, Response(410), Response(503))),
+    ],
+)
+def test_what_an_answer_proves_about_a_run(response: Response, kind: type) -> None:
+    assert isinstance(read_answer(Read(**RUN, priority=CallPriority.OTHER), response, NOW, Decoder()), kind)
