@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from kruntimes_core.engine.api_calls import CallQueue, PendingBind
 from kruntimes_core.engine.cache import Cache
@@ -11,7 +11,7 @@ from kruntimes_core.engine.counters import Counters, SyncResult, WakeupSource
 from kruntimes_core.engine.reserve import AssumedRuns
 from kruntimes_core.engine.runs import Assumption, RunEntry, Runs, Stage
 from kruntimes_core.engine.scheduling_queue import SchedulingQueue
-from kruntimes_core.model.metadata import newer, newer_than_list, older, version_number
+from kruntimes_core.model.metadata import newer, newer_than_list, older, version_number, within_list
 from kruntimes_core.model.run import Phase, RunObservation
 
 
@@ -25,6 +25,8 @@ class RunEventHandlers:
     _assumed: AssumedRuns
     _calls: CallQueue
     _counters: Counters
+    _listed_at: dict[str | None, str] = field(default_factory=dict)
+    """The version of the last list of each namespace; None stands for all."""
 
     # Events of Runs: older versions are ignored, and a name belongs to one Run at a time
 
@@ -48,14 +50,39 @@ class RunEventHandlers:
 
     def listed(self, observations: Iterable[RunObservation], version: str, namespace: str | None) -> None:
         """Apply a complete list. Its Runs arrive in order of creation, then by name."""
-        seen = set()
-        for observation in sorted(observations, key=_age):
-            seen.add((observation.run.namespace, observation.run.uid))
-            self.observed(observation)
+        self._listed_at[namespace] = version
+        listed = {(one.run.namespace, one.run.uid): one for one in sorted(observations, key=_age)}
         for entry in self._runs:
             inside = namespace in (None, entry.run.namespace)
-            if inside and entry.key not in seen and not newer_than_list(entry.floor, version):
+            if inside and entry.key not in listed and not newer_than_list(entry.floor, version):
                 self.forget(entry)
+        for key, observation in listed.items():
+            known = self._runs.get(key)
+            overruled = known is not None and within_list(known.floor, version)
+            if known is not None and overruled and older(observation.version, known.floor):
+                self._restored(known, observation)
+            else:
+                self.observed(observation, consistent=overruled)
+
+    def _restored(self, entry: RunEntry, observation: RunObservation) -> None:
+        """The server was restored from a backup, and the Run is back at an earlier version.
+
+        A bind in flight or in doubt keeps its room, until its answer or a read settles it.
+        """
+        assumption = entry.assumption
+        if assumption is not None and assumption.guard and not assumption.bound_version:
+            self._follow(entry, self._runs.observe(entry, observation))
+        else:
+            self._begin_anew(entry, observation)
+
+    def _begin_anew(self, entry: RunEntry, observation: RunObservation) -> None:
+        self.forget(entry)
+        self._first_seen(observation)
+
+    def _undone(self, entry: RunEntry, version: str) -> bool:
+        """Whether a restore undid the write of this version: a later list came first, and did not show it."""
+        listed = self._listed_at.get(entry.run.namespace) or self._listed_at.get(None, "")
+        return older(entry.observation.version, version) and within_list(version, listed)
 
     def _first_seen(self, observation: RunObservation) -> None:
         run = observation.run
@@ -170,6 +197,9 @@ class RunEventHandlers:
 
     def written(self, entry: RunEntry, guard: str, version: str, phase: Phase, message: str) -> None:
         """Apply a successful write to the cached version `guard`, without waiting for the watch event."""
+        if self._undone(entry, version):
+            self._begin_anew(entry, entry.observation)
+            return
         if entry.observation.version != guard:
             return
         applied = replace(entry.observation, version=version, phase=phase, message=message)
@@ -179,6 +209,9 @@ class RunEventHandlers:
 
     def bound(self, entry: RunEntry, version: str) -> None:
         """A bind was applied: ignore older versions, and requeue the Run if it is already Pending again."""
+        if self._undone(entry, version):
+            self._begin_anew(entry, entry.observation)
+            return
         if newer(version, entry.floor):
             entry.raise_floor(version)
         if entry.observation.phase is Phase.PENDING and self._release_outlived(entry):

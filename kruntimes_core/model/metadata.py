@@ -40,6 +40,15 @@ def newer_than_list(version: str, listed: str) -> bool:
     return bool(listed) and bool(version) and newer(version, listed)
 
 
+def within_list(version: str, listed: str) -> bool:
+    """Whether a consistent list of version `listed` is known to have been read after `version` was written.
+
+    Such a list overrules what was known: if it shows an older state, the server was restored from a backup.
+    """
+    left, right = version_number(version), version_number(listed)
+    return left is not None and right is not None and left <= right
+
+
 class SharedMetadata:
     """Labels and annotations, shared by all Runs and Pods that have equal ones."""
 

@@ -12,7 +12,7 @@ from immutables import Map
 
 from kruntimes_core.engine.cache.pods import Allocation, Allocations, PodCache, RunKey
 from kruntimes_core.engine.counters import WakeupSource
-from kruntimes_core.model.metadata import newer_than_list, older
+from kruntimes_core.model.metadata import newer_than_list, older, within_list
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.selectors import LabelSet
 from kruntimes_core.model.snapshot import Pods, Snapshot
@@ -193,12 +193,12 @@ class WorkspaceCache:
         """Every workspace as it was last seen."""
         return list(self._known.values())
 
-    def observe(self, observation: WorkspaceObservation) -> None:
-        """A workspace was seen; an observation older than the last one is ignored."""
+    def observe(self, observation: WorkspaceObservation, listed: str = "") -> None:
+        """A workspace was seen. An older observation is ignored, unless it is from a later list: `listed`."""
         workspace = observation.workspace
         key = (workspace.namespace, workspace.name)
         known = self._known.get(key)
-        if known is not None and older(observation.version, known.version):
+        if known and older(observation.version, known.version) and not within_list(known.version, listed):
             return
         self._known[key] = observation
         if known is None or known.workspace != workspace:
@@ -220,7 +220,7 @@ class WorkspaceCache:
         present = set()
         for observation in observations:
             present.add((observation.workspace.namespace, observation.workspace.name))
-            self.observe(observation)
+            self.observe(observation, version)
         for key in [key for key in self._known if namespace in (None, key[0]) and key not in present]:
             if not newer_than_list(self._known[key].version, version):
                 self.gone(*key, "")

@@ -15,7 +15,7 @@ from kruntimes_core.engine.cache.heartbeats import Heartbeat, LastHeartbeats, ne
 from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.model.frozen import FrozenMap
-from kruntimes_core.model.metadata import newer_than_list, older
+from kruntimes_core.model.metadata import newer_than_list, older, within_list
 from kruntimes_core.model.pod import PodObservation, RuntimePod, Unavailability
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import LabelSet
@@ -190,13 +190,14 @@ class PodCache:
 
     # Changing
 
-    def observe(self, observation: PodObservation, now: Now) -> None:
-        """A Pod was seen; an observation older than the last one is ignored."""
+    def observe(self, observation: PodObservation, now: Now, listed: str = "") -> None:
+        """A Pod was seen. An older observation is ignored, unless it is from a later list: `listed`."""
         pod = observation.pod
         key = (pod.namespace, pod.name)
         known = self._pods.get(key)
         if known is not None:
-            if older(observation.version, known.observation.version):
+            version = known.observation.version
+            if older(observation.version, version) and not within_list(version, listed):
                 return
             before = known.observation.pod
             if before.uid != pod.uid or before.runtime != pod.runtime:
@@ -227,7 +228,7 @@ class PodCache:
         present = set()
         for observation in observations:
             present.add((observation.pod.namespace, observation.pod.name))
-            self.observe(observation, now)
+            self.observe(observation, now, version)
         for key in [key for key in self._pods if namespace in (None, key[0]) and key not in present]:
             if not newer_than_list(self._pods[key].observation.version, version):
                 self._forget(key)

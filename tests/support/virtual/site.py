@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import io
 from collections.abc import Awaitable, Callable
+from copy import deepcopy
 from random import Random
 from typing import Any
 
@@ -19,6 +20,7 @@ from virtual.time import InlinePlanner, VirtualClock, run_virtual
 from virtual.transport import FaultyTransport
 
 _BEAT_SECONDS = 5.0
+Backup = tuple[Any, int, Any]
 
 
 class VirtualCluster(SimulatedCluster):
@@ -43,6 +45,25 @@ class VirtualCluster(SimulatedCluster):
         """Let virtual time pass."""
         await asyncio.sleep(seconds)
         self._wall = self.clock.now().wall
+
+    def backup(self) -> Backup:
+        """The stored objects as they are now, for `restore`."""
+        store = self.server.api.store
+        objects = {name: dict(table._objects) for name, table in store._tables.items()}
+        return objects, store.version, deepcopy(self.server.invariants)
+
+    def restore(self, backup: Backup, *, bump: bool) -> None:
+        """Restore etcd and restart the server. bump: with `--bump-revision --mark-compacted`."""
+        store = self.server.api.store
+        objects, version, self.server.invariants = backup
+        store.version = store.version + 1000 if bump else version
+        for name, table in store._tables.items():
+            table._objects = dict(objects.get(name, {}))
+            table.history._changes.clear()
+            table.history._versions.clear()
+            table.history.forgotten = store.version
+        for stream in self.api.streams:
+            stream.cut()
 
     async def _beat(self) -> None:
         while True:
