@@ -98,3 +98,13 @@ def test_rights_that_are_taken_are_named_and_given_again_without_a_restart(
 
 def _refused(client: Client, namespace: str) -> bool:
     return client.list(PODS, namespace).status == 403
+
+
+def test_a_watch_in_which_nothing_happens_is_resumed_without_a_list(work, proxy, start):
+    work.pod("py-0")
+    start(by=proxy, program=IMPATIENT)
+    for plural in ("runs", "persistentworkspaces"):
+        proxy.streams(plural).wait_opened(3)
+        assert proxy.count("list", plural) == 1
+    work.run("r")
+    work.wait_for("r", placed)

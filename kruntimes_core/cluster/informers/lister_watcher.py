@@ -19,6 +19,7 @@ from kruntimes_core.cluster.client.errors import (
 )
 from kruntimes_core.cluster.client.transport import (
     Call,
+    Query,
     Response,
     StreamRefusedError,
     Transport,
@@ -28,13 +29,15 @@ from kruntimes_core.cluster.clock import Clock, TimeSlices
 from kruntimes_core.cluster.informers.event_handler import ResourceEventHandler
 
 STREAM_SECONDS = 40
-"""How long the server shall keep a watch open. Before it closes one, it sends a bookmark."""
+"""How long the server shall keep a watch open. It may send a bookmark before it closes one, or none."""
 OVERDUE_SECONDS = 10
 """How much longer a watch may last, before the connection counts as half-open. So a silent connection is
 found within 50 s, whether or not anything happens in the cluster."""
 
 # Seconds for one page. A slower server counts as silent.
 _PAGE_TIMEOUT_SECONDS = 60.0
+# No watch is open while the server is asked for its version.
+_VERSION_TIMEOUT_SECONDS = 2.0
 # A page is in memory as bytes and as objects, so its bytes are bounded and not its number of objects: Runs
 # with inline sources are two hundred times as large as those without.
 _PAGE_BYTES = 8_000_000
@@ -116,6 +119,11 @@ class ListerWatcher:
         self._breaks = 0
         return ResourceList(tuple(pages.observations), pages.version)
 
+    async def version(self) -> str:
+        """The version that the server has reached, from a list of one object. Raises `ApiFailure`."""
+        # Without the selector, for which the server may have to read every object.
+        return self._parse_page(await self._get((("limit", "1"),), _VERSION_TIMEOUT_SECONDS))[1]
+
     async def _read_page(self, pages: _Pages) -> None:
         response = await self._get_page(pages)
         items, version, token = self._parse_page(response)
@@ -141,12 +149,11 @@ class ListerWatcher:
             query.append(("limit", str(pages.limit)))
         if pages.token:
             query.append(("continue", pages.token))
-        call = Call(
-            method="GET",
-            path=self._resource.path(self._namespace),
-            query=tuple(query),
-            timeout_seconds=_PAGE_TIMEOUT_SECONDS,
-        )
+        return await self._get(tuple(query), _PAGE_TIMEOUT_SECONDS)
+
+    async def _get(self, query: Query, timeout_seconds: float) -> Response:
+        path = self._resource.path(self._namespace)
+        call = Call(method="GET", path=path, query=query, timeout_seconds=timeout_seconds)
         try:
             response = await self._transport.request(call)
         except TransportError as error:

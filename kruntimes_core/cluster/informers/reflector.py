@@ -7,7 +7,7 @@ from collections.abc import Callable, Coroutine, Sequence
 from random import Random
 
 from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind, outdated
-from kruntimes_core.cluster.client.transport import Transport
+from kruntimes_core.cluster.client.transport import Transport, TransportError
 from kruntimes_core.cluster.clock import Clock, RetryBackoff, TimeSlices
 from kruntimes_core.cluster.informers.event_handler import ResourceEventHandler
 from kruntimes_core.cluster.informers.lister_watcher import (
@@ -26,9 +26,12 @@ _LIST_AGAIN_SECONDS = 60.0
 """After how long a resource that the server does not serve is listed again."""
 _STEADY_TICKS = 5 * SECOND
 """A watch that stays open this long counts as a success, so the next failure is a new one."""
+_FRUITLESS_WATCHES = 3
+"""After so many watches in a row that broke or ended early at one version, only a list gets past it."""
 _BEHIND_SECONDS = 10.0
 """For how long a server may be behind. A server that was restored to an older state has another history: what
 was seen of the former history stays wrong, even when the versions have caught up."""
+_NEED_A_LIST = (FailureKind.EXPIRED, FailureKind.MISSING, FailureKind.OUTDATED)
 
 
 class Liveness:
@@ -113,8 +116,12 @@ class Reflector:
         """A separate backoff: a server that reports an expired version has recovered from its outage."""
         self._forbidden_backoff = RetryBackoff(random, 1.0, _LIST_AGAIN_SECONDS)
         """Longer than the others: the right may stay missing for good."""
-        self._lister_watcher = ListerWatcher(transport, handler, clock, self.liveness.worked)
+        self._lister_watcher = ListerWatcher(transport, handler, clock, self._answered)
         self._version = ""
+        self._version_in_doubt = False
+        """Whether the server may have been restored since it last showed `_version`."""
+        self._fruitless = 0
+        """How many watches in a row broke or ended early without getting any further."""
         self._unknown_type_logged = False
 
     async def run(self) -> None:
@@ -151,7 +158,7 @@ class Reflector:
         if older(listed.version, self._version):
             raise outdated("list", self.handler.title)
         self.liveness.caught_up()
-        self._version = listed.version
+        self._version, self._version_in_doubt = listed.version, False
         self._replace(listed)
         self._log.debug("listed", resource=self.handler.title, count=len(listed.observations))
 
@@ -184,38 +191,67 @@ class Reflector:
     async def _follow(self) -> None:
         """Watch from the committed version until only a new list helps."""
         while True:
-            began = self._clock.now().ticks
-            try:
-                heard = await self._watch_once()
-            except ApiFailure as failure:
-                self._note_steady(began)
+            began, version, heard_at = self._clock.now().ticks, self._version, self.heard_at
+            failure = await self._watch_to_its_end()
+            steady = self._note_steady(began)
+            if failure is not None:
                 await self._failed(failure)
-                if failure.kind in (FailureKind.EXPIRED, FailureKind.MISSING) or self.forbidden is not None:
+                if failure.kind in _NEED_A_LIST or self.forbidden is not None:
                     return
-            else:
-                self._note_steady(began)
-                if not heard and self._clock.now().ticks - began >= STREAM_SECONDS * SECOND:
-                    # A server that knows the version sends a bookmark at the end. One that was restored to
-                    # an older version sends nothing until it has caught up, so the silence means: list.
-                    return
-                if self.handler.behind():
-                    return
+                if _list_would_fail_too(failure, opened=self.heard_at != heard_at):
+                    continue
+            elif self.handler.behind():
+                return
+            elif not steady:
                 # New Runs go unseen during a pause, so only a watch that ended early gets one.
-                if not self._was_steady(began):
-                    await asyncio.sleep(self._backoff.next())
+                await asyncio.sleep(self._backoff.next())
+            if self._version != version or (steady and failure is None):
+                self._fruitless = 0
+                self._answered()
+                continue
+            self._fruitless += 1
+            if self._fruitless % _FRUITLESS_WATCHES == 0:
+                return
 
-    async def _watch_once(self) -> bool:
-        """Watch once. Returns whether the server sent anything."""
-        heard, slices = False, TimeSlices(self._clock)
+    async def _watch_to_its_end(self) -> ApiFailure | None:
+        """Watch once. Returns the failure that ended the watch, if any."""
+        try:
+            await self._check_version()
+            version, self._version_in_doubt = self._version, True
+            began = self._clock.now().ticks
+            await self._watch_once()
+        except ApiFailure as failure:
+            return failure
+        # Only a watch that told of something and lasted its time shows that the server is still the same.
+        lasted = self._clock.now().ticks - began >= STREAM_SECONDS * SECOND
+        self._version_in_doubt = self._version == version or not lasted
+        return None
+
+    async def _check_version(self) -> None:
+        """Raise `ApiFailure` if the server is behind the version from which the watch is to go on.
+
+        A server that was restored from a backup takes such a watch, and is silent until it has caught up.
+        """
+        if not self._version_in_doubt:
+            return
+        try:
+            reached = await self._lister_watcher.version()
+        except ApiFailure as failure:
+            # The watch may work all the same, and the next renewal asks again.
+            self._log.debug(str(failure))
+            return
+        if older(reached, self._version):
+            raise outdated("list", self.handler.title)
+
+    async def _watch_once(self) -> None:
+        slices = TimeSlices(self._clock)
         async for batch in self._lister_watcher.watch(self._version):
             self._note_following()
             slices.restart(self.heard_at)
             for number, event in enumerate(batch):
                 if number:
                     await slices.give_way()
-                heard = True
                 self._take(event)
-        return heard
 
     def _take(self, event: WatchEvent) -> None:
         if event.type in ("ADDED", "MODIFIED"):
@@ -240,8 +276,15 @@ class Reflector:
 
     # State
 
+    def _answered(self) -> None:
+        """A page came, or a watch opened. That is no success while every watch ends in vain."""
+        if self._fruitless >= _FRUITLESS_WATCHES:
+            self.liveness.failed(outdated=False)
+        else:
+            self.liveness.worked()
+
     def _note_following(self) -> None:
-        self.liveness.worked()
+        self._answered()
         self.heard_at = self._clock.now().ticks
         if not self.following and self.forbidden is None:
             self._log.info("following", resource=self.handler.title)
@@ -249,14 +292,13 @@ class Reflector:
             self.following, self.relisted, self.problem = True, True, None
             self._changed()
 
-    def _was_steady(self, began: int) -> bool:
-        return self._clock.now().ticks - began >= _STEADY_TICKS
-
-    def _note_steady(self, began: int) -> None:
-        """Forget earlier failures if this watch was open for long enough."""
-        if self._was_steady(began):
+    def _note_steady(self, began: int) -> bool:
+        """Forget earlier failures if this watch was open for long enough. Returns whether it was."""
+        steady = self._clock.now().ticks - began >= _STEADY_TICKS
+        if steady:
             self._backoff.reset()
             self._expiry_backoff.reset()
+        return steady
 
     async def _failed(self, failure: ApiFailure) -> None:
         """Show the failure, and wait until the next attempt."""
@@ -272,6 +314,13 @@ class Reflector:
         self._changed()
         backoff = self._expiry_backoff if failure.kind is FailureKind.EXPIRED else self._backoff
         await asyncio.sleep(backoff.next(failure.retry_after))
+
+
+def _list_would_fail_too(failure: ApiFailure, *, opened: bool) -> bool:
+    """Whether the server cannot be reached, refuses the client, or asks for fewer requests."""
+    refused = failure.kind in (FailureKind.UNAUTHORIZED, FailureKind.FORBIDDEN)
+    unreachable = not opened and isinstance(failure.__cause__, TransportError)
+    return refused or unreachable or failure.retry_after is not None
 
 
 Spawn = Callable[[Coroutine[None, None, None]], asyncio.Task[None]]

@@ -161,6 +161,8 @@ class Watch:
         self._wake = wake
         self.version = current() if since is None else since
         """Everything up to this version has been sent."""
+        self.advanced = False
+        """Whether an object of the kind has changed since the watch began, selected or not."""
         self._initial = list(self._now()) if since is None else []
         if self.version < table.history.forgotten:
             raise self._lost()
@@ -176,7 +178,7 @@ class Watch:
             raise self._lost()
         events, self._initial = self._initial, []
         for change in self._table.history.after(self.version):
-            self.version = change.version
+            self.version, self.advanced = change.version, True
             event = self._event(change)
             if event is not None:
                 events.append(event)

@@ -175,7 +175,7 @@ class FaultProxy:
 
     async def _answer(self, http: web.BaseRequest) -> web.StreamResponse | None:
         url = http.rel_url
-        about = target_of(http.method, url.path, watching="watch" in url.query)
+        about = target_of(http.method, url.path, url.query)
         request = Request(about, url, http.content_type, await http.read())
         self.log.append(request)
         disturbance = next((one for one in list(self._disturbances) if one.meets(request)), None)

@@ -88,7 +88,6 @@ class FaultyTransport:
 
     def __init__(self, api: ApiServer) -> None:
         self._direct = DirectTransport(api)
-        self._store = api.store
         self.calls: list[tuple[float, Target, Call]] = []
         """All calls with their time."""
         self.faults: list[Fault] = []
@@ -145,7 +144,7 @@ class FaultyTransport:
         inner = self._direct.stream(call)
         first = await anext(inner)
         stream = Stream(what.plural, lambda: self.lag_seconds.get(what.plural, 0.0))
-        passing = asyncio.create_task(self._pass_on(inner, stream, int(dict(call.query)["resourceVersion"])))
+        passing = asyncio.create_task(self._pass_on(inner, stream))
         if what.plural in self.ended_at_once:
             asyncio.get_running_loop().call_later(_AT_ONCE_SECONDS, stream.end)
         self.streams.append(stream)
@@ -185,12 +184,10 @@ class FaultyTransport:
             return status(410, "Expired", "too old resource version")
         return None
 
-    async def _pass_on(self, inner: AsyncGenerator[bytes, None], stream: Stream, version: int) -> None:
-        """A real server takes a version that it has not reached, and tells of nothing until then."""
+    async def _pass_on(self, inner: AsyncGenerator[bytes, None], stream: Stream) -> None:
         async with aclosing(inner):
             async for chunk in inner:
-                if version <= self._store.version:
-                    stream.put(chunk)
+                stream.put(chunk)
         stream.end()
 
 

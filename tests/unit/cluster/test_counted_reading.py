@@ -96,7 +96,8 @@ async def test_a_watch_that_breaks_brings_nothing_again(site: Site, read: Counte
     await site.passes(3)
     assert site.api.count("watch", "runs") == opened + 1
     assert [site.api.count("list", plural) for plural in ("pods", "runs")] == lists
-    assert read == {}
+    # One object of each resource, whose list tells whether the server is still the same.
+    assert read == {"from_json": 3}
 
 
 @scheduler_scene()

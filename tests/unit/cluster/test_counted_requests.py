@@ -28,7 +28,8 @@ class Meter:
         """Verb, resource and call of each request."""
         calls = self._site.api.calls
         new, self._seen = calls[self._seen :], len(calls)
-        return [(what.verb, what.plural, call) for _, what, call in new if what.verb != "watch"]
+        renewals = ("watch", "version")
+        return [(what.verb, what.plural, call) for _, what, call in new if what.verb not in renewals]
 
     def verbs(self) -> Counter[tuple[str, str]]:
         """How often each verb was used on each resource."""

@@ -75,8 +75,8 @@ class WatchHandler:
             async with asyncio.timeout(self._options.timeout_seconds or DEFAULT_TIMEOUT_SECONDS):
                 await self._serve(send)
         except TimeoutError:
-            # A last bookmark, so that the next watch goes on where this one ended.
-            if self._watch is not None and self._watch.version != self._bookmarked:
+            # The API promises no last bookmark. A real server may have none until the resource changes.
+            if self._watch is not None and self._watch.advanced and self._watch.version != self._bookmarked:
                 await self._send_bookmark(send)
         finally:
             if self._watch is not None:

@@ -112,10 +112,12 @@ async def test_a_history_that_was_rewritten_stays_so_when_its_versions_have_caug
 
 
 @scheduler_scene()
-async def test_a_watch_that_tells_of_nothing_but_a_bookmark_is_no_reason_to_list(site: Site) -> None:
+async def test_a_watch_that_ends_without_a_bookmark_is_resumed_without_a_list(site: Site) -> None:
     await started(site)
     await site.passes(130)
     assert site.api.count("watch", "runs") == 4
+    assert site.api.count("version", "runs") == 3
+    assert site.api.count("version", "pods") == 0
     assert site.api.count("list", "runs") == 1
 
 
@@ -123,7 +125,7 @@ async def test_a_watch_that_tells_of_nothing_but_a_bookmark_is_no_reason_to_list
 async def test_a_version_that_expired_in_an_outage_is_no_reason_to_wait_on(site: Site) -> None:
     await started(site)
     for plural in ("runs", "pods", "persistentworkspaces"):
-        site.api.faults.append(always(("watch", plural), status(503)))
+        site.api.faults.append(always(("watch", plural), status(503, retry_after="1")))
     for stream in site.api.streams:
         stream.cut()
     site.api.oldest = 10**9

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 import pytest
-from virtual.calls import line
+from virtual.calls import always, cut, line, one_by_one, status
 from virtual.site import Site
 
 from tests.unit.cluster.informers.scene import started
@@ -83,6 +83,7 @@ async def test_an_error_event_is_no_object_and_the_watch_resumes(site: Site) -> 
 async def test_a_bookmark_moves_the_version_and_is_no_run(site: Site) -> None:
     await started(site)
     stream = site.api.stream_of("runs")
+    site.server.api.store.version = 5000
     stream.inject(line("BOOKMARK", {"kind": "Run", "metadata": {"resourceVersion": "5000"}}))
     await site.passes(1)
     stream.cut()
@@ -142,6 +143,54 @@ async def test_clean_ends_in_a_row_do_not_become_a_storm(site: Site) -> None:
     watches = [dict(call.query) for _, what, call in site.api.calls if what.kind == ("watch", "runs")]
     assert {query["timeoutSeconds"] for query in watches} == {"40"}
     assert 10 < len(watches) < 40
+    assert site.api.count("list", "runs") <= 1 + len(watches) // 3
     site.run("r1")
     await site.passes(6)
     assert site.pod_of("r1") == "py-0"
+
+
+@pytest.mark.parametrize(
+    "end", [b"no json\n", line("ERROR", {"kind": "Status", "code": 500}), None], ids=["junk", "error", "end"]
+)
+@scheduler_scene()
+async def test_a_list_gets_past_a_version_at_which_every_watch_ends(site, end):
+    await started(site)
+    served = site.api.stream
+
+    async def stream(call):
+        yield b""
+        if end is not None:
+            yield end
+
+    stuck = next(call for _, what, call in site.api.calls if what.kind == ("watch", "runs"))
+    site.api.stream = lambda call: stream(call) if call == stuck else served(call)
+    site.api.stream_of("runs").cut()
+    await site.passes(0.01)
+    site.run("r1")
+    await site.passes(5)
+    assert site.pod_of("r1") == "py-0"
+    assert site.api.count("list", "runs") == 2
+
+
+@pytest.mark.parametrize("fate", [cut(), status(429, retry_after="1")])
+@scheduler_scene()
+async def test_a_server_that_is_down_or_busy_gets_no_list_afterwards(site, fate):
+    await started(site)
+    site.api.faults.append(one_by_one(("watch", "runs"), *[fate] * 6))
+    site.api.stream_of("runs").cut()
+    site.run("r1")
+    await site.passes(30)
+    assert site.pod_of("r1") == "py-0"
+    assert site.api.count("list", "runs") == 1
+
+
+@scheduler_scene()
+async def test_a_watch_goes_on_if_the_server_does_not_tell_its_version(site):
+    await started(site)
+    site.api.faults.append(always(("version", "runs"), status(503)))
+    await site.passes(50)
+    site.run("r1")
+    await site.passes(1)
+    assert site.api.count("version", "runs") == 1
+    assert site.pod_of("r1") == "py-0"
+    assert site.why_not_ready() == []

@@ -10,7 +10,7 @@ from kruntimes_core.lab.apiserver.http.embedded import EmbeddedServer
 from realcluster.client import RUNS, Client, Watch
 
 
-def test_bookmarks_come_by_themselves_and_at_the_end() -> None:
+def test_bookmarks_come_by_themselves_but_not_at_the_end_of_a_quiet_watch() -> None:
     def watched(server: EmbeddedServer) -> Watch:
         client = Client(server.url)
         return client.watch(RUNS, NAMESPACE, seconds=1, resourceVersion=version, allowWatchBookmarks="true")
@@ -27,7 +27,7 @@ def test_bookmarks_come_by_themselves_and_at_the_end() -> None:
                 },
             }
     with serving() as server, closing(watched(server)) as watch:
-        assert [one["type"] for one in watch] == ["BOOKMARK"]
+        assert list(watch) == []
 
 
 def test_an_expired_version_is_an_event_in_a_good_answer() -> None:
