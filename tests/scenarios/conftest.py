@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+import sys
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from textwrap import dedent
 from typing import Any
@@ -42,6 +43,17 @@ def plan(profiles: Profiles) -> Planned:
 def site(tmp_path: Path) -> Site:
     """A folder for fake distributions."""
     return Site(tmp_path / "site")
+
+
+@pytest.fixture
+def here(site: Site, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
+    """The fake distributions, importable in this process."""
+    monkeypatch.syspath_prepend(site.root)
+    monkeypatch.setattr(sys, "dont_write_bytecode", True)
+    before = set(sys.modules)
+    yield site
+    for name in set(sys.modules) - before:
+        del sys.modules[name]
 
 
 @pytest.fixture

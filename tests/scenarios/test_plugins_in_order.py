@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import sys
-from collections.abc import Iterator
 from importlib.metadata import Distribution, distributions
 from pathlib import Path
 from random import Random
@@ -57,17 +55,6 @@ def install_all(site: Site, order: Random) -> None:
         site.install(f"acme-{name.lower()}", {name: source})
 
 
-@pytest.fixture
-def here(site: Site, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
-    """The fake distributions, importable in this process."""
-    monkeypatch.syspath_prepend(site.root)
-    monkeypatch.setattr(sys, "dont_write_bytecode", True)
-    before = set(sys.modules)
-    yield site
-    for name in set(sys.modules) - before:
-        del sys.modules[name]
-
-
 def test_the_order_of_installation_is_never_seen(here: Site) -> None:
     install_all(here, Random(1))
     installed: list[Distribution] = list(distributions())
@@ -110,9 +97,9 @@ def test_the_configuration_comes_before_the_alphabet(here: Site, configured: Con
 
 
 @pytest.mark.parametrize("mark", ["tryfirst", "trylast", "wrapper", "hookwrapper", "optionalhook"])
-def test_a_marker_that_would_change_the_order_is_refused(site: Site, manifests: Write, mark: str) -> None:
-    site.install("acme-pushy", {"Pushy": MARKED.replace("{mark}", mark)})
-    result = site.run("plan", "-f", manifests(*OBJECTS))
+def test_a_marker_that_would_change_the_order_is_refused(here, kruntimes, manifests, mark):
+    here.install("acme-pushy", {"Pushy": MARKED.replace("{mark}", mark)})
+    result = kruntimes("plan", "-f", manifests(*OBJECTS))
     assert (result.returncode, result.stdout) == (2, "")
     (line,) = result.stderr.splitlines()
     assert "acme-pushy 1.0" in line

@@ -75,9 +75,11 @@ def is_about(line: str, name: str) -> bool:
     return all(word in line for word in (f"acme-{name.lower()} 3.2", f":{name}", BROKEN[name][1]))
 
 
-def test_configured_it_stops_the_host(broken: str, site: Site, one_run: Path, configured: Configure) -> None:
+def test_configured_it_stops_the_host(
+    broken: str, here: Site, kruntimes: Command, one_run: Path, configured: Configure
+) -> None:
     config = configured(f"plugins: {{enabled: [{broken}]}}")
-    line = the_line(site.run("plan", "-f", one_run, "--config", config))
+    line = the_line(kruntimes("plan", "-f", one_run, "--config", config))
     assert is_about(line, broken)
     assert "take it out of plugins.enabled" in line
 
@@ -89,18 +91,18 @@ def test_without_a_configuration_it_is_meant_too(broken: str, site: Site, one_ru
 
 
 def test_the_advice_of_the_refusal_works(
-    broken: str, site: Site, one_run: Path, configured: Configure
+    broken: str, here: Site, kruntimes: Command, one_run: Path, configured: Configure
 ) -> None:
     config = configured(f"plugins: {{disabled: [{broken}]}}")
-    assert site.run("plan", "-f", one_run, "--config", config).returncode == 0
+    assert kruntimes("plan", "-f", one_run, "--config", config).returncode == 0
 
 
 def test_beside_a_configuration_that_names_its_plugins_it_is_only_shown(
-    broken: str, site: Site, one_run: Path, configured: Configure
+    broken: str, here: Site, kruntimes: Command, one_run: Path, configured: Configure
 ) -> None:
     config = configured(SUPPLIED_ALONE)
-    assert site.run("plan", "-f", one_run, "--config", config).returncode == 0
-    listed = site.run("plugins", "list", "--config", config, "-o", "json")
+    assert kruntimes("plan", "-f", one_run, "--config", config).returncode == 0
+    listed = kruntimes("plugins", "list", "--config", config, "-o", "json")
     (row,) = [one for one in json.loads(listed.stdout)["plugins"] if one["name"] == broken]
     assert (row["state"], row["distribution"], row["version"]) == ("broken", f"acme-{broken.lower()}", "3.2")
     assert BROKEN[broken][1] in row["why"]

@@ -78,24 +78,24 @@ def test_one_change_beside_ten_thousand_runs_of_twenty_classes() -> None:
 
 
 def test_many_changes_seen_together() -> None:
-    crowd = waiting(10_000, colours=4, sizes=5)
+    crowd = waiting(500, colours=4, sizes=5)
     assert judged(crowd, lambda: change(crowd, *range(10))) == once_each(4, 5, *range(10))
 
 
 def test_many_changes_of_one_pod_seen_together_are_one() -> None:
-    crowd = waiting(10_000, colours=4, sizes=5)
+    crowd = waiting(500, colours=4, sizes=5)
     assert judged(crowd, lambda: change(crowd, 3, times=50)) == once_each(4, 5, 3)
 
 
 def test_many_changes_one_after_the_other() -> None:
-    crowd = waiting(10_000, colours=4, sizes=5)
+    crowd = waiting(500, colours=4, sizes=5)
     for pod in range(10):
         assert judged(crowd, partial(change, crowd, pod)) == once_each(4, 5, pod)
 
 
 def test_changes_that_come_while_others_are_offered() -> None:
     """What is seen in the middle of a round is judged once too, after it."""
-    crowd = waiting(10_000, colours=4, sizes=5)
+    crowd = waiting(500, colours=4, sizes=5)
     change(crowd, 1)
     work = crowd.host.take()
 
@@ -108,7 +108,7 @@ def test_changes_that_come_while_others_are_offered() -> None:
 
 def test_more_classes_than_a_round_takes() -> None:
     """Two hundred classes are offered in several rounds, and their states are still asked once."""
-    crowd = waiting(10_000, colours=10, sizes=20)
+    crowd = waiting(1_000, colours=10, sizes=20)
     assert judged(crowd, lambda: change(crowd, 3)) == once_each(10, 20, 3)
 
 

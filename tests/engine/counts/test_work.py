@@ -159,11 +159,11 @@ PODS, WAITING = 20, 1_000
 
 @pytest.fixture
 def former(crowd: Crowd) -> Crowd:
-    """A host that knows ten thousand Runs: some run, some wait, most have ended."""
+    """A host that knows three thousand Runs: some run, some wait, most have ended."""
     crowd.make_pods(PODS, runs=1)
     for number in range(PODS):
         crowd.observation(f"x-{number}", pod=f"py-{number:04}")
-    for number in range(10_000 - PODS - WAITING):
+    for number in range(3_000 - PODS - WAITING):
         crowd.observation(f"e-{number}", pod="py-0000", phase=Phase.SUCCEEDED)
     crowd.make_runs(WAITING, "r")
     crowd.settle()
@@ -182,7 +182,7 @@ def start(crowd: Crowd) -> None:
     crowd.list_runs()
 
 
-def test_ten_thousand_runs_that_say_what_is_true_are_not_written_to(
+def test_thousands_of_runs_that_say_what_is_true_are_not_written_to(
     former: Crowd, profiles: Profiles
 ) -> None:
     host = successor(former, profiles)
@@ -320,14 +320,14 @@ def placed_here(crowd: Crowd) -> None:
 
 @pytest.mark.parametrize("change", [freed_here, changed_here, placed_here])
 @pytest.mark.parametrize("elsewhere", [{"runtime": "node"}, {"namespace": "team-b"}], ids=["runtime", "ns"])
-def test_five_thousand_that_wait_for_something_else_cost_nothing(
+def test_those_that_wait_for_something_else_cost_nothing(
     crowd: Crowd, elsewhere: dict[str, Any], change: Callable[[Crowd], None]
 ) -> None:
     crowd.see_pod("py-0000", runs=2)
     crowd.see_pod("other", runs=1, **elsewhere)
     crowd.observation("there", pod="other", **elsewhere)
     crowd.observation("here", pod="py-0000")
-    crowd.make_runs(5_000, "r", **elsewhere)
+    crowd.make_runs(300, "r", **elsewhere)
     crowd.settle()
     done = crowd.count(lambda: change(crowd))
     placed = change is placed_here

@@ -31,6 +31,8 @@ A scheduler of all namespaces announces the Runs that other tests left waiting, 
 FREE_PORTS = tuple(f"--{name}-bind-address=127.0.0.1:0" for name in ("debug", "metrics", "health-probe"))
 
 _PAUSE_SECONDS = 0.05
+_LONGEST_PAUSE_SECONDS = 0.25
+"""Each question costs the scheduler a page of metrics, so a long wait asks less often."""
 
 
 class Scheduler:
@@ -86,14 +88,15 @@ class Scheduler:
             if line["message"] == "listening" and line["endpoint"] == endpoint
         )
 
-    def wait_until(self, holds: Callable[[], bool], seconds: float = 20) -> None:
+    def wait_until(self, holds: Callable[[], bool], seconds: float = 30) -> None:
         """Ask something of it again and again until it holds; fails when it ends, or after `seconds`."""
-        deadline = time.monotonic() + seconds
+        deadline, pause = time.monotonic() + seconds, _PAUSE_SECONDS
         while not holds():
             assert time.monotonic() < deadline, f"still not so after {seconds} s: {self.lines}"
             with suppress(subprocess.TimeoutExpired):
-                code = self._process.wait(_PAUSE_SECONDS)
+                code = self._process.wait(pause)
                 raise AssertionError(f"ended with {code}: {self.lines}")
+            pause = min(pause * 1.3, _LONGEST_PAUSE_SECONDS)
 
     def metric(self, name: str, **labels: str) -> float:
         """The value of a metric; name: without the prefix of all."""

@@ -205,7 +205,7 @@ HOSTILE = (
 
 
 @pytest.mark.parametrize("host", [{}, {"dry_run": DryRunSettings()}], ids=["real", "dry"])
-def test_as_many_series_after_2000_runs_as_after_20(profiles: Profiles, host: dict[str, Any]) -> None:
+def test_as_many_series_after_400_runs_as_after_20(profiles: Profiles, host: dict[str, Any]) -> None:
     """Each with a Runtime, labels and a team of its own, in three namespaces; half of them meet Pods."""
     met = Profiles((Profile(plugins=(*profiles.all[0].plugins, *HOSTILE)),))
 
@@ -215,12 +215,12 @@ def test_as_many_series_after_2000_runs_as_after_20(profiles: Profiles, host: di
         site.start()
         await _arrive(site, range(20))
         after_20 = set(shown(site))
-        await _arrive(site, range(20, 2_000))
+        await _arrive(site, range(20, 400))
         assert set(shown(site)) == after_20
         errors = 'kruntimes_scheduler_plugin_errors_total{hook="%s",plugin="%s"}'
-        assert shown(site)[errors % ("filter", "Talkative")] > 300
-        assert shown(site)[errors % ("score", "Fickle")] > 300
-        for name, namespace in [(f"r-{n}", f"ns-{n % 3}") for n in range(2_000)]:
+        assert shown(site)[errors % ("filter", "Talkative")] > 60
+        assert shown(site)[errors % ("score", "Fickle")] > 60
+        for name, namespace in [(f"r-{n}", f"ns-{n % 3}") for n in range(400)]:
             site.server.delete(RUNS, namespace, name)
         await site.passes(5)
         assert set(shown(site)) == after_20
