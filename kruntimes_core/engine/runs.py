@@ -27,7 +27,7 @@ Order = tuple[Any, ...]
 
 
 class Stage(Enum):
-    """Where a Run stands. `docs/architecture.md` says when a Run leaves each stage."""
+    """Where a Run stands. `docs/design/architecture.md` says when a Run leaves each stage."""
 
     IDLE = "idle"
     """The Run needs no scheduling: it is active, has ended, is being deleted, or was not seen as Pending."""

@@ -50,7 +50,7 @@ SUPPLIED = (
     "PreferredRunAffinity",
     "LeastLoaded",
 )
-"""The specification's plugins in its order: cheap and informative filters first, then the scorers."""
+"""The default plugins in their order: cheap and informative filters first, then the scorers."""
 
 _DOCUMENT_VERSION = "kruntimes.io/plugins/v1"
 BuildAttempts = dict[tuple[str, str], ActivePlugin | InputError]
