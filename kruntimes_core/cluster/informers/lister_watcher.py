@@ -7,8 +7,6 @@ from contextlib import aclosing
 from dataclasses import dataclass, field
 from typing import Any
 
-from pydantic_core import from_json
-
 from kruntimes_core.cluster.client.errors import (
     ApiFailure,
     FailureKind,
@@ -17,7 +15,9 @@ from kruntimes_core.cluster.client.errors import (
     status_of,
     unavailable,
 )
+from kruntimes_core.cluster.client.json_body import read_json_async
 from kruntimes_core.cluster.client.transport import (
+    AnswerTooLongError,
     Call,
     Query,
     Response,
@@ -41,6 +41,8 @@ _VERSION_TIMEOUT_SECONDS = 2.0
 # A page is in memory as bytes and as objects, so its bytes are bounded and not its number of objects: Runs
 # with inline sources are two hundred times as large as those without.
 _PAGE_BYTES = 8_000_000
+# Large objects may follow small ones. A page past this size is dropped, and the smallest one is requested.
+_MOST_PAGE_BYTES = 4 * _PAGE_BYTES
 _FIRST_PAGE, _SMALLEST_PAGE, _LARGEST_PAGE = 100, 20, 1_000
 _BREAKS_BEFORE_UNLIMITED = 2
 
@@ -122,11 +124,12 @@ class ListerWatcher:
     async def version(self) -> str:
         """The version that the server has reached, from a list of one object. Raises `ApiFailure`."""
         # Without the selector, for which the server may have to read every object.
-        return self._parse_page(await self._get((("limit", "1"),), _VERSION_TIMEOUT_SECONDS))[1]
+        _, version, _ = await self._parse_page(await self._get((("limit", "1"),), _VERSION_TIMEOUT_SECONDS))
+        return version
 
     async def _read_page(self, pages: _Pages) -> None:
         response = await self._get_page(pages)
-        items, version, token = self._parse_page(response)
+        items, version, token = await self._parse_page(response)
         self._page_read()
         if pages.version and version != pages.version:
             problem = "a later page has a different resourceVersion"
@@ -149,23 +152,34 @@ class ListerWatcher:
             query.append(("limit", str(pages.limit)))
         if pages.token:
             query.append(("continue", pages.token))
-        return await self._get(tuple(query), _PAGE_TIMEOUT_SECONDS)
+        can_shrink = pages.limit is not None and pages.limit > _SMALLEST_PAGE
+        try:
+            return await self._get(
+                tuple(query), _PAGE_TIMEOUT_SECONDS, _MOST_PAGE_BYTES if can_shrink else None
+            )
+        except AnswerTooLongError:
+            pages.limit = _SMALLEST_PAGE
+            return await self._get_page(pages)
 
-    async def _get(self, query: Query, timeout_seconds: float) -> Response:
+    async def _get(self, query: Query, timeout_seconds: float, most_bytes: int | None = None) -> Response:
         path = self._resource.path(self._namespace)
-        call = Call(method="GET", path=path, query=query, timeout_seconds=timeout_seconds)
+        call = Call(
+            method="GET", path=path, query=query, timeout_seconds=timeout_seconds, most_bytes=most_bytes
+        )
         try:
             response = await self._transport.request(call)
+        except AnswerTooLongError:
+            raise
         except TransportError as error:
             raise unavailable("list", self._title, error) from error
         if response.status != 200:
             raise self._refused(response, "list")
         return response
 
-    def _parse_page(self, response: Response) -> tuple[Sequence[Mapping[str, Any]], str, str]:
+    async def _parse_page(self, response: Response) -> tuple[Sequence[Mapping[str, Any]], str, str]:
         """Its items, version and continue token."""
         try:
-            body = from_json(response.body)
+            body = await read_json_async(response.body)
             metadata = body["metadata"]
             items = body.get("items") or []
             version, token = metadata["resourceVersion"], metadata.get("continue") or ""
@@ -187,7 +201,7 @@ class ListerWatcher:
         async with aclosing(self._transport.stream(self._watch_call(version))) as chunks:
             try:
                 async for chunk in chunks:
-                    yield [self._parse_event(line) for line in lines.feed(chunk)]
+                    yield [await self._parse_event(line) for line in lines.feed(chunk)]
             except StreamRefusedError as error:
                 raise self._refused(error.response, "watch") from error
             except TransportError as error:
@@ -198,9 +212,9 @@ class ListerWatcher:
         async with aclosing(self.watch(version)) as batches:
             await anext(batches, None)
 
-    def _parse_event(self, line: bytes) -> WatchEvent:
+    async def _parse_event(self, line: bytes) -> WatchEvent:
         try:
-            event = from_json(line)
+            event = await read_json_async(line)
             kind, obj = event["type"], event["object"]
         except (ValueError, TypeError, KeyError) as error:
             raise unavailable("watch", self._title, "an event cannot be read") from error

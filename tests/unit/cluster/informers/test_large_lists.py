@@ -9,7 +9,7 @@ from typing import Any
 
 from virtual.time import VirtualClock, run_virtual
 
-from kruntimes_core.cluster.client.transport import Call, Response
+from kruntimes_core.cluster.client.transport import AnswerTooLongError, Call, Response
 from kruntimes_core.cluster.informers.event_handler import resource_event_handlers
 from kruntimes_core.cluster.informers.lister_watcher import ListerWatcher, ResourceList
 from kruntimes_core.model.decode import Decoder
@@ -31,6 +31,8 @@ class Pages:
         start, limit = int(query.get("continue", 0)), int(query["limit"])
         self.limits.append(limit)
         end = min(start + limit, self.count)
+        if call.most_bytes is not None and (end - start) * self.size > call.most_bytes:
+            raise AnswerTooLongError("too long")
         metadata: dict[str, Any] = {"resourceVersion": "77"}
         if end < self.count:
             metadata["continue"] = str(end)
@@ -61,6 +63,12 @@ def test_pages_of_large_objects_are_short_and_those_of_small_ones_long() -> None
     assert large.limits == [100, 39, 39, 39]
     assert len(listed(small).observations) == 1_500
     assert small.limits == [100, 1_000, 1_000]
+
+
+def test_a_page_that_is_far_too_long_is_requested_again_in_parts() -> None:
+    pages = Pages(30, 1_400_000)
+    assert len(listed(pages).observations) == 30
+    assert pages.limits == [100, 20, 20]
 
 
 def test_nothing_is_kept_of_sources_and_managed_fields() -> None:
