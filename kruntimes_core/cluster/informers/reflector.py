@@ -178,7 +178,7 @@ class Reflector:
             self._log.info(f"can list and watch {self.handler.title} again")
 
     async def _do_without_permission(self, failure: ApiFailure) -> None:
-        """An optional resource is forbidden: treat it as empty, and carry on (docs/reference/scheduler.md)."""
+        """An optional resource is forbidden: treat it as empty, and go on (docs/reference/scheduler.md)."""
         if self.forbidden is None:
             self.handler.on_forbidden()
             self._log.warning(str(failure), verbs_needed="list,watch", meanwhile=WITHOUT_OPTIONAL)
