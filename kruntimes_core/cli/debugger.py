@@ -11,7 +11,7 @@ import sys
 import termios
 import traceback
 from contextlib import ExitStack, suppress
-from threading import current_thread, main_thread
+from threading import Lock, Thread, current_thread, main_thread
 from types import FrameType
 from typing import Any, NoReturn, TextIO
 
@@ -51,16 +51,20 @@ class PluginDebugger(pdb.Pdb):
         self._terminal = terminal
         self._lent: ExitStack | None = None
         self._quit = False
+        self._prompt = Lock()
+        self._stopped: Thread | None = None
+        """The thread that holds the prompt. Those of other profiles wait for it at their breakpoints."""
 
     def enter(self, frame: FrameType) -> None:
         """Stop at the next line of a frame, here or in the debugger that PYTHONBREAKPOINT names."""
         if self._quit:
             raise KeyboardInterrupt
-        self._take_terminal()
         if os.environ.get("PYTHONBREAKPOINT", "") in ("", "pdb.set_trace"):
+            self._take_prompt()
             self.set_trace(frame)
         else:
             # Another debugger does not tell us when it continues, so it keeps the terminal.
+            self._take_terminal()
             sys.__breakpointhook__()
 
     def interaction(self, frame: FrameType | None, traceback: Any) -> None:
@@ -68,7 +72,7 @@ class PluginDebugger(pdb.Pdb):
         if not _in_plugin(frame):
             self.set_continue()
             return
-        self._take_terminal()
+        self._take_prompt()
         super().interaction(frame, traceback)
         if self._quit:
             _end_command()
@@ -79,11 +83,21 @@ class PluginDebugger(pdb.Pdb):
         lent, self._lent = self._lent, None
         if lent is not None:
             lent.close()
+        if self._stopped is current_thread():
+            self._stopped = None
+            self._prompt.release()
 
     def set_quit(self) -> None:
         """End the command as Ctrl-C does."""
         super().set_quit()
         self._quit = True
+
+    def _take_prompt(self) -> None:
+        if self._stopped is not current_thread():
+            lift_time_limit()
+            self._prompt.acquire()
+            self._stopped = current_thread()
+        self._take_terminal()
 
     def _take_terminal(self) -> None:
         lift_time_limit()

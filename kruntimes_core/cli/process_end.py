@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any
 
 from kruntimes_core.cli.output.text import printable
 from kruntimes_core.cli.plugin_owners import HOST, Function, PluginOwners, function_of, package_of
+from kruntimes_core.cluster.garbage_collection import current_frames
 
 if TYPE_CHECKING:
     import asyncio
@@ -96,7 +97,7 @@ def _note(left: Sequence[str]) -> None:
 
 def left_running() -> list[str]:
     """What keeps the process from ending: threads, processes, and a handler that the main thread calls."""
-    frames, owners, main = sys._current_frames(), PluginOwners(), threading.main_thread()
+    frames, owners, main = current_frames(), PluginOwners(), threading.main_thread()
     left = [
         f"thread {thread.name} in {owners.place(_stack(frames.get(thread.ident or 0))) or _target(thread)}"
         for thread in threading.enumerate()

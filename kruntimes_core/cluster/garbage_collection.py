@@ -10,9 +10,11 @@ from __future__ import annotations
 
 import ctypes
 import gc
+import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from types import FrameType
 
 THRESHOLDS = (5_000, 4, 1_000)
 """A collection visits at most 25,000 objects, which takes less than 20 ms."""
@@ -34,6 +36,12 @@ def no_garbage_collection() -> Iterator[None]:
     finally:
         if was_enabled:
             gc.enable()
+
+
+def current_frames() -> dict[int, FrameType]:
+    """`sys._current_frames()`, in which a collection deadlocks some versions of Python 3.11 (gh-106883)."""
+    with no_garbage_collection():
+        return sys._current_frames()
 
 
 def collect_young_objects() -> None:

@@ -19,6 +19,7 @@ from types import CodeType, FrameType
 from typing import Any, NoReturn, TypeVar
 
 from kruntimes_core import __version__
+from kruntimes_core.cluster.garbage_collection import current_frames
 from kruntimes_core.framework.plugin_registry import HangingPluginError
 from kruntimes_core.framework.profile import ActivePlugin, CurrentCall, InterruptedCallError, PluginError
 
@@ -89,7 +90,7 @@ class PluginThread:
     @property
     def frame(self) -> FrameType | None:
         """The innermost frame of the job under way."""
-        return sys._current_frames().get(self._thread.ident or 0)
+        return current_frames().get(self._thread.ident or 0)
 
     @property
     def in_debugger(self) -> bool:
@@ -214,7 +215,11 @@ class AttendedCalls:
 
 def overdue(thread: PluginThread, current: CurrentCall, limit_seconds: float) -> PluginError:
     """The error for the thread's current call, which is being abandoned."""
-    problem = f"did not return within {limit_seconds:g} s: the call is abandoned"
+    return whereabouts(thread, current, f"did not return within {limit_seconds:g} s: the call is abandoned")
+
+
+def whereabouts(thread: PluginThread, current: CurrentCall, problem: str) -> PluginError:
+    """An error that names the plugin and the hook that the thread is in now."""
     loading = current.loading
     if loading is not None:
         return PluginError(loading.plugin, loading.origin, loading.step, problem)

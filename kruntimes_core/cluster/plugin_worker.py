@@ -1,6 +1,7 @@
 """The plugin worker: calls plugins on threads outside of the loop, so that a hanging call blocks one profile
 only.
 
+Each profile has one call at a time, beside those of the others.
 A call that exceeds its time limit is interrupted. If it still does not return, the worker abandons the call,
 finds the plugin by the stack of the thread, and blocks the profile until the call returns. Then a new thread
 builds new instances of the profile's plugins.
@@ -11,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import Counter, deque
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Set
 from dataclasses import dataclass
 from functools import partial
 from threading import Lock
@@ -28,7 +29,9 @@ from kruntimes_core.cluster.plugin_thread import (
     culprit_in_error,
     failure,
     overdue,
+    whereabouts,
 )
+from kruntimes_core.cluster.slow_calls import SLOW_SHARE, SlowCalls
 from kruntimes_core.engine.plugin_work import (
     PluginWork,
     QueueKeyWork,
@@ -41,6 +44,7 @@ from kruntimes_core.engine.plugin_work import (
     plugins_of,
     profile_of,
 )
+from kruntimes_core.engine.profile_queue import NO_PROFILES
 from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.framework.profile import (
@@ -70,28 +74,34 @@ class Block:
     """A call that does not return. Until it does, the worker does not begin the work that the call blocks."""
 
     profile: Profile
+    """The profile for which the call was made; for `queue_key`, that of the Run."""
     error: PluginError
     """Names the plugin and its hook."""
     since: float
     """When the call was abandoned, by the loop's clock."""
     holds_profile: bool
-    """Whether the call blocks its profile, because the instances of the plugins may be in any state."""
+    """Whether the call blocks all hooks of its profile, because their instances may be in any state."""
     holds_queue: bool
-    """Whether it is a call of `queue_key`, without which no Run of any profile gets a place in the queue."""
+    """Whether it is a call of `queue_key`, which is then not called for the Runs of the profile."""
 
 
 class PluginWorker(Protocol):
-    """Executes one piece of work at a time."""
+    """Executes one piece of work at a time for each profile."""
 
     hook_durations: HookDurations
+    slow_calls: SlowCalls
 
     @property
     def free(self) -> bool:
-        """Whether the worker takes work now."""
+        """Whether no work is under way."""
+
+    @property
+    def busy(self) -> Set[str]:
+        """The names of the profiles whose plugins cannot be called now, because work is under way."""
 
     @property
     def in_debugger(self) -> bool:
-        """Whether a debugger holds the current call, so that a stop need not wait for it."""
+        """Whether a debugger holds a call, so that a stop need not wait for it."""
 
     @property
     def stuck(self) -> Mapping[str, int]:
@@ -101,24 +111,21 @@ class PluginWorker(Protocol):
     def worked_at(self) -> float:
         """When a step of a cycle last ended, by the loop's clock."""
 
-    def block_of(self, profile: Profile, queue_profile: Profile | None) -> Block | None:
-        """The block that keeps Runs of a profile from being placed; None if there is none.
-
-        queue_profile: the profile whose plugin orders the queue.
-        """
+    def block_of(self, profile: Profile) -> Block | None:
+        """The block that keeps Runs of a profile from being placed; None if there is none."""
 
     def keep(self, profiles: Collection[Profile]) -> None:
         """Call only the plugins of these profiles from now on."""
 
     def submit(self, work: PluginWork, done: Done) -> None:
-        """Execute work, and call `done` once, in this call or later. Only while the worker is `free`."""
+        """Execute work, and call `done` once, in this call or later. Not for a profile that is `busy`."""
 
     def close(self) -> None:
-        """Take no more work, and do not wait for the current call."""
+        """Take no more work, and do not wait for calls under way."""
 
 
 class ThreadPluginWorker:
-    """Executes work one piece at a time, on a thread for each profile: the one that built its plugins.
+    """Executes work on a thread for each profile: the one that built its plugins.
 
     All methods but `build` belong to the loop's thread.
     """
@@ -137,6 +144,7 @@ class ThreadPluginWorker:
         """
         self._log = log
         self.hook_durations = HookDurations()
+        self.slow_calls = SlowCalls(log)
         self._limit = limit_seconds
         self._grace = grace_seconds
         self._wait = AdaptiveWait(moment_seconds)
@@ -144,7 +152,8 @@ class ThreadPluginWorker:
         self._threads: dict[_Place, ProfileThread] = {}
         self._lost: WeakSet[Profile] = WeakSet()
         """Profiles whose thread is not used any more: a new thread must build new instances."""
-        self._call: PluginCall | None = None
+        self._calls: dict[str, PluginCall] = {}
+        """The calls under way, by the name of the profile whose instances they call."""
         self._abandoned: dict[PluginThread, Block] = {}
         self._unbuilt: set[Profile] = set()
         """Profiles whose plugins could not be built lately: an `unreserve` waits until that is tried again.
@@ -156,22 +165,29 @@ class ThreadPluginWorker:
 
     @property
     def free(self) -> bool:
-        """Whether the worker takes work now."""
-        return self._call is None and not self._deferred.due
+        """See `PluginWorker`."""
+        return not self._calls and not self._deferred.due
+
+    @property
+    def busy(self) -> Set[str]:
+        """See `PluginWorker`."""
+        if self.free:
+            return NO_PROFILES
+        return {*self._calls, *[profile.name for profile in self._deferred.due]}
 
     @property
     def in_debugger(self) -> bool:
         """See `PluginWorker`."""
-        return self._call is not None and self._call.thread.thread.in_debugger
+        return any(call.thread.thread.in_debugger for call in self._calls.values())
 
     @property
     def stuck(self) -> Mapping[str, int]:
         """See `PluginWorker`."""
         return Counter(block.error.plugin for block in self._abandoned.values())
 
-    def block_of(self, profile: Profile, queue_profile: Profile | None) -> Block | None:
+    def block_of(self, profile: Profile) -> Block | None:
         """See `PluginWorker`."""
-        return self._profile_block(profile) or self._queue_block(queue_profile)
+        return self._profile_block(profile) or self._queue_block(profile)
 
     def build(self, configuration: Configuration, registry: PluginRegistry) -> Profiles:
         """Build the profiles of a configuration, each on the thread that will call its plugins.
@@ -202,10 +218,8 @@ class ThreadPluginWorker:
         return profiles
 
     def keep(self, profiles: Collection[Profile]) -> None:
-        """See `PluginWorker`. The current call and each `unreserve` that is due still complete."""
-        kept = {*profiles, *self._deferred.profiles}
-        if self._call is not None:
-            kept.add(self._call.place.profile)
+        """See `PluginWorker`. Calls under way and each `unreserve` that is due still complete."""
+        kept = {*profiles, *self._deferred.profiles, *(call.place.profile for call in self._calls.values())}
         for place, thread in list(self._threads.items()):
             if place.profile not in kept:
                 self._lose(thread.thread)
@@ -224,8 +238,8 @@ class ThreadPluginWorker:
 
     def close(self) -> None:
         """Take no more work. If a call still runs, it ends with the process."""
-        if self._call is not None:
-            self._call.end_limit()
+        for call in self._calls.values():
+            call.end_limit()
         for thread in list(self._threads.values()):
             thread.thread.retire()
 
@@ -233,7 +247,7 @@ class ThreadPluginWorker:
 
     def _block_for(self, work: PluginWork) -> Block | None:
         if isinstance(work, QueueKeyWork):
-            return self._queue_block(work.owner)
+            return self._queue_block(work.profile)
         return self._profile_block(profile_of(work))
 
     def _profile_block(self, profile: Profile) -> Block | None:
@@ -244,9 +258,9 @@ class ThreadPluginWorker:
         """Whether an `unreserve` for the profile has to wait."""
         return profile in self._unbuilt or self._profile_block(profile) is not None
 
-    def _queue_block(self, owner: Profile | None) -> Block | None:
+    def _queue_block(self, profile: Profile) -> Block | None:
         blocks = self._abandoned.values()
-        return next((one for one in blocks if one.holds_queue and one.profile is owner), None)
+        return next((one for one in blocks if one.holds_queue and one.profile is profile), None)
 
     # One call
 
@@ -256,14 +270,14 @@ class ThreadPluginWorker:
         if place not in self._threads:
             self._threads[place] = self._new_thread(rebuild=place.apart or place.profile in self._lost)
         thread = self._threads[place]
-        self._call = call = PluginCall(work, done, place, thread)
+        self._calls[place.profile.name] = call = PluginCall(work, done, place, thread)
         thread.thread.execute(partial(self._execute, call))
         wait = self._wait.next()
         if call.wait(wait):
             self._finish(call, call.result)
         else:
             self._wait.late(wait)
-            call.limit(loop.call_later(self._limit, self._overdue))
+            call.limit(loop.call_later(self._limit * SLOW_SHARE, self._slow, call))
 
     def _place_of(self, work: PluginWork) -> _Place:
         """Where work is executed. `queue_key` moves to a thread of its own when another hook blocks its
@@ -295,28 +309,30 @@ class ThreadPluginWorker:
             with contextlib.suppress(RuntimeError):
                 self._loop.call_soon_threadsafe(what, *arguments)
 
-    def _overdue(self) -> None:
-        call, loop = self._call, asyncio.get_running_loop()
-        if call is None:
-            return
+    def _slow(self, call: PluginCall) -> None:
+        thread = call.thread
+        if not thread.thread.in_debugger:
+            where = whereabouts(thread.thread, thread.current, "is slow")
+            self.slow_calls.note(where, _made_for(call.work).name)
+        call.limit(asyncio.get_running_loop().call_later(self._limit * (1 - SLOW_SHARE), self._overdue, call))
+
+    def _overdue(self, call: PluginCall) -> None:
+        loop = asyncio.get_running_loop()
         if self.in_debugger:
-            call.limit(loop.call_later(self._limit, self._overdue))
+            call.limit(loop.call_later(self._limit, self._overdue, call))
             return
         call.interrupt()
-        call.limit(loop.call_later(self._grace, self._abandon))
+        call.limit(loop.call_later(self._grace, self._abandon, call))
 
-    def _abandon(self) -> None:
-        call = self._call
-        if call is None:
-            return
-        thread, apart = call.thread, call.place.apart
+    def _abandon(self, call: PluginCall) -> None:
+        thread, profile = call.thread, _made_for(call.work)
         error = overdue(thread.thread, thread.current, self._limit)
         call.not_built = thread.current.loading is not None
         self._abandoned[thread.thread] = Block(
-            profile=call.place.profile,
+            profile=profile,
             error=error,
             since=asyncio.get_running_loop().time(),
-            holds_profile=not apart,
+            holds_profile=call.place == _Place(profile),
             holds_queue=isinstance(call.work, QueueKeyWork),
         )
         self._log.warning(
@@ -324,14 +340,14 @@ class ThreadPluginWorker:
             plugin=error.plugin,
             origin=error.origin,
             hook=error.hook,
-            profile=call.place.profile.name,
+            profile=profile.name,
         )
         self._deferred.sort(self._held_back)
         self._finish(call, failed(call.work, error))
 
     def _finish(self, call: PluginCall, result: WorkResult) -> None:
         call.end_limit()
-        self._call = None
+        del self._calls[call.place.profile.name]
         if call.interrupted:
             # The instances may be in any state, and the interruption may still arrive.
             self._lose(call.thread.thread)
@@ -354,13 +370,13 @@ class ThreadPluginWorker:
     # From the thread
 
     def _delivered(self, call: PluginCall) -> None:
-        if self._call is call:
+        if self._calls.get(call.place.profile.name) is call:
             self._finish(call, call.result)
 
     def _ended(self, thread: PluginThread, error: BaseException | None) -> None:
-        call = self._call
+        call = next((one for one in self._calls.values() if one.thread.thread is thread), None)
         self._lose(thread)
-        if call is not None and call.thread.thread is thread:
+        if call is not None:
             self._finish(call, failed(call.work, self._escaped(error, call.work)))
         if thread in self._abandoned:
             block = self._abandoned.pop(thread)
@@ -402,9 +418,15 @@ class ThreadPluginWorker:
 
     def _resume(self) -> None:
         self._resuming = False
-        if self._deferred.due and self._call is None:
-            self.submit(*self._deferred.pop())
+        profile = next((one for one in self._deferred.due if one.name not in self._calls), None)
+        if profile is not None:
+            self.submit(*self._deferred.pop(profile))
             self._resume_soon()
+
+
+def _made_for(work: PluginWork) -> Profile:
+    """The profile that answers for work: a Run of any profile may be what makes `queue_key` hang."""
+    return work.profile if isinstance(work, QueueKeyWork) else profile_of(work)
 
 
 class AdaptiveWait:
@@ -435,35 +457,30 @@ class DeferredUnreserves:
     """Unreserves of blocked profiles: each is called exactly once, as soon as its profile is not blocked."""
 
     def __init__(self) -> None:
-        self._due: deque[tuple[UnreserveWork, Done]] = deque()
-        self._waiting: list[tuple[UnreserveWork, Done]] = []
+        self._kept: dict[Profile, deque[tuple[UnreserveWork, Done]]] = {}
+        self.due: list[Profile] = []
+        """The profiles with an unreserve that can be called now."""
 
     @property
-    def due(self) -> bool:
-        """Whether an unreserve can be called now."""
-        return bool(self._due)
-
-    @property
-    def profiles(self) -> set[Profile]:
+    def profiles(self) -> Collection[Profile]:
         """The profiles of all deferred unreserves."""
-        return {work.assumption.profile for work, _ in [*self._due, *self._waiting]}
+        return self._kept.keys()
 
     def add(self, work: UnreserveWork, done: Done) -> None:
         """Keep an unreserve whose profile is blocked."""
-        self._waiting.append((work, done))
+        self._kept.setdefault(work.assumption.profile, deque()).append((work, done))
 
-    def pop(self) -> tuple[UnreserveWork, Done]:
-        """Take the next unreserve that is due."""
-        return self._due.popleft()
+    def pop(self, profile: Profile) -> tuple[UnreserveWork, Done]:
+        """Take the next unreserve of a profile that is due."""
+        first = self._kept[profile].popleft()
+        if not self._kept[profile]:
+            del self._kept[profile]
+            self.due.remove(profile)
+        return first
 
     def sort(self, held_back: Callable[[Profile], bool]) -> None:
         """Find out which unreserves are due. held_back: whether those of a profile have to wait."""
-        kept = [*self._due, *self._waiting]
-        self._due.clear()
-        self._waiting.clear()
-        for work, done in kept:
-            queue = self._waiting if held_back(work.assumption.profile) else self._due
-            queue.append((work, done))
+        self.due = [profile for profile in self._kept if not held_back(profile)]
 
 
 # Threads and calls

@@ -7,7 +7,7 @@ A driver calls it in a loop: `handle` for each event; `take` for the next work, 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Set
 from dataclasses import dataclass
 
 from kruntimes_core.engine import events
@@ -32,6 +32,7 @@ from kruntimes_core.engine.failure_handling import FailureHandler
 from kruntimes_core.engine.outcome_resolver import OutcomeResolver
 from kruntimes_core.engine.pending_runs import PendingRuns
 from kruntimes_core.engine.plugin_work import BatchRetryWork, Work, WorkResult
+from kruntimes_core.engine.profile_queue import NO_PROFILES
 from kruntimes_core.engine.reserve import AssumedRuns
 from kruntimes_core.engine.run_event_handlers import RunEventHandlers
 from kruntimes_core.engine.runs import RunEntry, Runs, Stage
@@ -146,13 +147,17 @@ class Engine:
 
     # Work
 
-    def take(self, now: Now) -> Work | None:
-        """The next piece of work for a worker; None if there is none now."""
+    def take(self, now: Now, busy: Set[str] = NO_PROFILES, later: Set[str] = NO_PROFILES) -> Work | None:
+        """The next piece of work for a worker; None if there is none now. What is left out keeps its place.
+
+        busy: the names of profiles whose plugins cannot be called now. later: the names of profiles whose
+        Runs get no work now, not even a queue key from the plugin of another profile.
+        """
         self._advance_to_decide(now)
-        unreserve = self._assumed.next_unreserve()
+        unreserve = self._assumed.next_unreserve(busy | later if later else busy)
         if unreserve is not None or not self.deciding:
             return unreserve
-        return self._schedule_one.take()
+        return self._schedule_one.take(busy, later)
 
     def finish(self, work: Work, result: WorkResult, now: Now) -> None:
         """Handle the result of a piece of work."""

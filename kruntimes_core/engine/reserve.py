@@ -6,11 +6,12 @@ ends (docs/explanation/reservations.md).
 
 from __future__ import annotations
 
-from collections import deque
+from collections.abc import Set
 
 from kruntimes_core.engine.cache import Allocation, Cache
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.engine.plugin_work import UnreserveWork
+from kruntimes_core.engine.profile_queue import ProfileQueue
 from kruntimes_core.engine.runs import Assumption, RunEntry
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import ScheduleResult
@@ -21,7 +22,7 @@ class AssumedRuns:
 
     def __init__(self, cache: Cache) -> None:
         self._cache = cache
-        self._unreserves: deque[UnreserveWork] = deque()
+        self._unreserves: ProfileQueue[UnreserveWork] = ProfileQueue()
 
     def assume(self, entry: RunEntry, chosen: ScheduleResult, profile: Profile) -> Assumption | None:
         """Assume the Run on the Pod as it is now; None if its request does not fit any more.
@@ -63,11 +64,12 @@ class AssumedRuns:
         """Queue `unreserve`, in reverse order, for each plugin whose `reserve` was called."""
         for plugin in reversed(assumption.take_reserved_by()):
             if "unreserve" in plugin.hooks:
-                self._unreserves.append(UnreserveWork(plugin=plugin, assumption=assumption, bound=bound))
+                work = UnreserveWork(plugin=plugin, assumption=assumption, bound=bound)
+                self._unreserves.add(assumption.profile.name, work)
 
-    def next_unreserve(self) -> UnreserveWork | None:
-        """The next call of `unreserve` that is due."""
-        return self._unreserves.popleft() if self._unreserves else None
+    def next_unreserve(self, without: Set[str]) -> UnreserveWork | None:
+        """The next call of `unreserve` that is due. without: names of profiles."""
+        return self._unreserves.pop(without)
 
     @property
     def profiles_due(self) -> list[Profile]:

@@ -5,7 +5,7 @@ This is kube-scheduler's ScheduleOne, split at each plugin call so that the driv
 
 from __future__ import annotations
 
-from collections import deque
+from collections.abc import Set
 from dataclasses import dataclass, field
 
 from kruntimes_core.engine.batch_retry import BatchRetry
@@ -21,6 +21,7 @@ from kruntimes_core.engine.plugin_work import (
     Work,
     WorkResult,
 )
+from kruntimes_core.engine.profile_queue import ProfileQueue
 from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_cycle import SchedulingCycle
 from kruntimes_core.engine.scheduling_queue import EquivalenceClass, SchedulingQueue
@@ -43,25 +44,29 @@ class ScheduleOne:
     _batch_retry: BatchRetry
     _failures: FailureHandler
     _journal: Journal
-    _sweeping: deque[EquivalenceClass] = field(default_factory=deque)
+    _sweeping: ProfileQueue[EquivalenceClass] = field(default_factory=ProfileQueue)
     _taken: int = 0
 
     # Take
 
-    def take(self) -> Work | None:
-        """The next piece of work, or None when nothing can be tried now."""
+    def take(self, busy: Set[str], later: Set[str]) -> Work | None:
+        """The next piece of work, or None when nothing can be tried now. busy, later: see `Engine.take`."""
         self._taken += 1
-        return self._cycle.next() or self._take_queue_key() or self._take_run()
+        without = busy | later if later else busy
+        return self._cycle.next(without) or self._take_queue_key(busy, later) or self._take_run(without)
 
     def sweep(self) -> None:
         """Retry every sleeping class once, between other work, to recover from any lost wakeup."""
-        classes = self._queue.unschedulable.classes()
-        self._sweeping.extend(waiting for waiting in classes if not waiting.awake and not waiting.in_cycle)
+        for waiting in self._queue.unschedulable.classes():
+            if not waiting.awake and not waiting.in_cycle:
+                self._sweeping.add(waiting.key[2], waiting)
 
-    def _take_queue_key(self) -> QueueKeyWork | None:
-        entry, plugin = self._queue.next_awaiting_key(), self._profiles.queue_plugin
-        owner = self._profiles.current.queue_profile
-        if entry is None or plugin is None or owner is None:
+    def _take_queue_key(self, busy: Set[str], later: Set[str]) -> QueueKeyWork | None:
+        plugin, owner = self._profiles.queue_plugin, self._profiles.current.queue_profile
+        if plugin is None or owner is None or owner.name in busy:
+            return None
+        entry = self._queue.next_awaiting_key(later)
+        if entry is None:
             return None
         return QueueKeyWork(
             entry=entry,
@@ -76,18 +81,17 @@ class ScheduleOne:
             sample=self._queue.last_key,
         )
 
-    def _take_run(self) -> PlanWork | BatchRetryWork | None:
-        if self._sweeping and self._taken % _SWEEP_SHARE == 0 and (work := self._take_swept()):
+    def _take_run(self, without: Set[str]) -> PlanWork | BatchRetryWork | None:
+        if self._sweeping and self._taken % _SWEEP_SHARE == 0 and (work := self._take_swept(without)):
             return work
-        while (target := self._queue.pop()) is not None:
+        while (target := self._queue.pop(without)) is not None:
             work = self._start_class(target) if isinstance(target, EquivalenceClass) else self._start(target)
             if work is not None:
                 return work
-        return self._take_swept()
+        return self._take_swept(without)
 
-    def _take_swept(self) -> PlanWork | BatchRetryWork | None:
-        while self._sweeping:
-            waiting = self._sweeping.popleft()
+    def _take_swept(self, without: Set[str]) -> PlanWork | BatchRetryWork | None:
+        while (waiting := self._sweeping.pop(without)) is not None:
             if waiting.awake or waiting.in_cycle or not waiting.size:
                 continue
             waiting.begin_sweep()

@@ -7,8 +7,7 @@ is reserved only if every answer still holds (docs/architecture.md).
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Generator
+from collections.abc import Generator, Set
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -20,6 +19,7 @@ from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY, Journal, Outcome
 from kruntimes_core.engine.failure_handling import FailureHandler
 from kruntimes_core.engine.plugin_work import CheckWork, Cycle, PlanWork, ReserveAnswer, ReserveWork
+from kruntimes_core.engine.profile_queue import ProfileQueue
 from kruntimes_core.engine.reserve import AssumedRuns
 from kruntimes_core.engine.runs import Assumption, RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue import EquivalenceClass, SchedulingQueue
@@ -56,7 +56,7 @@ class SchedulingCycle:
     _failures: FailureHandler
     _journal: Journal
     _counters: Counters
-    _due: deque[CycleWork] = field(default_factory=deque)
+    _due: ProfileQueue[CycleWork] = field(default_factory=ProfileQueue)
     """The next work of cycles that have begun; it comes before new cycles."""
 
     def cycle(self, entry: RunEntry, equivalence_class: EquivalenceClass | None = None) -> Cycle:
@@ -89,10 +89,13 @@ class SchedulingCycle:
             excluded=frozenset(cycle.turned_down),
         )
 
-    def next(self) -> CycleWork | None:
+    def continues(self, entry: RunEntry) -> bool:
+        """Whether the next work of the Run's cycle waits for its turn."""
+        return any(work.cycle.entry is entry and not work.cycle.void for work in self._due)
+
+    def next(self, without: Set[str]) -> CycleWork | None:
         """The next work of a cycle that has begun; cycles whose Run left its stage meanwhile are ended."""
-        while self._due:
-            work = self._due.popleft()
+        while (work := self._due.pop(without)) is not None:
             if not work.cycle.void:
                 return work
             self.end(work.cycle)
@@ -106,9 +109,11 @@ class SchedulingCycle:
             self.end(cycle)
             return
         try:
-            self._due.append(cycle.steps.send(result))
+            due = cycle.steps.send(result)
         except StopIteration:
             self.end(cycle)
+        else:
+            self._due.add(due.profile.name, due)
 
     def end(self, cycle: Cycle) -> None:
         """End a cycle, so that the class from which its Run came can be tried further."""

@@ -153,6 +153,7 @@ NOT_ASKED = {
     "kruntimes_scheduler_catch_up_seconds": "of one moment",
     "kruntimes_scheduler_sweep_rescues_total": "of a defect of the host",
     "kruntimes_scheduler_plugin_early_retries_total": "of a defect of a plugin, which the log names",
+    "kruntimes_scheduler_plugin_slow_calls_total": "of a defect of a plugin, which the log names",
     "kruntimes_scheduler_log_lines_lost_total": "of the log",
     "kruntimes_scheduler_metrics_errors_total": "of a defect of the host",
     "kruntimes_scheduler_event_queue_length": "drawn as what became of Events",

@@ -133,11 +133,10 @@ class PlacementEvaluator:
             self._wake()
 
     def process_next(self) -> bool:
-        """Hand over the next evaluation, if the plugin worker is free; False if not."""
-        if not self._waiting or not self._plugin_worker.free:
+        """Hand over the next evaluation, unless the plugin worker is busy with its profile; False if not."""
+        if not self._waiting or (work := self._waiting[0].work()).profile.name in self._plugin_worker.busy:
             return False
-        placed = self._waiting.popleft()
-        self._plugin_worker.submit(placed.work(), partial(self._finished, placed))
+        self._plugin_worker.submit(work, partial(self._finished, self._waiting.popleft()))
         return True
 
     def _finished(self, placed: DivergentPlacement, result: WorkResult) -> None:

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections import deque
+from collections import defaultdict
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from functools import partial
 from weakref import WeakKeyDictionary
 
@@ -25,6 +26,17 @@ LIMIT_SECONDS = 30.0
 """After this long, the answer falls back to the engine's records."""
 
 
+@dataclass(slots=True)
+class _Share:
+    """What answers get of one profile's thread."""
+
+    turns: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(_AT_A_TIME))
+    overdue_at: int = 0
+    """From then on the next slice runs before the next plan, so that a busy queue cannot starve it."""
+    slice_began: bool = False
+    """False if the worker refused the last slice, because its plugins are blocked or cannot be built."""
+
+
 class AnswerRequests:
     """Answers questions about Runs. All methods belong to the loop's thread."""
 
@@ -34,19 +46,19 @@ class AnswerRequests:
         self._worker = worker
         self._clock = clock
         self._wake = wake
-        self._turns = asyncio.Semaphore(_AT_A_TIME)
-        self._due: deque[tuple[AnswerWork, asyncio.Future[WorkResult]]] = deque()
-        self._overdue_at = 0
-        self._slice_began = False
-        """False if the worker refused the last slice, because its plugins are blocked or cannot be built."""
+        self._due: list[tuple[AnswerWork, asyncio.Future[WorkResult]]] = []
+        self._shares: defaultdict[str, _Share] = defaultdict(_Share)
+        """By the name of the profile."""
         self._hung: WeakKeyDictionary[Profile, str] = WeakKeyDictionary()
-        """Why a profile is not asked again. A call that hangs holds up all plans and costs the plugins their
+        """Why a profile is not asked again. A call that hangs holds up its plans and costs the plugins their
         state, so an open page must not repeat it.
         """
 
     async def answer(self, namespace: str, name: str, options: AnswerOptions) -> AnswerDocument | None:
         """The answer for a Run; None if there is no such Run. Raises `InputError` for bad options."""
-        async with self._turns:
+        entry = self._engine.find(namespace, name)
+        profile = self._engine.profiles.of(entry.run.runtime if entry is not None else "")
+        async with self._shares[profile.name].turns:
             while question := self._engine.questions.about(
                 namespace, name, self._clock.now(), BasisSource.HOST
             ):
@@ -57,7 +69,8 @@ class AnswerRequests:
     async def _computed(self, answer: Answer, profile: Profile) -> AnswerDocument | None:
         """None if a reload replaced the profile meanwhile."""
         done: asyncio.Future[WorkResult] = asyncio.get_running_loop().create_future()
-        self._due.append((AnswerWork(profile=profile, advance=partial(self._slice, answer)), done))
+        advance = partial(self._slice, answer, self._shares[profile.name])
+        self._due.append((AnswerWork(profile=profile, advance=advance), done))
         self._wake()
         try:
             async with asyncio.timeout(LIMIT_SECONDS):
@@ -68,9 +81,9 @@ class AnswerRequests:
             raise result
         return answer.without_plugins(result) if isinstance(result, str) else result
 
-    def _slice(self, answer: Answer, instances: Profile) -> AnswerDocument | Exception | None:
+    def _slice(self, answer: Answer, share: _Share, instances: Profile) -> AnswerDocument | Exception | None:
         """Called on the profile's thread."""
-        self._slice_began = True
+        share.slice_began = True
         end = self._clock.now().ticks + _SLICE
         try:
             return answer.advance(instances, lambda: self._clock.now().ticks >= end)
@@ -79,14 +92,13 @@ class AnswerRequests:
         except Exception as defect:  # noqa: BLE001 - it would end the thread, and the plugins' state with it
             return defect
 
-    def overdue(self, now: Now) -> bool:
-        """Whether the next slice must run before the next plan, so that a busy queue cannot starve it."""
-        return bool(self._due) and now.ticks >= self._overdue_at
-
-    def submit_next(self, now: Now) -> bool:
-        """Hand the next slice to the plugin worker. False if no slice is due, or the worker is busy."""
-        while self._due and self._worker.free:
-            work, done = self._due.popleft()
+    def submit_next(self, now: Now, overdue_only: bool = False) -> bool:
+        """Hand the next slice to the plugin worker. False if none is due for a profile that is not busy."""
+        for work, done in self._due.copy():
+            share = self._shares[work.profile.name]
+            if work.profile.name in self._worker.busy or (overdue_only and now.ticks < share.overdue_at):
+                continue
+            self._due = [one for one in self._due if one[0] is not work]
             if done.cancelled():
                 continue
             if work.profile not in self._engine.profiles.all:
@@ -94,7 +106,7 @@ class AnswerRequests:
             elif problem := self._hung.get(work.profile):
                 done.set_result(problem)
             else:
-                self._slice_began = False
+                share.slice_began = False
                 self._worker.submit(work, partial(self._finished, work, done, now.ticks))
                 return True
         return False
@@ -102,11 +114,11 @@ class AnswerRequests:
     def _finished(
         self, work: AnswerWork, done: asyncio.Future[WorkResult], began: int, result: WorkResult
     ) -> None:
-        ended = self._clock.now().ticks
-        self._overdue_at = ended + _PLANS_PER_SLICE * (ended - began)
+        ended, share = self._clock.now().ticks, self._shares[work.profile.name]
+        share.overdue_at = ended + _PLANS_PER_SLICE * (ended - began)
         if isinstance(result, PluginFailure):
             result = str(result.error)
-            if self._slice_began:
+            if share.slice_began:
                 result += "; answers call no plugin of this profile until a reload or a restart"
                 self._hung[work.profile] = result
         if result is None:

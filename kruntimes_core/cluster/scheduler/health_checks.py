@@ -10,7 +10,6 @@ from kruntimes_core.cluster.informers.reflector import WITHOUT_OPTIONAL, Reflect
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.cluster.plugin_worker import Block, PluginWorker
 from kruntimes_core.engine.engine import Engine
-from kruntimes_core.framework.profile import Profile
 from kruntimes_core.model.messages import counted
 
 _BLOCKED_SECONDS = 60.0
@@ -39,7 +38,7 @@ class BlockedProfiles:
 
     def blocks(self) -> list[Block]:
         """What keeps a profile from placing Runs now, whether any is pending or not."""
-        found = (self._block_of(profile) for profile in self._engine.profiles.all)
+        found = (self._plugin_worker.block_of(profile) for profile in self._engine.profiles.all)
         return [block for block in found if block is not None]
 
     def why(self) -> str:
@@ -52,16 +51,13 @@ class BlockedProfiles:
 
     def _lasting(self) -> list[Block]:
         """What has blocked every profile with pending Runs for too long; nothing if one is not blocked."""
-        found = [self._block_of(profile) for profile in self._engine.pending_profiles]
+        found = [self._plugin_worker.block_of(profile) for profile in self._engine.pending_profiles]
         blocks = [block for block in found if block is not None]
         if not blocks or len(blocks) < len(found):
             return []
         # A profile that places its Runs as fast as they come has none pending most of the time.
         since = max(self._plugin_worker.worked_at, *(block.since for block in blocks))
         return blocks if asyncio.get_running_loop().time() - since >= _BLOCKED_SECONDS else []
-
-    def _block_of(self, profile: Profile) -> Block | None:
-        return self._plugin_worker.block_of(profile, self._engine.profiles.queue_profile)
 
 
 class HealthChecks:
@@ -76,6 +72,7 @@ class HealthChecks:
     ) -> None:
         self._reflectors = reflectors
         self._dispatcher = dispatcher
+        self._slow_calls = plugin_worker.slow_calls
         self._blocked = BlockedProfiles(engine, plugin_worker)
 
     def alive(self) -> list[HealthCheck]:
@@ -95,9 +92,16 @@ class HealthChecks:
     def ready(self) -> list[HealthCheck]:
         """Readiness checks: problems that stop placements, or make them rely on outdated state."""
         names = ", ".join(sorted({block.error.plugin for block in self._blocked.blocks()}))
+        slow = ", ".join(
+            f"{hook} of {plugin} in profile {profile}" for plugin, hook, profile in self._slow_calls.recent()
+        )
         return [
             *self._followed(),
-            HealthCheck("plugin-worker", f"calls of {names} do not return" if names else ""),
+            HealthCheck(
+                "plugin-worker",
+                f"calls of {names} do not return" if names else "",
+                note=f"slow calls: {slow}" if slow else "",
+            ),
         ]
 
     def unfit(self) -> str:

@@ -164,6 +164,15 @@ def _register_plugin_worker(metrics: Metrics, plugin_worker: PluginWorker) -> No
         ("plugin",),
         lambda: {**{(name,): 0.0 for name in metrics.plugins}, **_stuck(plugin_worker)},
     )
+    metrics.counter(
+        "plugin_slow_calls",
+        "Pieces of work that took longer than a second, by the plugin and the hook that ran at that moment.",
+        ("plugin", "hook"),
+        lambda: {
+            **{(one.name, hook): 0.0 for one in metrics.plugins.values() for hook in one.hooks},
+            **counted(plugin_worker.slow_calls.counts),
+        },
+    )
 
 
 def _stuck(plugin_worker: PluginWorker) -> Samples:

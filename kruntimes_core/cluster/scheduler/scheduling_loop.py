@@ -13,6 +13,7 @@ from kruntimes_core.cluster.observability.log import Log, RareWarning
 from kruntimes_core.cluster.observability.metrics import Metrics
 from kruntimes_core.cluster.plugin_worker import PluginWorker
 from kruntimes_core.cluster.scheduler.answer_requests import AnswerRequests
+from kruntimes_core.cluster.scheduler.profile_turns import ProfileTurns
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.counters import Counters
 from kruntimes_core.engine.engine import Engine
@@ -75,6 +76,7 @@ class SchedulingLoop:
         self._engine = engine
         self._answers = answers
         self._plugin_worker = plugin_worker
+        self._turns = ProfileTurns(engine, plugin_worker)
         self._dispatcher = dispatcher
         self._clock = clock
         self._metrics = metrics
@@ -96,7 +98,7 @@ class SchedulingLoop:
         await self._rest(now)
 
     async def finish_work(self) -> None:
-        """Call `unreserve` for reservations that ended, and wait for the current call. Sends no request."""
+        """Call `unreserve` for reservations that ended, and wait for calls under way. Sends no request."""
         while True:
             now = self._clock.now()
             if self._tick(now) or self._plan(now) or self._background_work():
@@ -111,12 +113,9 @@ class SchedulingLoop:
         if self._tick(now):
             return True
         answers = self._answers
-        planned = (answers.overdue(now) and answers.submit_next(now)) or self._plan(now)
+        planned = answers.submit_next(now, overdue_only=True) or self._plan(now)
         return (
-            self._dispatcher.send_next(now)
-            or (planned and self._plugin_worker.free)
-            or self._background_work()
-            or answers.submit_next(now)
+            self._dispatcher.send_next(now) or planned or self._background_work() or answers.submit_next(now)
         )
 
     def _tick(self, now: Now) -> bool:
@@ -128,10 +127,8 @@ class SchedulingLoop:
         return True
 
     def _plan(self, now: Now) -> bool:
-        """Hand the next piece of work to the plugin worker, if it is free."""
-        if not self._plugin_worker.free:
-            return False
-        work = self._engine.take(now)
+        """Hand the next piece of work to the plugin worker, if one can begin now."""
+        work = self._turns.take(now)
         if work is None:
             return False
         self._plugin_worker.submit(work, partial(self._finished, work, now.ticks))
@@ -141,6 +138,7 @@ class SchedulingLoop:
         now = self._clock.now()
         if isinstance(work, (PlanWork, BatchRetryWork)):
             self._metrics.planned(now.ticks - began, work.run.runtime)
+        self._turns.finished(work, began, now.ticks)
         self._engine.finish(work, result, now)
         self._early_retries.look()
         self._wakeup.set()

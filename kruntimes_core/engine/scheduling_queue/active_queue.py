@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Hashable
+from collections.abc import Hashable, Set
 from dataclasses import dataclass, field
 
-from kruntimes_core.engine.current_profiles import ProfileDependencies
+from kruntimes_core.engine.current_profiles import CurrentProfiles, ProfileDependencies
+from kruntimes_core.engine.profile_queue import NO_PROFILES
 from kruntimes_core.engine.runs import Order, RunEntry, Stage
 from kruntimes_core.framework.runtime import WaitingMessage
 
@@ -145,27 +146,35 @@ _Item = tuple[Order, int, "RunEntry | EquivalenceClass", int]
 
 
 class ActiveQueue:
-    """A heap in the order of Runs; a class takes the position of its first Run."""
+    """Runs in their order; a class takes the position of its first Run.
 
-    def __init__(self) -> None:
-        self._heap: list[_Item] = []
+    Each profile has a heap of its own, so that leaving out a profile costs nothing for each of its Runs.
+    """
+
+    def __init__(self, profiles: CurrentProfiles) -> None:
+        self._profiles = profiles
+        self._heaps: dict[str, list[_Item]] = {}
+        self._without: Set[str] = NO_PROFILES
+        self._peeked: list[_Item] = []
+        """The heap whose first item `peek` gave last."""
         self._number = 0
 
     def push(self, entry: RunEntry) -> None:
         """Queue a Run, unless it is queued."""
         if entry.stage is not Stage.QUEUED:
             entry.enter(Stage.QUEUED)
-            self._push(entry.order, entry, entry.token)
+            self._push(self._profiles.of(entry.run).name, entry.order, entry, entry.token)
 
     def push_class(self, waiting: EquivalenceClass) -> None:
         """Queue a class at the place of its first Run."""
         first = waiting.first()
         if first is not None:
             waiting.void()
-            self._push(first.order, waiting, waiting.token)
+            self._push(waiting.key[2], first.order, waiting, waiting.token)
 
-    def pop(self) -> RunEntry | EquivalenceClass | None:
-        """The Run or class that is next; None when nothing can be tried."""
+    def pop(self, without: Set[str] = NO_PROFILES) -> RunEntry | EquivalenceClass | None:
+        """The Run or class that is next; None when nothing can be tried. without: names of profiles."""
+        self._without = without
         target = self.peek()
         if target is not None:
             self.pop_peeked()
@@ -173,36 +182,48 @@ class ActiveQueue:
 
     def pop_peeked(self) -> None:
         """Take out what `peek` has just given."""
-        heapq.heappop(self._heap)
+        heapq.heappop(self._peeked)
 
     def peek(self) -> RunEntry | EquivalenceClass | None:
-        """What `pop` would give."""
-        while self._heap:
-            order, _, target, token = self._heap[0]
+        """What the last `pop` would give if it were repeated."""
+        best = None
+        for profile, heap in self._heaps.items():
+            if profile not in self._without and self._has_first(heap) and (best is None or heap[0] < best[0]):
+                best = heap
+        if best is None:
+            return None
+        self._peeked = best
+        return best[0][2]
+
+    def __len__(self) -> int:
+        return sum(map(len, self._heaps.values()))
+
+    def _has_first(self, heap: list[_Item]) -> bool:
+        """Drop stale entries from the top of a heap. Returns whether one is left."""
+        while heap:
+            order, _, target, token = heap[0]
             moved = False
             if token == target.token:
                 if isinstance(target, RunEntry):
-                    return target
+                    return True
                 first = target.first()
                 if first is not None and target.awake and not target.in_cycle:
                     if first.order == order:
-                        return target
+                        return True
                     moved = True
-            heapq.heappop(self._heap)
+            heapq.heappop(heap)
             if moved and not isinstance(target, RunEntry):
                 self.push_class(target)
-        return None
+        return False
 
-    def __len__(self) -> int:
-        return len(self._heap)
-
-    def _push(self, order: Order, target: RunEntry | EquivalenceClass, token: int) -> None:
+    def _push(self, profile: str, order: Order, target: RunEntry | EquivalenceClass, token: int) -> None:
         self._number += 1
-        heapq.heappush(self._heap, (order, self._number, target, token))
+        heapq.heappush(self._heaps.setdefault(profile, []), (order, self._number, target, token))
         if self._number % _CLEANED_EVERY == 0:
             self._drop_void()
 
     def _drop_void(self) -> None:
         """Drop stale entries. A standby never pops, so they would keep deleted Runs in memory."""
-        self._heap = [item for item in self._heap if item[3] == item[2].token]
-        heapq.heapify(self._heap)
+        for heap in self._heaps.values():
+            heap[:] = [item for item in heap if item[3] == item[2].token]
+            heapq.heapify(heap)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Set
 from datetime import datetime
 
 from kruntimes_core.engine.clock import SECOND, EngineClock, Timers
 from kruntimes_core.engine.counters import Counters, WakeupSource
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import Cause
+from kruntimes_core.engine.profile_queue import ProfileQueue
 from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue, EquivalenceClass
 from kruntimes_core.engine.scheduling_queue.backoff import RunBackoff
@@ -40,10 +41,10 @@ class SchedulingQueue:
         self._clock = clock
         self.backoff = backoff
         self._timers = timers
-        self.active = ActiveQueue()
+        self.active = ActiveQueue(profiles)
         self.unschedulable = UnschedulableRuns(self.active, counters)
         self.index = PendingIndex(clock)
-        self._awaiting_key: dict[RunEntry, None] = {}
+        self._awaiting_key: ProfileQueue[RunEntry] = ProfileQueue()
         """In order of arrival."""
         self._arrivals = 0
         self.greatest_key: object = None
@@ -73,7 +74,7 @@ class SchedulingQueue:
             self.unschedulable.activate(entry, cause)
         elif entry.stage is not Stage.AWAITING_QUEUE_KEY:
             self.enter(entry, Stage.AWAITING_QUEUE_KEY)
-            self._awaiting_key[entry] = None
+            self._awaiting_key.add(self._profiles.of(entry.run).name, entry)
 
     def _needs_key(self, entry: RunEntry) -> bool:
         """Whether a plugin orders the queue, and the Run lacks a key for its current attempt and labels."""
@@ -103,22 +104,24 @@ class SchedulingQueue:
     def forget(self, entry: RunEntry) -> None:
         """The Run does not exist any more."""
         self.enter(entry, Stage.IDLE)
-        self._awaiting_key.pop(entry, None)
+        self._awaiting_key.discard(entry)
 
     # Out of the queue
 
-    def pop(self) -> RunEntry | EquivalenceClass | None:
-        """The Run or class that is next; None when nothing can be tried."""
+    def pop(self, without: Set[str]) -> RunEntry | EquivalenceClass | None:
+        """The Run or class that is next; None when nothing can be tried. without: names of profiles."""
         self.unschedulable.flush_changes()
-        return self.active.pop()
+        return self.active.pop(without)
 
     # Queue keys
 
-    def next_awaiting_key(self) -> RunEntry | None:
-        """The next Run that `queue_key` is to be called for."""
-        while self._awaiting_key and self._profiles.queue_plugin is not None:
-            entry = next(iter(self._awaiting_key))
-            del self._awaiting_key[entry]
+    def awaits_key(self, entry: RunEntry) -> bool:
+        """Whether a Run waits for its turn to get a queue key."""
+        return entry in self._awaiting_key
+
+    def next_awaiting_key(self, without: Set[str]) -> RunEntry | None:
+        """The next Run that `queue_key` is to be called for. without: names of profiles."""
+        while (entry := self._awaiting_key.pop(without)) is not None:
             if entry.stage is Stage.AWAITING_QUEUE_KEY:
                 return entry
         return None

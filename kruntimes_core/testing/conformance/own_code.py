@@ -19,6 +19,7 @@ from threading import Thread
 from types import CodeType, MemberDescriptorType, ModuleType, SimpleNamespace
 from typing import Any
 
+from kruntimes_core.cluster.garbage_collection import current_frames
 from kruntimes_core.framework.plugin_registry import LoadedPlugin
 
 _DEEPEST = 30
@@ -84,7 +85,7 @@ class OwnCode:
 
     def place_of_thread(self, thread: Thread) -> str:
         """The outermost function of the plugin that a thread is in now; empty if it is in none."""
-        top = sys._current_frames().get(thread.ident or 0)
+        top = current_frames().get(thread.ident or 0)
         own = (
             [frame.f_code for frame, _ in traceback.walk_stack(top) if self.has(frame.f_code)] if top else []
         )

@@ -6,6 +6,7 @@ Only what happens on the loop counts: nothing on it may wait for a thread or a s
 from __future__ import annotations
 
 import asyncio
+import io
 import selectors
 from collections.abc import Callable, Collection, Coroutine, Mapping
 from datetime import datetime, timedelta
@@ -13,7 +14,9 @@ from types import MappingProxyType
 from typing import Any, TypeVar
 
 from kruntimes_core.cluster.observability.hook_durations import HookDurations
+from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.plugin_worker import Block, Done
+from kruntimes_core.cluster.slow_calls import SlowCalls
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.plugin_work import PluginWork, Runners
 from kruntimes_core.framework.profile import Profile
@@ -95,20 +98,26 @@ def run_virtual(main: Coroutine[Any, Any, _T]) -> _T:
 class InlinePlanner:
     """Executes work in the call that brings it: no thread lives in virtual time."""
 
-    free = True
+    busy: frozenset[str] = frozenset()
     in_debugger = False
     worked_at = 0.0
 
     def __init__(self) -> None:
         self.hook_durations = HookDurations()
+        self.slow_calls = SlowCalls(Log(io.StringIO(), VirtualClock()))
         self._runners = Runners()
+
+    @property
+    def free(self) -> bool:
+        """Whether no work is under way."""
+        return not self.busy
 
     @property
     def stuck(self) -> Mapping[str, int]:
         """A call that does not return would stop everything here, so there is never one."""
         return MappingProxyType({})
 
-    def block_of(self, profile: Profile, queue_profile: Profile | None) -> Block | None:
+    def block_of(self, profile: Profile) -> Block | None:
         """None."""
         return None
 

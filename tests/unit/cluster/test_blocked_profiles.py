@@ -31,11 +31,8 @@ class HangingWorker(InlinePlanner):
         self.hook = hook
         self.blocks: list[Block] = []
 
-    def block_of(self, profile: Profile, queue_profile: Profile | None) -> Block | None:
-        for block in self.blocks:
-            if block.profile is profile or (block.holds_queue and block.profile is queue_profile):
-                return block
-        return None
+    def block_of(self, profile: Profile) -> Block | None:
+        return next((block for block in self.blocks if block.profile is profile), None)
 
     def submit(self, work: PluginWork, done: Done) -> None:
         """Execute work at once, unless it does not return."""
@@ -45,6 +42,7 @@ class HangingWorker(InlinePlanner):
                 self.worked_at = asyncio.get_running_loop().time()
             super().submit(work, done)
             return
+        profile = work.profile if isinstance(work, QueueKeyWork) else profile
         if all(one.profile is not profile for one in self.blocks):
             now = asyncio.get_running_loop().time()
             self.blocks.append(Block(profile, ERROR, now, holds_profile=True, holds_queue=queue))
@@ -179,7 +177,7 @@ def test_a_reload_that_replaces_the_profile_ends_it(profiles: Profiles) -> None:
     scene_of(profiles, worker, scene)
 
 
-def test_a_queue_key_that_hangs_blocks_every_profile(profiles: Profiles) -> None:
+def test_a_queue_key_that_hangs_blocks_the_profile_of_its_run(profiles: Profiles) -> None:
     plugin = fake_plugin("Order", queue_key=lambda run: run.name)
     worker = HangingWorker("default", hook="queue_key")
     both = two_profiles(profiles)

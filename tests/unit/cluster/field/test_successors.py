@@ -63,7 +63,6 @@ class Slow(InlinePlanner):
 
     def __init__(self) -> None:
         super().__init__()
-        self.free = True
         self.begun = 0
 
     def submit(self, work: PluginWork, done: Done) -> None:
@@ -72,11 +71,11 @@ class Slow(InlinePlanner):
             super().submit(work, done)
             return
         result = work.execute(self._runners)
-        self.free = False
+        self.busy = frozenset({work.profile.name})
         self.begun += 1
 
         def tell() -> None:
-            self.free = True
+            self.busy = frozenset()
             done(result)
 
         asyncio.get_running_loop().call_later(HELD_SECONDS, tell)

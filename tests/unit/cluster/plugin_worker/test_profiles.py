@@ -102,23 +102,20 @@ def test_a_hook_that_hangs_blocks_its_profile_and_no_other(hook: str) -> None:
         host.run("r1")
         await settle(worker, host)
         assert worker.stuck == {"Hanger": 1}
-        block = worker.block_of(default, host.engine.profiles.queue_profile)
+        block = worker.block_of(default)
         assert block is not None
         assert (block.error.plugin, block.error.hook) == ("Hanger", hook)
         assert host.engine.counters.plugin_errors["Hanger", hook] == 1
         called = len(hanger.instances[0])
+        hanger.hook = "none"
         host.run("r2")
         host.run("g1", runtime="go")
         await settle(worker, host)
         assert worker.stuck == {"Hanger": 1}
         assert len(hanger.instances[0]) == called
         assert host.pod_of("r2") is None
-        if hook == "queue_key":
-            assert worker.block_of(go, host.engine.profiles.queue_profile) is block
-        else:
-            assert worker.block_of(go, host.engine.profiles.queue_profile) is None
-            assert host.pod_of("g1") == "go-0"
-        hanger.hook = "none"
+        assert worker.block_of(go) is None
+        assert host.pod_of("g1") == "go-0"
         release.set()
         await returned(worker)
         host.pass_time(60)
@@ -128,7 +125,7 @@ def test_a_hook_that_hangs_blocks_its_profile_and_no_other(hook: str) -> None:
         assert len(hanger.instances[0]) == called
 
     planning(scene)
-    assert len(hanger.instances) == (2 if hook == "queue_key" else 3)
+    assert len(hanger.instances) == 3
 
 
 def swallowing(release: threading.Event) -> None:
@@ -168,7 +165,7 @@ def test_however_it_hangs_the_other_profile_goes_on(hang: Callable[[threading.Ev
         await settle(worker, host)
         assert host.pod_of("g1") == "go-0"
         assert worker.stuck == {"Hanger": 1}
-        assert worker.block_of(host.engine.profiles.all[0], None) is not None
+        assert worker.block_of(host.engine.profiles.all[0]) is not None
         release.set()
         if hang is not in_c:
             await returned(worker)

@@ -1,0 +1,68 @@
+"""Whose work is next, so that a profile with slow plugins does not hold up the others.
+
+Each profile has its thread, but all share the interpreter, and the thread of `queue_key`. So after a long
+call, the work of other profiles goes first for a while. Without long calls, the order is the queue's.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from kruntimes_core.cluster.plugin_thread import LIMIT_SECONDS
+from kruntimes_core.cluster.plugin_worker import PluginWorker
+from kruntimes_core.cluster.slow_calls import SLOW_SHARE
+from kruntimes_core.engine.api_calls import CallPriority
+from kruntimes_core.engine.clock import SECOND, Now, ticks
+from kruntimes_core.engine.engine import Engine
+from kruntimes_core.engine.plugin_work import UnreserveWork, Work
+
+_LONG = SECOND // 100
+_SLOW = ticks(LIMIT_SECONDS * SLOW_SHARE)
+_LIMIT = ticks(LIMIT_SECONDS)
+_OTHERS_SHARE = 9
+"""Others go first for this many times as long as the call took: a slow profile still gets a tenth."""
+
+
+class _GivingWay(NamedTuple):
+    until: int
+    """In ticks."""
+    slow: bool
+    """Whether the profile also waits for work of others that is under way. Beside a plugin that computes,
+    every other thread waits 5 ms for the interpreter after each system call.
+    """
+
+
+class ProfileTurns:
+    """Takes work from the engine for the profiles that the plugin worker is not busy with."""
+
+    def __init__(self, engine: Engine, plugin_worker: PluginWorker) -> None:
+        self._engine = engine
+        self._plugin_worker = plugin_worker
+        self._giving_way: dict[str, _GivingWay] = {}
+
+    def take(self, now: Now) -> Work | None:
+        """The next piece of work that can begin now."""
+        engine, busy = self._engine, self._plugin_worker.busy
+        if busy and all(profile.name in busy for profile in engine.profiles.all):
+            return None
+        if not self._giving_way:
+            return engine.take(now, busy)
+        self._giving_way = {name: way for name, way in self._giving_way.items() if way.until > now.ticks}
+        later = set(self._giving_way)
+        work = engine.take(now, busy, later)
+        slow = {name for name, way in self._giving_way.items() if way.slow}
+        others_at_work = bool(busy - slow) or (engine.deciding and engine.waits(CallPriority.PLACEMENT))
+        for name in sorted(later - slow if others_at_work else later, key=self._giving_way.__getitem__):
+            if work is not None:
+                break
+            later.remove(name)
+            work = engine.take(now, busy, later)
+        return work
+
+    def finished(self, work: Work, began: int, ended: int) -> None:
+        """Note how long work took, in ticks. A call of `queue_key` counts for the profile of its Run."""
+        if ended - began < _LONG or len(self._engine.profiles.all) == 1:
+            return
+        took = min(ended - began, _LIMIT)
+        name = (work.assumption if isinstance(work, UnreserveWork) else work).profile.name
+        self._giving_way[name] = _GivingWay(ended + _OTHERS_SHARE * took, slow=took >= _SLOW)

@@ -1,0 +1,59 @@
+"""A queue from which the items of some profiles can be left out, at no cost for each item left out."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Iterator, Set
+from typing import Generic, TypeVar
+
+T = TypeVar("T")
+
+NO_PROFILES: frozenset[str] = frozenset()
+
+
+class ProfileQueue(Generic[T]):
+    """First in, first out. It holds an object at most once. Profiles are given by name."""
+
+    def __init__(self) -> None:
+        self._rows: dict[str, OrderedDict[int, tuple[int, T]]] = {}
+        """For each profile with items: (serial number, item) by the identity of the item."""
+        self._number = 0
+
+    def __bool__(self) -> bool:
+        return bool(self._rows)
+
+    def __len__(self) -> int:
+        return sum(map(len, self._rows.values()))
+
+    def __contains__(self, item: T) -> bool:
+        return any(id(item) in row for row in self._rows.values())
+
+    def __iter__(self) -> Iterator[T]:
+        return (item for row in self._rows.values() for _, item in row.values())
+
+    def add(self, profile: str, item: T) -> None:
+        """Add an item. One that is queued for this profile keeps its place."""
+        if id(item) in self._rows.get(profile, ()):
+            return
+        self.discard(item)
+        self._number += 1
+        self._rows.setdefault(profile, OrderedDict())[id(item)] = (self._number, item)
+
+    def discard(self, item: T) -> None:
+        """Take an item out, if it is queued."""
+        for profile, row in self._rows.items():
+            if row.pop(id(item), None) is not None:
+                if not row:
+                    del self._rows[profile]
+                return
+
+    def pop(self, without: Set[str] = NO_PROFILES) -> T | None:
+        """Take out the oldest item that is of none of these profiles; None if there is none."""
+        if not self._rows:
+            return None
+        firsts = [next(iter(row.values())) for profile, row in self._rows.items() if profile not in without]
+        if not firsts:
+            return None
+        _, item = min(firsts)
+        self.discard(item)
+        return item
