@@ -144,3 +144,27 @@ def test_without_a_terminal_a_breakpoint_is_named_once(tmp_path: Path) -> None:
     )
     assert done.returncode == 1
     assert done.stderr == f"warning from breakpoint: skipped at {tmp_path}/rule.py:7: there is no terminal\n"
+
+
+TWO_THREADS = """\
+import threading, time
+from kruntimes_core import hookimpl
+def second():
+    breakpoint()
+    pass
+other = threading.Thread(target=second)
+@hookimpl
+def filter(pod):
+    if other.ident is None:
+        breakpoint()
+        other.join()
+"""
+
+
+def test_a_second_thread_stops_only_after_the_first_continues(start: Start, tmp_path: Path) -> None:
+    (tmp_path / "rule.py").write_text(TWO_THREADS)
+    session = start(f"plan -f {EXAMPLE}")
+    assert "filter()" in session.type("other.start(); time.sleep(0.3)\n")
+    assert "second()" not in session.type("c\n")
+    assert "second()" in session.type("c\n")
+    assert session.end()[0] == 1
