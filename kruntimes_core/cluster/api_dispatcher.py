@@ -14,6 +14,7 @@ from kruntimes_core.cluster.client.resources import RUNS
 from kruntimes_core.cluster.client.transport import Call, NotSentError, Response, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.observability.log import Level, Log, RareWarning
+from kruntimes_core.cluster.pod_lookup import PodLookups
 from kruntimes_core.engine.api_calls import (
     Applied,
     CallPriority,
@@ -31,8 +32,10 @@ from kruntimes_core.engine.api_calls import (
 )
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.engine import Engine
+from kruntimes_core.engine.stranded_runs import PodLookup
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.fields import members, text
+from kruntimes_core.model.status_patches import status_conditions
 
 FIELD_MANAGER = "kruntimes-scheduler"
 _PATCH = {"content-type": "application/merge-patch+json"}
@@ -66,7 +69,7 @@ def read_answer(read: Read, response: Response, wall: datetime, decoder: Decoder
     """The Run that was read, or that it does not exist; every other answer is an unknown outcome."""
     if response.status == 200:
         run = _run_in(response, read)
-        return _NOT_THIS_RUN if run is None else Found(decoder.run(run))
+        return _NOT_THIS_RUN if run is None else Found(decoder.run(run), status_conditions(run))
     status = status_of(response, wall)
     return NotFound() if status.says_missing(RUNS.plural, read.name) else _unknown(status)
 
@@ -239,8 +242,9 @@ class ApiDispatcher:
         self._as_json = json.JSONEncoder(separators=(",", ":")).encode
         self._unknown = UnknownOutcomes(engine)
         self._failures = FailureLog(engine, log, clock)
+        self._lookups = PodLookups(transport, clock, log, timeout_seconds)
         self._spawn: Spawn = asyncio.create_task
-        self._calls: dict[asyncio.Task[None], tuple[Request, float]] = {}
+        self._calls: dict[asyncio.Task[None], tuple[Request | PodLookup, float]] = {}
         """The tasks of the requests in flight, with the request and when it began."""
 
     def start(self, spawn: Spawn) -> None:
@@ -275,11 +279,15 @@ class ApiDispatcher:
         """
         if len(self._calls) >= self._most_in_flight:
             return False
-        request = self._engine.next_request(now, self._turns(now))
+        turns = self._turns(now)
+        lookup = self._engine.next_lookup(now) if PodLookup.priority in turns else None
+        request = lookup or self._engine.next_request(now, turns)
         if request is None:
             return False
         self._shares.sent(request.priority, now.ticks)
-        if isinstance(request, Read):
+        if isinstance(request, PodLookup):
+            self._begin(request, self._look_up(request))
+        elif isinstance(request, Read):
             self._begin(request, self._read(request))
         elif self._take_write is None:
             self._begin(request, self._write(request))
@@ -306,7 +314,7 @@ class ApiDispatcher:
             return tuple(CallPriority)
         return self._shares.turns([request.priority for request, _ in self._calls.values()], now.ticks)
 
-    def _begin(self, request: Request, call: Coroutine[None, None, None]) -> None:
+    def _begin(self, request: Request | PodLookup, call: Coroutine[None, None, None]) -> None:
         def done(task: asyncio.Task[None]) -> None:
             del self._calls[task]
             # A task may be cancelled before its first step.
@@ -317,6 +325,10 @@ class ApiDispatcher:
         task = self._spawn(call)
         self._calls[task] = request, asyncio.get_running_loop().time()
         task.add_done_callback(done)
+
+    async def _look_up(self, lookup: PodLookup) -> None:
+        answer = await self._lookups.send(lookup)
+        self._engine.looked_up(lookup, answer, self._clock.now())
 
     async def _read(self, read: Read) -> None:
         """Read a Run consistently: without a resourceVersion, the API server reads from its store."""

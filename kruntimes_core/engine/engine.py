@@ -2,7 +2,7 @@
 
 A driver calls it in a loop: `handle` for each event; `take` for the next work, and `finish` with its result;
 `next_request` for the next API call, and `written` or `read` with its answer; and `tick` at the time
-`wake_at`.
+`wake_at`. Only a driver that also calls `next_lookup` and `looked_up` gets stranded Runs taken back.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from kruntimes_core.engine.api_calls import (
     Request,
     Write,
     WriteAnswer,
+    WriteKind,
 )
 from kruntimes_core.engine.batch_retry import BatchRetry
 from kruntimes_core.engine.binding_cycle import BindingCycle
@@ -40,6 +41,7 @@ from kruntimes_core.engine.schedule_one import ScheduleOne
 from kruntimes_core.engine.scheduling_cycle import SchedulingCycle
 from kruntimes_core.engine.scheduling_queue import RunBackoff, SchedulingQueue
 from kruntimes_core.engine.state_dump import StateDump
+from kruntimes_core.engine.stranded_runs import LookupAnswer, PodLookup, StrandedRuns
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import Profile
 
@@ -60,6 +62,8 @@ class Settings:
     text_delay: int = 0
     """How long a waiting text is held back. A Run that is placed meanwhile never gets a text, which saves
     the API server a write when it is busiest."""
+    take_back: bool = True
+    """Whether stranded Runs are taken back."""
 
     @classmethod
     def of(cls, configuration: Configuration) -> Settings:
@@ -70,6 +74,7 @@ class Settings:
             backoff_max=ticks(configuration.backoff.max_seconds),
             sweep_interval=ticks(configuration.sweep_interval_seconds),
             text_delay=_TEXT_DELAY,
+            take_back=configuration.take_back_stranded_runs,
         )
 
 
@@ -95,6 +100,9 @@ class Engine:
         self.questions = Questions(runs, cache, journal, current, self.pending)
         self._assumed = assumed = AssumedRuns(cache)
         self._calls = calls = CallQueue(runs, timers)
+        self.stranded = StrandedRuns(runs, cache, calls, timers, backoff)
+        if settings.take_back:
+            runs.changed = self.stranded.run_changed
 
         self._run_handlers = run_handlers = RunEventHandlers(runs, cache, queue, assumed, calls, counters)
         self._binding_cycle = binding = BindingCycle(
@@ -126,10 +134,13 @@ class Engine:
                 self._run_handlers.listed(event.observations, event.version, event.namespace)
             case events.PodObserved(observation):
                 self.cache.pods.observe(observation, now)
+                self.stranded.pod_changed(observation.pod.namespace, observation.pod.name)
             case events.PodGone():
                 self.cache.pods.gone(event.namespace, event.name, event.uid, event.version)
+                self.stranded.pod_changed(event.namespace, event.name)
             case events.PodsListed():
                 self.cache.pods.listed(event.observations, event.version, event.namespace, now)
+                self.stranded.pods_listed()
             case events.WorkspaceObserved(observation):
                 self.cache.workspaces.observe(observation)
             case events.WorkspaceGone():
@@ -185,17 +196,31 @@ class Engine:
 
     def waits(self, priority: CallPriority) -> bool:
         """Whether a call of this priority may be waiting for its turn."""
-        return self._calls.waits(priority)
+        return self._calls.waits(priority) or (priority is PodLookup.priority and self.stranded.lookup_waits)
 
     def written(self, write: Write, answer: WriteAnswer, now: Now) -> None:
         """Handle the answer to a write."""
         self._clock.advance(now)
-        self._binding_cycle.written(write, answer)
+        if write.kind is WriteKind.TAKE_BACK:
+            self.stranded.written(write, answer)
+        else:
+            self._binding_cycle.written(write, answer)
 
     def read(self, read: Read, answer: ReadAnswer, now: Now) -> None:
         """Handle the answer to a read."""
         self._clock.advance(now)
         self._resolver.read(read, answer)
+        self.stranded.read(read, answer)
+
+    def next_lookup(self, now: Now) -> PodLookup | None:
+        """The next Pod to look up, because Runs may be stranded on it."""
+        self._clock.advance(now)
+        return self.stranded.next_lookup() if self.stranded.lookup_waits and self.deciding else None
+
+    def looked_up(self, lookup: PodLookup, answer: LookupAnswer, now: Now) -> None:
+        """Handle the answer to a lookup."""
+        self._clock.advance(now)
+        self.stranded.looked_up(lookup, answer)
 
     # Leading
 
@@ -208,6 +233,7 @@ class Engine:
         """Stop deciding and sending. Answers to calls in flight are still handled."""
         self._clock.advance(now)
         self._leads = False
+        self.stranded.stand_down()
         for entry in self._runs:
             # A text in flight can be ignored. A bind or terminal status in flight must get its answer first.
             if entry.stage is Stage.BINDING and entry.assumption and not entry.assumption.guard:
@@ -293,6 +319,7 @@ class Engine:
             "queue": len(self._queue.active),
             "awaiting_queue_key": self._queue.awaiting_key_size,
             "calls": len(self._calls),
+            "scheduled": len(self.stranded),
             "timers": len(self._timers),
             "allocations": self.cache.allocations,
             "unschedulable": len(self._queue.unschedulable),

@@ -32,7 +32,9 @@ class AssumedRuns:
         pod = chosen.pod
         current = self._cache.pods.get(pod.namespace, pod.name)
         alone = self._cache.pods.without_load(pod.namespace, pod.name)
-        if current is None or alone is None or current.uid != pod.uid or not current.fits(entry.run.request):
+        # A Run on a Pod that has ended would be taken back, and bound to it again, without end.
+        living = self._cache.pods.living_uid(pod.namespace, pod.name) == pod.uid
+        if current is None or alone is None or not living or not current.fits(entry.run.request):
             return None
         assumption = Assumption(entry.run, current, alone, profile, chosen.prefilter_state)
         entry.assume(assumption)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import Enum
@@ -326,6 +326,8 @@ class Runs:
         self._by_uid: dict[str, dict[str, RunEntry]] = {}
         self._by_name: dict[str, dict[str, RunEntry]] = {}
         self._pending: Counter[str] = Counter()
+        self.changed: Callable[[RunEntry], None] = lambda entry: None
+        """Called after a Run was added, got a new version, or was removed."""
 
     @property
     def pending_runtimes(self) -> Iterable[str]:
@@ -347,12 +349,14 @@ class Runs:
         self._by_uid.setdefault(run.namespace, {})[run.uid] = entry
         self._by_name.setdefault(run.namespace, {})[run.name] = entry
         self._count(entry.observation, 1)
+        self.changed(entry)
 
     def observe(self, entry: RunEntry, observation: RunObservation) -> RunObservation:
         """Keep a newer version of a Run. Returns the former one."""
         before = entry.observe(observation)
         self._count(before, -1)
         self._count(observation, 1)
+        self.changed(entry)
         return before
 
     def remove(self, entry: RunEntry) -> None:
@@ -361,6 +365,7 @@ class Runs:
         _take_out(self._by_uid, run.namespace, run.uid, entry)
         _take_out(self._by_name, run.namespace, run.name, entry)
         self._count(entry.observation, -1)
+        self.changed(entry)
 
     def _count(self, seen: RunObservation, number: int) -> None:
         """Update the number of Pending Runs of the Runtime, so that no one has to count all Runs."""

@@ -42,8 +42,8 @@ def test_every_state_of_a_reservation_is_reached_and_leads_on() -> None:
 def test_requests_are_named_by_urgency() -> None:
     for priority in CallPriority:
         assert f"`{priority.name}` are" in MAP.text
-        kinds = [kind.name for kind in WriteKind if kind.priority is priority]
-        assert f"writes `{kinds[0]}` and `{kinds[1]}`" in MAP.text
+        *kinds, last = [f"`{kind.name}`" for kind in WriteKind if kind.priority is priority]
+        assert f"writes {', '.join(kinds)} and {last}" in MAP.text
 
 
 def test_the_way_of_a_run_is_short() -> None:

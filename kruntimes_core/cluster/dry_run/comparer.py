@@ -18,6 +18,7 @@ from kruntimes_core.cluster.dry_run.held_decisions import (
     HeldDecisions,
     is_pending,
 )
+from kruntimes_core.cluster.dry_run.held_take_backs import HeldTakeBacks
 from kruntimes_core.cluster.dry_run.report import (
     Difference,
     DifferenceKind,
@@ -112,6 +113,9 @@ class DryRunComparer:
         self._held = HeldDecisions(
             engine=engine, clock=clock, report=self.report, patience_seconds=settings.patience_seconds
         )
+        self._take_backs = HeldTakeBacks(
+            engine=engine, clock=clock, report=self.report, patience_seconds=settings.patience_seconds
+        )
         self._placements = PlacementEvaluator(report=self.report, plugin_worker=plugin_worker, wake=wake)
         self._compared: ComparedRun | None = None
         """The Run of the event that the engine is handling."""
@@ -119,16 +123,18 @@ class DryRunComparer:
     @property
     def held(self) -> int:
         """How many decisions are held, and not compared yet."""
-        return len(self._held)
+        return len(self._held) + len(self._take_backs)
 
     def process_next(self) -> bool:
         """Do one thing that is due; False if nothing is."""
-        return self._held.process_next() or self._placements.process_next()
+        return self._held.process_next() or self._take_backs.process_next() or self._placements.process_next()
 
     def take_write(self, write: Write) -> None:
-        """Hold a bind or a terminal status; a text or a withdrawal counts as written, in the same version."""
+        """Hold a write; but a text or a withdrawal counts as written, in the same version."""
         if write.kind in _HELD:
             self._held.add(write)
+        elif write.kind is WriteKind.TAKE_BACK:
+            self._take_backs.add(write)
         else:
             self._engine.written(write, Applied(write.guard), self._clock.now())
 
@@ -150,6 +156,7 @@ class DryRunComparer:
 
     def after(self, event: events.Event) -> None:
         """The engine has handled an event."""
+        self._take_backs.after(event)
         compared, self._compared = self._compared, None
         if compared is not None and compared.counted:
             self._observed(compared)

@@ -41,6 +41,8 @@ class DifferenceKind(StrEnum):
     """It did not place, in time, a Run that would be placed here."""
     LEFT_UNENDED = "left_unended"
     """It did not end, in time, a Run that would be failed or cancelled here."""
+    LEFT_STRANDED = "left_stranded"
+    """It did not take back, in time, a Scheduled Run whose Pod is gone."""
     UNEXPLAINED = "unexplained"
     """It placed the Run on another Pod, and calling the plugins again does not explain why."""
 

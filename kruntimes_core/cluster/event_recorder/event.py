@@ -39,6 +39,8 @@ class EventReason(StrEnum):
     """The Run was ended as Failed."""
     RUNTIME_POD_OVERSOLD = "RuntimePodOversold"
     """A Pod's usage was seen to exceed its capacity."""
+    STRANDED_RUN = "StrandedRun"
+    """The Run's Pod went away before the Run started, and the Run was made Pending again."""
     SCHEDULED = "Scheduled"
     """The Run was bound; only if placements are configured."""
 
@@ -61,6 +63,7 @@ class EventReason(StrEnum):
 _ACTIONS = {
     EventReason.FAILED_UPDATE_STATUS: "UpdatingStatus",
     EventReason.RUNTIME_POD_OVERSOLD: "Watching",
+    EventReason.STRANDED_RUN: "TakingBack",
     EventReason.SCHEDULED: "Binding",
 }
 

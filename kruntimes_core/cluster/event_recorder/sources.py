@@ -110,6 +110,12 @@ class EventSources:
             oversold = EventContent(EventReason.RUNTIME_POD_OVERSOLD, pod_reference(pod), note, related)
             self._add(Lane.AT_ONCE, oversold)
 
+    def taken_back(self, write: Write) -> None:
+        """A stranded Run was taken back."""
+        run = reference_to_run(write.namespace, write.name, write.uid)
+        note = "the assigned runtime pod went away before the run started: it will be scheduled again"
+        self._add(Lane.AT_ONCE, EventContent(EventReason.STRANDED_RUN, run, note))
+
     # Inside
 
     def _applied(self, write: Write) -> None:

@@ -33,6 +33,7 @@ from kruntimes_core.cluster.scheduler.scheduler_metrics import (
     register_scheduler_metrics,
 )
 from kruntimes_core.cluster.scheduler.scheduling_loop import SchedulingLoop
+from kruntimes_core.cluster.scheduler.take_backs import report_take_backs
 from kruntimes_core.cluster.scheduler.unreadable_runs import UnreadableRuns
 from kruntimes_core.cluster.scheduler.waiting_log import log_waiting_runs
 from kruntimes_core.engine import events as engine_events
@@ -170,6 +171,7 @@ class Scheduler:
         )
         self._unreadable_runs = UnreadableRuns(log)
         self._listen_to_decisions()
+        report_take_backs(self.engine.stranded, log, self.metrics, self.event_recorder)
         self._register_metrics()
 
     def _listen_to_decisions(self) -> None:

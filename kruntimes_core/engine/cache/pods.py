@@ -171,6 +171,11 @@ class PodCache:
         known = self._pods.get((namespace, name))
         return known.value if known is not None else None
 
+    def living_uid(self, namespace: str, name: str) -> str | None:
+        """The UID of the Pod of this name, unless it has ended. An unready or terminating Pod lives."""
+        known = self._pods.get((namespace, name))
+        return None if known is None or known.observation.ended else known.observation.pod.uid
+
     def all(self, now: Now) -> list[CachedPod]:
         """Every Pod as it is now."""
         return [

@@ -254,6 +254,11 @@ class Configuration(Section):
     Pod's readiness, and the host checks its room only when it reserves a Run there.
     """
 
+    take_back_stranded_runs: bool = True
+    """Whether a Scheduled Run is made Pending again if its Pod is gone or has ended. True: such a Run has
+    never started, and no other part of the platform moves it on.
+    """
+
     requests_in_flight: int = Field(default=32, ge=1, le=256)
     """Binds, other status writes and reads at a time; each is a connection. 32: enough to keep an API
     server busy (with one that answers in 30 ms, a thousand a second), and too few to crowd others out."""

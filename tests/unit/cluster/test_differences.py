@@ -234,3 +234,11 @@ async def test_deleting_runs(site: Site) -> None:
     site.run("other")
     await start(site)
     assert (site.status("other")["message"], site.api.count("patch", "runs")) == (BASE_TEXT, 1)
+
+
+@scheduler_scene()
+async def test_stranded_runs(site: Site) -> None:
+    site.pod("py-1")
+    site.run("r", phase="Scheduled", pod="py-0")
+    await start(site)
+    assert site.pod_of("r") == "py-1"

@@ -285,5 +285,6 @@ def test_these_are_all_reasons() -> None:
         "FailedUpdateStatus",
         "InvalidRun",
         "RuntimePodOversold",
+        "StrandedRun",
         "Scheduled",
     ]

@@ -1,0 +1,83 @@
+"""Take-backs that a dry run holds: it reports a Run that the running scheduler leaves stranded."""
+
+from __future__ import annotations
+
+from kruntimes_core.cluster.api_dispatcher import NOT_SENT
+from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.dry_run.report import Difference, DifferenceKind, DryRunReport
+from kruntimes_core.engine import events
+from kruntimes_core.engine.api_calls import Write
+from kruntimes_core.engine.cache import RunKey
+from kruntimes_core.engine.clock import ticks
+from kruntimes_core.engine.engine import Engine
+from kruntimes_core.engine.runs import RunEntry
+from kruntimes_core.model.run import Phase, RunObservation
+
+
+class HeldTakeBacks:
+    """A take-back stays unanswered until its Run moves on, so a Run that stays stranded costs no requests."""
+
+    def __init__(
+        self, *, engine: Engine, clock: Clock, report: DryRunReport, patience_seconds: float
+    ) -> None:
+        """patience_seconds: how long the running scheduler may take to take the Run back."""
+        self._engine = engine
+        self._clock = clock
+        self._report = report
+        self._patience = ticks(patience_seconds)
+        self._held: dict[RunKey, tuple[Write, RunObservation]] = {}
+        self._due: dict[RunKey, int] = {}
+        """When each Run that is not reported yet will be, in ticks; the earliest first."""
+
+    def __len__(self) -> int:
+        return len(self._due)
+
+    def add(self, write: Write) -> None:
+        """Hold a take-back from now on."""
+        if (entry := self._entry(write)) is not None:
+            self._held[entry.key] = write, entry.observation
+            self._due[entry.key] = self._clock.now().ticks + self._patience
+
+    def after(self, event: events.Event) -> None:
+        """The engine has handled an event."""
+        match event:
+            case events.RunObserved(seen):
+                self._review((seen.run.namespace, seen.run.uid))
+            case events.RunGone():
+                self._review((event.namespace, event.uid))
+            case events.RunsListed():
+                for key in list(self._held):
+                    self._review(key)
+
+    def process_next(self) -> bool:
+        """Report the oldest Run if its time is up; False if it is not."""
+        key = next(iter(self._due), None)
+        if key is None or self._clock.now().ticks < self._due[key]:
+            return False
+        del self._due[key]
+        _, seen = self._held[key]
+        kind, pod = DifferenceKind.LEFT_STRANDED, seen.assigned_pod or ""
+        self._report.differ(Difference(run=seen.run, kind=kind, ours="pending", theirs=pod))
+        return True
+
+    def _review(self, key: RunKey) -> None:
+        """Answer the take-back of a Run that is no longer Scheduled on the same Pod."""
+        if key not in self._held:
+            return
+        write, stranded = self._held[key]
+        entry = self._entry(write)
+        if entry is not None and _position(entry.observation) == _position(stranded):
+            return
+        del self._held[key]
+        in_time = self._due.pop(key, None) is not None
+        if in_time and entry is not None and entry.observation.phase is Phase.PENDING:
+            self._report.agree()
+        self._engine.written(write, NOT_SENT, self._clock.now())
+
+    def _entry(self, write: Write) -> RunEntry | None:
+        entry = self._engine.find(write.namespace, write.name)
+        return entry if entry is not None and entry.run.uid == write.uid else None
+
+
+def _position(seen: RunObservation) -> tuple[Phase, str | None, str | None]:
+    return seen.phase, seen.assigned_pod, seen.assigned_pod_uid

@@ -1,0 +1,76 @@
+"""Looks up one Pod by its name, to learn whether Runs are stranded on it.
+
+The request is a list, so the permissions that the watch of Pods needs are enough. It has no label selector,
+and no resourceVersion, so the API server answers with the most recent state.
+"""
+
+from __future__ import annotations
+
+import re
+
+from kruntimes_core.cluster.client.errors import ApiFailure, refused, status_of, unavailable
+from kruntimes_core.cluster.client.json_body import read_json
+from kruntimes_core.cluster.client.resources import PODS
+from kruntimes_core.cluster.client.transport import Call, Transport, TransportError
+from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.observability.log import Log, RareWarning
+from kruntimes_core.engine.api_calls import OutcomeUnknown
+from kruntimes_core.engine.stranded_runs import LookupAnswer, PodFound, PodLookup, PodNotFound
+from kruntimes_core.model.fields import members, text
+from kruntimes_core.model.pod import has_ended
+
+# The name comes from a Run's status, and may be any text. A field selector needs these escaped.
+_SPECIAL = re.compile(r"[\\,=]")
+
+
+class PodLookups:
+    """Sends lookups. Only a complete list of Pods is evidence: no refusal is, not even a 404."""
+
+    def __init__(self, transport: Transport, clock: Clock, log: Log, timeout_seconds: float) -> None:
+        self._transport = transport
+        self._clock = clock
+        self._timeout_seconds = timeout_seconds
+        self._warn = RareWarning(log, clock)
+
+    async def send(self, lookup: PodLookup) -> LookupAnswer:
+        """The Pod that bears the name, if the API server tells."""
+        try:
+            return _pod_named(lookup.name, await self._list(lookup))
+        except ApiFailure as failure:
+            self._warn("cannot tell whether runs are stranded", namespace=lookup.namespace, problem=failure)
+            return OutcomeUnknown(failure.retry_after)
+
+    async def _list(self, lookup: PodLookup) -> object:
+        selector = "metadata.name=" + _SPECIAL.sub(r"\\\g<0>", lookup.name)
+        call = Call(
+            method="GET",
+            path=PODS.path(lookup.namespace),
+            query=(("fieldSelector", selector),),
+            timeout_seconds=self._timeout_seconds,
+        )
+        try:
+            response = await self._transport.request(call)
+            if response.status == 200:
+                return read_json(response.body)
+        except (TransportError, ValueError) as error:
+            raise unavailable("list", PODS.title, error) from error
+        raise refused(status_of(response, self._clock.now().wall), "list", PODS.title)
+
+
+def _pod_named(name: str, body: object) -> PodFound | PodNotFound:
+    fields = members(body)
+    items, more = fields.get("items"), members(fields.get("metadata")).get("continue")
+    if fields.get("kind") != "PodList" or not isinstance(items, list) or more:
+        raise _incomplete()
+    for pod in map(members, items):
+        metadata = members(pod.get("metadata"))
+        uid = text(metadata.get("uid"))
+        if not uid:
+            raise _incomplete()
+        if metadata.get("name") == name:
+            return PodFound(uid, has_ended(pod))
+    return PodNotFound()
+
+
+def _incomplete() -> ApiFailure:
+    return unavailable("list", PODS.title, "the answer is not a complete list of Pods")

@@ -1,0 +1,29 @@
+"""Tells the operator of each stranded Run that was taken back: a counter, a log line and an Event."""
+
+from __future__ import annotations
+
+from kruntimes_core.cluster.event_recorder.recorder import EventRecorder
+from kruntimes_core.cluster.observability.log import Log
+from kruntimes_core.cluster.observability.metrics import Metrics
+from kruntimes_core.engine.api_calls import PendingTakeBack, Write
+from kruntimes_core.engine.stranded_runs import StrandedRuns
+
+
+def report_take_backs(
+    stranded: StrandedRuns, log: Log, metrics: Metrics, recorder: EventRecorder | None
+) -> None:
+    """Report them from now on. recorder: None if no Events are written."""
+
+    def report(write: Write) -> None:
+        pod = write.pending.pod_name if isinstance(write.pending, PendingTakeBack) else None
+        log.info("a stranded run was taken back", run=f"{write.namespace}/{write.name}", pod=pod)
+        if recorder is not None:
+            recorder.sources.taken_back(write)
+
+    stranded.listeners.append(report)
+    metrics.counter(
+        "stranded_runs",
+        "Scheduled Runs that were made Pending again because their Pod was gone or had ended.",
+        (),
+        lambda: {(): stranded.taken_back},
+    )

@@ -1,0 +1,436 @@
+"""A Scheduled Run whose Pod is gone is taken back: on evidence only, and never from a living Pod."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from random import Random
+from typing import Any
+
+import pytest
+
+from kruntimes_core.engine.api_calls import OutcomeUnknown, Write, WriteKind
+from kruntimes_core.engine.engine import Settings
+from kruntimes_core.engine.stranded_runs import LookupAnswer, PodFound, PodLookup, PodNotFound
+from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles
+from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.model.pod import has_ended
+from kruntimes_core.testing.builders import NAMESPACE
+from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES, Host, ObjectTracker
+from kruntimes_core.testing.harness.host import (
+    answer_late,
+    apply,
+    hold_answer,
+    hold_request,
+    land_late,
+    lose_answer,
+    lose_request,
+    refuse,
+)
+from kruntimes_core.testing.objects import condition_object
+
+
+class LookingHost(Host):
+    """Also sends the lookups of Pods."""
+
+    def __init__(self, profiles: Profiles, **arguments: Any) -> None:
+        self.lookups: list[str] = []
+        self.lookups_fail = False
+        self.lookup_seconds = 0.0
+        """How long the answer to a lookup is on its way."""
+        super().__init__(profiles, **arguments)
+
+    def send(self) -> bool:
+        lookup = self.engine.next_lookup(self.now)
+        if lookup is None:
+            return super().send()
+        self.lookups.append(lookup.name)
+        answer = self._answer(lookup)
+        if self.lookup_seconds:
+            self.later(self.lookup_seconds, lambda: self.engine.looked_up(lookup, answer, self.now))
+        else:
+            self.engine.looked_up(lookup, answer, self.now)
+        return True
+
+    def _answer(self, lookup: PodLookup) -> LookupAnswer:
+        if self.lookups_fail:
+            return OutcomeUnknown()
+        if not self.server.exists(PODS, lookup.namespace, lookup.name):
+            return PodNotFound()
+        pod = self.server.get(PODS, lookup.namespace, lookup.name)
+        return PodFound(pod["metadata"]["uid"], has_ended(pod))
+
+    def change_pod(self, name: str, **patch: Any) -> None:
+        self.server.change(PODS, NAMESPACE, name, patch)
+
+    def scheduled(self, name: str, pod: str, uid: str | None, **status: Any) -> None:
+        """A Run that another scheduler has bound."""
+        self.run(name)
+        self.change(name, status={"phase": "Scheduled", "assignedPod": pod, "assignedPodUID": uid, **status})
+
+    def take_backs(self, name: str = "r") -> list[Write]:
+        return [write for write in self.writes(name) if write.kind is WriteKind.TAKE_BACK]
+
+    def phase(self, name: str = "r") -> str:
+        return str(self.status(name)["phase"])
+
+    @property
+    def counted(self) -> int:
+        return self.engine.stranded.taken_back
+
+
+@pytest.fixture
+def host(profiles: Profiles) -> LookingHost:
+    return LookingHost(profiles)
+
+
+@pytest.fixture
+def bound(host: LookingHost) -> LookingHost:
+    """The host has bound `r` to `py-0`."""
+    host.pod("py-0", runs=8, uid="old")
+    host.run("r")
+    host.settle()
+    assert host.pod_of("r") == "py-0"
+    return host
+
+
+FATES = {
+    "deleted": lambda host: host.delete("py-0", kind=PODS),
+    "replaced": lambda host: host.pod("py-0", uid="new", runtime="another"),
+    "failed": lambda host: host.change_pod("py-0", status={"phase": "Failed"}),
+    "succeeded": lambda host: host.change_pod("py-0", status={"phase": "Succeeded"}),
+}
+
+
+@pytest.mark.parametrize("fate", FATES)
+def test_a_run_whose_pod_went_away_is_placed_again(bound: LookingHost, fate: str) -> None:
+    bound.pod("py-1")
+    FATES[fate](bound)
+    bound.settle()
+    assert (bound.phase(), bound.pod_of("r")) == ("Scheduled", "py-1")
+    bound.advance(120)
+    assert (bound.lookups, bound.reads("r"), len(bound.take_backs()), bound.counted) == (["py-0"], 1, 1, 1)
+
+
+def test_a_pod_that_is_replaced_while_the_watch_is_down_strands_its_runs(bound: LookingHost) -> None:
+    bound.pod("py-0", uid="new")
+    bound.relist(PODS)
+    bound.settle()
+    assert bound.status("r")["assignedPodUID"] == "new"
+
+
+def test_the_patch_changes_the_assignment_and_one_condition(host: LookingHost) -> None:
+    foreign = condition_object("Admitted", True)
+    others = {"attempt": 3, "message": "of somebody else", "outputs": {"rows": "7"}}
+    host.scheduled("r", "py-0", "old", conditions=[foreign, condition_object("Scheduled", True)], **others)
+    version = host.server.get(RUNS, NAMESPACE, "r")["metadata"]["resourceVersion"]
+    while not host.take_backs():
+        assert host.step()
+    assert host.take_backs()[0].body["metadata"] == {"resourceVersion": version}
+    scheduled = {
+        "type": "Scheduled",
+        "status": "False",
+        "reason": "PodGone",
+        "message": "the assigned runtime pod went away before the run started",
+        "lastTransitionTime": "2026-01-02T03:04:05Z",
+    }
+    assert host.status("r") == {"phase": "Pending", "conditions": [foreign, scheduled], **others}
+
+
+def test_a_stranded_run_that_was_cancelled_ends(bound: LookingHost) -> None:
+    bound.change("r", spec={"cancelRequested": True})
+    bound.delete("py-0", kind=PODS)
+    bound.settle()
+    assert bound.phase() == "Cancelled"
+
+
+@pytest.mark.parametrize("phase", ["Running", "Ready", "Paused", "Succeeded"])
+def test_a_run_that_has_started_is_left_to_the_platform(bound: LookingHost, phase: str) -> None:
+    bound.change("r", status={"phase": phase})
+    bound.delete("py-0", kind=PODS)
+    bound.advance(120)
+    assert (bound.phase(), bound.lookups, bound.engine.sizes["scheduled"]) == (phase, [], 0)
+
+
+# Living Pods
+
+
+def test_a_known_living_pod_keeps_its_run_and_costs_no_request(bound: LookingHost) -> None:
+    bound.ready("py-0", False)
+    bound.silence("py-0")
+    bound.advance(60)
+    bound.change_pod("py-0", metadata={"deletionTimestamp": "2026-01-02T03:05:05Z"})
+    bound.relist(PODS, RUNS)
+    bound.advance(60)
+    assert (bound.pod_of("r"), bound.lookups, bound.reads("r")) == ("py-0", [], 0)
+
+
+def test_a_pod_that_lost_its_label_keeps_its_run_until_it_is_gone(bound: LookingHost) -> None:
+    bound.silence("py-0")
+    bound.change_pod("py-0", metadata={"labels": {"runtime": None}})
+    bound.advance(200)
+    # At once, and then after 1, 2, 4, 8, 16, 32, 60 and 60 seconds.
+    assert (bound.pod_of("r"), len(bound.lookups), bound.reads("r")) == ("py-0", 9, 0)
+    bound.watches.hold(PODS)
+    bound.delete("py-0", kind=PODS)
+    bound.advance(60)
+    assert bound.phase() == "Pending"
+
+
+@pytest.mark.parametrize("uid", ["old", None])
+def test_a_pod_that_the_watch_has_not_shown_yet_keeps_its_run(host: LookingHost, uid: str | None) -> None:
+    host.watches.hold(PODS)
+    host.pod("py-0", uid="old")
+    host.scheduled("r", "py-0", uid)
+    host.settle()
+    host.watches.resume(PODS)
+    host.advance(120)
+    assert (host.pod_of("r"), host.lookups, host.writes("r")) == ("py-0", ["py-0"], [])
+
+
+def test_without_an_answer_to_the_lookup_nothing_is_taken_back(bound: LookingHost) -> None:
+    bound.lookups_fail = True
+    bound.delete("py-0", kind=PODS)
+    bound.advance(10)
+    assert (bound.phase(), len(bound.lookups)) == ("Scheduled", 4)
+    bound.lookups_fail = False
+    bound.advance(10)
+    assert bound.phase() == "Pending"
+
+
+# Runs without the UID of their Pod
+
+
+@pytest.mark.parametrize("fate", FATES)
+def test_without_a_uid_the_name_decides(host: LookingHost, fate: str) -> None:
+    host.pod("py-0", uid="old")
+    host.scheduled("r", "py-0", None)
+    host.settle()
+    FATES[fate](host)
+    host.advance(10)
+    assert host.phase() == ("Scheduled" if fate == "replaced" else "Pending")
+
+
+def test_a_lookup_is_no_evidence_about_a_later_bind(host: LookingHost) -> None:
+    host.lookup_seconds = 2
+    host.watches.hold(PODS)
+    host.scheduled("r", "py-0", None)
+    host.advance(1)
+    host.pod("py-0", runs=4, uid="new")
+    host.scheduled("later", "py-0", "new")
+    host.change("r", status={"message": "bound anew, while the watch was down"})
+    host.advance(30)
+    assert host.writes("r") == host.writes("later") == []
+
+
+def test_a_pod_that_appears_before_the_patch_is_sent_keeps_the_run(host: LookingHost) -> None:
+    host.scheduled("r", "py-0", None)
+    while not host.reads("r"):
+        assert host.step()
+    host.pod("py-0")
+    host.advance(30)
+    assert host.writes("r") == []
+
+
+# Costs
+
+
+def test_one_lookup_serves_all_runs_of_a_pod(host: LookingHost) -> None:
+    names = [f"r{number}" for number in range(60)]
+    for pod in ("py-0", "py-1", "py-2"):
+        host.pod(pod, runs=20)
+    for name in names:
+        host.run(name)
+    host.settle()
+    host.delete("py-1", kind=PODS)
+    host.advance(120)
+    assert (host.lookups, sum(map(host.reads, names)), host.counted) == (["py-1"], 20, 20)
+
+
+def test_deleted_runs_leave_nothing_behind(bound: LookingHost) -> None:
+    bound.lookups_fail = True
+    bound.scheduled("stranded", "py-9", "gone")
+    bound.advance(2)
+    bound.delete("r")
+    bound.delete("stranded")
+    bound.advance(120)
+    assert (bound.engine.sizes["scheduled"], len(bound.lookups)) == (0, 2)
+
+
+def test_an_ended_pod_gets_no_run_whatever_the_plugins_say() -> None:
+    """Else the Run would be bound and taken back without end."""
+    configuration = Configuration.model_validate(
+        {"plugins": {"disabled": ["*"]}, "allowNoCapacityFilter": True}
+    )
+    host = LookingHost(build_profiles(configuration, PluginRegistry()))
+    host.pod("py-0")
+    host.change_pod("py-0", status={"phase": "Failed"})
+    host.run("r")
+    for _ in range(100):
+        host.step()
+    assert not host.server.invariants.binds
+
+
+# Leading, and the setting
+
+
+def test_a_standby_takes_nothing_back_until_it_leads(profiles: Profiles) -> None:
+    host = LookingHost(profiles, leading=False)
+    host.pod("py-1", runs=2, uid="alive")
+    host.scheduled("r", "py-0", "old")
+    host.scheduled("kept", "py-1", "alive")
+    host.relist(RUNS, WORKSPACES, PODS)
+    host.advance(60)
+    assert (host.lookups, host.requests) == ([], [])
+    host.engine.lead(host.now)
+    host.settle()
+    assert (host.pod_of("r"), host.lookups) == ("py-1", ["py-0"])
+
+
+def test_evidence_does_not_outlast_a_term(host: LookingHost) -> None:
+    host.watches.hold(PODS)
+    host.scheduled("r", "py-0", None)
+    while not host.reads("r"):
+        assert host.step()
+    host.engine.stand_down(host.now)
+    host.pod("py-0")
+    host.engine.lead(host.now)
+    host.advance(30)
+    assert host.writes("r") == []
+
+
+def test_the_setting_turns_it_off(profiles: Profiles) -> None:
+    assert Settings.of(Configuration()).take_back
+    off = Settings.of(Configuration.model_validate({"takeBackStrandedRuns": False}))
+    host = LookingHost(profiles, settings=off)
+    host.scheduled("r", "py-0", "old")
+    host.advance(120)
+    assert (host.phase(), host.lookups, host.requests) == ("Scheduled", [], [])
+
+
+# Trouble with the read and the patch
+
+
+@pytest.mark.parametrize(
+    ("fault", "patches"),
+    [
+        (lose_answer, 1),
+        (answer_late(3), 1),
+        (land_late(0.5), 1),
+        (lose_request, 2),
+        (refuse(409), 2),
+        (refuse(403), 2),
+        (refuse(404), 2),
+    ],
+)
+def test_a_take_back_is_repeated_if_need_be_and_counted_once(
+    bound: LookingHost, fault: Any, patches: int
+) -> None:
+    bound.pod("py-1")
+    bound.disturb("r", fault)
+    bound.delete("py-0", kind=PODS)
+    bound.advance(30)
+    assert (bound.pod_of("r"), len(bound.take_backs()), bound.counted) == ("py-1", patches, 1)
+
+
+def test_a_take_back_that_is_always_refused_backs_off(bound: LookingHost) -> None:
+    bound.transport = refuse(422)
+    bound.delete("py-0", kind=PODS)
+    bound.advance(200)
+    assert (len(bound.take_backs()), bound.counted) == (9, 0)
+
+
+def test_reads_that_always_fail_back_off(bound: LookingHost) -> None:
+    bound.read_faults.extend([lambda host, read: OutcomeUnknown()] * 100)
+    bound.delete("py-0", kind=PODS)
+    bound.advance(200)
+    assert (bound.reads("r"), bound.take_backs()) == (9, [])
+    bound.calm()
+    bound.advance(70)
+    assert bound.phase() == "Pending"
+
+
+def test_a_run_that_was_claimed_at_the_last_moment_stays(bound: LookingHost) -> None:
+    bound.disturb("r", hold_request)
+    bound.delete("py-0", kind=PODS)
+    bound.settle()
+    bound.change("r", status={"phase": "Running"})
+    bound.release("r")
+    bound.advance(30)
+    assert (bound.phase(), len(bound.take_backs()), bound.counted) == ("Running", 1, 0)
+
+
+def test_the_read_shows_a_claim_that_the_watch_has_not_shown(bound: LookingHost) -> None:
+    bound.watches.hold(RUNS)
+    bound.change("r", status={"phase": "Running"})
+    bound.delete("py-0", kind=PODS)
+    bound.advance(30)
+    assert (bound.reads("r"), bound.take_backs()) == (1, [])
+
+
+def test_a_condition_that_is_added_after_the_read_survives(bound: LookingHost) -> None:
+    bound.delete("py-0", kind=PODS)
+    while not bound.reads("r"):
+        assert bound.step()
+    bound.change("r", status={"conditions": [condition_object("Admitted", True)]})
+    bound.advance(5)
+    assert [one["type"] for one in bound.status("r")["conditions"]] == ["Admitted", "Scheduled"]
+    assert bound.phase() == "Pending"
+
+
+def test_the_next_bind_waits_for_the_answer_to_the_take_back(bound: LookingHost) -> None:
+    bound.pod("py-1")
+    bound.disturb("r", hold_answer)
+    bound.delete("py-0", kind=PODS)
+    bound.advance(2)
+    assert bound.phase() == "Pending"
+    bound.release("r")
+    bound.settle()
+    assert (bound.pod_of("r"), bound.counted) == ("py-1", 1)
+
+
+def test_a_lagging_watch_causes_no_second_patch(bound: LookingHost) -> None:
+    bound.watches.hold(RUNS)
+    bound.delete("py-0", kind=PODS)
+    bound.advance(30)
+    assert (len(bound.take_backs()), bound.engine.find(NAMESPACE, "r").observation.phase) == (1, "Pending")
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_after_any_rollout_every_run_is_on_a_living_pod(profiles: Profiles, seed: int) -> None:
+    """The server's checker fails the test at a take-back from a living Pod, or an oversold Pod."""
+    random = Random(seed)
+    host = LookingHost(profiles, server=ObjectTracker(pods_may_go=True))
+    faults = [apply, apply, lose_answer, lose_request, refuse(409), land_late(2), answer_late(2)]
+    host.transport = lambda host, write: random.choice(faults)(host, write)
+    pods, runs = ["py-0", "py-1", "py-2"], [f"r{number}" for number in range(6)]
+    for name in runs:
+        host.run(name)
+    for number in range(40):
+        pod, kind = random.choice(pods), random.choice([PODS, RUNS])
+        host.lookup_seconds, host.lookups_fail = random.choice([0, 1.5]), random.random() < 0.2
+        with suppress(KeyError):  # there is no such Pod
+            match random.randrange(8):
+                case 0 | 1 | 2:
+                    host.pod(pod, runs=2, uid=f"pod-{number}")
+                case 3:
+                    host.delete(pod, kind=PODS)
+                case 4:
+                    host.change_pod(pod, status={"phase": "Failed"})
+                case 5:
+                    host.watches.hold(kind)
+                case 6:
+                    host.watches.resume(kind)
+                case 7:
+                    host.engine.stand_down(host.now)
+                    host.relist(PODS, RUNS)
+                    host.engine.lead(host.now)
+        host.advance(random.choice([0, 0.5, 3]))
+    host.transport, host.lookups_fail = apply, False
+    host.watches.resume(PODS, RUNS)
+    for pod in pods:
+        host.pod(pod, runs=2, uid=f"last-{pod}")
+    host.advance(130)
+    assert sorted(host.status(name).get("assignedPodUID", "") for name in runs) == sorted(
+        f"last-{pod}" for pod in pods * 2
+    )
+    assert host.counted > 0
