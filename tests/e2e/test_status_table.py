@@ -184,7 +184,8 @@ def test_a_pod_that_turns_unhealthy_after_the_bind_is_the_platforms_affair(work:
     work.run("other")
     work.wait_for("other", saying(NOT_READY_TEXT))
     assert work.get("r")["metadata"]["resourceVersion"] == version
-    # The platform's own retry flow: the Pod is replaced, and the Run queued again.
+    # The platform's own retry flow: the Run has started, its Pod is replaced, and it is queued again.
+    work.write("r", phase="Running")
     work.delete_pod("py-0")
     new = work.pod("py-0", runs=1)
     work.wait_for("other", placed)

@@ -124,9 +124,13 @@ class Load:
     def _end(self, name: str) -> None:
         if self._random.random() < 0.1:
             self._client.delete(RUNS, name, self._namespace)
-        else:
+            return
+        # Guarded, as the writes of runtimed are: a scheduler may take the Run back meanwhile.
+        found = self._client.get(RUNS, name, self._namespace)
+        if found.status == 200 and found.body["status"]["phase"] == "Scheduled":
+            guard = {"resourceVersion": found.body["metadata"]["resourceVersion"]}
             status = {"phase": "Succeeded", "completionTime": now_text()}
-            self._client.patch(RUNS, name, {"status": status}, self._namespace, "status")
+            self._client.patch(RUNS, name, {"metadata": guard, "status": status}, self._namespace, "status")
 
 
 def _run(number: int) -> Object:
