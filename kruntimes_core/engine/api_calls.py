@@ -386,6 +386,15 @@ class CallQueue:
             waiting for kind, waiting in self._writes.items() if kind.priority is priority
         )
 
+    def waits_for_turn(self, entry: RunEntry) -> bool:
+        """Whether a read or a write of this Run is queued, and waits only for the calls of other Runs."""
+        calls, pending = self._calls.get(entry), self.pending(entry)
+        if calls is None:
+            return False
+        if calls.reading and not calls.read_sent:
+            return any(self._reads.values())
+        return pending is not None and calls.in_flight is None and bool(self._writes[pending.kind])
+
     # Inside
 
     def forget(self, entry: RunEntry) -> None:

@@ -63,6 +63,8 @@ class Counters:
         """By plugin: how often its `retry_at` was sooner than `SMALLEST_PAUSE` allows."""
         self.rescues = 0
         """Runs that only the sweep placed; stays 0 unless a wakeup was lost."""
+        self.recoveries: Counter[str] = Counter()
+        """Stuck Runs, by stage; stays empty unless a result, an answer or a watch event was lost."""
 
     def runtime_label(self, runtime: str) -> str:
         """The label under which a Runtime is counted: its name for the first 100, else `OTHER`."""
@@ -103,6 +105,10 @@ class Counters:
     def retried_early(self, plugin: str) -> None:
         """Count a `retry_at` that was sooner than `SMALLEST_PAUSE` allows."""
         self.early_retries[plugin] += 1
+
+    def recovered(self, stage: str) -> None:
+        """Count a Run that was stuck in a stage."""
+        self.recoveries[stage] += 1
 
     def rescued(self) -> None:
         """Count a Run that only the sweep placed."""

@@ -42,6 +42,7 @@ from kruntimes_core.engine.scheduling_cycle import SchedulingCycle
 from kruntimes_core.engine.scheduling_queue import RunBackoff, SchedulingQueue
 from kruntimes_core.engine.state_dump import StateDump
 from kruntimes_core.engine.stranded_runs import LookupAnswer, PodLookup, StrandedRuns
+from kruntimes_core.engine.stuck_runs import StuckRuns
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import Profile
 
@@ -114,6 +115,9 @@ class Engine:
         cycle = SchedulingCycle(clock, current, cache, queue, assumed, calls, failures, journal, counters)
         batch = BatchRetry(current, queue, cycle, failures, counters)
         self._schedule_one = ScheduleOne(clock, current, queue, cycle, batch, failures, journal)
+        self.stuck_runs = StuckRuns(
+            settings.backoff_max, runs, queue, assumed, calls, cycle, binding, counters
+        )
 
         self._kinds_seen: set[type] = set()
         """The types of the events that were handled so far."""
@@ -201,6 +205,7 @@ class Engine:
     def written(self, write: Write, answer: WriteAnswer, now: Now) -> None:
         """Handle the answer to a write."""
         self._clock.advance(now)
+        self.stuck_runs.answered((write.namespace, write.uid))
         if write.kind is WriteKind.TAKE_BACK:
             self.stranded.written(write, answer)
         else:
@@ -209,6 +214,7 @@ class Engine:
     def read(self, read: Read, answer: ReadAnswer, now: Now) -> None:
         """Handle the answer to a read."""
         self._clock.advance(now)
+        self.stuck_runs.answered((read.namespace, read.uid))
         self._resolver.read(read, answer)
         self.stranded.read(read, answer)
 
@@ -318,6 +324,7 @@ class Engine:
             "runs": len(self._runs),
             "queue": len(self._queue.active),
             "awaiting_queue_key": self._queue.awaiting_key_size,
+            "passing": len(self._runs.passing),
             "calls": len(self._calls),
             "scheduled": len(self.stranded),
             "timers": len(self._timers),
@@ -338,6 +345,7 @@ class Engine:
         def sweep() -> None:
             if self.deciding:
                 self._schedule_one.sweep()
+                self.stuck_runs.look(self._settings.sweep_interval)
             self._arm_sweep()
 
         self._timers.at(self._clock.now.ticks + self._settings.sweep_interval, lambda: True, sweep)

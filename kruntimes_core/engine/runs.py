@@ -48,6 +48,18 @@ class Stage(Enum):
     """Waits until the engine knows a newer version of the Run."""
 
 
+PASSING_STAGES = (
+    Stage.SCHEDULING,
+    Stage.BINDING,
+    Stage.AWAITING_QUEUE_KEY,
+    Stage.ENDING,
+    Stage.AWAITING_READ,
+)
+"""The stages that a Run leaves as soon as a plugin or the API server has answered."""
+Passing = dict["RunEntry", int | None]
+"""The Runs in these stages, and for how many ticks each was seen to stand still; None if it has moved."""
+
+
 @dataclass(slots=True, eq=False)
 class Assumption:
     """A reservation: later cycles count the Run on the Pod although the bind is not confirmed yet."""
@@ -149,6 +161,8 @@ class RunEntry:
     """Empty once the Run has ended: then the journal has it for a while."""
     woken_by: str | None = None
     """The kind of change that woke the Run; None if it just arrived, or changed itself."""
+    passing: Passing | None = field(default=None, repr=False)
+    """The table that all entries of an engine share."""
 
     @property
     def key(self) -> RunKey:
@@ -200,6 +214,12 @@ class RunEntry:
         """Change the stage. Timers, queue entries and work of the former stage have no effect any more."""
         self.token += 1
         self.stage = stage
+        if self.passing is None:
+            return
+        if stage in PASSING_STAGES:
+            self.passing[self] = None
+        else:
+            self.passing.pop(self, None)
 
     # Queueing
 
@@ -326,6 +346,7 @@ class Runs:
         self._by_uid: dict[str, dict[str, RunEntry]] = {}
         self._by_name: dict[str, dict[str, RunEntry]] = {}
         self._pending: Counter[str] = Counter()
+        self.passing: Passing = {}
         self.changed: Callable[[RunEntry], None] = lambda entry: None
         """Called after a Run was added, got a new version, or was removed."""
 
@@ -345,6 +366,7 @@ class Runs:
 
     def add(self, entry: RunEntry) -> None:
         """Add a Run."""
+        entry.passing = self.passing
         run = entry.run
         self._by_uid.setdefault(run.namespace, {})[run.uid] = entry
         self._by_name.setdefault(run.namespace, {})[run.name] = entry

@@ -152,6 +152,7 @@ NOT_ASKED = {
     "kruntimes_scheduler_no_pods_total": "drawn as a result of cycles",
     "kruntimes_scheduler_stranded_runs_total": "of a rollout, and needs no action",
     "kruntimes_scheduler_catch_up_seconds": "of one moment",
+    "kruntimes_scheduler_stuck_runs_total": "of a defect of the host",
     "kruntimes_scheduler_sweep_rescues_total": "of a defect of the host",
     "kruntimes_scheduler_plugin_early_retries_total": "of a defect of a plugin, which the log names",
     "kruntimes_scheduler_plugin_slow_calls_total": "of a defect of a plugin, which the log names",

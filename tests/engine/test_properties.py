@@ -129,6 +129,7 @@ def assert_reuse_changes_nothing(build: Callable[[], Profiles], history: list[St
     texts = [[write.body["status"] for write in one.host.server.accepted] for one in (reusing, asking)]
     assert texts[0] == texts[1]
     assert reusing.host.engine.counters.rescues == 0
+    assert not reusing.host.engine.counters.recoveries
     assert records(reusing.host) == records(asking.host)
 
 
@@ -176,6 +177,7 @@ def test_waking_by_classes_places_what_trying_every_run_after_each_change_would(
         assert placements(by_classes.host) == placements(by_trying.host)
         assert pending_groups(by_classes.host) == pending_groups(by_trying.host)
     assert by_classes.host.engine.counters.rescues == 0
+    assert not by_classes.host.engine.counters.recoveries
 
 
 def pending_groups(host: Host) -> dict[str, tuple[object, ...]]:

@@ -18,6 +18,8 @@ from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.observability.log_writer import BackgroundWriter, StreamWriter
 from kruntimes_core.engine.clock import ticks
 from kruntimes_core.engine.decisions import Decision
+from kruntimes_core.engine.runs import Stage
+from kruntimes_core.model.run import Run
 
 _PAUSE = ticks(60.0)
 PLUGIN_LINES = 600
@@ -142,6 +144,11 @@ def log_loop_problems(loop: asyncio.AbstractEventLoop, log: Log, clock: Clock) -
         )
 
     loop.set_exception_handler(handle)
+
+
+def log_stuck_run(log: Log, run: Run, stage: Stage) -> None:
+    """Warn of a Run that the engine recovers."""
+    log.warning("a run was stuck and is read again", run=f"{run.namespace}/{run.name}", stage=stage.value)
 
 
 def log_decision(log: Log, decision: Decision) -> None:

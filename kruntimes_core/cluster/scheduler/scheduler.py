@@ -19,7 +19,7 @@ from kruntimes_core.cluster.informers.event_handler import resource_event_handle
 from kruntimes_core.cluster.informers.reflector import Informers, Reflector
 from kruntimes_core.cluster.leader_election.protocol import AlwaysLeading, Leadership
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
-from kruntimes_core.cluster.observability.log import Level, Log, PluginErrorLog, log_decision
+from kruntimes_core.cluster.observability.log import Level, Log, PluginErrorLog, log_decision, log_stuck_run
 from kruntimes_core.cluster.observability.metrics import Metrics
 from kruntimes_core.cluster.permissions import MissingPermissions, PermissionTransport
 from kruntimes_core.cluster.plugin_worker import PluginWorker
@@ -171,6 +171,7 @@ class Scheduler:
         )
         self._unreadable_runs = UnreadableRuns(log)
         self._listen_to_decisions()
+        self.engine.stuck_runs.listeners.append(partial(log_stuck_run, log))
         report_take_backs(self.engine.stranded, log, self.metrics, self.event_recorder)
         self._register_metrics()
 

@@ -135,6 +135,7 @@ def play(profiles: Profiles, scene: Callable[[Site], Awaitable[None]], **host: A
         site = Site(profiles, **host)
         try:
             await scene(site)
+            assert not site.host.engine.counters.recoveries, "a Run was stuck"
         finally:
             await site.end_host()
 

@@ -56,7 +56,7 @@ def test_no_change_of_a_what_if_is_ignored(
             assert code == 2
             assert problem in error
         monkeypatch.setattr(answer_requests, "LIMIT_SECONDS", 0)
-        monkeypatch.setattr(site.host.answers, "submit_next", lambda _: False)
+        monkeypatch.setattr(site.host.answers, "submit_next", lambda *_, **__: False)
         with pytest.raises(HTTPError, match="503") as refused:
             await terminal.page(f"{ANSWER}&if=request.gpu=0")
         refused.value.close()

@@ -1,0 +1,90 @@
+"""Stuck Runs: the last resort against a defect that leaves a Run in a stage that it should only pass through.
+
+A Run is stuck if it waits for no turn, and for a long time has neither changed its stage nor had an answer
+from the API server. It is then read again. Only that read frees the room of a bind that was sent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from kruntimes_core.engine.api_calls import CallQueue, OutcomeUnknown
+from kruntimes_core.engine.binding_cycle import BindingCycle
+from kruntimes_core.engine.cache import RunKey
+from kruntimes_core.engine.clock import SECOND
+from kruntimes_core.engine.counters import Counters
+from kruntimes_core.engine.reserve import AssumedRuns
+from kruntimes_core.engine.runs import RunEntry, Runs, Stage
+from kruntimes_core.engine.scheduling_cycle import SchedulingCycle
+from kruntimes_core.engine.scheduling_queue import SchedulingQueue
+from kruntimes_core.model.run import Run
+
+PATIENCE = 120 * SECOND
+"""In ticks, beyond the longest backoff. Far longer than the time limit of a request or of a plugin's call."""
+
+
+@dataclass(slots=True, eq=False)
+class StuckRuns:
+    """Finds stuck Runs, and recovers them. It visits only the Runs in passing stages."""
+
+    _longest_backoff: int
+    _runs: Runs
+    _queue: SchedulingQueue
+    _assumed: AssumedRuns
+    _calls: CallQueue
+    _cycle: SchedulingCycle
+    _binding_cycle: BindingCycle
+    _counters: Counters
+    listeners: list[Callable[[Run, Stage], None]] = field(default_factory=list)
+    """Called with each Run that is recovered, and the stage in which it was stuck."""
+
+    def answered(self, key: RunKey) -> None:
+        """A request for the Run has ended, however: while the API server is away, the Run is not stuck."""
+        entry = self._runs.get(key)
+        if entry in self._runs.passing:
+            self._runs.passing[entry] = None
+
+    def look(self, interval: int) -> None:
+        """Call every `interval` ticks. Only these count as time, so a suspension makes no Run stuck."""
+        passing, stuck = self._runs.passing, []
+        for entry, still in passing.items():
+            if self._waits_for_turn(entry):
+                passing[entry] = None
+            elif still is None:
+                passing[entry] = 0
+            elif still + interval < PATIENCE + self._longest_backoff:
+                passing[entry] = still + interval
+            else:
+                stuck.append(entry)
+        if stuck:
+            self._end_cycles({(entry.run.namespace, entry.run.runtime) for entry in stuck})
+        for entry in stuck:
+            self._recover(entry)
+
+    def _waits_for_turn(self, entry: RunEntry) -> bool:
+        if entry.stage is Stage.AWAITING_QUEUE_KEY:
+            return self._queue.awaits_key(entry)
+        return self._calls.waits_for_turn(entry) or self._cycle.continues(entry)
+
+    def _end_cycles(self, runtimes: set[tuple[str, str]]) -> None:
+        """A cycle that never ends also holds up the class from which its Run came."""
+        for waiting in self._queue.unschedulable.classes():
+            if waiting.in_cycle and waiting.key[:2] in runtimes:
+                self._queue.unschedulable.end_cycle(waiting)
+
+    def _recover(self, entry: RunEntry) -> None:
+        self._counters.recovered(entry.stage.value)
+        for listener in self.listeners:
+            listener(entry.run, entry.stage)
+        self._runs.passing[entry] = None
+        self._calls.was_read(entry)
+        self._calls.drop(entry)
+        if (write := self._calls.in_flight(entry)) is not None:
+            self._binding_cycle.written(write, OutcomeUnknown())
+        if entry.assumption is not None and entry.assumption.guard:
+            entry.assumption.lose_outcome()
+        else:
+            self._assumed.release(entry)
+            self._queue.enter(entry, Stage.AWAITING_READ)
+        self._calls.read(entry)
