@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, field
@@ -45,6 +46,8 @@ _PAGE_BYTES = 8_000_000
 _MOST_PAGE_BYTES = 4 * _PAGE_BYTES
 _FIRST_PAGE, _SMALLEST_PAGE, _LARGEST_PAGE = 100, 20, 1_000
 _BREAKS_BEFORE_UNLIMITED = 2
+# A watch that lags gets megabytes at a time. As objects they take ten times as much, so read them in parts.
+_BATCH_BYTES = 256 * 1_024
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,7 +204,11 @@ class ListerWatcher:
         async with aclosing(self._transport.stream(self._watch_call(version))) as chunks:
             try:
                 async for chunk in chunks:
-                    yield [await self._parse_event(line) for line in lines.feed(chunk)]
+                    for start in range(0, len(chunk) or 1, _BATCH_BYTES):
+                        if start:
+                            await asyncio.sleep(0)
+                        piece = chunk[start : start + _BATCH_BYTES]
+                        yield [await self._parse_event(line) for line in lines.feed(piece)]
             except StreamRefusedError as error:
                 raise self._refused(error.response, "watch") from error
             except TransportError as error:

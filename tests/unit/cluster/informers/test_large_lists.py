@@ -7,6 +7,7 @@ import json
 import tracemalloc
 from typing import Any
 
+from virtual.calls import line
 from virtual.time import VirtualClock, run_virtual
 
 from kruntimes_core.cluster.client.transport import AnswerTooLongError, Call, Response
@@ -84,3 +85,17 @@ def test_nothing_is_kept_of_sources_and_managed_fields() -> None:
     assert kept < 1_500_000
     # A page as bytes, as objects, and what this test makes of it.
     assert peak < 150_000_000
+
+
+def test_a_watch_that_lags_is_read_in_parts() -> None:
+    class Backlog:
+        async def stream(self, call):
+            yield b"".join(line("ADDED", {"number": number, "text": "x" * 10_000}) for number in range(200))
+
+    async def main():
+        handler = resource_event_handlers(Decoder(), None, lambda event: None)[0]
+        return [batch async for batch in ListerWatcher(Backlog(), handler, VirtualClock()).watch("1")]
+
+    batches = run_virtual(main())
+    assert [event.object["number"] for batch in batches for event in batch] == list(range(200))
+    assert max(map(len, batches)) < 30
