@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import subprocess
 from pathlib import Path
 
 import pytest
@@ -11,7 +10,7 @@ import pytest
 from kruntimes_core.crds import crds
 from realcluster.access import RULES, install_crds, make_namespace, make_service_account
 from realcluster.client import CRDS, EVENTS, Object
-from realcluster.scheduler import COMMAND, HASTY, Scheduler, running_scheduler
+from realcluster.scheduler import HASTY, Scheduler, running_scheduler
 from realcluster.servers import Cluster, running_cluster
 from realcluster.webhooks import denied, replaced, status_webhook
 from realcluster.workload import Workload, placed, workload_in
@@ -22,10 +21,7 @@ CANNOT_WRITE = "cannot write the status of a run"
 
 
 def why(scheduler: Scheduler, work: Workload, name: str) -> Object:
-    command = [COMMAND, "why", name, f"-n={work.namespace}", f"--debug-address={scheduler.address('debug')}"]
-    return json.loads(
-        subprocess.run([*command, "-ojson"], capture_output=True, timeout=60, check=False).stdout
-    )
+    return json.loads(scheduler.get("debug", f"/answer?namespace={work.namespace}&run={name}")[1])
 
 
 def everywhere(scheduler: Scheduler, work: Workload, name: str, words: str) -> Object:

@@ -5,14 +5,14 @@ from __future__ import annotations
 import base64
 import json
 import ssl
-from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from threading import Thread
 
 import trustme
-from aiohttp import web
 
 from embedded.bodies import run_body
-from kruntimes_core.testing.api_server import in_thread
 from realcluster.client import RUNS, Object, Resource
 from realcluster.servers import Cluster
 
@@ -38,7 +38,7 @@ def status_webhook(cluster: Cluster, namespace: str, kind: str, review: Review) 
     """A webhook on `runs/status`, in force until the block ends. kind: `Mutating` or `Validating`."""
     client, authority = cluster.client(), trustme.CA()
     configurations = Resource(_GROUP, "v1", f"{kind.lower()}webhookconfigurations")
-    with in_thread(_serving(authority, review)) as url:
+    with _serving(authority, review) as url:
         rule = {"apiGroups": [RUNS.group], "apiVersions": ["*"], "resources": ["runs", "runs/status"]}
         webhook = {
             "name": "policy.example.com",
@@ -62,23 +62,32 @@ def status_webhook(cluster: Cluster, namespace: str, kind: str, review: Review) 
             client.delete(configurations, namespace)
 
 
-@asynccontextmanager
-async def _serving(authority: trustme.CA, review: Review) -> AsyncIterator[str]:
-    async def handle(http: web.BaseRequest) -> web.Response:
-        asked = await http.json()
-        request, response = asked.pop("request"), {}
-        if request["name"] == _PROBE:
-            response = denied("in force")
-        elif request.get("subResource") == "status":
-            response = review(request["object"], request["oldObject"])
-        return web.json_response({**asked, "response": {"uid": request["uid"], "allowed": True, **response}})
+@contextmanager
+def _serving(authority: trustme.CA, review: Review) -> Iterator[str]:
+    class Handler(BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            asked = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+            request, response = asked.pop("request"), {}
+            if request["name"] == _PROBE:
+                response = denied("in force")
+            elif request.get("subResource") == "status":
+                response = review(request["object"], request["oldObject"])
+            body = json.dumps({**asked, "response": {"uid": request["uid"], "allowed": True, **response}})
+            self.send_response(200)
+            self.send_header("Content-Type", "application/json")
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body.encode())
+
+        def log_message(self, *_: object) -> None:
+            pass
 
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     authority.issue_cert(_HOST).configure_cert(context)
-    runner = web.ServerRunner(web.Server(handle), shutdown_timeout=0.1)
-    await runner.setup()
-    await web.TCPSite(runner, _HOST, 0, ssl_context=context).start()
-    try:
-        yield f"https://{_HOST}:{runner.addresses[0][1]}"
-    finally:
-        await runner.cleanup()
+    with ThreadingHTTPServer((_HOST, 0), Handler) as server:
+        server.socket = context.wrap_socket(server.socket, server_side=True)
+        Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+        try:
+            yield f"https://{_HOST}:{server.server_port}"
+        finally:
+            server.shutdown()
