@@ -28,6 +28,8 @@ if TYPE_CHECKING:
 
 GRACE_SECONDS = 3.0
 """How long leftover threads, processes and handlers get to finish."""
+_LOOK_SECONDS = 5.0
+"""The time limit for finding out whose the leftovers are, which reads the metadata of all plugins."""
 _TELL_SECONDS = 1.0
 """The time limit for reporting the leftovers, because standard error may block."""
 LAST_RESORT_SECONDS = 15
@@ -48,6 +50,7 @@ class ProcessEnd:
     def __init__(self) -> None:
         self._code = 0
         self._begun = False
+        self._looked = threading.Event()
         self._told = threading.Event()
 
     def begin(self, code: int, tell: Tell | None = None) -> None:
@@ -68,13 +71,17 @@ class ProcessEnd:
     def _tell(self, tell: Tell) -> None:
         time.sleep(GRACE_SECONDS)
         try:
-            if left := left_running():
+            left = left_running()
+            self._looked.set()
+            if left:
                 tell(left)
         finally:
+            self._looked.set()
             self._told.set()
 
     def _end(self) -> None:
-        self._told.wait(GRACE_SECONDS + _TELL_SECONDS)
+        self._looked.wait(GRACE_SECONDS + _LOOK_SECONDS)
+        self._told.wait(_TELL_SECONDS)
         for process in _processes():
             process.kill()
         os._exit(self._code)

@@ -148,6 +148,15 @@ def test_other_commands_end_too(tmp_path: Path, command: str) -> None:
         assert any(re.fullmatch(f"{SAID}", line) for line in ended.stderr.splitlines()), (kind, ended)
 
 
+def test_a_machine_that_is_slow_to_find_what_was_left_names_it_too(tmp_path: Path) -> None:
+    slowly = (
+        "from kruntimes_core.cli import process_end as end; "
+        "end.left_running = lambda look=end.left_running: never.wait(1.5) or look(); thread(work)"
+    )
+    ended = install(tmp_path, Kind("at_import", slowly, "")).run("plugins", "list")
+    assert re.fullmatch(SAID, ended.stderr.strip())
+
+
 def test_the_exit_code_stays_a_no(tmp_path: Path) -> None:
     cluster = cluster_file(tmp_path, run_object("r2", runtime="none"))
     for ended in run_together(
