@@ -26,7 +26,7 @@ def test_connections_that_fell_silent_are_given_up(
     proxy.black_hole(watching)
     work.run("r")
     work.beat("py-0")
-    assert work.wait_for("r", placed, seconds=15)["assignedPod"] == "py-0"
+    assert work.wait_for("r", placed)["assignedPod"] == "py-0"
 
 
 def test_a_bind_on_a_connection_that_fell_silent_is_settled(
@@ -39,7 +39,7 @@ def test_a_bind_on_a_connection_that_fell_silent_is_settled(
     bind.hit()
     proxy.black_hole()
     work.run("r2")
-    work.wait_for("r1", placed, seconds=20)
+    work.wait_for("r1", placed)
     work.end(["r1"])
     work.wait_for("r2", placed)
     assert scheduler.metric("requests_total", request="bind", outcome="OutcomeUnknown") == 1
@@ -66,7 +66,7 @@ def test_an_overloaded_server_is_shown_and_outlasted(work: Workload, proxy: Faul
     assert code == 503
     assert "the API server does not answer as it should" in why
     work.run("r")
-    work.wait_for("r", placed, seconds=10)
+    work.wait_for("r", placed)
     assert scheduler.get("probes", "/readyz") == (200, "ok\n")
     assert proxy.count("list", "runs") == 5
     assert proxy.count("patch", "runs") == 2
@@ -92,7 +92,7 @@ def test_rights_that_are_taken_are_named_and_given_again_without_a_restart(
     work.run("r")
     assert work.phases() == {"r": ""}
     change_rules(cluster, account, RULES)
-    work.wait_for("r", placed, seconds=15)
+    work.wait_for("r", placed)
     assert scheduler.get("probes", "/readyz") == (200, "ok\n")
 
 
