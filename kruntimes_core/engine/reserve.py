@@ -1,7 +1,7 @@
 """Reserve: Runs are assumed on their Pods until their binds are confirmed or dropped.
 
 A plugin's `unreserve` is called exactly once for each `reserve` that was called, however the reservation
-ends (docs/explanation/reservations.md).
+ends (docs/design/scheduling.md).
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 The plan (`framework.runtime`) calls PreFilter, Filter, Score and Normalize, on a thread that the driver
 chooses. A Run becomes unschedulable only when all changes since its snapshot were evaluated for it, and a Pod
-is reserved only if every answer still holds (docs/architecture.md).
+is reserved only if every answer still holds (docs/design/architecture.md).
 """
 
 from __future__ import annotations
