@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from kruntimes_core.engine.api_calls import CallQueue, PendingBind
 from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.counters import Counters, SyncResult, WakeupSource
+from kruntimes_core.engine.decisions import WRITE_FAILED
 from kruntimes_core.engine.reserve import AssumedRuns
 from kruntimes_core.engine.runs import Assumption, RunEntry, Runs, Stage
 from kruntimes_core.engine.scheduling_queue import SchedulingQueue
@@ -124,11 +125,13 @@ class RunEventHandlers:
         """The Run is active on a Pod. If it was assumed on that Pod, this confirms the bind."""
         assumption = entry.assumption
         self._stop(entry)
-        entry.succeed()
         if assumption is None:
+            entry.succeed()
             self._assumed.allocate(entry, WakeupSource.TARGET)
             return
         ours = _is_ours(assumption, entry.observation)
+        if ours:
+            entry.succeed()
         if ours and not assumption.bound_version:
             # The watch showed the bind first. Count it now, because the answer may never arrive.
             self._counters.synced(SyncResult.SCHEDULED, entry.run.runtime)
@@ -147,6 +150,10 @@ class RunEventHandlers:
         self._assumed.allocate(entry, _released(was_active))
         if before is None or released or before.phase is not Phase.PENDING:
             self._queue.arrive(entry)
+            failure = entry.write_failure
+            if before is not None and was_active and failure and failure.version == before.version:
+                # A webhook moved the bind to a Pod that did not start the Run, and may do so again.
+                self._queue.back_off(entry, WRITE_FAILED)
         elif entry.stage is Stage.AWAITING_READ:
             self._queue.requeue(entry)
         elif _asks_otherwise(before, entry.observation):

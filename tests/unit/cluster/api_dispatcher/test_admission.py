@@ -13,6 +13,7 @@ from virtual.site import Site
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.engine.answers import Answer, AnswerDocument, AnswerOptions, BasisSource
 from kruntimes_core.engine.decisions import Tier
+from kruntimes_core.lab.invariants import InvariantChecker
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import RUNS
 from tests.unit.cluster.event_recorder.scene import EventWay
@@ -198,3 +199,32 @@ async def test_the_servers_words_reach_log_event_and_why(site: Site, way: EventW
     assert patches(site) <= 7
     reason = "WriteConflict" if code == 409 else "WriteRefused"
     assert history(site) == [("Scheduled", "Assigned") if code == 500 else ("Backoff", reason)]
+
+
+@scheduler_scene()
+async def test_a_run_that_is_put_on_a_missing_pod_again_and_again_backs_off(site: Site) -> None:
+    site.server.invariants = InvariantChecker(pods_may_go=True)
+    site.pod("py-0")
+    site.pod("gone", uid="uid-gone", beating=False)
+    site.server.delete("Pod", NAMESPACE, "gone")
+    elsewhere = {"assignedPod": "gone", "assignedPodUID": "uid-gone"}
+    mutating(site, lambda written: written | elsewhere if written["phase"] == "Scheduled" else written)
+    site.run("r1")
+    site.start()
+    await site.passes(20)
+    assert (site.host.engine.stranded.taken_back, tiers(site)) == (5, [Tier.ERROR])
+    assert "another status.assignedPod" in why(site)["summary"]
+    site.api.faults.clear()
+    await site.passes(20)
+    assert site.pod_of("r1") == "py-0"
+
+
+@pytest.mark.parametrize("code", [403, 404])
+@scheduler_scene()
+async def test_a_refused_take_back_is_logged(site: Site, code: int) -> None:
+    site.run("r1")
+    site.change("r1", status={"phase": "Scheduled", "assignedPod": "gone"})
+    site.api.faults.append(always(PATCH, status(code, message="not today")))
+    site.start()
+    await site.passes(10)
+    assert "not today" in warnings(site)[0]

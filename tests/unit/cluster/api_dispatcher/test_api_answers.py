@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from kruntimes_core.cluster.api_dispatcher import read_answer, write_answer
+from kruntimes_core.cluster.api_answers import read_answer, write_answer
 from kruntimes_core.cluster.client.transport import Response
 from kruntimes_core.engine.api_calls import (
     Applied,

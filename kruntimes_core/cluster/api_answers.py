@@ -1,0 +1,132 @@
+"""What an answer proves about a write or a read of a Run, and the log of those that fail.
+
+A status code alone proves little: a mutating webhook may change or undo a patch that gets 200, and a 404 may
+be about a path, or come from a proxy.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+from datetime import datetime
+
+from kruntimes_core.cluster.client.errors import Status, status_of
+from kruntimes_core.cluster.client.json_body import read_json
+from kruntimes_core.cluster.client.resources import RUNS
+from kruntimes_core.cluster.client.transport import Response
+from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.observability.log import Log, RareWarning
+from kruntimes_core.engine.api_calls import (
+    Applied,
+    Found,
+    NotFound,
+    OutcomeUnknown,
+    Read,
+    ReadAnswer,
+    Refused,
+    Request,
+    Write,
+    WriteAnswer,
+    WriteKind,
+    failure_text,
+)
+from kruntimes_core.engine.engine import Engine
+from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.fields import members, text
+from kruntimes_core.model.status_patches import status_conditions
+
+_NOT_THIS_RUN = OutcomeUnknown(message="status 200, but not with this Run")
+_IF_THE_RUN_EXISTS = "if the Run exists, check that the Run CRD is installed and has the status subresource"
+_WEBHOOKS = "check the mutating admission webhooks of runs/status"
+
+
+def write_answer(write: Write, response: Response, wall: datetime, decoder: Decoder) -> WriteAnswer:
+    """Applied, refused, or with an unknown outcome."""
+    if response.status in (200, 201):
+        run = _run_in(response, write)
+        return _NOT_THIS_RUN if run is None else _stored(write, run, decoder)
+    status = status_of(response, wall)
+    if not 400 <= status.code < 500 or status.code == 408:
+        return _unknown(status)
+    said = (status.message, _IF_THE_RUN_EXISTS if status.code == 404 else "")
+    return Refused(status.code, status.retry_after, "; ".join(filter(None, said)))
+
+
+def read_answer(read: Read, response: Response, wall: datetime, decoder: Decoder) -> ReadAnswer:
+    """The Run that was read, or that it does not exist; every other answer is an unknown outcome."""
+    if response.status == 200:
+        run = _run_in(response, read)
+        return _NOT_THIS_RUN if run is None else Found(decoder.run(run), status_conditions(run))
+    status = status_of(response, wall)
+    return NotFound() if status.says_missing(RUNS.plural, read.name) else _unknown(status)
+
+
+def _run_in(response: Response, request: Request) -> Mapping[str, object] | None:
+    """The object in an answer, if it is a stored Run with the name that was asked for."""
+    try:
+        obj = members(read_json(response.body))
+    except ValueError:
+        return None
+    metadata = members(obj.get("metadata"))
+    named = (obj.get("kind"), metadata.get("namespace"), metadata.get("name"))
+    stored = text(metadata.get("uid")) and text(metadata.get("resourceVersion"))
+    return obj if stored and named == ("Run", request.namespace, request.name) else None
+
+
+def _stored(write: Write, run: Mapping[str, object], decoder: Decoder) -> WriteAnswer:
+    """Whether the Run that a write returned shows the write."""
+    metadata = members(run["metadata"])
+    if metadata["uid"] != write.uid:
+        return _NOT_THIS_RUN
+    version = text(metadata["resourceVersion"])
+    if version == write.guard:
+        return Refused(200, message=f"the Run that it returns is unchanged; {_WEBHOOKS}")
+    if other := _other_fields(write, members(run.get("status"))):
+        message = f"the Run that it returns has another {' and '.join(other)}; {_WEBHOOKS}"
+        return Refused(200, message=message, stored=decoder.run(run))
+    return Applied(version)
+
+
+def _other_fields(write: Write, stored: Mapping[str, object]) -> list[str]:
+    """The fields of the status that the write is for, and that were not stored as written."""
+    written, fields = write.body["status"], ["phase"]
+    if write.kind in (WriteKind.TEXT, WriteKind.WITHDRAW):
+        fields.append("message")
+    elif write.kind is WriteKind.BIND:
+        # A CRD that does not know the UID prunes it; then the name alone says which Pod is meant.
+        fields += ["assignedPod", "assignedPodUID"] if stored.get("assignedPodUID") else ["assignedPod"]
+    return [f"status.{field}" for field in fields if stored.get(field) != written[field]]
+
+
+def _unknown(status: Status) -> OutcomeUnknown:
+    said = f" ({status.message})" if status.message else ""
+    return OutcomeUnknown(status.retry_after, f"status {status.code}{said}")
+
+
+class FailureLog:
+    """Warns of failed requests, at most once a minute for each kind of request and status."""
+
+    def __init__(self, engine: Engine, log: Log, clock: Clock) -> None:
+        self._engine = engine
+        self._warnings: defaultdict[tuple[str, str], RareWarning] = defaultdict(
+            lambda: RareWarning(log, clock)
+        )
+
+    def note(self, request: Request, kind: str, answer: Refused | OutcomeUnknown) -> None:
+        """Call this after the engine got the answer. kind: `read`, `bind`, and so on."""
+        if self._is_notable(request, answer):
+            what = "read a run" if isinstance(request, Read) else "write the status of a run"
+            run = f"{request.namespace}/{request.name}"
+            self._warnings[kind, answer.headline](
+                f"cannot {what}", request=kind, run=run, why=failure_text(answer)
+            )
+
+    def _is_notable(self, request: Request, answer: Refused | OutcomeUnknown) -> bool:
+        """Races are normal, and the informers report a server that does not answer at all."""
+        if isinstance(answer, OutcomeUnknown):
+            return bool(answer.message)
+        # No runtimed races with a take-back: the Pod is gone.
+        if not answer.may_be_race or (isinstance(request, Write) and request.kind is WriteKind.TAKE_BACK):
+            return bool(answer.status)
+        entry = self._engine.find(request.namespace, request.name)
+        return entry is not None and entry.write_failure is not None and entry.write_failure.repeated
