@@ -157,6 +157,7 @@ class Engine:
     def tick(self, now: Now) -> None:
         """Do what is due at `now`: end delays and backoffs, mark stale heartbeats, begin the sweep."""
         self._advance_to_decide(now)
+        self.pending.drop_expired(now)
         for action in self._timers.due(now.ticks):
             action()
 

@@ -146,6 +146,11 @@ class PendingRuns:
             self._recent, self._recent_until = self.groups(now), now.ticks + classes * _REUSE_TICKS_A_CLASS
         return [group for group in self._recent if namespace in (None, group.namespace)]
 
+    def drop_expired(self, now: Now) -> None:
+        """Forget the shared groups when their time is over: they keep deleted Runs in memory."""
+        if self._recent and now.ticks >= self._recent_until:
+            self._recent = []
+
     def of(self, entry: RunEntry, now: Now) -> PendingGroup | None:
         """The group of a Run; None unless the Run is Pending."""
         bucket = self._index.bucket_of(entry)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import builtins
 import gc
 import sys
+import weakref
 from functools import partial
 from importlib.machinery import ModuleSpec
 from types import FunctionType, ModuleType
@@ -12,11 +13,13 @@ from typing import Any
 
 import pytest
 
+from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.decisions import JOURNAL_BYTES, Decision, Journal, Outcome
 from kruntimes_core.engine.runs import Stage
 from kruntimes_core.model import selectors
 from kruntimes_core.model.selectors import Affinity
 from kruntimes_core.testing import make_affinity, make_run, matching
+from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.objects import Object
 from tests.engine.large_selectors import NAMESPACE, Scheduler, fill, one_large, rounds
 
@@ -171,3 +174,17 @@ def test_other_large_parts_of_a_run_go_with_it_too(large: dict[str, Any]) -> Non
     for number in range(2, 7):
         bring(number)
     assert megabytes(scheduler) - before < 0.3
+
+
+def test_the_groups_that_readers_share_do_not_keep_deleted_runs(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kruntimes_core.engine.pending_runs.MANY_CLASSES", 1)
+    scheduler = Scheduler(pods=3)
+    scheduler.create("large", partial(one_large, 0, VALUES))
+    scheduler.settle()
+    (group,) = scheduler.engine.pending.recent_groups(Now(NOW, 0))
+    affinity = weakref.ref(group.oldest.affinity)
+    del group
+    scheduler.delete("large")
+    scheduler.pass_time()
+    scheduler.engine.journal.latest.clear()
+    assert affinity() is None
