@@ -16,7 +16,7 @@ from kruntimes_core.testing import pod_object, run_object
 from realcluster.ledger import Event
 
 
-@pytest.mark.timeout(420)
+@pytest.mark.timeout(900)
 @pytest.mark.usefixtures("kubectl")  # skips where there are no binaries
 def test_no_kind_of_fault_breaks_a_rule(tmp_path: Path) -> None:
     figures = soak(lambda one: one.run_each_fault(placements=50), 7, _say, tmp_path)

@@ -25,6 +25,8 @@ _FAULTS_SECONDS = 40.0
 """From one calm to the next."""
 _CALM_SECONDS = 100.0
 """What a calm may take on a machine that does ten things at once: an election, lists, and all placements."""
+_TEST_CALM_SECONDS = 300.0
+"""The short form shares its machine with other tests, and judges no time."""
 _WARM_SECONDS = 600.0
 _MAY_GROW = 1.1
 _LAST_LINES = 30
@@ -108,6 +110,7 @@ class Soak:
         self._figures = figures
         self._random = random
         self._say = say
+        self._patience = _CALM_SECONDS
         self._began = time.monotonic()
 
     @property
@@ -126,7 +129,8 @@ class Soak:
 
     def run_each_fault(self, placements: int) -> None:
         """Strike once with each kind of fault between two calms, and go on until so many Runs were placed."""
-        self._site.ledger.wait(lambda now: any("assignedPod" in one for one in now.values()), _CALM_SECONDS)
+        self._patience = _TEST_CALM_SECONDS
+        self._site.ledger.wait(lambda now: any("assignedPod" in one for one in now.values()), self._patience)
         self._calm()
         for name in self._random.sample(list(FAULTS), len(FAULTS)):
             self._strike(name)
@@ -139,7 +143,7 @@ class Soak:
     def _drain(self) -> None:
         self._load.width = 0
         self._load.spares_waiting = True
-        self._site.ledger.wait(lambda now: all(name.startswith(HOPELESS) for name in now), _CALM_SECONDS)
+        self._site.ledger.wait(lambda now: all(name.startswith(HOPELESS) for name in now), self._patience)
         self._figures.seconds = round(self._seconds, 1)
 
     def _strike(self, name: str) -> None:
@@ -161,13 +165,13 @@ class Soak:
         self._load.spares_waiting = True
         began = time.monotonic()
         waiting = fitting(self._site.ledger.now)
-        self._site.ledger.wait(lambda now: not waiting & fitting(now), _CALM_SECONDS)
-        self._site.ledger.wait(hopeless_have_texts, _CALM_SECONDS)
+        self._site.ledger.wait(lambda now: not waiting & fitting(now), self._patience)
+        self._site.ledger.wait(hopeless_have_texts, self._patience)
         took = time.monotonic() - began
         self._load.spares_waiting = False
         self._measure()
         figures = self._figures
-        figures.broken += self._judge.broken(self._site.cluster.version_of(RUNS), _CALM_SECONDS)
+        figures.broken += self._judge.broken(self._site.cluster.version_of(RUNS), self._patience)
         figures.placements = self._judge.placements
         figures.calms += 1
         figures.slowest_calm = round(max(figures.slowest_calm, took), 1)
