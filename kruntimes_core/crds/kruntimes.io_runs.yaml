@@ -76,10 +76,10 @@ spec:
                 - rule: "!(has(oldSelf.cancelRequested) && oldSelf.cancelRequested) || (has(self.cancelRequested) && self.cancelRequested)"
                   message: cancelRequested cannot be taken back
                   fieldPath: .cancelRequested
-                - rule: "!has(self.source) || !has(self.source.inlinePath) || (has(self.source.inline) && has(self.mode.function))"
+                - rule: "!has(self.source) || !has(self.source.inlinePath) || (has(self.source.inline) && has(self.mode.__function__))"
                   message: inlinePath is only for a function with inline source
                   fieldPath: .source.inlinePath
-                - rule: "!has(self.source) || !has(self.source.inline) || !has(self.mode.function) || has(self.source.inlinePath)"
+                - rule: "!has(self.source) || !has(self.source.inline) || !has(self.mode.__function__) || has(self.source.inlinePath)"
                   message: a function with inline source needs an inlinePath
                   fieldPath: .source
                 - rule: >-
@@ -100,7 +100,8 @@ spec:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   x-kubernetes-validations:
-                    - rule: has(self.task) != has(self.function)
+                    # `function` is a reserved word of CEL, which Kubernetes 1.30 and 1.31 take only escaped.
+                    - rule: has(self.task) != has(self.__function__)
                       message: exactly one of task and function must be set
                   properties:
                     task:

@@ -280,4 +280,5 @@ def _program(text: str) -> Program:
     # Here, because the library loads its command line too, which takes a quarter of a second.
     import cel
 
-    return cel.compile(text)
+    # Kubernetes escapes a field whose name is a reserved word; the library takes it as it is.
+    return cel.compile(re.sub(r"\.__([a-z]+)__\b", r".\1", text))

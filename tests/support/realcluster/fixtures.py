@@ -30,7 +30,7 @@ class ServiceAccounts(Protocol):
 @pytest.fixture(scope="session")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """A real API server with our CRDs; its logs stay in pytest's temporary folder."""
-    _need(ETCD, KUBE_APISERVER)
+    need(ETCD, KUBE_APISERVER)
     with running_cluster(tmp_path_factory.mktemp("cluster")) as started:
         install_crds(started, crds())
         yield started
@@ -62,11 +62,12 @@ def service_account(cluster: Cluster, namespace: str) -> ServiceAccounts:
 @pytest.fixture(scope="session")
 def kubectl() -> str:
     """The path of a real kubectl."""
-    _need(KUBECTL)
+    need(KUBECTL)
     return str(require(KUBECTL))
 
 
-def _need(*tools: Tool) -> None:
+def need(*tools: Tool) -> None:
+    """Without these binaries the test is skipped, and under CI it fails."""
     try:
         for tool in tools:
             require(tool)

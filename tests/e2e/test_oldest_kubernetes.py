@@ -1,0 +1,48 @@
+"""The oldest Kubernetes that the chart admits takes the CRDs and the manifests, and runs the scheduler."""
+
+import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+import yaml
+from programs import OLDEST_SERVER
+
+from kruntimes_core.crds import crds
+from realcluster.access import install_crds
+from realcluster.assets import ETCD, KUBE_APISERVER
+from realcluster.fixtures import need
+from realcluster.servers import Cluster, running_cluster
+from realcluster.workload import Workload
+from tests.e2e import test_scheduler
+from tests.e2e.hosts import Start
+
+pytestmark = pytest.mark.xdist_group("oldest")
+DEPLOY = Path(__file__).parents[2] / "deploy"
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    need(ETCD)
+    with ExitStack() as running:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv(KUBE_APISERVER.variable, OLDEST_SERVER.need())
+            started = running.enter_context(running_cluster(tmp_path_factory.mktemp("oldest")))
+        install_crds(started, crds())
+        yield started
+
+
+def test_it_is_the_oldest_of_the_chart_and_takes_the_manifests(cluster: Cluster, kubectl: str) -> None:
+    def ask(*arguments: str) -> str:
+        return subprocess.check_output([kubectl, f"--kubeconfig={cluster.kubeconfig}", *arguments], text=True)
+
+    major, minor, _ = yaml.safe_load(ask("get", "--raw=/version"))["gitVersion"].lstrip("v").split(".", 2)
+    chart = yaml.safe_load((DEPLOY / "chart" / "Chart.yaml").read_text())
+    assert chart["kubeVersion"] == f">={major}.{minor}.0-0"
+    applied = ask("apply", "--server-side", "--validate=strict", f"--kustomize={DEPLOY / 'manifests'}")
+    assert "deployment.apps/" in applied
+
+
+def test_a_thousand_runs_on_twenty_pods(work: Workload, start: Start) -> None:
+    test_scheduler.test_a_thousand_runs_on_twenty_pods(work, start)
