@@ -166,6 +166,8 @@ containerSecurityContext:
   runAsNonRoot: true
   capabilities: {drop: [ALL]}
   seccompProfile: {type: RuntimeDefault}
+# How long a start may take before the liveness probe begins, as core/v1 Probe without the request, which is /livez.
+startupProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 150}
 # When the kubelet restarts a host that does not live, as core/v1 Probe without the request, which is /livez.
 livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
 # When a Pod counts as ready, as core/v1 Probe without the request, which is /readyz.

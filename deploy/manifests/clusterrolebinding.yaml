@@ -1,16 +1,16 @@
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
-  name: kruntimes-scheduler-host
+  name: "kruntimes-scheduler-host"
   labels:
-    app.kubernetes.io/name: kruntimes-scheduler
-    app.kubernetes.io/instance: kruntimes-scheduler
+    app.kubernetes.io/name: "kruntimes-scheduler"
+    app.kubernetes.io/instance: "kruntimes-scheduler"
     app.kubernetes.io/version: "0.1.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
-  name: kruntimes-scheduler-host
+  name: "kruntimes-scheduler-host"
 subjects:
   - kind: ServiceAccount
-    name: kruntimes-scheduler-host
-    namespace: kruntimes-system
+    name: "kruntimes-scheduler-host"
+    namespace: "kruntimes-system"

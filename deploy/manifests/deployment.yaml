@@ -1,11 +1,11 @@
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: kruntimes-scheduler-host
-  namespace: kruntimes-system
+  name: "kruntimes-scheduler-host"
+  namespace: "kruntimes-system"
   labels:
-    app.kubernetes.io/name: kruntimes-scheduler
-    app.kubernetes.io/instance: kruntimes-scheduler
+    app.kubernetes.io/name: "kruntimes-scheduler"
+    app.kubernetes.io/instance: "kruntimes-scheduler"
     app.kubernetes.io/version: "0.1.0"
 spec:
   replicas: 2
@@ -16,8 +16,8 @@ spec:
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   selector:
     matchLabels:
-      app.kubernetes.io/name: kruntimes-scheduler
-      app.kubernetes.io/instance: kruntimes-scheduler
+      app.kubernetes.io/name: "kruntimes-scheduler"
+      app.kubernetes.io/instance: "kruntimes-scheduler"
   template:
     metadata:
       labels:
@@ -28,7 +28,7 @@ spec:
         # The host reads its configuration at the start, so a changed configuration must replace the Pods.
         checksum/files: bdd99c9dcddbd5048035d61726abc705757f608d68184eb5112d3e20e75bccee
     spec:
-      serviceAccountName: kruntimes-scheduler-host
+      serviceAccountName: "kruntimes-scheduler-host"
       automountServiceAccountToken: true
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
@@ -58,6 +58,11 @@ spec:
           ports:
             - {name: metrics, containerPort: 8080}
             - {name: health, containerPort: 8081}
+          startupProbe:
+            httpGet: {path: /livez, port: health}
+            failureThreshold: 150
+            periodSeconds: 2
+            timeoutSeconds: 5
           livenessProbe:
             httpGet: {path: /livez, port: health}
             failureThreshold: 6
@@ -90,7 +95,7 @@ spec:
       volumes:
         - name: configuration
           configMap:
-            name: kruntimes-scheduler-host
+            name: "kruntimes-scheduler-host"
         - name: temporary
           emptyDir: {}
       topologySpreadConstraints:

@@ -1,11 +1,11 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: kruntimes-scheduler-host
-  namespace: kruntimes-system
+  name: "kruntimes-scheduler-host"
+  namespace: "kruntimes-system"
   labels:
-    app.kubernetes.io/name: kruntimes-scheduler
-    app.kubernetes.io/instance: kruntimes-scheduler
+    app.kubernetes.io/name: "kruntimes-scheduler"
+    app.kubernetes.io/instance: "kruntimes-scheduler"
     app.kubernetes.io/version: "0.1.0"
 spec:
   maxUnavailable: 1
@@ -13,5 +13,5 @@ spec:
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
-      app.kubernetes.io/name: kruntimes-scheduler
-      app.kubernetes.io/instance: kruntimes-scheduler
+      app.kubernetes.io/name: "kruntimes-scheduler"
+      app.kubernetes.io/instance: "kruntimes-scheduler"

@@ -2,10 +2,10 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: kruntimes-scheduler-host-leader-election
-  namespace: kruntimes-system
+  namespace: "kruntimes-system"
   labels:
-    app.kubernetes.io/name: kruntimes-scheduler
-    app.kubernetes.io/instance: kruntimes-scheduler
+    app.kubernetes.io/name: "kruntimes-scheduler"
+    app.kubernetes.io/instance: "kruntimes-scheduler"
     app.kubernetes.io/version: "0.1.0"
 rules:
   # `resourceNames` cannot restrict `create`: the object has no name yet when the API server checks the right.

@@ -2,10 +2,10 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: kruntimes-scheduler-host-leader-election
-  namespace: kruntimes-system
+  namespace: "kruntimes-system"
   labels:
-    app.kubernetes.io/name: kruntimes-scheduler
-    app.kubernetes.io/instance: kruntimes-scheduler
+    app.kubernetes.io/name: "kruntimes-scheduler"
+    app.kubernetes.io/instance: "kruntimes-scheduler"
     app.kubernetes.io/version: "0.1.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -13,5 +13,5 @@ roleRef:
   name: kruntimes-scheduler-host-leader-election
 subjects:
   - kind: ServiceAccount
-    name: kruntimes-scheduler-host
-    namespace: kruntimes-system
+    name: "kruntimes-scheduler-host"
+    namespace: "kruntimes-system"

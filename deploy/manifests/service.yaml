@@ -1,19 +1,19 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: kruntimes-scheduler-host
-  namespace: kruntimes-system
+  name: "kruntimes-scheduler-host"
+  namespace: "kruntimes-system"
   labels:
-    app.kubernetes.io/name: kruntimes-scheduler
-    app.kubernetes.io/instance: kruntimes-scheduler
+    app.kubernetes.io/name: "kruntimes-scheduler"
+    app.kubernetes.io/instance: "kruntimes-scheduler"
     app.kubernetes.io/version: "0.1.0"
 spec:
   # Headless: each replica reports about itself, and a replica that is not ready does so, too.
   clusterIP: None
   publishNotReadyAddresses: true
   selector:
-    app.kubernetes.io/name: kruntimes-scheduler
-    app.kubernetes.io/instance: kruntimes-scheduler
+    app.kubernetes.io/name: "kruntimes-scheduler"
+    app.kubernetes.io/instance: "kruntimes-scheduler"
   ports:
     - name: metrics
       port: 8080

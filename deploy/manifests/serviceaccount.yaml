@@ -1,11 +1,11 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: kruntimes-scheduler-host
-  namespace: kruntimes-system
+  name: "kruntimes-scheduler-host"
+  namespace: "kruntimes-system"
   labels:
-    app.kubernetes.io/name: kruntimes-scheduler
-    app.kubernetes.io/instance: kruntimes-scheduler
+    app.kubernetes.io/name: "kruntimes-scheduler"
+    app.kubernetes.io/instance: "kruntimes-scheduler"
     app.kubernetes.io/version: "0.1.0"
 # The Pods of the scheduler mount the token explicitly; no other Pod gets it by accident.
 automountServiceAccountToken: false

@@ -1,12 +1,12 @@
 """Every set of values is a case of every test that asks for one; the cluster is a real one."""
 
 import os
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 import yaml
+from programs import HELM
 
 from deployment.chart import DEPLOY, NAMESPACE, Rendered, render, value_sets
 from kruntimes_core.crds import crds
@@ -78,8 +78,6 @@ def environment(kubectl: str, untouched: Cluster, tmp_path: Path) -> dict[str, s
     programs = tmp_path / "bin"
     programs.mkdir()
     (programs / "kubectl").symlink_to(kubectl)
-    helm = programs / "helm"
-    helm.write_text(f'#!/bin/sh\nexec {sys.executable} "{Path(__file__).with_name("helm.py")}" "$@"\n')
-    helm.chmod(0o755)
+    (programs / "helm").symlink_to(HELM.need())
     path = f"{programs}:{os.environ['PATH']}"
     return {**os.environ, "PATH": path, "KUBECONFIG": str(untouched.kubeconfig), "HOME": str(tmp_path)}

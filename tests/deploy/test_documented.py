@@ -1,4 +1,4 @@
-"""What the documentation says to type at a cluster is typed: Helm's library and a real kubectl answer."""
+"""What the documentation says to type at a cluster is typed: the real helm and kubectl answer."""
 
 from __future__ import annotations
 

@@ -7,7 +7,7 @@ from typing import Any
 import kubernetes_validate
 import pytest
 
-from deployment.chart import Object, Rendered, is_test, render
+from deployment.chart import Object, Rendered, is_test, notes, render
 from kruntimes_core.cli.scheduler.command import SchedulerOptions, scheduler
 from kruntimes_core.cli.scheduler.serve import durations_of
 from kruntimes_core.cluster.leader_election.leader_lookup import debug_port
@@ -226,6 +226,14 @@ def test_probes_are_tuned_key_by_key_and_keep_what_they_ask() -> None:
     assert probes(tuned) == ({**live, "initialDelaySeconds": 60}, {**ready, "failureThreshold": 9})
 
 
+def test_a_slow_start_has_five_minutes_before_the_liveness_probe_begins() -> None:
+    probe = host(render())["startupProbe"]
+    assert probe["httpGet"] == {"path": "/livez", "port": "health"}
+    assert probe["periodSeconds"] * probe["failureThreshold"] == 300
+    # As after `--reuse-values`: a probe with the defaults of Kubernetes would allow 30 seconds.
+    assert "startupProbe" not in host(render({"startupProbe": None}))
+
+
 def test_an_image_with_a_digest_is_that_image() -> None:
     digest = "sha256:" + "a" * 64
     image = {"repository": "r.example.com/x", "tag": "v1", "digest": digest}
@@ -275,21 +283,21 @@ def test_a_fenced_host_reaches_the_api_server_and_names_and_nothing_else() -> No
     assert [[port["port"] for port in rule["ports"]] for rule in policy["egress"]] == [[443, 6443], [53, 53]]
 
 
-def test_the_notes_say_what_runs_where_and_how_to_ask_it(rendered: Rendered) -> None:
-    notes = rendered.notes
+def test_the_notes_say_what_runs_where_and_how_to_ask_it(rendered: Rendered, values: Object) -> None:
+    text = notes(values)
     name = rendered.one("Deployment")["metadata"]["name"]
-    assert "helm test kruntimes-scheduler --namespace kruntimes-system" in notes
+    assert "helm test kruntimes-scheduler --namespace kruntimes-system" in text
     for verb in ("rollout status", "exec", "port-forward", "logs"):
-        assert f"kubectl --namespace kruntimes-system {verb} deployment/{name}" in notes
-    assert ("get lease" in notes) is options(rendered).leader_elect
-    assert ("/dry-run" in notes) is options(rendered).dry_run
-    assert f":{host(rendered)['ports'][1]['containerPort']}/readyz" in notes
+        assert f"kubectl --namespace kruntimes-system {verb} deployment/{name}" in text
+    assert ("get lease" in text) is options(rendered).leader_elect
+    assert ("/dry-run" in text) is options(rendered).dry_run
+    assert f":{host(rendered)['ports'][1]['containerPort']}/readyz" in text
 
 
 @pytest.mark.parametrize("repository", ["registry.example.com/kruntimes-scheduler", "registry.internal/x"])
 def test_the_notes_say_when_no_image_was_named(repository: str) -> None:
-    notes = render({"image": {"repository": repository}}).notes
-    assert ("image.repository is not set" in notes) is repository.startswith("registry.example.com/")
+    text = notes({"image": {"repository": repository}})
+    assert ("image.repository is not set" in text) is repository.startswith("registry.example.com/")
 
 
 def test_large_numbers_arrive_as_numbers() -> None:

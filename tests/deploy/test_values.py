@@ -106,6 +106,7 @@ def test_a_wrong_value_is_told_by_its_path(wrong: dict[str, Any], where: str) ->
             {"plugins": {"requirements": "a==1", "volume": {"emptyDir": {}}}},
             "plugins.volume: not together with plugins.requirements",
         ),
+        ({"enabled": False}, "enabled: false works only as the condition of a dependency"),
         ({"debug": {"port": 8080}}, "debug.port: 8080 is also metrics.port"),
         ({"plugins": {"wheelhouse": {"emptyDir": {}}}}, "plugins.wheelhouse: plugins.requirements must say"),
         (

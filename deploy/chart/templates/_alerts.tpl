@@ -1,13 +1,13 @@
 {{- /* The label matchers of the series of this release. */ -}}
-{{- define "kruntimes.matchers" -}}
-{{- $service := printf "job=%q,namespace=%q" (include "kruntimes.fullname" .) .Release.Namespace -}}
+{{- define "kruntimes-scheduler.matchers" -}}
+{{- $service := printf "job=%q,namespace=%q" (include "kruntimes-scheduler.fullname" .) .Release.Namespace -}}
 {{- .Values.prometheusRule.matchers | default $service -}}
 {{- end -}}
 
 {{- /* Every alert; its runbook is the page of docs/runbooks with its name. An API server may be away for a minute, and a handover or a
      rollout takes about as long: what heals by then is no alert. */ -}}
-{{- define "kruntimes.alerts" -}}
-{{- $s := include "kruntimes.matchers" . -}}
+{{- define "kruntimes-scheduler.alerts" -}}
+{{- $s := include "kruntimes-scheduler.matchers" . -}}
 {{- $scope := ternary "" $s (and (empty .Values.namespaces) (empty .Values.prometheusRule.matchers)) -}}
 {{- $oldest := .Values.prometheusRule.oldestWaitingSeconds -}}
 - alert: KruntimesSchedulerNobodyDecides

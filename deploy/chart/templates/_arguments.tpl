@@ -1,19 +1,19 @@
 {{- /* "yes" if one of several replicas is chosen by a Lease; else nothing. */ -}}
-{{- define "kruntimes.elects" -}}
+{{- define "kruntimes-scheduler.elects" -}}
 {{- if and .Values.leaderElection.enabled (not .Values.dryRun) }}yes{{ end -}}
 {{- end -}}
 
 {{- /* The port of the debug address; nothing where it is off. A dry run serves its report there. */ -}}
-{{- define "kruntimes.debugPort" -}}
+{{- define "kruntimes-scheduler.debugPort" -}}
 {{- if .Values.debug.port }}{{ int .Values.debug.port }}{{ else if .Values.dryRun }}8082{{ end -}}
 {{- end -}}
 
 {{- /* What the values say, as the command line of the host. */ -}}
-{{- define "kruntimes.arguments" -}}
+{{- define "kruntimes-scheduler.arguments" -}}
 - --config=/etc/kruntimes/config.yaml
 {{- if .Values.dryRun }}
 - --dry-run
-{{- else if include "kruntimes.elects" . }}
+{{- else if include "kruntimes-scheduler.elects" . }}
 - --leader-elect
 - --leader-elect-lease-duration={{ .Values.leaderElection.leaseDuration }}
 - --leader-elect-renew-deadline={{ .Values.leaderElection.renewDeadline }}
@@ -24,7 +24,7 @@
 {{- end }}
 - --metrics-bind-address=:{{ int .Values.metrics.port }}
 - --health-probe-bind-address=:{{ int .Values.health.port }}
-{{- with include "kruntimes.debugPort" . }}
+{{- with include "kruntimes-scheduler.debugPort" . }}
 - --debug-bind-address=127.0.0.1:{{ . }}
 {{- end }}
 - --log-format={{ .Values.log.format }}
@@ -34,7 +34,7 @@
 {{- end }}
 {{- end -}}
 
-{{- define "kruntimes.pipArguments" -}}
+{{- define "kruntimes-scheduler.pipArguments" -}}
 # Without dependencies: the list is complete, and an index could have a stranger's package under one of our names.
 - install
 - --target=/plugins

@@ -1,21 +1,24 @@
 {{- /* What the schema cannot say: values that do not go together. */ -}}
-{{- define "kruntimes.checks" -}}
+{{- define "kruntimes-scheduler.checks" -}}
+{{- if and (hasKey .Values "enabled") (not .Values.enabled) }}
+{{- fail "enabled: false works only as the condition of a dependency: name it in the parent's Chart.yaml" }}
+{{- end }}
 {{- if and (gt (int .Values.replicas) 1) (not .Values.leaderElection.enabled) (not .Values.dryRun) }}
 {{- fail "replicas: more than one needs leaderElection.enabled, or each of them places every Run" }}
 {{- end }}
-{{- with include "kruntimes.debugPort" . }}
+{{- with include "kruntimes-scheduler.debugPort" . }}
 {{- if has (int .) (list (int $.Values.metrics.port) (int $.Values.health.port)) }}
 {{- fail (printf "debug.port: %s is also metrics.port or health.port: choose another" .) }}
 {{- end }}
 {{- end }}
-{{- if include "kruntimes.elects" . }}
+{{- if include "kruntimes-scheduler.elects" . }}
 {{- with .Values.leaderElection }}
 {{- /* The rules of LeaseDurations.check in the host, which would refuse to start. */}}
-{{- $deadline := include "kruntimes.milliseconds" .renewDeadline | int64 }}
-{{- if le (mul $deadline 10) (mul (include "kruntimes.milliseconds" .retryPeriod) 12) }}
+{{- $deadline := include "kruntimes-scheduler.milliseconds" .renewDeadline | int64 }}
+{{- if le (mul $deadline 10) (mul (include "kruntimes-scheduler.milliseconds" .retryPeriod) 12) }}
 {{- fail (printf "leaderElection.renewDeadline: %s is too short: make it longer than 1.2 times retryPeriod, %s" .renewDeadline .retryPeriod) }}
 {{- end }}
-{{- if lt (include "kruntimes.milliseconds" .leaseDuration | int64) (add $deadline 2000) }}
+{{- if lt (include "kruntimes-scheduler.milliseconds" .leaseDuration | int64) (add $deadline 2000) }}
 {{- fail (printf "leaderElection.leaseDuration: %s is too short: make it at least 2s longer than renewDeadline, %s" .leaseDuration .renewDeadline) }}
 {{- end }}
 {{- end }}
@@ -27,14 +30,14 @@
 {{- fail "plugins.wheelhouse: plugins.requirements must say which of its wheels are installed" }}
 {{- end }}
 {{- with .Values.serviceMonitor }}
-{{- if and .scrapeTimeout (gt (include "kruntimes.milliseconds" .scrapeTimeout | int) (include "kruntimes.milliseconds" .interval | int)) }}
+{{- if and .scrapeTimeout (gt (include "kruntimes-scheduler.milliseconds" .scrapeTimeout | int) (include "kruntimes-scheduler.milliseconds" .interval | int)) }}
 {{- fail (printf "serviceMonitor.scrapeTimeout: %s is longer than serviceMonitor.interval, %s; Prometheus refuses that" .scrapeTimeout .interval) }}
 {{- end }}
 {{- end }}
 {{- end -}}
 
 {{- /* A duration such as `1m30s`, as a number. */ -}}
-{{- define "kruntimes.milliseconds" -}}
+{{- define "kruntimes-scheduler.milliseconds" -}}
 {{- $zero := toDate "2006-01-02" "1970-01-01" -}}
 {{- sub (mustDateModify . $zero).UnixMilli $zero.UnixMilli -}}
 {{- end -}}

@@ -1,5 +1,5 @@
 {{- /* What is mounted as /etc/kruntimes. */ -}}
-{{- define "kruntimes.files" -}}
+{{- define "kruntimes-scheduler.files" -}}
 {{- $kind := dict "apiVersion" "kruntimes.io/config/v1" "kind" "SchedulerConfiguration" -}}
 config.yaml: |
   {{- toYaml (merge dict (.Values.config | default dict) $kind) | nindent 2 }}

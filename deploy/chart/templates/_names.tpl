@@ -1,48 +1,52 @@
-{{- define "kruntimes.name" -}}
-{{- .Values.nameOverride | default .Chart.Name | trunc 63 | trimSuffix "-" -}}
+{{- /* Names of templates are shared with a parent chart, and that of the platform is called kruntimes. */ -}}
+{{- define "kruntimes-scheduler.name" -}}
+{{- .Values.nameOverride | default .Chart.Name | trunc 63 | trimAll "-_" -}}
 {{- end -}}
 
 {{- /*
 At most 45 characters, so that what is appended stays below 63. The platform's chart names its Deployment, ServiceAccount and
 ClusterRole `<release>-scheduler`: a name that ends with `-host` collides with none of its releases.
+It also names a Service, which must begin with a letter, and takes neither the dots of a release nor the capitals and
+underscores of an alias.
 */ -}}
-{{- define "kruntimes.fullname" -}}
-{{- $name := include "kruntimes.name" . -}}
+{{- define "kruntimes-scheduler.fullname" -}}
+{{- $name := include "kruntimes-scheduler.name" . -}}
 {{- $full := ternary .Release.Name (printf "%s-%s" .Release.Name $name) (contains $name .Release.Name) -}}
+{{- $full = regexReplaceAll "^([0-9])" (regexReplaceAll "[._]" (lower $full) "-") "k${1}" -}}
 {{- .Values.fullnameOverride | default (printf "%s-host" ($full | trunc 40 | trimSuffix "-")) | trunc 45 | trimSuffix "-" -}}
 {{- end -}}
 
-{{- define "kruntimes.serviceAccount" -}}
-{{- .Values.serviceAccount.name | default (ternary (include "kruntimes.fullname" .) "default" .Values.serviceAccount.create) -}}
+{{- define "kruntimes-scheduler.serviceAccount" -}}
+{{- .Values.serviceAccount.name | default (ternary (include "kruntimes-scheduler.fullname" .) "default" .Values.serviceAccount.create) -}}
 {{- end -}}
 
-{{- define "kruntimes.selector" -}}
-app.kubernetes.io/name: {{ include "kruntimes.name" . }}
-app.kubernetes.io/instance: {{ .Release.Name }}
+{{- define "kruntimes-scheduler.selector" -}}
+app.kubernetes.io/name: {{ include "kruntimes-scheduler.name" . | quote }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
 {{- /* Of the Pod of `helm test`, which the Service and the budget of the replicas must not select. */ -}}
-{{- define "kruntimes.testSelector" -}}
-app.kubernetes.io/name: {{ printf "%s-test" (include "kruntimes.name" . | trunc 58) }}
-app.kubernetes.io/instance: {{ .Release.Name }}
+{{- define "kruntimes-scheduler.testSelector" -}}
+app.kubernetes.io/name: {{ printf "%s-test" (include "kruntimes-scheduler.name" . | trunc 58) }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
-{{- define "kruntimes.labels" -}}
-{{ include "kruntimes.selector" . }}
+{{- define "kruntimes-scheduler.labels" -}}
+{{ include "kruntimes-scheduler.selector" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | trimAll "-_." | quote }}
 {{- with .Values.commonLabels }}
 {{ toYaml . }}
 {{- end }}
 {{- end -}}
 
 {{- /* The labels of the chart and more, as (list $ more); more wins over what is the same in commonLabels. */ -}}
-{{- define "kruntimes.labelsAnd" -}}
-{{- toYaml (merge dict (index . 1) (fromYaml (include "kruntimes.labels" (index . 0)))) -}}
+{{- define "kruntimes-scheduler.labelsAnd" -}}
+{{- toYaml (merge dict (index . 1) (fromYaml (include "kruntimes-scheduler.labels" (index . 0)))) -}}
 {{- end -}}
 
-{{- define "kruntimes.image" -}}
+{{- define "kruntimes-scheduler.image" -}}
 {{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
 {{- .Values.image.repository }}:{{ $tag }}{{ with .Values.image.digest }}@{{ . }}{{ end -}}
 {{- end -}}

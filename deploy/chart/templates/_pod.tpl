@@ -1,5 +1,5 @@
-{{- define "kruntimes.spread" -}}
-{{- $ours := fromYaml (include "kruntimes.selector" .) -}}
+{{- define "kruntimes-scheduler.spread" -}}
+{{- $ours := fromYaml (include "kruntimes-scheduler.selector" .) -}}
 {{- range .Values.topologySpreadConstraints -}}
 {{- $constraint := . -}}
 {{- if not (hasKey . "labelSelector") -}}
@@ -20,10 +20,10 @@
 {{- end }}
 {{- end -}}
 
-{{- define "kruntimes.volumes" -}}
+{{- define "kruntimes-scheduler.volumes" -}}
 - name: configuration
   configMap:
-    name: {{ include "kruntimes.fullname" . }}
+    name: {{ include "kruntimes-scheduler.fullname" . | quote }}
 {{- if .Values.plugins.requirements }}
 - name: plugins
   emptyDir: {}

@@ -1,5 +1,5 @@
 {{- /* What the host asks of the API server, and nothing else: a test removes each verb in turn. */ -}}
-{{- define "kruntimes.rules" -}}
+{{- define "kruntimes-scheduler.rules" -}}
 - apiGroups: [kruntimes.io]
   resources: [runs]
   verbs: [get, list, watch]
@@ -19,8 +19,8 @@
 {{- end }}
 {{- end -}}
 
-{{- define "kruntimes.subjects" -}}
+{{- define "kruntimes-scheduler.subjects" -}}
 - kind: ServiceAccount
-  name: {{ include "kruntimes.serviceAccount" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "kruntimes-scheduler.serviceAccount" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
 {{- end -}}

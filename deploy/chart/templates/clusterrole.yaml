@@ -2,9 +2,9 @@
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: {{ include "kruntimes.fullname" . }}
+  name: {{ include "kruntimes-scheduler.fullname" . | quote }}
   labels:
-    {{- include "kruntimes.labels" . | nindent 4 }}
+    {{- include "kruntimes-scheduler.labels" . | nindent 4 }}
 rules:
-  {{- include "kruntimes.rules" . | nindent 2 }}
+  {{- include "kruntimes-scheduler.rules" . | nindent 2 }}
 {{- end }}

@@ -2,13 +2,13 @@
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
-  name: {{ include "kruntimes.fullname" . }}
+  name: {{ include "kruntimes-scheduler.fullname" . | quote }}
   labels:
-    {{- include "kruntimes.labels" . | nindent 4 }}
+    {{- include "kruntimes-scheduler.labels" . | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
-  name: {{ include "kruntimes.fullname" . }}
+  name: {{ include "kruntimes-scheduler.fullname" . | quote }}
 subjects:
-  {{- include "kruntimes.subjects" . | nindent 2 }}
+  {{- include "kruntimes-scheduler.subjects" . | nindent 2 }}
 {{- end }}

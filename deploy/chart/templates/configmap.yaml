@@ -1,9 +1,9 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "kruntimes.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "kruntimes-scheduler.fullname" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "kruntimes.labels" . | nindent 4 }}
+    {{- include "kruntimes-scheduler.labels" . | nindent 4 }}
 data:
-  {{- include "kruntimes.files" . | nindent 2 }}
+  {{- include "kruntimes-scheduler.files" . | nindent 2 }}

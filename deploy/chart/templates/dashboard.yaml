@@ -2,10 +2,10 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "kruntimes.fullname" . }}-dashboard
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "kruntimes-scheduler.fullname" . }}-dashboard
+  namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "kruntimes.labelsAnd" (list . (.Values.dashboard.labels | default dict)) | nindent 4 }}
+    {{- include "kruntimes-scheduler.labelsAnd" (list . (.Values.dashboard.labels | default dict)) | nindent 4 }}
   {{- with .Values.dashboard.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}

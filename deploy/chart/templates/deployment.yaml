@@ -1,11 +1,11 @@
-{{- include "kruntimes.checks" . -}}
+{{- include "kruntimes-scheduler.checks" . -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ include "kruntimes.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "kruntimes-scheduler.fullname" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "kruntimes.labels" . | nindent 4 }}
+    {{- include "kruntimes-scheduler.labels" . | nindent 4 }}
   {{- with .Values.deploymentAnnotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
@@ -16,7 +16,7 @@ spec:
   revisionHistoryLimit: {{ int .Values.revisionHistoryLimit }}
   {{- end }}
   strategy:
-    {{- if include "kruntimes.elects" . }}
+    {{- if include "kruntimes-scheduler.elects" . }}
     # Explicit although close to the default: a change to `Recreate` could not remove a defaulted field.
     type: RollingUpdate
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
@@ -26,19 +26,19 @@ spec:
     {{- end }}
   selector:
     matchLabels:
-      {{- include "kruntimes.selector" . | nindent 6 }}
+      {{- include "kruntimes-scheduler.selector" . | nindent 6 }}
   template:
     metadata:
       labels:
-        {{- include "kruntimes.labelsAnd" (list . (.Values.podLabels | default dict)) | nindent 8 }}
+        {{- include "kruntimes-scheduler.labelsAnd" (list . (.Values.podLabels | default dict)) | nindent 8 }}
       annotations:
         # The host reads its configuration at the start, so a changed configuration must replace the Pods.
-        checksum/files: {{ include "kruntimes.files" . | sha256sum }}
+        checksum/files: {{ include "kruntimes-scheduler.files" . | sha256sum }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
-      serviceAccountName: {{ include "kruntimes.serviceAccount" . }}
+      serviceAccountName: {{ include "kruntimes-scheduler.serviceAccount" . | quote }}
       automountServiceAccountToken: true
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
@@ -51,16 +51,16 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
       {{- with .Values.priorityClassName }}
-      priorityClassName: {{ . }}
+      priorityClassName: {{ . | quote }}
       {{- end }}
       {{- if .Values.plugins.requirements }}
       initContainers:
         - name: plugins
-          image: {{ include "kruntimes.image" . }}
+          image: {{ include "kruntimes-scheduler.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [pip]
           args:
-            {{- include "kruntimes.pipArguments" . | nindent 12 }}
+            {{- include "kruntimes-scheduler.pipArguments" . | nindent 12 }}
           {{- with .Values.plugins.env }}
           env:
             {{- toYaml . | nindent 12 }}
@@ -83,10 +83,10 @@ spec:
       {{- end }}
       containers:
         - name: scheduler
-          image: {{ include "kruntimes.image" . }}
+          image: {{ include "kruntimes-scheduler.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
-            {{- include "kruntimes.arguments" . | nindent 12 }}
+            {{- include "kruntimes-scheduler.arguments" . | nindent 12 }}
           env:
             - name: POD_NAMESPACE
               valueFrom:
@@ -98,6 +98,11 @@ spec:
           ports:
             - {name: metrics, containerPort: {{ int .Values.metrics.port }}}
             - {name: health, containerPort: {{ int .Values.health.port }}}
+          {{- with .Values.startupProbe }}
+          startupProbe:
+            httpGet: {path: /livez, port: health}
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
           livenessProbe:
             httpGet: {path: /livez, port: health}
             {{- with .Values.livenessProbe }}
@@ -129,9 +134,9 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
       volumes:
-        {{- include "kruntimes.volumes" . | nindent 8 }}
+        {{- include "kruntimes-scheduler.volumes" . | nindent 8 }}
       topologySpreadConstraints:
-        {{- include "kruntimes.spread" . | trim | nindent 8 }}
+        {{- include "kruntimes-scheduler.spread" . | trim | nindent 8 }}
       {{- range $field := list "nodeSelector" "tolerations" "affinity" }}
       {{- with get $.Values $field }}
       {{ $field }}:

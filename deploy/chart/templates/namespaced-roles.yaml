@@ -4,25 +4,25 @@
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: {{ include "kruntimes.fullname" $ }}
-  namespace: {{ . }}
+  name: {{ include "kruntimes-scheduler.fullname" $ | quote }}
+  namespace: {{ . | quote }}
   labels:
-    {{- include "kruntimes.labels" $ | nindent 4 }}
+    {{- include "kruntimes-scheduler.labels" $ | nindent 4 }}
 rules:
-  {{- include "kruntimes.rules" $ | nindent 2 }}
+  {{- include "kruntimes-scheduler.rules" $ | nindent 2 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: {{ include "kruntimes.fullname" $ }}
-  namespace: {{ . }}
+  name: {{ include "kruntimes-scheduler.fullname" $ | quote }}
+  namespace: {{ . | quote }}
   labels:
-    {{- include "kruntimes.labels" $ | nindent 4 }}
+    {{- include "kruntimes-scheduler.labels" $ | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
-  name: {{ include "kruntimes.fullname" $ }}
+  name: {{ include "kruntimes-scheduler.fullname" $ | quote }}
 subjects:
-  {{- include "kruntimes.subjects" $ | nindent 2 }}
+  {{- include "kruntimes-scheduler.subjects" $ | nindent 2 }}
 {{- end }}
 {{- end }}

@@ -2,14 +2,14 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ include "kruntimes.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "kruntimes-scheduler.fullname" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "kruntimes.labels" . | nindent 4 }}
+    {{- include "kruntimes-scheduler.labels" . | nindent 4 }}
 spec:
   podSelector:
     matchLabels:
-      {{- include "kruntimes.selector" . | nindent 6 }}
+      {{- include "kruntimes-scheduler.selector" . | nindent 6 }}
   policyTypes: [Ingress, Egress]
   ingress:
     # Probes come from the Pod's own node, which no NetworkPolicy excludes.
@@ -21,7 +21,7 @@ spec:
         # `helm test` asks each replica, too.
         - podSelector:
             matchLabels:
-              {{- include "kruntimes.testSelector" $ | nindent 14 }}
+              {{- include "kruntimes-scheduler.testSelector" $ | nindent 14 }}
       {{- end }}
   egress:
     - ports:

@@ -2,15 +2,15 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ include "kruntimes.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "kruntimes-scheduler.fullname" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "kruntimes.labelsAnd" (list . (.Values.prometheusRule.labels | default dict)) | nindent 4 }}
+    {{- include "kruntimes-scheduler.labelsAnd" (list . (.Values.prometheusRule.labels | default dict)) | nindent 4 }}
 spec:
   groups:
-    - name: {{ include "kruntimes.fullname" . }}
+    - name: {{ include "kruntimes-scheduler.fullname" . | quote }}
       rules:
-        {{- range $rule := fromYamlArray (include "kruntimes.alerts" .) }}
+        {{- range $rule := fromYamlArray (include "kruntimes-scheduler.alerts" .) }}
         {{- if not (has .alert ($.Values.prometheusRule.disabled | default list)) }}
         {{- $page := .alert | trimPrefix "KruntimesScheduler" | kebabcase }}
         {{- $_ := set .annotations "runbook" (printf "docs/runbooks/%s.md" $page) }}

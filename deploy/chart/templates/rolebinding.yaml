@@ -1,15 +1,15 @@
-{{- if and .Values.rbac.create (include "kruntimes.elects" .) }}
+{{- if and .Values.rbac.create (include "kruntimes-scheduler.elects" .) }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: {{ include "kruntimes.fullname" . }}-leader-election
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "kruntimes-scheduler.fullname" . }}-leader-election
+  namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "kruntimes.labels" . | nindent 4 }}
+    {{- include "kruntimes-scheduler.labels" . | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
-  name: {{ include "kruntimes.fullname" . }}-leader-election
+  name: {{ include "kruntimes-scheduler.fullname" . }}-leader-election
 subjects:
-  {{- include "kruntimes.subjects" . | nindent 2 }}
+  {{- include "kruntimes-scheduler.subjects" . | nindent 2 }}
 {{- end }}

@@ -2,10 +2,10 @@
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ include "kruntimes.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "kruntimes-scheduler.fullname" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "kruntimes.labelsAnd" (list . (.Values.serviceMonitor.labels | default dict)) | nindent 4 }}
+    {{- include "kruntimes-scheduler.labelsAnd" (list . (.Values.serviceMonitor.labels | default dict)) | nindent 4 }}
   {{- with .Values.serviceMonitor.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
@@ -13,7 +13,7 @@ metadata:
 spec:
   selector:
     matchLabels:
-      {{- include "kruntimes.selector" . | nindent 6 }}
+      {{- include "kruntimes-scheduler.selector" . | nindent 6 }}
   endpoints:
     - port: metrics
       interval: {{ .Values.serviceMonitor.interval }}

@@ -1,15 +1,19 @@
-"""Helm's own engine on our chart: what it renders, what it says of values, and its releases."""
+"""The real `helm` on our chart: what it renders, what it says of values, and its releases."""
 
 from __future__ import annotations
 
+import json
 import re
+import subprocess
+from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import Any
 
-import helm_python
 import yaml
+from programs import HELM
 
 from kruntimes_core.model.yaml_files import load_documents
 
@@ -20,7 +24,7 @@ DEPLOY = Path(__file__).parents[3] / "deploy"
 CHART = DEPLOY / "chart"
 RELEASE = "kruntimes-scheduler"
 NAMESPACE = "kruntimes-system"
-_WARNING = 2
+_SOURCE = re.compile(r"^---\n# Source: .*/(.*)\n", re.MULTILINE)
 
 
 class ChartError(Exception):
@@ -38,11 +42,6 @@ class Rendered:
         """The objects, in the order of the templates' names."""
         files = sorted(name for name in self.texts if name.endswith(".yaml"))
         return [one for name in files for one in objects_in(self.texts[name], name)]
-
-    @property
-    def notes(self) -> str:
-        """What Helm prints after an installation."""
-        return self.texts["NOTES.txt"]
 
     @property
     def installed(self) -> list[Object]:
@@ -73,14 +72,37 @@ class Rendered:
         return template
 
 
-def render(values: Values | None = None, *, release: str = RELEASE, namespace: str = NAMESPACE) -> Rendered:
+def helm(*arguments: str | Path, values: str = "{}") -> str:
+    """What the real `helm` prints; values: JSON, for `--values=-`. Raises `ChartError`."""
+    done = subprocess.run(
+        [HELM.need(), *arguments], input=values, capture_output=True, text=True, check=False
+    )
+    if done.returncode:
+        raise ChartError(done.stdout + done.stderr)
+    return done.stdout
+
+
+def render(
+    values: Values | None = None, *, release: str = RELEASE, namespace: str = NAMESPACE, chart: Path = CHART
+) -> Rendered:
     """What `helm template` gives for these values. Raises `ChartError`."""
-    try:
-        with helm_python.Chart.load(CHART) as chart:
-            texts = chart.render(dict(values or {}), name=release, namespace=namespace)
-    except helm_python.HelmError as error:
-        raise ChartError(str(error)) from error
-    return Rendered({name.rpartition("/")[2]: text for name, text in texts.items() if text.strip()})
+    return _template(json.dumps(values or {}), release, namespace, chart)
+
+
+@cache
+def _template(values: str, release: str, namespace: str, chart: Path) -> Rendered:
+    printed = helm("template", release, chart, f"--namespace={namespace}", "--values=-", values=values)
+    _, *parts = _SOURCE.split(printed)
+    documents = defaultdict(list)
+    for name, text in zip(parts[::2], parts[1::2], strict=True):
+        documents[name].append(text.strip() + "\n")
+    return Rendered({name: "---\n".join(texts) for name, texts in documents.items()})
+
+
+def notes(values: Values) -> str:
+    """What Helm prints after an installation. `helm template` leaves it out, so an object carries it."""
+    carrier = 'kind: Notes\ntext: {{ include (print .Template.BasePath "/NOTES.txt") . | toJson }}'
+    return str(render({**values, "extraObjects": [carrier]}).one("Notes")["text"])
 
 
 def is_test(one: Object) -> bool:
@@ -100,9 +122,10 @@ def objects_in(text: str, source: str) -> list[Object]:
 
 def lint(values: Values) -> list[str]:
     """What `helm lint --strict` complains of; advice is left out."""
-    report = helm_python.lint(CHART, dict(values), strict=True, namespace=NAMESPACE)
-    found = [one["error"] for one in report["messages"] if one["severity"] >= _WARNING]
-    return [*found, *report["errors"]]
+    printed = helm(
+        "lint", CHART, "--strict", f"--namespace={NAMESPACE}", "--values=-", values=json.dumps(values)
+    )
+    return re.findall(r"^\[(?:WARNING|ERROR)\].*", printed, re.MULTILINE)
 
 
 def value_sets() -> dict[str, Values]:
@@ -144,33 +167,19 @@ class Release:
 
     def __init__(self, kubeconfig: Path, namespace: str, name: str = RELEASE, chart: Path = CHART) -> None:
         self._chart = chart
-        self._kubeconfig = kubeconfig
-        self._namespace = namespace
-        self._name = name
+        self._where = (name, f"--kubeconfig={kubeconfig}", f"--namespace={namespace}")
 
-    @property
-    def exists(self) -> bool:
-        """Whether it was installed."""
-        with self._config() as helm:
-            return any(one["name"] == self._name for one in helm.list())
+    def install(self, values: Values, *, create_namespace: bool = False) -> None:
+        """`helm install`."""
+        self._apply("install", values, f"--create-namespace={create_namespace}")
 
-    def install(self, values: Values, *, create_namespace: bool = False) -> str:
-        """`helm install`; gives the manifest of what was installed."""
-        with self._config() as helm:
-            made = helm.install(self._chart, self._name, dict(values), create_namespace=create_namespace)
-            return str(made["manifest"])
-
-    def upgrade(self, values: Values, *, reuse_values: bool = False) -> str:
-        """`helm upgrade`; gives the manifest."""
-        with self._config() as helm:
-            return str(
-                helm.upgrade(self._chart, self._name, dict(values), reuse_values=reuse_values)["manifest"]
-            )
+    def upgrade(self, values: Values, *, reuse_values: bool = False) -> None:
+        """`helm upgrade`."""
+        self._apply("upgrade", values, f"--reuse-values={reuse_values}")
 
     def uninstall(self) -> None:
         """`helm uninstall`."""
-        with self._config() as helm:
-            helm.uninstall(self._name)
+        helm("uninstall", *self._where)
 
-    def _config(self) -> helm_python.Config:
-        return helm_python.Config(kubeconfig_path=self._kubeconfig, namespace=self._namespace)
+    def _apply(self, command: str, values: Values, flag: str) -> None:
+        helm(command, *self._where, self._chart, flag, "--values=-", values=json.dumps(values))

@@ -28,11 +28,14 @@ no CustomResourceDefinitions: the chart of the platform owns them. `docs/operate
 ## Notes on the values
 
 - `values.schema.json` checks every value, and Helm prints the path of a wrong one.
+- The chart can be a dependency (subchart) of another, also with an `alias` and `condition: NAME.enabled`.
+- In the names of the objects, dots and underscores of a release or alias become hyphens, and a first digit
+  gets a `k` before it, as a Service requires. `fullnameOverride` is taken as it is.
 - `commonLabels` are on every object and on the Pods; `podLabels`, and the labels of a ServiceMonitor, a
   PrometheusRule or the dashboard, win over them. Selectors never have them, so an upgrade can change them.
 - `extraVolumes`, `extraVolumeMounts` and `env` give the scheduler a file or a value, such as a Secret that a
   plugin reads. The container that installs `plugins.requirements` gets none of them.
-- `podSecurityContext`, `containerSecurityContext` (of every container), `livenessProbe` and `readinessProbe`
+- `podSecurityContext`, `containerSecurityContext` (of every container) and the three probes
   are merged with the defaults key by key; `null` removes a key. The defaults satisfy the Pod Security level
   `restricted`.
 - `extraObjects` are installed and removed with the release, and may have templates:

@@ -75,7 +75,7 @@ def paths_of(schema: dict[str, Any], prefix: str = "") -> Iterator[str]:
         grouped = below.get("type") == "object" and "properties" in below and path != "resources"
         if grouped:
             yield from paths_of(below, f"{path}.")
-        elif path != "global":
+        elif path not in ("global", "enabled"):
             yield path
 
 

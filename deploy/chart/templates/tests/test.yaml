@@ -2,10 +2,10 @@
 apiVersion: v1
 kind: Pod
 metadata:
-  name: {{ include "kruntimes.fullname" . }}-test
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "kruntimes-scheduler.fullname" . }}-test
+  namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "kruntimes.labelsAnd" (list . (fromYaml (include "kruntimes.testSelector" .))) | nindent 4 }}
+    {{- include "kruntimes-scheduler.labelsAnd" (list . (fromYaml (include "kruntimes-scheduler.testSelector" .))) | nindent 4 }}
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -25,13 +25,13 @@ spec:
   {{- end }}
   containers:
     - name: test
-      image: {{ include "kruntimes.image" . }}
+      image: {{ include "kruntimes-scheduler.image" . }}
       imagePullPolicy: {{ .Values.image.pullPolicy }}
       command: [python, -c]
       args:
         - |
           {{- .Files.Get "files/helm_test.py" | nindent 10 }}
-        - {{ include "kruntimes.fullname" . }}.{{ .Release.Namespace }}.svc
+        - {{ include "kruntimes-scheduler.fullname" . }}.{{ .Release.Namespace }}.svc
         - {{ int .Values.metrics.port | quote }}
         - {{ ternary (min 1 .Values.replicas) (int .Values.replicas) .Values.dryRun | quote }}
         - "60"

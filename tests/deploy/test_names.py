@@ -1,0 +1,64 @@
+"""The chart under any name that Helm and Kubernetes allow, and as a dependency of another chart."""
+
+import re
+import shutil
+from pathlib import Path
+
+import kubernetes_validate
+import pytest
+import yaml
+
+from deployment.chart import CHART, Rendered, render, value_sets
+
+EVERYTHING = {**value_sets()["everything"], "nameOverride": "", "fullnameOverride": "", "extraObjects": []}
+SERVICE_NAME = r"[a-z]([-a-z0-9]{0,61}[a-z0-9])?"
+LABEL_VALUE = r"[A-Za-z0-9]([-_.A-Za-z0-9]{0,61}[A-Za-z0-9])?"
+LONGEST = "a" * 39 + "." + "b" * 13
+
+
+def check(rendered: Rendered) -> None:
+    assert re.fullmatch(SERVICE_NAME, rendered.one("Service")["metadata"]["name"])
+    for one in rendered.objects:
+        metadata = one["metadata"]
+        assert re.fullmatch(SERVICE_NAME, metadata["name"])
+        assert isinstance(metadata.get("namespace", ""), str)
+        assert all(re.fullmatch(LABEL_VALUE, value) for value in metadata["labels"].values()), metadata
+        if one["kind"] in ("Deployment", "Pod", "RoleBinding", "Service"):
+            kubernetes_validate.validate(one, "1.37", strict=True)
+
+
+@pytest.mark.parametrize("release", ["123", "true", "1.5", "team.prod", LONGEST])
+def test_any_name_of_a_release_gives_valid_objects(release: str) -> None:
+    check(render(EVERYTHING, release=release))
+
+
+@pytest.mark.parametrize("name", ["no", "null"])
+def test_a_name_that_yaml_knows_as_something_else_stays_text(name: str) -> None:
+    named = dict.fromkeys(("nameOverride", "fullnameOverride", "priorityClassName"), name)
+    rendered = render({**EVERYTHING, **named, "namespaces": [name, "2026"]}, namespace="007")
+    check(rendered)
+    assert rendered.pod["spec"]["priorityClassName"] == name
+    assert {one["metadata"]["namespace"] for one in rendered.of("Role")} == {"007", name, "2026"}
+
+
+@pytest.mark.parametrize("alias", ["kruntimes-scheduler", "Warm_Pods", "s" * 70])
+def test_it_is_a_dependency_that_a_condition_turns_on_and_off(alias: str, tmp_path: Path) -> None:
+    dependency = {
+        "name": "kruntimes-scheduler",
+        "version": "*",
+        "alias": alias,
+        "condition": f"{alias}.enabled",
+    }
+    parent = {"apiVersion": "v2", "name": "kruntimes", "version": "1.0.0", "dependencies": [dependency]}
+    (tmp_path / "Chart.yaml").write_text(yaml.safe_dump(parent))
+    shutil.copytree(CHART, tmp_path / "charts" / "kruntimes-scheduler")
+    # What `helm create kruntimes` calls its templates.
+    helpers = (
+        f'{{{{ define "kruntimes.{one}" }}}}parent{{{{ end }}}}' for one in ("name", "fullname", "labels")
+    )
+    (tmp_path / "templates").mkdir()
+    (tmp_path / "templates" / "_helpers.tpl").write_text("".join(helpers))
+    rendered = render({alias: {**EVERYTHING, "enabled": True}}, release="platform", chart=tmp_path)
+    check(rendered)
+    assert rendered.one("Deployment")["metadata"]["name"].startswith("platform-")
+    assert render({alias: {"enabled": False}}, chart=tmp_path).objects == []
