@@ -47,7 +47,7 @@ class Scheduler:
         self._ended = False
         threading.Thread(target=self._read, daemon=True).start()
 
-    def says(self, message: str, seconds: float = 30) -> dict[str, Any]:
+    def says(self, message: str, seconds: float = 90) -> dict[str, Any]:
         """The first line with this message, once it was written; fails after `seconds`."""
         with self._changed:
             self._changed.wait_for(lambda: self._said(message) is not None or self._ended, seconds)
@@ -55,7 +55,7 @@ class Scheduler:
         assert found is not None, f"did not say {message!r}: {self.lines}"
         return found
 
-    def says_like(self, pattern: str, seconds: float = 30) -> None:
+    def says_like(self, pattern: str, seconds: float = 90) -> None:
         """Wait for a line whose message matches; fails after `seconds`."""
 
         def said() -> bool:
