@@ -26,9 +26,10 @@ RUN python -m venv --without-pip /build \
 COPY pyproject.toml README.md LICENSE ./
 COPY kruntimes_core ./kruntimes_core
 COPY plugins ./plugins
-RUN pip --python /build wheel --no-index --no-deps --no-build-isolation --wheel-dir /wheels . ./plugins/*/
+RUN pip --python /build wheel --no-index --no-deps --no-build-isolation --wheel-dir /wheels .
 RUN pip --python /opt/kruntimes install --no-index --no-deps --no-cache-dir --no-compile /wheels/*.whl \
-    # The folder /plugins comes last on the import path: packages in it add to those of the image, and replace none.
+    # The folder /plugins comes last on the import path: packages in it add to those of the image, and replace
+    # only bundled plugins.
     && echo /plugins > "$(/opt/kruntimes/bin/python -c 'import site; print(site.getsitepackages()[0])')/plugins.pth" \
     && python -m compileall -q --invalidation-mode unchecked-hash /opt/kruntimes/lib
 

@@ -22,11 +22,12 @@ class PluginOwners:
 
     def __init__(self) -> None:
         # Imported late: most processes exit in time and never need it.
+        from kruntimes_core.framework.plugin_registry.bundled import with_bundled
         from kruntimes_core.framework.plugin_registry.discovery import discover
 
         self._claims: dict[str, list[DiscoveredPlugin]] = {}
-        for claim in discover():
-            if claim.entry_point is not None:
+        for claim in with_bundled(discover()):
+            if claim.entry_point is not None and claim.shadowed_by is None:
                 self._claims.setdefault(package_of(claim.entry_point.module), []).append(claim)
 
     def place(self, stack: Iterable[Function]) -> str | None:

@@ -50,13 +50,13 @@ def test_everybody_may_read_it_and_nobody_may_change_it(image: Image) -> None:
         assert not mode & (stat.S_IWOTH | stat.S_IWGRP | stat.S_ISUID | stat.S_ISGID), path
 
 
-def test_it_has_what_is_locked_and_our_wheels(image: Image) -> None:
+def test_it_has_what_is_locked_and_our_wheel(image: Image) -> None:
     listed = image.run("pip", "--python", PYTHON, "list", "--format=freeze", writes=True)
     installed = pins(listed.stdout)
     ours = {name for name in installed if name.startswith("kruntimes-")}
     locked = pins((DEPLOY / "requirements.lock").read_text())
     assert {name: installed[name] for name in installed.keys() - ours} == locked
-    assert len(ours) == 1 + len(PLUGINS)
+    assert ours == {"kruntimes-core"}
 
 
 def test_nothing_that_it_needs_is_missing(image: Image) -> None:

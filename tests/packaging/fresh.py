@@ -1,12 +1,14 @@
 """Distributions built from this checkout, and an environment that holds nothing but what they need.
 
-Nothing comes from an index: third-party packages are linked from the environment of the tests, and
-only those that our own metadata asks for. What is used and not declared is therefore missing.
+Nothing comes from an index. The installers find third-party packages in a wheelhouse, whose wheels have the
+real metadata and only point to the files in the environment of the tests, so they install at once. What is
+used and not declared is missing, and an installer that looks for one of our names fails.
 """
 
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 import tarfile
@@ -25,7 +27,8 @@ SOURCES = {
     **{folder.name: folder for folder in sorted((ROOT / "plugins").iterdir()) if folder.is_dir()},
 }
 """Where each distribution of ours is built from, by its name."""
-_SECONDS = 50
+_BUILDERS = ("hatchling", "editables")
+_SECONDS = 250
 
 
 def built(source: Path, target: str, folder: Path) -> Path:
@@ -50,21 +53,52 @@ def contents(wheel: Path) -> dict[str, bytes]:
         return {name: archive.read(name) for name in archive.namelist()}
 
 
+def checkout(folder: Path) -> Path:
+    """A copy of what a build reads of the working tree."""
+    for name in ("kruntimes_core", "plugins"):
+        shutil.copytree(ROOT / name, folder / name, ignore=shutil.ignore_patterns("__pycache__"))
+    for name in ("pyproject.toml", "README.md", "LICENSE", ".gitignore"):
+        shutil.copy(ROOT / name, folder)
+    return folder
+
+
+def fill_wheelhouse(folder: Path) -> Path:
+    """Write a wheel for each third-party package that builds or runs the host."""
+    for needed in [*map(distribution, _BUILDERS), *_closure(HOST, *_BUILDERS)]:
+        name = canonicalize_name(needed.name).replace("-", "_")
+        (folder / name).mkdir()
+        _link(needed, folder / name)
+        info = f"{name}-{needed.version}.dist-info"
+        files = {
+            f"{name}.pth": f"{folder / name}\n",
+            f"{info}/METADATA": needed.read_text("METADATA"),
+            f"{info}/WHEEL": "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
+        }
+        files[f"{info}/RECORD"] = "".join(f"{path},,\n" for path in [*files, f"{info}/RECORD"])
+        with ZipFile(folder / f"{name}-{needed.version}-py3-none-any.whl", "w") as archive:
+            for path, text in files.items():
+                archive.writestr(path, text)
+    return folder
+
+
 class FreshEnvironment:
-    """A virtual environment with the third-party packages that the host declares, and no more."""
+    """An empty virtual environment, whose `bin` is the PATH."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, wheelhouse: Path) -> None:
         _run([sys.executable, "-m", "venv", "--without-pip", str(folder)], ROOT)
-        self._bin = folder / "bin"
+        self._bin, self._wheelhouse = folder / "bin", wheelhouse
         (self.site,) = folder.glob("lib/python*/site-packages")
-        for needed in _closure(HOST):
-            _link(needed, self.site)
 
-    def install(self, wheels: Path, *names: str) -> None:
-        """Install distributions of ours; pip refuses if they need what is not there."""
-        python = str(self._bin / "python")
-        options = ["--no-index", "--find-links", str(wheels), "--disable-pip-version-check", "--quiet"]
-        _run([sys.executable, "-m", "pip", "--python", python, "install", *options, *names], wheels)
+    def set_up(self, script: str) -> None:
+        """Run a line of bash in the environment's folder, where installers know only the wheelhouse."""
+        folder, wheels = self._bin.parent, str(self._wheelhouse)
+        variables = {"PATH": os.environ["PATH"], "HOME": str(folder), "UV_OFFLINE": "1", "PIP_NO_INDEX": "1"}
+        variables |= {"PIP_FIND_LINKS": wheels, "UV_FIND_LINKS": wheels, "PIP_COMPILE": "0"}
+        _run(["/bin/bash", "-c", script], folder, variables)
+
+    def install(self, wheel: Path) -> None:
+        """Install a wheel of ours, with what it declares."""
+        self.set_up(f"{sys.executable} -m uv pip install --no-index --compile-bytecode -p bin/python {wheel}")
 
     def run(self, script: str, folder: Path) -> subprocess.CompletedProcess[str]:
         """Run a line of bash in `folder`, by a user whose home cannot be written to."""
@@ -80,10 +114,10 @@ class FreshEnvironment:
         )
 
 
-def _closure(name: str) -> Iterable[Distribution]:
-    """The third-party distributions that `name` needs without any extra, each once."""
+def _closure(*names: str) -> Iterable[Distribution]:
+    """The third-party distributions that these need without any extra, each once."""
     found: dict[str, Distribution] = {}
-    waiting = [name]
+    waiting = list(names)
     while waiting:
         for line in distribution(waiting.pop()).requires or ():
             needed = Requirement(line)
@@ -96,10 +130,12 @@ def _closure(name: str) -> Iterable[Distribution]:
 
 def _link(installed: Distribution, site: Path) -> None:
     for top in sorted({file.parts[0] for file in installed.files or () if file.parts[0] != ".."}):
-        if top != "__pycache__" and not (site / top).exists():
+        if top != "__pycache__" and not top.endswith(".dist-info"):
             (site / top).symlink_to(str(installed.locate_file(top)))
 
 
-def _run(command: list[str], folder: Path) -> None:
-    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False, timeout=_SECONDS)
+def _run(command: list[str], folder: Path, variables: dict[str, str] | None = None) -> None:
+    done = subprocess.run(
+        command, cwd=folder, env=variables, capture_output=True, text=True, check=False, timeout=_SECONDS
+    )
     assert done.returncode == 0, done.stdout + done.stderr

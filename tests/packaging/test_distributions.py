@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tarfile
 from pathlib import Path
 
 import pytest
@@ -10,30 +9,24 @@ import pytest
 from tests.packaging.fresh import HOST, ROOT, SOURCES, built, contents, unpacked
 
 
-@pytest.mark.parametrize("name", SOURCES)
-def test_the_sdist_builds_the_wheel_that_the_checkout_builds(name: str, tmp_path: Path) -> None:
-    direct = contents(built(SOURCES[name], "wheel", tmp_path / "direct"))
-    sdist = built(SOURCES[name], "sdist", tmp_path / "sdist")
-    again = contents(built(unpacked(sdist, tmp_path / "tree"), "wheel", tmp_path / "again"))
-    assert list(again) == list(direct)
-    assert again == direct
+def files_below(folder: Path, prefix: str) -> set[str]:
+    found = (path for path in folder.rglob("*") if path.is_file() and path.suffix != ".pyc")
+    return {f"{prefix}/{path.relative_to(folder).as_posix()}" for path in found}
 
 
 @pytest.mark.parametrize("name", SOURCES)
-def test_the_wheel_holds_the_whole_package_and_nothing_else(name: str, tmp_path: Path) -> None:
+def test_the_wheel_from_the_sdist_holds_the_whole_package_and_nothing_else(name: str, tmp_path: Path) -> None:
     package = name.replace("-", "_")
-    folder = ROOT / package if name == HOST else SOURCES[name] / "src" / package
-    files = {
-        f"{package}/{path.relative_to(folder).as_posix()}"
-        for path in folder.rglob("*")
-        if path.is_file() and path.suffix != ".pyc"
-    }
-    held = set(contents(built(SOURCES[name], "wheel", tmp_path)))
+    files = files_below(ROOT / package if name == HOST else SOURCES[name] / "src" / package, package)
+    if name == HOST:
+        for plugin in SOURCES.keys() - {HOST}:
+            there = f"kruntimes_core.bundled/{plugin}"
+            files |= {f"{there}/pyproject.toml", *files_below(SOURCES[plugin] / "src", f"{there}/src")}
+    tree = unpacked(built(SOURCES[name], "sdist", tmp_path / "sdist"), tmp_path / "tree")
+    held = contents(built(tree, "wheel", tmp_path / "wheel"))
     assert {path for path in held if ".dist-info/" not in path} == files
     assert f"{package}/py.typed" in files
-
-
-def test_the_sdist_of_the_host_holds_its_package_alone(tmp_path: Path) -> None:
-    with tarfile.open(built(ROOT, "sdist", tmp_path)) as archive:
-        tops = {name.split("/")[1] for name in archive.getnames()}
-    assert tops == {"kruntimes_core", "README.md", "LICENSE", "pyproject.toml", "PKG-INFO", ".gitignore"}
+    if name == HOST:
+        assert held == contents(built(ROOT, "wheel", tmp_path / "direct"))
+        others = {"README.md", "LICENSE", "pyproject.toml", "PKG-INFO", ".gitignore"}
+        assert {path.name for path in tree.iterdir()} == {package, "plugins", *others}

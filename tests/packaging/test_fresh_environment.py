@@ -11,29 +11,13 @@ from typing import Any
 
 import pytest
 
-from tests.packaging.fresh import HOST, ROOT, SOURCES, FreshEnvironment, built
-from tests.packaging.test_installed_wheels import SUPPLIED
+from tests.packaging.fresh import ROOT, FreshEnvironment, built
 
 
 @pytest.fixture(scope="module")
-def wheels(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    folder = tmp_path_factory.mktemp("wheels")
-    for name, source in SOURCES.items():
-        shutil.move(built(source, "wheel", folder / name), folder)
-    return folder
-
-
-@pytest.fixture(scope="module")
-def host_alone(wheels: Path, tmp_path_factory: pytest.TempPathFactory) -> FreshEnvironment:
-    made = FreshEnvironment(tmp_path_factory.mktemp("host"))
-    made.install(wheels, HOST)
-    return made
-
-
-@pytest.fixture(scope="module")
-def complete(wheels: Path, tmp_path_factory: pytest.TempPathFactory) -> FreshEnvironment:
-    made = FreshEnvironment(tmp_path_factory.mktemp("complete"))
-    made.install(wheels, *SOURCES)
+def complete(wheelhouse: Path, tmp_path_factory: pytest.TempPathFactory) -> FreshEnvironment:
+    made = FreshEnvironment(tmp_path_factory.mktemp("complete"), wheelhouse)
+    made.install(built(ROOT, "wheel", tmp_path_factory.mktemp("wheel")))
     return made
 
 
@@ -118,25 +102,6 @@ def test_it_works_without_docstrings_and_assertions(
     shown = complete.run(f"python -OO -m kruntimes_core.cli {line}", folder)
     assert shown.returncode == COMMANDS[f"kruntimes {line}"], shown.stderr
     assert shown.stdout
-
-
-def test_what_runs_lies_in_the_environment_and_brings_its_plugins(
-    complete: FreshEnvironment, folder: Path
-) -> None:
-    shown = complete.run("python -c 'import kruntimes_core; print(kruntimes_core.__file__)'", folder)
-    assert Path(shown.stdout.strip()) == complete.site / "kruntimes_core" / "__init__.py"
-    listed = json.loads(complete.run("kruntimes plugins list -o json", folder).stdout)["plugins"]
-    assert [one["name"] for one in listed if one["state"] == "active"] == list(SUPPLIED)
-
-
-def test_the_host_alone_answers_and_says_what_to_install(host_alone: FreshEnvironment, folder: Path) -> None:
-    for line in ("kruntimes version", "kruntimes config schema", "kruntimes plan --help"):
-        assert host_alone.run(line, folder).returncode == 0
-    for line in ("kruntimes plugins list", "kruntimes config show", "kruntimes plan -f first-plan.yaml"):
-        shown = host_alone.run(line, folder)
-        assert shown.returncode != 0
-        assert "kruntimes-runtime-pod-availability" in shown.stderr
-        assert shown.stderr.count("\n") == 1
 
 
 def test_a_home_that_cannot_be_written_to_is_named_where_one_is_needed(

@@ -46,13 +46,14 @@ def test_plugins_come_in_by_their_entry_points() -> None:
     assert found == PLUGINS
 
 
-@pytest.mark.parametrize("name", SUPPLIED.values())
-def test_a_supplied_plugin_needs_the_host_alone_and_accepts_this_one(name: str) -> None:
-    # What the host needs too, such as pydantic for Arguments, adds nothing to an environment.
-    (line,) = set(distribution(name).requires or []) - set(distribution("kruntimes-core").requires or [])
-    requirement = Requirement(line)
-    assert requirement.name == "kruntimes-core"
-    assert requirement.specifier.contains(kruntimes_core.__version__)
+@pytest.mark.parametrize("name", PLUGINS.values())
+def test_a_plugin_needs_only_packages_that_the_host_needs(name: str) -> None:
+    # Nothing else is there for a bundled one. And none of our names is among them, for pip to look up.
+    ours, hosts = (
+        {Requirement(line).name for line in distribution(one).requires or [] if "extra ==" not in line}
+        for one in (name, "kruntimes-core")
+    )
+    assert ours <= hosts
 
 
 def test_the_host_needs_no_plugin_and_brings_its_licence() -> None:

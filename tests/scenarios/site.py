@@ -112,14 +112,18 @@ class Site:
 
 
 class Without:
-    """The environment of this process without some distributions: links to all that is left."""
+    """The host of this process with no plugins but the bundled ones, less those of these distributions."""
 
     def __init__(self, root: Path, *distributions: str) -> None:
         self.root = root
-        root.mkdir()
-        gone = tuple(name.replace("-", "_") for name in distributions)
+        bundled = root / "kruntimes_core.bundled"
+        bundled.mkdir(parents=True)
+        for plugin in (Path(__file__).parents[2] / "plugins").iterdir():
+            if plugin.name not in distributions:
+                (bundled / plugin.name).symlink_to(plugin)
         for entry in self._installed():
-            if entry.name.removesuffix(".dist-info").split("-")[0] not in gone:
+            name = entry.name.split("-")[0]
+            if name == "kruntimes_core" or not name.startswith(("kruntimes_", "plugins")):
                 (root / entry.name).symlink_to(entry)
 
     @staticmethod
@@ -132,7 +136,7 @@ class Without:
         """`kruntimes`, told to look for packages in `root` and in the standard library alone."""
         environment = {**os.environ, "NO_COLOR": "1", "PYTHONPATH": str(self.root)}
         return subprocess.run(
-            [sys.executable, "-S", "-m", "kruntimes_core.cli", *arguments],
+            [sys.executable, "-S", "-P", "-m", "kruntimes_core.cli", *arguments],
             env=environment,
             capture_output=True,
             text=True,

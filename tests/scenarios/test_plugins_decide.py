@@ -29,6 +29,7 @@ SUPPLIED = {
     "PreferredRunAffinity": "kruntimes-preferred-run-affinity",
     "LeastLoaded": "kruntimes-least-loaded",
 }
+CONSTRAINTS = {"RunAffinity": "required affinity", "WorkspacePlacement": "workspace"}
 OPTIONAL = ("kruntimes-fair-queue", "kruntimes-label-filter", "kruntimes-most-loaded")
 EXAMPLE = "kruntimes-example-zone-spread"
 
@@ -136,15 +137,27 @@ class TestTheSupplied:
     ) -> None:
         without_capacity = "allowNoCapacityFilter: true"
         disabling = configured(f"plugins: {{disabled: [{name}]}}\n{without_capacity}\n", "disabling.yaml")
-        absent = configured(without_capacity, "absent.yaml")
+        absent = disabling if name in CONSTRAINTS else configured(without_capacity, "absent.yaml")
         arguments = ("plan", "-f", cluster, "-o", "json", "--explain")
         disabled = kruntimes(*arguments, "--config", disabling)
-        removed = Without(tmp_path / "without", SUPPLIED[name], EXAMPLE).run(*arguments, "--config", absent)
+        removed = Without(tmp_path / "without", SUPPLIED[name]).run(*arguments, "--config", absent)
         assert removed.stderr == ""
         assert json.loads(removed.stdout) == json.loads(disabled.stdout)
         assert name not in {one["name"] for one in json.loads(removed.stdout)["plugins"]}
         changed = {run: pod for run, pod in placed(disabled).items() if pod != ALL[run]}
         assert WITHOUT[name].items() <= changed.items()
+
+    @pytest.mark.parametrize("name", CONSTRAINTS)
+    def test_no_constraint_is_ignored_because_its_plugin_is_missing(
+        self, name: str, cluster: Path, tmp_path: Path
+    ) -> None:
+        refused = Without(tmp_path / "without", SUPPLIED[name]).run("plan", "-f", cluster)
+        assert (refused.returncode, refused.stdout) == (2, "")
+        assert refused.stderr == (
+            f"error: plugin {name} is not installed, so profile default would place Runs against their"
+            f" {CONSTRAINTS[name]}: reinstall kruntimes-core from its checkout or wheel, which includes"
+            f" {SUPPLIED[name]}; to start without it, configure plugins: {{disabled: [{name}]}}\n"
+        )
 
     def test_without_load_the_smallest_name_takes_all(
         self, manifests: Write, kruntimes: Command, configured: Configure
@@ -195,7 +208,7 @@ class TestTheSupplied:
 def test_a_host_without_any_plugin_works_and_says_what_is_missing(
     manifests: Write, configured: Configure, tmp_path: Path
 ) -> None:
-    bare = Without(tmp_path / "without", *SUPPLIED.values(), *OPTIONAL, EXAMPLE)
+    bare = Without(tmp_path / "without", *SUPPLIED.values(), *OPTIONAL)
     file = manifests(pod_object("py-0"), run_object("r"))
     refused = bare.run("plan", "-f", file)
     assert (refused.returncode, refused.stdout) == (2, "")
@@ -204,14 +217,14 @@ def test_a_host_without_any_plugin_works_and_says_what_is_missing(
     assert (listed.returncode, listed.stdout) == (1, "")
     assert all(f" {distribution}" in listed.stderr for distribution in SUPPLIED.values())
     assert bare.run("--version").stdout == "kruntimes 0.1.0\n"
-    config = configured("allowNoCapacityFilter: true")
+    config = configured("allowNoCapacityFilter: true\nplugins: {disabled: ['*']}")
     document = json.loads(bare.run("plan", "-f", file, "--config", config, "-o", "json").stdout)
     assert document["plugins"] == []
     assert document["decisions"][0]["pod"] == "py-0"
 
 
 def test_a_stranger_may_bring_the_capacity(manifests: Write, tmp_path: Path) -> None:
-    without = Without(tmp_path / "without", SUPPLIED["RuntimePodAvailability"], EXAMPLE)
+    without = Without(tmp_path / "without", SUPPLIED["RuntimePodAvailability"])
     source = """
     class {name}:
         provides = {"capacity"}

@@ -80,13 +80,11 @@ def _values(given: str) -> dict[str, str]:
         raise InputError(f"{name} is a name of Python or of kruntimes_core: choose another")
     if name in PluginRegistry().names or find_spec(f"kruntimes_{stem}") is not None:
         raise InputError(f"a plugin {name} or a module kruntimes_{stem} is installed: choose another name")
-    major, minor, *_ = kruntimes_core.__version__.split(".")
     return {
         "name": name,
         "stem": stem,
         "module": f"kruntimes_{stem}",
         "distribution": f"kruntimes-{stem.replace('_', '-')}",
-        "core_range": f">={major}.{minor},<{int(major) + 1}",
         "host_api": HOST_API,
         "host_api_range": HOST_API_RANGE,
     }

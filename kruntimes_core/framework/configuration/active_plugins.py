@@ -52,6 +52,9 @@ SUPPLIED = (
 )
 """The default plugins in their order: cheap and informative filters first, then the scorers."""
 
+_CONSTRAINTS = {"RunAffinity": "their required affinity", "WorkspacePlacement": "their workspace"}
+"""What Runs demand and only a plugin enforces. A profile goes without that plugin only if it says so."""
+
 _DOCUMENT_VERSION = "kruntimes.io/plugins/v1"
 BuildAttempts = dict[tuple[str, str], ActivePlugin | InputError]
 """The result of building each plugin, by (profile name, plugin name).
@@ -82,7 +85,7 @@ class ActivationState(StrEnum):
     BROKEN = "broken"
     DUPLICATE = "duplicate"
     SHADOWED = "shadowed"
-    """Another version of its distribution comes first on the path and is used instead."""
+    """Another version of its distribution is used instead, or an installed plugin replaces a bundled one."""
     UNKNOWN = "unknown"
     """The configuration cannot be read, so the plugin may be disabled: it was not imported."""
 
@@ -159,9 +162,10 @@ def build_profiles(
         builder.check_names()
     profiles = Profiles(tuple(build_on(builder.build) for builder in builders))
     _check_queue(profiles, configuration.origin)
-    if not configuration.allow_no_capacity_filter:
-        for builder, built in zip(builders, profiles.all, strict=True):
+    for builder, built in zip(builders, profiles.all, strict=True):
+        if not configuration.allow_no_capacity_filter:
             builder.check_capacity(built)
+        builder.check_constraints(built)
     return profiles
 
 
@@ -202,12 +206,12 @@ def plugins_document(states: Sequence[PluginState]) -> dict[str, Any]:
 
 
 def to_install(*names: str) -> str:
-    """What to do about supplied plugins that are missing.
+    """What to do about supplied plugins that are missing, which means that the host's files are incomplete.
 
     No pip command line: the distributions are not on PyPI, and others may own their names there.
     """
     owners = ["kruntimes" + re.sub(r"([A-Z])", r"-\1", name).lower() for name in names]
-    return f"install the distribution{'s' if len(owners) > 1 else ''} {', '.join(owners)}"
+    return f"reinstall kruntimes-core from its checkout or wheel, which includes {', '.join(owners)}"
 
 
 def _builders(
@@ -236,6 +240,8 @@ class _ProfileBuilder:
             if name == EVERY or self.registry.discovered(name):
                 continue
             if name in SUPPLIED:
+                if name in plugins.disabled:
+                    continue
                 raise self.origin.error(place, f"plugin {name} is not installed: {to_install(name)}")
             hint = did_you_mean(name, self.registry.names)
             raise self.origin.error(place, f"no plugin {name!r} is installed{hint}")
@@ -255,6 +261,7 @@ class _ProfileBuilder:
         for built in plugins:
             for _, problem, advice in never_called(built.hooks):
                 logging.getLogger(built.name).warning("%s: %s", problem, advice)
+            self._log_replacement(built.name)
         return Profile(
             name=self.profile.name,
             plugins=tuple(plugins),
@@ -274,6 +281,28 @@ class _ProfileBuilder:
             f" Pods that are full or not ready: {remedy}, or set allowNoCapacityFilter: true",
         )
 
+    def check_constraints(self, built: Profile) -> None:
+        """Raises `ConfigurationError` where a plugin of `_CONSTRAINTS` is neither active nor disabled."""
+        decided = {*self.profile.plugins.disabled, *(plugin.name for plugin in built.plugins)}
+        for name, constraint in _CONSTRAINTS.items():
+            if decided & {name, EVERY}:
+                continue
+            if claims := self.registry.discovered(name):
+                state, remedy = f"of {claims[0].distribution} is off by default", "enable or uninstall it"
+            else:
+                state, remedy = "is not installed", to_install(name)
+            raise self.origin.complaint(
+                self.profile.path,
+                f"plugin {name} {state}, so profile {built.name} would place Runs against {constraint}:"
+                f" {remedy}; {self._how_to_disable(ConfiguredPlugin(name))}",
+            )
+
+    def _log_replacement(self, name: str) -> None:
+        for claim in self.registry.shadowed:
+            if claim.bundled and claim.name == name and name not in self.registry.file_names:
+                level = logging.WARNING if claim.newer else logging.INFO
+                logging.getLogger(name).log(level, "%s", _why_shadowed(claim))
+
     def states(self, imports: bool) -> list[PluginState]:
         """See `describe_plugins`. imports: import what is not active, to know its hooks."""
         configured = {plugin.name: plugin for plugin in configured_plugins(self.profile, self.registry)}
@@ -282,8 +311,7 @@ class _ProfileBuilder:
         names = dict.fromkeys([*configured, *self.registry.names])
         states = [state for name in names for state in self._states(name, configured.get(name), imports)]
         for claim in self.registry.shadowed:
-            why = f"{claim.shadowed_by} comes first on the path and is used: uninstall one of the two"
-            states.append(_state(claim, self.profile, ActivationState.SHADOWED, why=why))
+            states.append(_state(claim, self.profile, ActivationState.SHADOWED, why=_why_shadowed(claim)))
         active = [state for state in states if state.state is ActivationState.ACTIVE]
         rest = [state for state in states if state.state is not ActivationState.ACTIVE]
         return active + sorted(rest, key=lambda state: state.name)
@@ -417,6 +445,13 @@ def _check_queue(profiles: Profiles, origin: Origin) -> None:
         raise origin.complaint(
             ("plugins",), f"{owners} each order the queue, but only one may: keep one enabled"
         )
+
+
+def _why_shadowed(claim: DiscoveredPlugin) -> str:
+    if not claim.bundled:
+        return f"{claim.shadowed_by} comes first on the path and is used: uninstall one of the two"
+    used = f"the installed {claim.shadowed_by} is used instead of the bundled {claim.version}"
+    return f"{used}, and is older: upgrade or uninstall it" if claim.newer else used
 
 
 def _state(

@@ -16,6 +16,7 @@ from kruntimes_core.framework.plugin_registry.registry import (
     PluginRegistry,
     build_plugin,
 )
+from kruntimes_core.framework.plugin_registry.source_tree import SourceTree
 
 __all__ = [
     "CAPACITY",
@@ -29,6 +30,7 @@ __all__ = [
     "LoadedPlugin",
     "PluginFile",
     "PluginRegistry",
+    "SourceTree",
     "build_plugin",
     "never_called",
     "plugin_code",

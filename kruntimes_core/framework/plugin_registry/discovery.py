@@ -33,8 +33,8 @@ class DiscoveredPlugin:
     """One claim of a distribution to a plugin name.
 
     problem: why the metadata makes it unloadable, or None. entry_point: None only with a problem, or for a
-    `PluginFile`. shadowed_by: the distribution of the same name, first on the path, that counts instead of
-    this one.
+    `PluginFile`. shadowed_by: the distribution that counts instead of this one. bundled: this is the copy
+    that comes with the host. newer: than the version that shadows it; known for a bundled copy only.
     """
 
     name: str
@@ -43,6 +43,8 @@ class DiscoveredPlugin:
     entry_point: EntryPoint | None = None
     problem: str | None = None
     shadowed_by: str | None = None
+    bundled: bool = False
+    newer: bool = False
 
     @property
     def origin(self) -> str:

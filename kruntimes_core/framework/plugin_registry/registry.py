@@ -20,6 +20,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
+from kruntimes_core.framework.plugin_registry.bundled import make_importable, with_bundled
 from kruntimes_core.framework.plugin_registry.checks import (
     Declaration,
     check_plugin,
@@ -68,7 +69,7 @@ class PluginRegistry:
     def __init__(
         self, distributions: Iterable[Distribution] | None = None, files: Iterable[PluginFile] = ()
     ) -> None:
-        """distributions: where to look; the environment of this process when None.
+        """distributions: where to look; when None, this environment and then the bundled plugins.
 
         files: each replaces an installed plugin of the same name. Raises `InputError` for duplicate names.
         """
@@ -76,7 +77,7 @@ class PluginRegistry:
         self._path = list(sys.path)
         self._given = None if distributions is None else tuple(distributions)
         self._discovered: dict[str, tuple[DiscoveredPlugin, ...]] = {}
-        claims = discover(self._installed)
+        claims = self._discover()
         for plugin in claims:
             if plugin.shadowed_by is None:
                 self._discovered[plugin.name] = (*self.discovered(plugin.name), plugin)
@@ -84,7 +85,7 @@ class PluginRegistry:
         for name, file in self._files.items():
             self._discovered[name] = (DiscoveredPlugin(name, file.file, file.version),)
         self.shadowed = tuple(plugin for plugin in claims if plugin.shadowed_by is not None)
-        """Claims that do not count: another version of their distribution comes first on the path."""
+        """Claims that do not count: another distribution, or another version, comes first."""
         self._loaded: dict[str, LoadedPlugin | LoadError] = {}
         self.current = CurrentCall()
         """What is being imported or built now, for the thread that enforces the time limit."""
@@ -94,6 +95,10 @@ class PluginRegistry:
     @property
     def _installed(self) -> Iterable[Distribution]:
         return distributions(path=self._path) if self._given is None else self._given
+
+    def _discover(self) -> tuple[DiscoveredPlugin, ...]:
+        claims = discover(self._installed)
+        return with_bundled(claims) if self._given is None else claims
 
     def version_of(self, distribution: str) -> str:
         """The version of a distribution on disk now; `none` if it cannot be read."""
@@ -112,7 +117,7 @@ class PluginRegistry:
         invalidate_caches()
         claims = [claim for claims in self._discovered.values() for claim in claims]
         again = copy(self)
-        again.changed = self._edited() | changed_owners(claims, discover(self._installed))
+        again.changed = self._edited() | changed_owners(claims, self._discover())
         again.current = CurrentCall()
         again._loaded = {
             name: outcome
@@ -266,6 +271,7 @@ def _import(discovered: DiscoveredPlugin, installed: Iterable[Distribution] | No
     entry_point = discovered.entry_point
     if discovered.problem is not None or entry_point is None:
         raise InvalidPlugin(discovered.problem)
+    make_importable(entry_point)
     try:
         with plugin_code(advice=f"correct or upgrade {discovered.distribution}"):
             return entry_point.load()

@@ -37,6 +37,8 @@ Install = Callable[..., None]
 def install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Install:
     """Install plugins into an environment that holds nothing else."""
     monkeypatch.syspath_prepend(tmp_path)
+    # The lists are of a few made-up plugins, so this host insists on none of the supplied ones.
+    monkeypatch.setattr("kruntimes_core.framework.configuration.active_plugins._CONSTRAINTS", {})
     monkeypatch.setattr(
         plugin_registry, "PluginRegistry", lambda: PluginRegistry(distributions(path=[str(tmp_path)]))
     )
@@ -67,7 +69,8 @@ def test_an_environment_without_plugins_says_what_to_install(
     shown = capsys.readouterr()
     assert shown.out == ""
     assert shown.err == (
-        "the scheduler would not start: no plugins are installed: install the distributions"
+        "the scheduler would not start: no plugins are installed: reinstall kruntimes-core from its"
+        " checkout or wheel, which includes"
         " kruntimes-runtime-pod-availability, kruntimes-run-affinity, kruntimes-workspace-placement,"
         " kruntimes-preferred-run-affinity, kruntimes-least-loaded\n"
     )

@@ -174,7 +174,8 @@ def test_a_name_that_is_not_installed_is_reported_with_the_right_one(
 def test_a_supplied_plugin_that_is_missing_is_named_by_its_distribution(environment: Any) -> None:
     message = refusal(environment, "plugins: {enabled: [RunAffinity]}")
     assert message.endswith(
-        "plugin RunAffinity is not installed: install the distribution kruntimes-run-affinity"
+        "plugin RunAffinity is not installed: reinstall kruntimes-core from its checkout or wheel,"
+        " which includes kruntimes-run-affinity"
     )
 
 
@@ -273,11 +274,12 @@ def test_a_host_without_a_capacity_filter_does_not_schedule(environment: Any) ->
     message = refusal(environment)
     assert "no active plugin of profile default provides capacity" in message
     assert message.endswith(
-        "install the distribution kruntimes-runtime-pod-availability, or set allowNoCapacityFilter: true"
+        "which includes kruntimes-runtime-pod-availability, or set allowNoCapacityFilter: true"
     )
-    assert build(environment, "allowNoCapacityFilter: true").all[0].plugins == ()
+    unconstrained = "plugins: {disabled: [RunAffinity, WorkspacePlacement]}"
+    assert build(environment, f"allowNoCapacityFilter: true\n{unconstrained}").all[0].plugins == ()
     environment.install("OwnCapacity", CAPACITY)
-    assert names(environment) == ["OwnCapacity"]
+    assert names(environment, unconstrained) == ["OwnCapacity"]
 
 
 def test_the_capacity_filter_is_missed_in_each_profile(supplied: Any) -> None:

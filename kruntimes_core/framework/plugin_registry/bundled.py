@@ -1,0 +1,96 @@
+"""The copies of the supplied plugins that come with the host: the last place where discovery looks.
+
+The wheel holds the packages of `plugins/` in a folder that is not on the import path, so pip does not know
+them, and each can still be installed and upgraded as a distribution of its own.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from importlib.metadata import EntryPoint
+from importlib.util import find_spec
+from pathlib import Path
+
+from packaging.version import InvalidVersion, Version
+
+from kruntimes_core.framework.plugin_registry.discovery import (
+    OTHER_FILES,
+    DiscoveredPlugin,
+    discover,
+    owner_key,
+)
+from kruntimes_core.framework.plugin_registry.source_tree import SourceTree
+from kruntimes_core.model.messages import InputError
+
+_BESIDE_HOST = Path(__file__).parents[3]
+# Where the wheel has them (see pyproject.toml), and where the checkout of an editable install has.
+_FOLDERS = ("kruntimes_core.bundled", "plugins")
+
+
+def with_bundled(installed: Sequence[DiscoveredPlugin]) -> tuple[DiscoveredPlugin, ...]:
+    """The claims of installed distributions, and then those of the bundled ones.
+
+    An installed plugin or distribution of the same name shadows a bundled one. If the two are the same in
+    version and code, the bundled one is left out.
+    """
+    counting = [claim for claim in installed if claim.shadowed_by is None]
+    found = list(installed)
+    for claim in _bundled():
+        winners = [one for one in counting if one.name == claim.name]
+        winners += [one for one in counting if owner_key(one) == owner_key(claim)]
+        if not winners:
+            found.append(claim)
+            continue
+        winner = winners[0]
+        by = f"{winner.distribution} {winner.version}"
+        if (winner.name, winner.origin) != (claim.name, claim.origin):
+            found.append(replace(claim, shadowed_by=by, newer=_is_newer(claim, winner)))
+        elif not _is_installed_code(claim):
+            found.append(replace(claim, shadowed_by=by + OTHER_FILES))
+    return tuple(found)
+
+
+def make_importable(entry_point: EntryPoint) -> None:
+    """Put the modules of a bundled plugin on the path: first, so that no stray module is taken for them."""
+    if isinstance(entry_point.dist, SourceTree) and str(entry_point.dist.modules) not in sys.path:
+        sys.path.insert(0, str(entry_point.dist.modules))
+
+
+def _bundled() -> Iterator[DiscoveredPlugin]:
+    found = (sorted(_BESIDE_HOST.glob(f"{name}/kruntimes-*/pyproject.toml")) for name in _FOLDERS)
+    for file in next(filter(None, found), []):
+        try:
+            claims = discover([SourceTree(file.parent)])
+        except InputError:
+            name, problem = file.parent.name, f"{file} cannot be read: reinstall kruntimes-core"
+            claims = (DiscoveredPlugin(name, name, "of unknown version", problem=problem),)
+        yield from (replace(claim, bundled=True) for claim in claims)
+
+
+def _is_newer(claim: DiscoveredPlugin, other: DiscoveredPlugin) -> bool:
+    """The versions of different distributions say nothing about each other."""
+    try:
+        return owner_key(claim) == owner_key(other) and Version(claim.version) > Version(other.version)
+    except InvalidVersion:
+        return False
+
+
+def _is_installed_code(claim: DiscoveredPlugin) -> bool:
+    """Whether `import` finds the code of this bundled plugin. Builds of a checkout all have one version."""
+    if claim.entry_point is None or not isinstance(claim.entry_point.dist, SourceTree):
+        return False
+    package = claim.entry_point.module.partition(".")[0]
+    ours = claim.entry_point.dist.modules / package
+    try:
+        # Looking up a top-level module imports nothing.
+        spec = find_spec(package)
+        if spec is None or spec.origin is None:
+            return False
+        theirs = Path(spec.origin).parent
+        return all(
+            file.read_bytes() == (theirs / file.relative_to(ours)).read_bytes() for file in ours.rglob("*.py")
+        )
+    except (ImportError, OSError, ValueError):
+        return False

@@ -1,0 +1,50 @@
+"""The folder of a Python package as a distribution, without a build or an installation."""
+
+from __future__ import annotations
+
+import os
+import tomllib
+from importlib.metadata import Distribution
+from pathlib import Path
+
+from kruntimes_core.framework.plugin_registry.discovery import ENTRY_POINT_GROUP
+from kruntimes_core.model.messages import InputError
+
+
+class SourceTree(Distribution):
+    """The metadata that a folder with a `pyproject.toml` would have if it were installed."""
+
+    def __init__(self, folder: Path) -> None:
+        """Raises `InputError` if the folder names no plugin."""
+        self._folder = folder
+        self.modules = (folder / "src" if (folder / "src").is_dir() else folder).absolute()
+        """The folder from which its modules are imported."""
+        file = folder / "pyproject.toml"
+        try:
+            project = tomllib.loads(file.read_text(encoding="utf-8"))["project"]
+            lines = [
+                f"{name} = {value}" for name, value in project["entry-points"][ENTRY_POINT_GROUP].items()
+            ]
+        except OSError as error:
+            advice = "name a plugin, a Python file, or the folder of a package"
+            raise InputError(f"{file}: {str(error.strerror).lower()}: {advice}") from error
+        except ValueError as error:
+            raise InputError(f"{file}: {error}: correct it") from error
+        except (KeyError, TypeError, AttributeError):
+            lines = []
+        if not lines:
+            raise InputError(
+                f'{file} names no plugin: add it to [project.entry-points."{ENTRY_POINT_GROUP}"]'
+            )
+        self._files = {
+            "METADATA": f"Name: {project.get('name', folder)}\nVersion: {project.get('version', '')}\n",
+            "entry_points.txt": "\n".join([f"[{ENTRY_POINT_GROUP}]", *lines]),
+        }
+
+    def read_text(self, filename: str) -> str | None:
+        """The text of a file of the metadata."""
+        return self._files.get(filename)
+
+    def locate_file(self, path: str | os.PathLike[str]) -> Path:
+        """Where a file of the distribution lies."""
+        return self._folder / path

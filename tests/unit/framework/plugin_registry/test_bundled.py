@@ -1,0 +1,107 @@
+"""The plugins that come with the host, and what happens when something installed has their names."""
+
+import logging
+import sys
+
+import pytest
+
+from kruntimes_core.framework.configuration import build_profiles, describe_plugins, load_configuration
+from kruntimes_core.framework.plugin_registry import PluginRegistry, bundled, registry
+from kruntimes_core.model.messages import InputError
+
+SOURCE = """
+from kruntimes_core import hookimpl
+
+class Rule:
+    @hookimpl
+    def filter(self, pod): ...
+"""
+OFF = "class {name}:\n  on_by_default = False\n  @hookimpl\n  def filter(self, pod): ...\n"
+OURS = "kruntimes-run-affinity"
+CONFIGURATION = load_configuration(
+    "allowNoCapacityFilter: true\nplugins: {disabled: [WorkspacePlacement]}", "c.yaml"
+)
+
+
+@pytest.fixture(autouse=True)
+def project(environment, monkeypatch, caplog):
+    """The host brings RunAffinity 2.0, and nothing but `environment` is installed."""
+    folder = environment.root / "kruntimes_core.bundled" / OURS
+    (folder / "src" / "the_rule").mkdir(parents=True)
+    (folder / "src" / "the_rule" / "__init__.py").write_text(SOURCE)
+    (folder / "pyproject.toml").write_text(
+        f'[project]\nname = "{OURS}"\nversion = "2.0"\n'
+        'entry-points."kruntimes.plugins".RunAffinity = "the_rule:Rule"\n'
+    )
+    environment.modules.append("the_rule")
+    monkeypatch.setattr(bundled, "_BESIDE_HOST", environment.root)
+    monkeypatch.setattr(registry, "distributions", lambda path: environment.distributions())
+    caplog.set_level(logging.INFO, "RunAffinity")
+    return folder / "pyproject.toml"
+
+
+def listed():
+    states = describe_plugins(CONFIGURATION, PluginRegistry())
+    return [(one.distribution, one.version, one.state, one.why) for one in states]
+
+
+def refusal():
+    with pytest.raises(InputError) as caught:
+        build_profiles(CONFIGURATION, PluginRegistry())
+    return str(caught.value)
+
+
+def test_it_is_imported_only_when_needed_and_no_stray_module_is_taken_for_it(environment):
+    (environment.root / "the_rule.py").write_text("raise RuntimeError")
+    assert PluginRegistry().names == ("RunAffinity",)
+    assert "the_rule" not in sys.modules
+    assert listed() == [(OURS, "2.0", "active", "")]
+
+
+def test_a_reload_does_not_take_it_for_removed():
+    found = PluginRegistry()
+    found.load("RunAffinity")
+    assert found.again().changed == {}
+
+
+@pytest.mark.parametrize(
+    ("distribution", "version", "level", "advice"),
+    [
+        (OURS, "10.0", "INFO", ""),
+        (OURS, "1.0", "WARNING", ", and is older: upgrade or uninstall it"),
+        ("acme", "1.0", "INFO", ""),
+    ],
+)
+def test_an_installed_one_decides_and_list_and_log_say_so(
+    environment, caplog, distribution, version, level, advice
+):
+    environment.install("RunAffinity", distribution=distribution, version=version)
+    why = f"the installed {distribution} {version} is used instead of the bundled 2.0{advice}"
+    (plugin,) = build_profiles(CONFIGURATION, PluginRegistry()).all[0].plugins
+    assert (plugin.distribution, plugin.version) == (distribution, version)
+    assert [(record.levelname, record.getMessage()) for record in caplog.records] == [(level, why)]
+    assert listed() == [(distribution, version, "active", ""), (OURS, "2.0", "shadowed", why)]
+
+
+@pytest.mark.parametrize("edit", ["", "# an earlier build"])
+def test_the_same_version_is_mentioned_only_if_its_code_differs(environment, edit):
+    (environment.root / "the_rule").mkdir()
+    (environment.root / "the_rule" / "__init__.py").write_text(SOURCE + edit)
+    environment.claim(OURS, "2.0", "RunAffinity = the_rule:Rule")
+    why = f"the installed {OURS} 2.0 with other files is used instead of the bundled 2.0"
+    assert [row[3] for row in listed()] == (["", why] if edit else [""])
+
+
+def test_it_does_not_step_in_for_an_installed_one_that_is_broken(environment):
+    environment.install("RunAffinity", "raise RuntimeError('boom')")
+    assert "boom" in refusal()
+
+
+def test_a_namesake_that_is_off_by_default_does_not_switch_a_constraint_off(environment):
+    environment.install("RunAffinity", OFF, distribution="acme")
+    assert "plugin RunAffinity of acme is off by default, so profile default would place Runs" in refusal()
+
+
+def test_a_damaged_one_keeps_the_scheduler_from_starting(project):
+    project.write_text("[proj")
+    assert f"{project} cannot be read: reinstall kruntimes-core" in refusal()
