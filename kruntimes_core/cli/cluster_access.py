@@ -19,6 +19,7 @@ from kruntimes_core.cluster.client.connection import Connection, connect, connec
 from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.client.http import HttpTransport
 from kruntimes_core.cluster.client.kubeconfig import has_default_kubeconfig
+from kruntimes_core.cluster.client.retries import RetryingTransport
 from kruntimes_core.cluster.client.transport import ReadOnlyTransport, Transport
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.leader_election.leader_lookup import (
@@ -142,7 +143,7 @@ class ClusterAccess:
             async with HttpTransport(
                 connection, user_agent=f"kruntimes/{__version__}", connections=1
             ) as http:
-                return await read(ReadOnlyTransport(http))
+                return await read(ReadOnlyTransport(RetryingTransport(http, self._clock)))
 
         return self._runner.run(connected(self._connection))
 

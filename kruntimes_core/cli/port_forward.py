@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import io
 import re
-import signal
 import subprocess
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 
+from kruntimes_core.cluster.client.child_process import child_process
 from kruntimes_core.cluster.leader_election.leader_lookup import LeaderPod, SchedulerUnreachableError
 
 START_SECONDS = 15.0
@@ -25,31 +26,31 @@ def port_forward(
     options, environment: of kubectl. local_port: 0 for any free port.
     """
     target = [f"--namespace={pod.namespace}", f"pod/{pod.name}", f"{local_port or ''}:{pod.debug_port}"]
-    try:
-        process = subprocess.Popen(  # noqa: S603 - no shell, and the Pod's name was checked
-            ["kubectl", "port-forward", *options, "--address=127.0.0.1", *target],  # noqa: S607 - the user's
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            env=environment,
-            errors="replace",
-        )
-    except OSError as error:
-        why = "is not on the PATH" if isinstance(error, FileNotFoundError) else f"fails ({error.strerror})"
-        raise SchedulerUnreachableError(f"kubectl {why}: install it to reach the leader {pod}") from error
-    output = _KubectlOutput(process)
-    try:
-        with _ended_by_signals(process):
-            output.settled.wait(START_SECONDS)
-            if not output.address:
-                raise SchedulerUnreachableError(
-                    f"kubectl cannot forward to the leader {pod}: {output.problem}"
+    with ExitStack() as stack:
+        running = stack.enter_context(ExitStack())
+        try:
+            process = running.enter_context(
+                child_process(
+                    ["kubectl", "port-forward", *options, "--address=127.0.0.1", *target],
+                    stdin=subprocess.DEVNULL,
+                    stdout=subprocess.PIPE,
+                    stderr=subprocess.STDOUT,
+                    env=environment,
+                    errors="replace",
                 )
-            yield output.address
-    finally:
-        process.kill()
-        process.wait()
-        output.join(_LAST_WORDS_SECONDS)
+            )
+        except OSError as error:
+            why = (
+                "is not on the PATH" if isinstance(error, FileNotFoundError) else f"fails ({error.strerror})"
+            )
+            raise SchedulerUnreachableError(f"kubectl {why}: install it to reach the leader {pod}") from error
+        output = _KubectlOutput(process)
+        stack.callback(output.join, _LAST_WORDS_SECONDS)
+        stack.callback(running.close)  # first, so that the output ends
+        output.settled.wait(START_SECONDS)
+        if not output.address:
+            raise SchedulerUnreachableError(f"kubectl cannot forward to the leader {pod}: {output.problem}")
+        yield output.address
 
 
 class _KubectlOutput(threading.Thread):
@@ -65,27 +66,10 @@ class _KubectlOutput(threading.Thread):
         self.start()
 
     def run(self) -> None:
-        with self._process:
-            for line in self._process.stdout or ():
+        with self._process.stdout or io.StringIO() as lines:
+            for line in lines:
                 if listening := _LISTENING.match(line):
                     self.address = listening[1]
                     self.settled.set()
                 self.problem = line.strip().removeprefix("error: ") or self.problem
         self.settled.set()
-
-
-@contextmanager
-def _ended_by_signals(process: subprocess.Popen[str]) -> Iterator[None]:
-    """Stop kubectl on a fatal signal, or it would leave a port open that shows all namespaces."""
-
-    def end(number: int, _: object) -> None:
-        process.kill()
-        signal.signal(number, signal.SIG_DFL)
-        signal.raise_signal(number)
-
-    with ExitStack() as stack:
-        if threading.current_thread() is threading.main_thread():
-            for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
-                if signal.getsignal(number) is signal.SIG_DFL:
-                    stack.callback(signal.signal, number, signal.signal(number, end))
-        yield

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import ssl
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from pathlib import Path
@@ -13,7 +13,9 @@ from urllib.parse import urlsplit
 
 import pydantic_core
 
-from kruntimes_core.cluster.client.kubeconfig import KubeconfigCredentials, address_problem, existing_files
+from kruntimes_core.cluster.client.credentials import KubeconfigCredentials, TokenFile
+from kruntimes_core.cluster.client.kubeconfig import address_problem, existing_files, extension, is_loopback
+from kruntimes_core.cluster.client.tls import RotatingTls, TlsSettings
 from kruntimes_core.cluster.client.transport import Call, Response, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.engine.clock import SECOND
@@ -24,8 +26,6 @@ HOST, PORT = "KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"
 DEBUG_EXTENSION = "kruntimes.io/debug"
 """The extension of a kubeconfig's context whose `address` leads to the scheduler's debug pages."""
 _ORIGIN = "in-cluster"
-# The kubelet replaces a token long before it expires; client-go rereads it just as often.
-_TOKEN_TICKS = 10 * SECOND
 _CALL_SECONDS = 5.0
 _PAUSE_SECONDS = 0.5
 PATIENCE_SECONDS = 5.0
@@ -48,13 +48,17 @@ class Credentials(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Connection:
-    """Address, credentials, TLS and proxy of an API server, as plain values."""
+    """Address, credentials, TLS and proxy of an API server, and whom to impersonate."""
 
     server: str
     """Base URL, without a slash at its end."""
     credentials: Credentials
     tls: ssl.SSLContext | None = None
     """None for plain HTTP."""
+    current_tls: Callable[[], ssl.SSLContext] | None = None
+    """Gives `tls`, or its successor after a certificate or an authority was replaced."""
+    impersonation: tuple[tuple[str, str], ...] = ()
+    """Headers of every request."""
     server_name: str | None = None
     """The name in the server's certificate, where the URL has another."""
     proxy: str | None = None
@@ -64,39 +68,6 @@ class Connection:
     """The namespace of the Pod or of the context."""
     debug_address: str | None = None
     """`HOST:PORT` of the scheduler's debug pages, if the context names them."""
-
-
-class TokenFile:
-    """The ServiceAccount token, which the kubelet replaces in its file.
-
-    While the file cannot be read, the last token stays.
-    """
-
-    def __init__(self, path: Path, clock: Clock) -> None:
-        """Raises `InputError` for a file without a token."""
-        self._path = path
-        self._clock = clock
-        self._token = self._read()
-        if not self._token:
-            raise InputError(f"{_ORIGIN}: no token in {path}: mount the token of a ServiceAccount")
-        self._read_at = clock.now().ticks
-
-    async def authorization(self) -> str | None:
-        """The header with the token of the file, read at most 10 s ago."""
-        if self._clock.now().ticks - self._read_at >= _TOKEN_TICKS:
-            await self.renew()
-        return f"Bearer {self._token}"
-
-    async def renew(self) -> None:
-        """Read the file now."""
-        self._read_at = self._clock.now().ticks
-        self._token = self._read() or self._token
-
-    def _read(self) -> str:
-        try:
-            return self._path.read_text(encoding="ascii").strip()
-        except (OSError, UnicodeDecodeError):
-            return ""
 
 
 async def connect(
@@ -124,14 +95,16 @@ def connect_in_cluster(
     server = f"https://{f'[{host}]' if _is_ipv6(host) else host}:{environment[PORT]}"
     if problem := address_problem(server) or ("holds a path" if server.count("/") > 2 else ""):
         raise InputError(f"{_ORIGIN}: the API server that ${HOST} and ${PORT} name {problem}: correct them")
-    authorities = folder / "ca.crt"
+    token = TokenFile(str(folder / "token"), clock)
+    if not token.token:
+        raise InputError(f"{_ORIGIN}: no token in {folder / 'token'}: mount the token of a ServiceAccount")
+    tls = RotatingTls(TlsSettings(authorities=str(folder / "ca.crt")), _ORIGIN, clock)
     namespace = folder / "namespace"
     return Connection(
         server=server,
-        credentials=TokenFile(folder / "token", clock),
-        tls=client_context(
-            authorities=str(authorities), certificate=None, key=None, verified=True, origin=_ORIGIN
-        ),
+        credentials=token,
+        tls=tls.current(),
+        current_tls=tls.current,
         proxy=choose_proxy(server, environment),
         origin=_ORIGIN,
         namespace=namespace.read_text(encoding="ascii").strip() if namespace.is_file() else None,
@@ -145,66 +118,28 @@ async def connect_by_kubeconfig(
 
     context: None for the current one. Raises `InputError`.
     """
-    paths = existing_files(path, environment)
-    credentials = KubeconfigCredentials(paths, context, clock)
-    chosen = await credentials.load()
-    found = credentials.configuration
-    origin = f"context {chosen['name']} of {paths}"
-    server = str(found.host)
-    secure = server.startswith("https://")
+    credentials = KubeconfigCredentials(existing_files(path, environment), context, environment, clock)
+    await credentials.load()
+    chosen, found, tls = credentials.context, credentials.configuration, credentials.tls
     return Connection(
-        server=server,
+        server=found.host,
         credentials=credentials,
-        tls=client_context(
-            authorities=found.ssl_ca_cert,
-            certificate=found.cert_file,
-            key=found.key_file,
-            verified=bool(found.verify_ssl),
-            origin=origin,
-        )
-        if secure
-        else None,
+        tls=tls.current() if tls else None,
+        current_tls=tls.current if tls else None,
+        impersonation=chosen.impersonation,
         server_name=found.tls_server_name,
-        proxy=choose_proxy(server, environment, found.proxy),
-        origin=origin,
-        namespace=chosen["context"].get("namespace"),
-        debug_address=_debug_address(chosen["context"].get("extensions")),
+        proxy=choose_proxy(found.host, environment, chosen.cluster.get("proxy-url")),
+        origin=chosen.origin,
+        namespace=chosen.fields.get("namespace"),
+        debug_address=_debug_address(extension(chosen.fields, DEBUG_EXTENSION)),
     )
 
 
-def _debug_address(extensions: object) -> str | None:
-    for extension in extensions if isinstance(extensions, list) else ():
-        match extension:
-            case {"name": name, "extension": {"address": str(address)}} if name == DEBUG_EXTENSION:
-                return address
+def _debug_address(content: object) -> str | None:
+    match content:
+        case {"address": str(address)}:
+            return address
     return None
-
-
-def client_context(
-    *, authorities: str | None, certificate: str | None, key: str | None, verified: bool, origin: str
-) -> ssl.SSLContext:
-    """The TLS context for connections to the API server.
-
-    authorities, certificate, key: files. verified: False only with `insecure-skip-tls-verify`. origin: what
-    errors name. Raises `InputError` for files that cannot be used.
-    """
-    try:
-        context = ssl.create_default_context(cafile=authorities)
-    except (OSError, ssl.SSLError) as error:
-        raise InputError(
-            f"{origin}: the certificate authority cannot be read: {error}: correct it"
-        ) from error
-    if certificate:
-        try:
-            context.load_cert_chain(certificate, key)
-        except (OSError, ssl.SSLError) as error:
-            raise InputError(
-                f"{origin}: the client certificate cannot be used: {error}: correct it"
-            ) from error
-    if not verified:
-        context.check_hostname = False
-        context.verify_mode = ssl.CERT_NONE
-    return context
 
 
 class ServerAwayError(InputError):
@@ -282,7 +217,7 @@ def bypasses(server: str, no_proxy: str) -> bool:
     url = urlsplit(server)
     host, port = (url.hostname or "").lower(), url.port or _DEFAULT_PORTS.get(url.scheme, 0)
     address = _address(host)
-    if host == "localhost" or (address is not None and address.is_loopback):
+    if is_loopback(host):
         return True
     return any(_covers(entry.strip().lower(), host, port, address) for entry in no_proxy.split(","))
 

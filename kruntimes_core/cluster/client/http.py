@@ -72,10 +72,9 @@ class HttpTransport:
             "server_hostname": connection.server_name if connection.tls is not None else None,
             "allow_redirects": False,
         }
-        tls: Any = connection.tls if connection.tls is not None else True
         self._session = aiohttp.ClientSession(
-            connector=aiohttp.TCPConnector(limit=connections, ssl=tls),
-            headers={**_HEADERS, "user-agent": user_agent},
+            connector=aiohttp.TCPConnector(limit=connections),
+            headers=[*_HEADERS.items(), ("user-agent", user_agent), *connection.impersonation],
             trust_env=False,
             cookie_jar=aiohttp.DummyCookieJar(),
             read_bufsize=_READ_BUFFER,
@@ -135,11 +134,14 @@ class HttpTransport:
                     "the token contains a line break: write it again without one", lasting=True
                 )
             headers["authorization"] = authorization
+        # aiohttp pools connections by their context, so none with a replaced certificate is used again.
+        current_tls = self._connection.current_tls
         answer = await self._session.request(
             call.method,
             f"{self._connection.server}{quote(call.path)}{_query_text(call.query)}",
             headers=headers,
             data=body,
+            ssl=current_tls() if current_tls else self._connection.tls or True,
             timeout=_limit(call.timeout_seconds),
             **self._common,
         )

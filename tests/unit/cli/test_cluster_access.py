@@ -24,7 +24,9 @@ from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, Schedule
 from kruntimes_core.cli.debug_pages import json_page
 from kruntimes_core.cli.main import main
 from kruntimes_core.cli.options import ClusterOptions
+from kruntimes_core.cluster.client.http import HttpTransport
 from kruntimes_core.cluster.client.resources import LEASE
+from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.leader_election.leader_lookup import debug_port
 from kruntimes_core.cluster.observability.endpoints import Endpoints, ListenAddress, PageContent
@@ -256,7 +258,7 @@ def test_ui_forwards_the_same_port_to_the_next_leader(
     ]
 
 
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
 def test_a_signal_leaves_no_port_forward_behind(here: Workstation, number: signal.Signals) -> None:
     here.scheduler()
     # kubectl holds this pipe open for as long as it lives.
@@ -316,6 +318,22 @@ def test_plan_live_judges_heartbeats_by_the_servers_clock(
     here.runtime_pod(age)
     here.create("runs", "team-a", run_body())
     assert (planned(capsys) == {"r1": "py-0"}) == placed
+
+
+def test_a_live_command_outlasts_a_busy_api_server(
+    here: Workstation, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    busy = [Response(429, headers={"retry-after": "0"})]
+    request = HttpTransport.request
+
+    async def busy_at_first(transport: HttpTransport, call: Call) -> Response:
+        return busy.pop() if busy and call.path != "/version" else await request(transport, call)
+
+    monkeypatch.setattr(HttpTransport, "request", busy_at_first)
+    here.runtime_pod()
+    here.create("runs", "team-a", run_body())
+    assert planned(capsys) == {"r1": "py-0"}
+    assert not busy
 
 
 @pytest.mark.parametrize("arguments", ["--live -f x", "-f x --context c"])

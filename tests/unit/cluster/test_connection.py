@@ -387,7 +387,7 @@ def test_two_logins_at_a_time_hear_only_their_own_errors(tmp_path: Path) -> None
 
     made, refused = asyncio.run(main())
     assert isinstance(made, Connection)
-    assert "process returned 3" in str(refused)
+    assert "returned 3" in str(refused)
 
 
 _ADDRESSES = [
@@ -444,7 +444,7 @@ def test_a_kubeconfig_needs_a_home_folder_for_the_official_client(
 
 
 EXPIRES_SOON = """
-import datetime, json, pathlib, sys, time
+import json, pathlib, sys, time
 here = pathlib.Path({folder!r})
 count = here / "count"
 count.write_text(count.read_text() + "x")
@@ -452,10 +452,9 @@ if (here / "fails").exists():
     sys.exit("the login is out of order")
 while (here / "hangs").exists():
     time.sleep(0.01)
-soon = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(minutes=1)
 print(json.dumps({{"apiVersion": "client.authentication.k8s.io/v1", "kind": "ExecCredential",
                    "status": {{"token": "fetched-" + count.read_text(),
-                               "expirationTimestamp": soon.isoformat()}}}}))
+                               "expirationTimestamp": "2026-01-02T00:01:00Z"}}}}))
 """
 
 
@@ -513,8 +512,16 @@ def test_a_token_that_expires_soon_is_fetched_anew_and_no_request_waits_for_it(
         (lambda folder: kubeconfig(folder, clusters=[]), None, "context one names the cluster 'c', which is"),
         (lambda folder: kubeconfig(folder, users=[]), None, "context one names the user 'u', which is"),
         (lambda folder: kubeconfig(folder, contexts=None), None, "names the context 'one', which is not"),
-        (lambda folder: kubeconfig(folder, contexts="one"), None, "are not lists of named entries"),
-        (lambda folder: kubeconfig(folder, clusters=[{"name": "c"}]), None, "the cluster c is not a mapping"),
+        (
+            lambda folder: kubeconfig(folder, contexts="one"),
+            None,
+            "contexts of the file is of the wrong type",
+        ),
+        (
+            lambda folder: kubeconfig(folder, clusters=[{"name": "c"}]),
+            None,
+            "the server of the cluster c is not",
+        ),
         (
             lambda folder: kubeconfig(folder, None, None, **{"current-context": ""}),
             None,
@@ -540,12 +547,18 @@ def test_a_token_that_expires_soon_is_fetched_anew_and_no_request_waits_for_it(
             "client-key-data of the user u is not valid base64: copy it again",
         ),
         (
-            lambda folder: kubeconfig(folder, {"exec": {"command": "no-such-login"}}),
+            lambda folder: kubeconfig(
+                folder, {"exec": {**program(folder, "")["exec"], "command": "no-such-login"}}
+            ),
             None,
             "user u logs in with no-such-login, which is not installed: install it",
         ),
         (lambda folder: kubeconfig(folder, cluster={"certificate-authority": "/none"}), None, "/none"),
-        (lambda folder: kubeconfig(folder, {"client-certificate": "/none"}), None, "/none"),
+        (
+            lambda folder: kubeconfig(folder, {"client-certificate": "/none", "client-key": "/none"}),
+            None,
+            "/none",
+        ),
         (lambda folder: kubeconfig(folder, program(folder, "raise SystemExit(3)")), None, "returned 3"),
         (
             lambda folder: kubeconfig(folder, {"tokenFile": "/dev/zero"}),

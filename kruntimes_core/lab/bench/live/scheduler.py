@@ -130,6 +130,8 @@ def _copy(source: Path, context: str, target: Path) -> Path:
             command = (entry.get("exec") or {}).get("command", "")
             if "/" in command:
                 entry["exec"]["command"] = str(source.parent / command)
+            # An issuer may take it only once, and its successor would be lost with the copy.
+            ((entry.get("auth-provider") or {}).get("config") or {}).pop("refresh-token", None)
     target.touch(mode=0o600)
     target.write_text(json.dumps({**config, "current-context": context}, default=str))
     return target

@@ -54,7 +54,7 @@ def test_in_a_pod_there_is_no_kubeconfig_to_name() -> None:
     with pytest.raises(InputError, match="has no value in a Pod"):
         command_of("x {kubeconfig}", None, ["a"])
     command = our_command(None, ["a"], None, Path("unused"), steady=False)
-    assert not any("kubeconfig" in word for word in command)
+    assert not any("--kubeconfig" in word for word in command)
 
 
 def test_ours_keeps_to_the_namespaces_of_the_bench(tmp_path: Path) -> None:
@@ -91,6 +91,15 @@ def test_a_chosen_context_is_the_current_one_of_a_copy(tmp_path: Path) -> None:
     assert config["clusters"][0]["cluster"]["certificate-authority"] == str(tmp_path / "ca.crt")
     assert Path(config["users"][0]["user"]["exec"]["command"]).resolve() == tmp_path / "login"
     assert path.stat().st_mode & 0o077 == 0
+
+
+def test_a_copy_cannot_use_up_the_users_refresh_token(tmp_path: Path) -> None:
+    provider = {"name": "oidc", "config": {"id-token": "id", "refresh-token": "once"}}
+    (tmp_path / "mine").write_text(
+        json.dumps({"users": [{"name": "u", "user": {"auth-provider": provider}}]})
+    )
+    copy = json.loads(Path(kubeconfig_for(str(tmp_path / "mine"), "two", {}, tmp_path)).read_text())
+    assert copy["users"][0]["user"]["auth-provider"]["config"] == {"id-token": "id"}
 
 
 def test_several_files_cannot_be_handed_on(tmp_path: Path) -> None:

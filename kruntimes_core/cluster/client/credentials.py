@@ -1,0 +1,200 @@
+"""The credentials of a ServiceAccount or a kubeconfig, and their rotation."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from datetime import timedelta
+from typing import Any
+
+from kruntimes_core.cluster.client.exec_plugin import Login, run_exec_plugin
+from kruntimes_core.cluster.client.kubeconfig import Context, read_context
+from kruntimes_core.cluster.client.oidc import oidc_login
+from kruntimes_core.cluster.client.tls import REREAD_TICKS, RotatingTls, TlsSettings, read_regular_file
+from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.engine.clock import SECOND
+from kruntimes_core.model.messages import InputError
+
+_EARLY = timedelta(minutes=5)
+"""How long before they expire credentials are fetched again, every `_EARLY_TICKS`."""
+_EARLY_TICKS = 30 * SECOND
+_RENEW_TICKS = 5 * SECOND
+"""The shortest time between two logins after credentials were refused or have expired."""
+_LONGEST_PROBLEM = 300
+_NOT_FOR_THE_LOADER = ("exec", "auth-provider", "tokenFile", "extensions")
+
+
+class TokenFile:
+    """A token that is replaced in its file. While the file cannot be read, the last token stays."""
+
+    def __init__(self, path: str, clock: Clock, fallback: str = "") -> None:
+        self._path = path
+        self._clock = clock
+        self._read_at = clock.now().ticks
+        self.token = self._read() or fallback
+
+    async def authorization(self) -> str | None:
+        """The header with the token of the file, read at most 10 s ago."""
+        if self._clock.now().ticks - self._read_at >= REREAD_TICKS:
+            await self.renew()
+        return f"Bearer {self.token}"
+
+    async def renew(self) -> None:
+        """Read the file now."""
+        self._read_at = self._clock.now().ticks
+        self.token = self._read() or self.token
+
+    def _read(self) -> str:
+        try:
+            return read_regular_file(self._path).decode("utf-8-sig").strip()
+        except (OSError, ValueError, InputError):
+            return ""
+
+
+class KubeconfigCredentials:
+    """The credentials of one context, fetched again before they expire and when they are refused."""
+
+    def __init__(
+        self, paths: Sequence[str], context: str | None, environment: Mapping[str, str], clock: Clock
+    ) -> None:
+        """context: None for the current one. Raises `InputError`. Call `load` next."""
+        self.context = read_context(paths, context)
+        self.configuration: Any = None
+        """The official client's configuration."""
+        self.tls: RotatingTls | None = None
+        # Plugins may change the environment and the working directory.
+        self._environment = dict(environment)
+        self._folder = _working_directory()
+        self._clock = clock
+        self._token_file: TokenFile | None = None
+        self._login = Login()
+        self._loaded_at = 0
+        self._renewing: asyncio.Task[None] | None = None
+
+    async def load(self) -> None:
+        """Log in for the first time. Raises `InputError`."""
+        await self._load(self.context)
+
+    async def authorization(self) -> str | None:
+        """The current header. It waits for a credential program only if the last login has expired."""
+        if (expires := self._login.expires) is not None:
+            left = expires - self._clock.now().wall
+            if left <= timedelta():
+                await self.renew()
+            elif left <= _EARLY:
+                self._start_renewal(_EARLY_TICKS)
+        if self._token_file is not None:
+            return await self._token_file.authorization()
+        if self._login.token:
+            return f"Bearer {self._login.token}"
+        header: str | None = self.configuration.api_key.get("BearerToken")
+        return header
+
+    async def renew(self) -> None:
+        """Read the files and log in again; where that fails, the last credentials stay."""
+        if self._token_file is not None:
+            await self._token_file.renew()
+        if renewing := self._start_renewal(_RENEW_TICKS):
+            # A request that gives up must not kill a login halfway.
+            await asyncio.shield(renewing)
+
+    def _start_renewal(self, pause_ticks: int) -> asyncio.Task[None] | None:
+        if self._renewing is None or self._renewing.done():
+            due = self._clock.now().ticks - self._loaded_at >= pause_ticks
+            self._renewing = asyncio.create_task(self._renew()) if due else None
+        return self._renewing
+
+    async def _renew(self) -> None:
+        first = self.context
+        try:
+            # By name: after `kubectl config use-context`, another cluster's token must not go to this one.
+            context = read_context(first.paths, first.name)
+            if (context.server, context.impersonation) != (first.server, first.impersonation):
+                raise InputError("the context has another server or impersonation now")
+            await self._load(context)
+        except InputError as error:
+            # Plugins may have replaced the log record factory or the handlers.
+            with suppress(Exception):
+                logging.getLogger(__name__).debug("credentials were not renewed: %s", error)
+        self._loaded_at = self._clock.now().ticks
+
+    async def _load(self, context: Context) -> None:
+        try:
+            configuration = await _configuration(context)
+            token_file = self._token_file_of(context)
+            settings = TlsSettings(
+                authorities=configuration.ssl_ca_cert or context.cluster.get("certificate-authority-data"),
+                certificate=configuration.cert_file or context.user.get("client-certificate-data"),
+                key=configuration.key_file or context.user.get("client-key-data"),
+                verified=configuration.verify_ssl,
+            )
+            login = await self._log_in(context, has_certificate=bool(settings.certificate))
+        except (InputError, OSError) as error:
+            problem = str(error)
+            if len(problem) > _LONGEST_PROBLEM:
+                problem = f"{problem[: _LONGEST_PROBLEM - 3]}..."
+            raise InputError(f"kubeconfig: {':'.join(context.paths)} cannot be used: {problem}") from error
+        if login.certificate:
+            settings = replace(settings, certificate=login.certificate, key=login.key)
+        if self.tls is not None:
+            self.tls.use(settings)
+        elif context.server.startswith("https://"):
+            self.tls = RotatingTls(settings, context.origin, self._clock)
+        self.configuration, self._token_file, self._login = configuration, token_file, login
+        self._loaded_at = self._clock.now().ticks
+
+    def _token_file_of(self, context: Context) -> TokenFile | None:
+        path = context.user.get("tokenFile")
+        file = TokenFile(path, self._clock, context.user.get("token", "")) if path else None
+        if file and not file.token:
+            raise InputError(
+                f"the tokenFile {path} of the user {context.user_name} holds no token: name another"
+            )
+        return file
+
+    async def _log_in(self, context: Context, *, has_certificate: bool) -> Login:
+        """As in client-go, credentials that the kubeconfig states come before those of a login."""
+        if not context.user.keys() & {"token", "tokenFile", "username"}:
+            if "auth-provider" in context.user:
+                return await oidc_login(context, self._environment, self._clock.now().wall)
+            if "exec" in context.user and not has_certificate:
+                return await run_exec_plugin(context, self._environment, self._folder)
+        return Login()
+
+
+def _working_directory() -> str | None:
+    try:
+        return os.getcwd()
+    except OSError:
+        return None
+
+
+async def _configuration(context: Context) -> Any:
+    """The context as the official client reads it. Its import takes most of a second and 54 MB."""
+    try:
+        from kubernetes.aio.client import Configuration
+        from kubernetes.aio.config import ConfigException, kube_config
+    except RuntimeError as error:  # it looks for the home folder of the user
+        raise InputError("this user has no home folder: set HOME") from error
+
+    def entry(kind: str, fields: Mapping[str, Any]) -> list[dict[str, Any]]:
+        # It would leave embedded keys in temporary files when the process is killed.
+        kept = {k: v for k, v in fields.items() if k not in _NOT_FOR_THE_LOADER and not k.endswith("-data")}
+        return [{"name": kind, kind: kept}]
+
+    content = {
+        "clusters": entry("cluster", context.cluster),
+        "users": entry("user", {"password": "", **context.user}),
+        "contexts": entry("context", {"cluster": "cluster", "user": "user"}),
+    }
+    configuration = Configuration()
+    loader: Any = kube_config.KubeConfigLoader
+    try:
+        await loader(content, "context").load_and_set(configuration)
+    except (ConfigException, ValueError) as error:
+        raise InputError(str(error)) from error
+    return configuration

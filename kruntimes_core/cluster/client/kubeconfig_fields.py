@@ -1,0 +1,148 @@
+"""The fields of a kubeconfig, with the types and the validation that client-go gives them."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Mapping
+from typing import Any
+
+from kruntimes_core.model.messages import InputError
+
+_BETA = "client.authentication.k8s.io/v1beta1"
+_EXEC_VERSIONS = ("client.authentication.k8s.io/v1", _BETA)
+_MODES = ("Never", "IfAvailable", "Always")
+_ANY_KEY = "*"
+
+# A shape is a type (bytes: base64), a list of one shape, or a mapping of fields to shapes.
+_EXTENSIONS = [{"name": str, "extension": object}]
+_CLUSTER = {
+    **dict.fromkeys(("server", "tls-server-name", "certificate-authority", "proxy-url"), str),
+    "certificate-authority-data": bytes,
+    "insecure-skip-tls-verify": bool,
+    "disable-compression": bool,
+    "extensions": _EXTENSIONS,
+}
+_EXEC = {
+    **dict.fromkeys(("command", "apiVersion", "installHint", "interactiveMode"), str),
+    "args": [str],
+    "env": [{"name": str, "value": str}],
+    "provideClusterInfo": bool,
+}
+_USER = {
+    **dict.fromkeys(("client-certificate", "client-key", "token", "tokenFile", "username", "password"), str),
+    "client-certificate-data": bytes,
+    "client-key-data": bytes,
+    "as": str,
+    "as-uid": str,
+    "as-groups": [str],
+    "as-user-extra": {_ANY_KEY: [str]},
+    "auth-provider": {"name": str, "config": {_ANY_KEY: str}},
+    "exec": _EXEC,
+    "extensions": _EXTENSIONS,
+}
+_CONTEXT = {"cluster": str, "user": str, "namespace": str, "extensions": _EXTENSIONS}
+_ENTRIES: Mapping[str, object] = {"cluster": _CLUSTER, "user": _USER, "context": _CONTEXT}
+_FILE = {
+    **dict.fromkeys(("apiVersion", "kind", "current-context"), str),
+    **{f"{kind}s": [{"name": str, kind: object}] for kind in _ENTRIES},
+}
+_WORDS = {str: "text in quotes", bytes: "base64", bool: "true or false", list: "a list", dict: "a mapping"}
+
+
+def checked_fields(document: object) -> dict[str, Any]:
+    """A file without empty and unknown fields; clusters, users and contexts by name. Raises `InputError`."""
+    file: dict[str, Any] = _checked(document, _FILE, "", "the file")
+    for field, only in (("apiVersion", "v1"), ("kind", "Config")):
+        if file.get(field, only) != only:
+            raise InputError(f"its {field} is not {only}: name a kubeconfig")
+    for kind, shape in _ENTRIES.items():
+        entries: dict[str, Any] = {}
+        for one in file.get(f"{kind}s", ()):
+            name = one.get("name", "")
+            if name in entries:
+                raise InputError(f"it has two {kind}s named {name!r}: remove one")
+            entries[name] = _checked(one.get(kind), shape, "", f"the {kind} {name}")
+        file[f"{kind}s"] = entries
+    return file
+
+
+def _checked(value: Any, shape: Any, field: str, owner: str) -> Any:
+    """Errors never quote a value, which may be a secret."""
+    kind = shape if isinstance(shape, type) else type(shape)
+    named = f"{field} of {owner}" if field else owner
+    if value is None:
+        return kind()
+    written_as: Any = str if kind is bytes else kind
+    if not isinstance(value, written_as):
+        raise InputError(f"{named} is of the wrong type: write {_WORDS[kind]}")
+    if kind is bytes:
+        try:
+            return base64.b64decode(value.replace("\n", "").replace("\r", ""), validate=True)
+        except ValueError as error:
+            raise InputError(f"{named} is not valid base64: copy it again") from error
+    if kind is list:
+        return [_checked(one, shape[0], f"{field}[{at}]", owner) for at, one in enumerate(value)]
+    if kind is dict:
+        fields = {
+            str(key): _checked(one, inner, f"{field}.{key}" if field else key, owner)
+            for key, one in value.items()
+            if one is not None and (inner := shape.get(key, shape.get(_ANY_KEY)))
+        }
+        return {key: one for key, one in fields.items() if one not in ("", b"", [])}
+    return value
+
+
+def cluster_problem(cluster: Mapping[str, Any]) -> str:
+    """Why kubectl refuses this cluster; empty if it does not."""
+    if cluster.get("insecure-skip-tls-verify") and _has(cluster, "certificate-authority"):
+        return "has both insecure-skip-tls-verify and a certificate-authority: remove one"
+    return _both(cluster, "certificate-authority", "certificate-authority-data")
+
+
+def user_problem(user: Mapping[str, Any]) -> str:
+    """Why kubectl refuses this user; empty if it does not."""
+    exclusive = [("token", "username"), ("token", "password"), ("tokenFile", "username")]
+    exclusive += [("exec", "auth-provider"), ("client-certificate", "client-certificate-data")]
+    if _has(user, "client-certificate"):
+        if not _has(user, "client-key"):
+            return "has a client-certificate and no client-key: add it"
+        exclusive.append(("client-key", "client-key-data"))
+    if problem := next(filter(None, (_both(user, *pair) for pair in exclusive)), ""):
+        return problem
+    if "auth-provider" in user and (name := user["auth-provider"].get("name")) != "oidc":
+        return (
+            f"has the auth-provider {name!r}, which kubectl does not support: use an exec credential plugin"
+        )
+    return _impersonation_problem(user) or (_exec_problem(user["exec"]) if "exec" in user else "")
+
+
+def _impersonation_problem(user: Mapping[str, Any]) -> str:
+    extra = [value for values in user.get("as-user-extra", {}).values() for value in values]
+    values = {"as": [user.get("as", "")], "as-uid": [user.get("as-uid", "")]}
+    for field, texts in (values | {"as-groups": user.get("as-groups", []), "as-user-extra": extra}).items():
+        if user.get(field) and "as" not in user:
+            return f"has {field} without as: name the user to impersonate"
+        if not all(text.isprintable() for text in texts):
+            return f"has a control character in {field}: remove it"
+    return ""
+
+
+def _exec_problem(program: Mapping[str, Any]) -> str:
+    if "command" not in program:
+        return "has an exec without a command: add it"
+    runs = f"logs in with {program['command']}, and exec"
+    if program.get("apiVersion") not in _EXEC_VERSIONS:
+        return f"{runs}.apiVersion is not valid: write {' or '.join(_EXEC_VERSIONS)}"
+    if program.get("interactiveMode", "IfAvailable" if program["apiVersion"] == _BETA else "") not in _MODES:
+        return f"{runs}.interactiveMode is not valid: write one of {', '.join(_MODES)}"
+    if not all("name" in variable for variable in program.get("env", ())):
+        return f"{runs}.env has a variable without a name: add it"
+    return ""
+
+
+def _has(entry: Mapping[str, Any], field: str) -> bool:
+    return field in entry or f"{field}-data" in entry
+
+
+def _both(entry: Mapping[str, Any], one: str, other: str) -> str:
+    return f"has both {one} and {other}: remove one" if one in entry and other in entry else ""

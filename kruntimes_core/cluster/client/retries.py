@@ -1,0 +1,54 @@
+"""Retries for commands that read once. The scheduler's reflectors and dispatcher have their own."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+
+from kruntimes_core.cluster.client.errors import status_of
+from kruntimes_core.cluster.client.transport import Call, Response, StreamRefusedError, Transport
+from kruntimes_core.cluster.clock import Clock
+
+_RETRIES = 10
+_LONGEST_SECONDS = 30.0
+
+
+class RetryingTransport:
+    """As client-go, repeats a request that got 429 or 5xx with a Retry-After. A `Transport`."""
+
+    def __init__(self, transport: Transport, clock: Clock) -> None:
+        self._transport = transport
+        self._clock = clock
+
+    async def request(self, call: Call) -> Response:
+        """See `Transport`."""
+        retries = 0
+        while await self._waited(response := await self._transport.request(call), retries):
+            retries += 1
+        return response
+
+    async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+        """See `Transport`."""
+        for retries in range(_RETRIES + 1):
+            try:
+                async with aclosing(self._transport.stream(call)) as chunks:
+                    async for chunk in chunks:
+                        yield chunk
+                return
+            except StreamRefusedError as error:
+                if not await self._waited(error.response, retries):
+                    raise
+
+    async def close(self) -> None:
+        """See `Transport`."""
+        await self._transport.close()
+
+    async def _waited(self, response: Response, retries: int) -> bool:
+        if retries >= _RETRIES or (response.status != 429 and response.status < 500):
+            return False
+        seconds = status_of(response, self._clock.now().wall).retry_after
+        if seconds is None or seconds > _LONGEST_SECONDS:
+            return False
+        await asyncio.sleep(seconds)
+        return True

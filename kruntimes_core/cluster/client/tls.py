@@ -1,0 +1,109 @@
+"""The TLS context for the API server. It trusts what Go trusts, and follows files that are replaced."""
+
+from __future__ import annotations
+
+import os
+import ssl
+from contextlib import suppress
+from dataclasses import dataclass
+
+from kruntimes_core.cluster.client.scratch_file import scratch_file
+from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.engine.clock import SECOND
+from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.yaml_files import SETTINGS_BYTES, read_file
+
+REREAD_TICKS = 10 * SECOND
+"""How often the files of tokens, certificates and authorities are read."""
+
+Pem = bytes | str | None
+"""PEM data, or the path of a file with it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, repr=False)
+class TlsSettings:
+    """Whom the client trusts, and who it is."""
+
+    authorities: Pem = None
+    """None for those of the system."""
+    certificate: Pem = None
+    key: Pem = None
+    verified: bool = True
+    """False only with `insecure-skip-tls-verify`."""
+
+
+class RotatingTls:
+    """Makes a new context when the content of the settings changes. Raises `InputError`."""
+
+    def __init__(self, settings: TlsSettings, origin: str, clock: Clock) -> None:
+        """origin: what errors name."""
+        self._origin = origin
+        self._clock = clock
+        self._contents: object = None
+        self._read_at = clock.now().ticks
+        self.use(settings)
+
+    def current(self) -> ssl.SSLContext:
+        """The context of the files as they were at most 10 s ago, or as they last could be used."""
+        now = self._clock.now().ticks
+        if now - self._read_at >= REREAD_TICKS:
+            self._read_at = now
+            # A certificate and its key are replaced one after the other.
+            with suppress(InputError):
+                self.use(self._settings)
+        return self._context
+
+    def use(self, settings: TlsSettings) -> None:
+        """Read these settings now. After an `InputError`, the last ones stay."""
+        try:
+            problem = "the certificate authority cannot be read"
+            authorities = _content(settings.authorities)
+            problem = "the client certificate cannot be used"
+            pair = _content(settings.certificate), _content(settings.key)
+            contents = authorities, pair, settings.verified
+            if contents != self._contents:
+                context = self._trusting(authorities, verified=settings.verified)
+                if pair[0] is not None:
+                    _identify(context, pair[0], pair[1] or b"")
+                self._context, self._contents = context, contents
+        except (OSError, ValueError) as error:
+            raise InputError(f"{self._origin}: {problem}: {error}: correct it") from error
+        self._settings = settings
+
+    def _trusting(self, authorities: bytes | None, *, verified: bool) -> ssl.SSLContext:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        # As in Go: an intermediate CA is an anchor too, and only alternative names count.
+        # `create_default_context` would demand key identifiers from Python 3.13 on.
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+        context.hostname_checks_common_name = False
+        if not verified:
+            context.check_hostname = False
+            context.verify_mode = ssl.CERT_NONE
+        elif authorities is None:
+            context.load_default_certs()
+        else:
+            try:
+                context.load_verify_locations(cadata=authorities.decode("ascii", "ignore"))
+            except (ssl.SSLError, ValueError) as error:
+                raise InputError(
+                    f"{self._origin}: the certificate authority cannot be read: it is not PEM: correct it"
+                ) from error
+        return context
+
+
+def read_regular_file(path: str) -> bytes:
+    """The content of a small file; never waits for a pipe. Raises `OSError`, `ValueError`, `InputError`."""
+    if os.path.exists(path) and not os.path.isfile(path):
+        raise OSError(f"{path} is not a file")
+    return read_file(path, SETTINGS_BYTES)
+
+
+def _content(pem: Pem) -> bytes | None:
+    return read_regular_file(pem) if isinstance(pem, str) else pem
+
+
+def _identify(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:
+    # `ssl` reads keys from files only. The empty password keeps OpenSSL from prompting for one.
+    with scratch_file() as (file, path):
+        file.write(certificate + b"\n" + key)
+        context.load_cert_chain(path, password="")
