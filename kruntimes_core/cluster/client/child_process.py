@@ -38,21 +38,28 @@ def child_process(arguments: Sequence[str], **options: Any) -> Iterator[subproce
     with ExitStack() as stack:
         stack.callback(process.wait)
         try:
-            watcher = stack.enter_context(
-                subprocess.Popen(  # noqa: S603
-                    [sys.executable, "-I", "-S", "-c", _WATCHER, str(target)],
-                    stdin=subprocess.PIPE,
-                    stdout=subprocess.DEVNULL,
-                    stderr=subprocess.DEVNULL,
-                    start_new_session=True,
-                )
-            )
-            stack.callback(watcher.kill)
+            stack.enter_context(killed_if_we_die(target))
             yield process
         finally:
             if process.poll() is None:
                 with suppress(OSError):
                     os.kill(target, signal.SIGKILL)
+
+
+@contextmanager
+def killed_if_we_die(target: int) -> Iterator[None]:
+    """If this process ends within the block, kill `target`: a process, or a process group if negative."""
+    with subprocess.Popen(  # noqa: S603
+        [sys.executable, "-I", "-S", "-c", _WATCHER, str(target)],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+        start_new_session=True,
+    ) as watcher:
+        try:
+            yield
+        finally:
+            watcher.kill()
 
 
 async def output_of(

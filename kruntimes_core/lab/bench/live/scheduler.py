@@ -14,11 +14,12 @@ import socket
 import sys
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
-from contextlib import asynccontextmanager, closing, suppress
+from contextlib import ExitStack, asynccontextmanager, closing, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from kruntimes_core.cluster.client.child_process import killed_if_we_die
 from kruntimes_core.cluster.plugin_thread import AttendedCalls
 from kruntimes_core.framework.configuration import build_profiles, configuration_from
 from kruntimes_core.framework.plugin_registry import PluginRegistry
@@ -224,10 +225,12 @@ async def running(command: Sequence[str], kubeconfig: str | None, output: Path) 
                 f"cannot start {command[0]}: {error.strerror}: correct --scheduler-cmd"
             ) from error
     scheduler = Running(process, output)
-    try:
-        yield scheduler
-    finally:
-        await scheduler.stop()
+    with ExitStack() as stack:
+        try:
+            stack.enter_context(killed_if_we_die(-process.pid))
+            yield scheduler
+        finally:
+            await scheduler.stop()
 
 
 # What it costs, its children included, as Linux tells it; elsewhere that is unknown

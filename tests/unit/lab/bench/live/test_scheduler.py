@@ -136,6 +136,24 @@ def test_a_scheduler_ends_with_its_children_even_if_it_will_not(
     assert all(map(has_ended, asyncio.run(main())))
 
 
+BENCH = """
+import asyncio, pathlib, sys
+from kruntimes_core.lab.bench.live.scheduler import running
+async def main():
+    async with running(["sleep", "600"], None, pathlib.Path(sys.argv[1])) as scheduler:
+        print(scheduler._process.pid, flush=True)
+        await asyncio.sleep(600)
+asyncio.run(main())
+"""
+
+
+def test_a_scheduler_ends_with_a_bench_that_is_killed(tmp_path: Path) -> None:
+    with subprocess.Popen([sys.executable, "-c", BENCH, tmp_path / "log"], stdout=subprocess.PIPE) as bench:
+        handle = os.pidfd_open(int(bench.stdout.readline()))
+        bench.kill()
+    assert has_ended(handle)
+
+
 CHILD = "import sys; x = bytearray(30_000_000); print('done', flush=True); sys.stdin.read()"
 PARENT = f"import subprocess, sys; subprocess.run([sys.executable, '-c', {CHILD!r}])"
 
