@@ -16,7 +16,7 @@ from kruntimes_core.framework.configuration import (
     plugins_document,
 )
 from kruntimes_core.framework.plugin_registry import PluginFile
-from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.messages import InputError, wrong_format
 
 _Setup = tuple[Mapping[str, Any], Mapping[str, Any]]
 """The documents of the plugins and of the configuration."""
@@ -55,8 +55,8 @@ class ClusterAnswers:
             if error.status == HTTPStatus.NOT_FOUND:
                 problem = f"the scheduler knows no Run {namespace}/{name}: it may not watch this namespace"
             return self._instead(namespace, name, problem)
-        if not isinstance(answer, dict) or answer.get("apiVersion") != ANSWER_API_VERSION:
-            return self._instead(namespace, name, f"the scheduler's answer is not {ANSWER_API_VERSION}")
+        if problem := wrong_format(answer, ANSWER_API_VERSION):
+            return self._instead(namespace, name, problem)
         return self._compared(answer, self._theirs())
 
     def by_plan(self, namespace: str, name: str) -> AnswerDocument:
@@ -108,6 +108,10 @@ class ClusterAnswers:
 
 
 def _differences(ours: _Setup, theirs: _Setup) -> Iterator[str]:
+    formats = [wrong_format(their, our["apiVersion"]) for our, their in zip(ours, theirs, strict=True)]
+    if any(formats):
+        yield from filter(None, formats)
+        return
     here, there = _versions(ours[0]), _versions(theirs[0])
     for name in sorted(here.keys() | there.keys()):
         if name not in here or name not in there:

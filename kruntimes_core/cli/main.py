@@ -71,7 +71,14 @@ def version(form: str) -> Exit:
     from kruntimes_core.framework.plugin_registry.errors import HOST_API
 
     write = write_json if form == "json" else write_yaml
-    write({"version": __version__, "hostAPI": HOST_API, "python": python})
+    write(
+        {
+            "apiVersion": "kruntimes.io/version/v1",
+            "version": __version__,
+            "hostAPI": HOST_API,
+            "python": python,
+        }
+    )
     return Exit.DONE
 
 

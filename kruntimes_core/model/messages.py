@@ -80,3 +80,19 @@ def object_hint(name: str, known: Collection[str]) -> str:
 
 def _plain(name: str) -> str:
     return name.lower().replace("-", "").replace("_", "").replace(" ", "")
+
+
+def other_format(found: object, known: str) -> str | None:
+    """The refusal of an `apiVersion` that is another version of the format `known`; else None."""
+    if not isinstance(found, str) or found == known or not found.startswith(known.rpartition("/")[0] + "/"):
+        return None
+    return f"this release reads {known}, not {quoted(found)}: upgrade kruntimes"
+
+
+def wrong_format(document: object, known: str) -> str:
+    """Why a document from a scheduler cannot be read as the format `known`; empty if it can."""
+    found = document.get("apiVersion") if isinstance(document, dict) else None
+    if found == known:
+        return ""
+    later = other_format(found, known)
+    return f"the scheduler's answer is not {known}" if later is None else f"the scheduler is newer: {later}"

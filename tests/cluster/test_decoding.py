@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 from contrast import CREATIONS
 from contrast.cases import Create, named, run_spec
+from kruntimes_core.lab.offline_plan.manifest_reader import Reader
+from kruntimes_core.lab.offline_plan.sources import Source
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.workspace import WorkspacePhase
 from kruntimes_core.testing.builders import NOW
@@ -71,3 +75,19 @@ def test_a_workspace_is_read(server: Client, namespace: str) -> None:
         "py-0",
         "RuntimePodLocal",
     )
+
+
+def test_a_file_with_empty_values_is_read_as_the_server_stores_it(server: Client, namespace: str) -> None:
+    pod = pod_object("py-0", namespace=namespace)
+    run = named(RUNS, {**run_spec(), "resources": {"requests": {"cpu": None, "runs": "2"}}})
+    for one in (pod, run):
+        labels = {"runtime": "py", "team": None}
+        one["metadata"] = {"name": "empty", "labels": labels, "annotations": {"owner": None}}
+    reader = Reader(Decoder(), namespace)
+    list(reader.read(Source("a.json", json.dumps([pod, run]).encode())))
+    world = reader.reading().world
+    stored_pod = Decoder().pod(server.create(PODS, pod, namespace).body).pod
+    stored_run = Decoder().run(server.create(RUNS, run, namespace).body).run
+    for read, stored in ((world.pods[0].pod, stored_pod), (world.runs[0].run, stored_run)):
+        assert (read.labels, read.annotations) == (stored.labels, stored.annotations)
+    assert (world.runs[0].invalid, world.runs[0].run.request) == (None, stored_run.request)

@@ -11,7 +11,7 @@ from kruntimes_core.cli.live_planner import LivePlanner
 from kruntimes_core.cli.output.screen import has_no_reader, own_output, print_note
 from kruntimes_core.engine.pending_runs import PendingState
 from kruntimes_core.engine.queue_document import QUEUE_API_VERSION, QueueDocument
-from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.messages import InputError, wrong_format
 
 _SECONDS_AFTER_ANSWER = 2.0
 # Poll less often when it is costly: a plan lists all Runs and Pods, and naming Runs visits each one.
@@ -36,9 +36,9 @@ class ClusterQueue:
         except (SchedulerUnreachableError, PageError) as error:
             self.access.disconnect()  # another scheduler may lead by the next time
             return self._instead(f"the scheduler gave no queue: {error}")
-        if not isinstance(document, dict) or document.get("apiVersion") != QUEUE_API_VERSION:
-            return self._instead(f"the scheduler's answer is not {QUEUE_API_VERSION}")
-        return document
+        if problem := wrong_format(document, QUEUE_API_VERSION):
+            return self._instead(problem)
+        return dict(document)
 
     def by_plan(self) -> QueueDocument:
         """The queue according to the local plugins and configuration. Raises `InputError`."""

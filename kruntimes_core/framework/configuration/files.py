@@ -22,7 +22,8 @@ from kruntimes_core.framework.configuration.models import (
     dotted,
     what,
 )
-from kruntimes_core.model.messages import did_you_mean
+from kruntimes_core.model.fields import members
+from kruntimes_core.model.messages import did_you_mean, other_format
 from kruntimes_core.model.yaml_files import SETTINGS_BYTES, load_documents, read_file
 
 # The openings of pydantic's messages, and what replaces each after the field path in our errors.
@@ -63,6 +64,8 @@ def load_configuration(text: str | bytes, source: str) -> Configuration:
         line = documents[1][0]
         raise ConfigurationError(f"{source}:{line}: a second document: only one is allowed, so remove it")
     value = documents[0][1] if documents else None
+    if later := other_format(members(value).get("apiVersion"), Configuration().api_version):
+        raise origin.error(("apiVersion",), later)
     try:
         configuration = Configuration.model_validate(
             {} if value is None else value, by_alias=True, by_name=False

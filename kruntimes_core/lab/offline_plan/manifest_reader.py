@@ -9,6 +9,7 @@ from datetime import datetime
 from typing import TypeVar
 
 from kruntimes_core.engine.state_dump import ALL_NAMESPACES, DUMP_API_VERSION
+from kruntimes_core.lab.offline_plan.as_stored import store
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, ObjectTimes
 from kruntimes_core.lab.offline_plan.field_lines import Place, name_place, name_places, steps
 from kruntimes_core.lab.offline_plan.manifests import POD, RUN, Identity, Manifest, identify, manifests_in
@@ -175,6 +176,10 @@ class Reader:
             problem = "the scheduler had not listed all objects yet: take another dump when it is ready"
             raise InputError(f"{name_place(place)}: {problem}")
         self._taken = parse_time(head.get("now"))
+        if self._taken is None and head.get("now") is not None:
+            raise InputError(
+                f"{name_place(place.at('now'))}: now is not a time: write it as 2026-01-02T03:04:05Z"
+            )
         if isinstance(namespaces := head.get("workspacesForbiddenIn"), list):
             self._forbidden += [None if one == ALL_NAMESPACES else text(one) for one in namespaces]
 
@@ -183,6 +188,7 @@ class Reader:
 
     def _add(self, manifest: Manifest) -> None:
         identity = identify(manifest, self._namespace)
+        store(manifest)
         observation = self._decoded(manifest)
         if observation is None:
             self._skip(manifest, _OTHER_PEOPLES_POD)

@@ -9,9 +9,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
+from kruntimes_core.engine.state_dump import DUMP_API_VERSION
 from kruntimes_core.lab.offline_plan.field_lines import Place, name_place
 from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND
-from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.messages import InputError, other_format
 
 GROUP = "kruntimes.io"
 VERSION = "v1alpha1"
@@ -60,6 +61,8 @@ def _objects(
         advice = _WHAT_TO_WRITE.get(type(content), _WHAT_TO_GIVE)
         problem = f"expected an object with apiVersion and kind, found {found}: {advice}"
         raise InputError(f"{name_place(place)}: {problem}")
+    if later := other_format(content.get("apiVersion"), DUMP_API_VERSION):
+        raise InputError(f"{name_place(place.at('apiVersion'))}: apiVersion: {later}")
     _check_answer(content, place)
     version = _header_text(content, "apiVersion", version, place)
     kind = _header_text(content, "kind", kind, place)

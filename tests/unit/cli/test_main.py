@@ -64,7 +64,12 @@ def test_kruntimes_scheduler_is_the_scheduler_alone(
 def test_the_versions_as_a_document(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["version", "-o", "json"]) == 0
     shown = json.loads(capsys.readouterr().out)
-    assert shown == {"version": __version__, "hostAPI": HOST_API, "python": platform.python_version()}
+    assert shown == {
+        "apiVersion": "kruntimes.io/version/v1",
+        "version": __version__,
+        "hostAPI": HOST_API,
+        "python": platform.python_version(),
+    }
 
 
 def test_help_beside_a_file_without_its_option_is_an_answer(capsys: pytest.CaptureFixture[str]) -> None:

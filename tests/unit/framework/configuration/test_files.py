@@ -122,7 +122,10 @@ MISTAKES = [
     ("plugins:\n  disable: [A]", "c.yaml:2: plugins.disable: unknown key: did you mean disabled?"),
     ("- A", "c.yaml:1: write a mapping, `key: value`, not a list"),
     ("word", "c.yaml:1: write a mapping, `key: value`, not 'word'"),
-    ("apiVersion: kruntimes.io/config/v2", "c.yaml:1: apiVersion: must be 'kruntimes.io/config/v1', not"),
+    (
+        "apiVersion: kruntimes.io/config/v2",
+        "c.yaml:1: apiVersion: this release reads kruntimes.io/config/v1, not",
+    ),
     ("kind: Pod", "c.yaml:1: kind: must be 'SchedulerConfiguration', not 'Pod'"),
     ("\n\nheartbeatStalenessSeconds: 0", "c.yaml:3: heartbeatStalenessSeconds: must be greater than"),
     ("heartbeatStalenessSeconds: 15s", "heartbeatStalenessSeconds: must be a valid number, not '15s'"),
