@@ -115,7 +115,8 @@ def show(config: str | None, form: str) -> Exit:
         print_lines(_tables(effective_settings(configuration), entries, screen), screen)
     else:
         write = {"json": write_json, "yaml": write_yaml}[form]
-        write(effective_document(configuration, registry))
+        limited = with_time_limit(registry.current)
+        write(limited.call(lambda: effective_document(configuration, registry, defaults=True)))
     if hidden := [one.name for one in entries if one.masked]:
         print_note(f"secrets are masked (of {', '.join(hidden)}): a file with masks is refused")
     return Exit.DONE

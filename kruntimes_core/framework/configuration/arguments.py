@@ -11,6 +11,8 @@ import math
 import types
 import typing
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from copy import copy, deepcopy
 from enum import EnumType
 from typing import Any
 
@@ -89,9 +91,7 @@ def describe_arguments(model: type[BaseModel], above: tuple[type, ...] = ()) -> 
         # A factory is code of the plugin, which may read a secret; only those of empty collections are run.
         factory: Any = field.default_factory
         default = field.default if factory is None else factory() if factory in _EMPTY else "(computed)"
-        plain = to_jsonable_python(
-            default, serialize_unknown=True, bytes_mode="base64", inf_nan_mode="strings"
-        )
+        plain = _as_json(default)
         described.append(
             {
                 "name": key,
@@ -108,6 +108,59 @@ def describe_arguments(model: type[BaseModel], above: tuple[type, ...] = ()) -> 
                     one | {"name": prefix + one["name"]} for one in describe_arguments(inner, (*above, model))
                 ]
     return described
+
+
+def with_defaults(model: type[BaseModel], given: Mapping[str, Any]) -> dict[str, Any]:
+    """Valid arguments with their defaults written out. Calls the validators of the plugin.
+
+    Left out is a default that is secret or computed, or that means something else when it is written.
+    """
+    meaning, again = _meaning(model, given), _meaning(model, given)
+    steady = {key: value for key, value in meaning.items() if again.get(key) == value}
+    written = dict(given)
+    for path, default in _defaults(model, given):
+        trial = _with(written, path, default)
+        # Whatever a validator of the plugin raises, it does not accept this default.
+        with suppress(Exception):
+            if unusual_value(default) is None and steady.items() <= _meaning(model, trial).items():
+                written = trial
+    return written
+
+
+def _meaning(model: type[BaseModel], arguments: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: _as_json(value) for name, value in model.model_validate(deepcopy(dict(arguments)))}
+
+
+def _defaults(annotation: Any, value: object, path: Path = ()) -> Iterator[tuple[Path, Any]]:
+    """Each field that `value` leaves out, with its default."""
+    model = _unwrapped(annotation)
+    if _is_model(model) and isinstance(value, Mapping) and not _hides(model):
+        for name, field in model.model_fields.items():
+            names = _names(model, name, field)
+            factory: Any = field.default_factory
+            if field.is_required() or not value.keys().isdisjoint(names):
+                continue
+            if _is_model(factory):
+                yield (*path, names[0]), {}
+                yield from _defaults(factory, {}, (*path, names[0]))
+            elif not may_be_secret(field.annotation) and (factory is None or factory in _EMPTY):
+                yield (*path, names[0]), _as_json(field.default if factory is None else factory())
+    for step, below, part in _parts(model, value) or ():
+        yield from _defaults(below, part, (*path, step))
+
+
+def _with(value: Any, path: Path, part: Any) -> Any:
+    """A copy of `value` that has `part` at `path`."""
+    if not path:
+        return part
+    changed = copy(value)
+    below = value.get(path[0], {}) if isinstance(value, Mapping) else value[path[0]]
+    changed[path[0]] = _with(below, path[1:], part)
+    return changed
+
+
+def _as_json(value: object) -> Any:
+    return to_jsonable_python(value, serialize_unknown=True, bytes_mode="base64", inf_nan_mode="strings")
 
 
 def _type_name(annotation: Any) -> str:

@@ -15,7 +15,7 @@ from kruntimes_core.framework.configuration.active_plugins import (
     configured_plugins,
     is_active,
 )
-from kruntimes_core.framework.configuration.arguments import masked
+from kruntimes_core.framework.configuration.arguments import masked, with_defaults
 from kruntimes_core.framework.configuration.models import (
     EVERY,
     Configuration,
@@ -67,20 +67,25 @@ def effective_settings(configuration: Configuration) -> Iterator[Setting]:
     yield from _settings(configuration, (), configuration.origin)
 
 
-def active_entries(configuration: Configuration, registry: PluginRegistry) -> Iterator[ActiveEntry]:
+def active_entries(
+    configuration: Configuration, registry: PluginRegistry, *, defaults: bool = False
+) -> Iterator[ActiveEntry]:
     """The active plugins, profile by profile, in the order in which they are called.
 
+    defaults: write out those of arguments too. That calls code of plugins, which a scheduler's loop must not.
     Raises `LoadError` for one that cannot be loaded.
     """
     for profile in configured_profiles(configuration):
         for plugin in configured_plugins(profile, registry):
             if is_active(plugin, registry):
-                yield _entry(profile, plugin, registry, configuration.origin)
+                yield _entry(profile, plugin, registry, configuration.origin, defaults)
 
 
-def effective_document(configuration: Configuration, registry: PluginRegistry) -> dict[str, Any]:
-    """All of it as a configuration file that sets every value. Raises as `active_entries`."""
-    entries = list(active_entries(configuration, registry))
+def effective_document(
+    configuration: Configuration, registry: PluginRegistry, *, defaults: bool = False
+) -> dict[str, Any]:
+    """All of it as a configuration file. Takes `defaults`, and raises, as `active_entries`."""
+    entries = list(active_entries(configuration, registry, defaults=defaults))
     whole = _plain(configuration.model_dump(mode="json", by_alias=True))
     sections = {section["name"]: section for section in whole["profiles"]}
     for profile in configured_profiles(configuration):
@@ -103,10 +108,17 @@ def _settings(section: Section, path: Path, origin: Origin) -> Iterator[Setting]
 
 
 def _entry(
-    profile: ConfiguredProfile, plugin: ConfiguredPlugin, registry: PluginRegistry, origin: Origin
+    profile: ConfiguredProfile,
+    plugin: ConfiguredPlugin,
+    registry: PluginRegistry,
+    origin: Origin,
+    defaults: bool,
 ) -> ActiveEntry:
     loaded = registry.load(plugin.name)
     given = plugin.arguments or None
+    if defaults and (model := loaded.declaration.arguments) is not None:
+        with registry.current.load(plugin.name, f"{loaded.distribution} {loaded.version}", "constructor"):
+            given = with_defaults(model, given or {}) or None
     arguments = masked(loaded.declaration.arguments, given)
     return ActiveEntry(
         profile=profile.name,

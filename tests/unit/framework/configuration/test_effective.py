@@ -118,3 +118,39 @@ def test_a_plugin_that_is_meant_and_broken_is_no_part_of_what_holds(supplied: An
     supplied.install("Broken", "raise RuntimeError('not today')")
     with pytest.raises(LoadError, match="not today"):
         effective_document(load(""), supplied.registry())
+
+
+WITH_DEFAULTS = """
+import time
+from pydantic import Field, SecretStr
+
+class Rule(BaseModel):
+    label: str = "zone"
+    most: int = Field(3, alias="atMost")
+
+class {name}:
+    class Arguments(BaseModel):
+        mode: str = "soft"
+        rules: list[Rule] = []
+        fallback: Rule = Field(default_factory=Rule)
+        token: SecretStr = SecretStr("hush")
+        seed: int = Field(default_factory=time.monotonic_ns)
+        limit: int = Field(0, gt=0)
+    def __init__(self, arguments): pass
+    @hookimpl
+    def filter(self, pod): pass
+"""
+
+
+def test_defaults_of_arguments_are_pinned_unless_secret_computed_or_refused(supplied: Any) -> None:
+    supplied.install("Rules", WITH_DEFAULTS)
+    given = load("plugins: {enabled: [{name: Rules, arguments: {rules: [{label: rack}]}}]}")
+    document = effective_document(given, supplied.registry(), defaults=True)
+    (entry,) = (one for one in document["plugins"]["enabled"] if one["name"] == "Rules")
+    assert entry["arguments"] == {
+        "mode": "soft",
+        "rules": [{"label": "rack", "atMost": 3}],
+        "fallback": {"label": "zone", "atMost": 3},
+    }
+    assert given.plugins.enabled[0].arguments == {"rules": [{"label": "rack"}]}
+    assert effective_document(load(yaml.safe_dump(document)), supplied.registry(), defaults=True) == document
