@@ -55,6 +55,7 @@ def endpoints_of(host: Scheduler, clock: Clock, in_force: InForce, log: Log) -> 
         metrics=host.metrics.negotiated,
         problems=RequestProblems(log, clock),
         debug=debug_pages(host, clock, in_force),
+        counts={REPORT_PATH: report_page(host.comparer, clock, names=False)} if host.comparer else None,
     )
 
 
@@ -149,11 +150,13 @@ def print_report(comparer: DryRunComparer, clock: Clock, form: str) -> None:
         print_lines(report_lines(document, screen), screen)
 
 
-def report_page(comparer: DryRunComparer, clock: Clock) -> _TextPage:
-    """The report as a page: a table, or JSON with `?output=json`."""
+def report_page(comparer: DryRunComparer, clock: Clock, *, names: bool = True) -> _TextPage:
+    """The report as a page: a table, or JSON with `?output=json`. names: False leaves only the counts."""
 
     def page(query: Mapping[str, str]) -> tuple[str, str]:
         document = _document(comparer, clock)
+        if not names:
+            document = _without_names(document)
         if query.get("output") == "json":
             return json_page(document)
         return "\n".join(report_lines(document, Screen())) + "\n", "text/plain"
@@ -182,10 +185,23 @@ def _document(comparer: DryRunComparer, clock: Clock) -> dict[str, Any]:
     return report_document(comparer.report, comparer.held, clock.now().wall)
 
 
+def _without_names(document: Mapping[str, Any]) -> dict[str, Any]:
+    """The report with all its keys, and nothing of a Run, a Pod or a namespace."""
+    groups = [{**one, "last": dict.fromkeys(one["last"], "")} for one in document["differences"]]
+    return {**document, "differences": groups, "latest": []}
+
+
 def _row(one: Mapping[str, Any]) -> tuple[object, ...]:
     last = one["last"]
     said = f"{last['namespace']}/{last['run']}: {last['ours']} here, {last['theirs']} there"
-    return one["kind"], one["plugin"], one["reason"], one["count"], one["clear"], said
+    return (
+        one["kind"],
+        one["plugin"],
+        one["reason"],
+        one["count"],
+        one["clear"],
+        said if last["run"] else None,
+    )
 
 
 # What decides

@@ -12,7 +12,7 @@ from kruntimes_core.engine.pending_runs import ListedRun, PendingGroup, PendingS
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.run import Run
-from kruntimes_core.model.selectors import LabelSelector
+from kruntimes_core.model.selectors import LabelSelector, selector_size
 from kruntimes_core.model.times import format_time
 
 QUEUE_API_VERSION = "kruntimes.io/queue/v1"
@@ -99,6 +99,6 @@ def needs_text(run: Run) -> str:
 
 def selector_text(selector: LabelSelector) -> str:
     """A selector as `kubectl --selector` takes it."""
-    if len(selector) > _LONGEST_SELECTOR:
-        return f"<a selector of {len(selector)} bytes>"
+    if selector_size(selector) > _LONGEST_SELECTOR:
+        return f"<a selector of {selector_size(selector)} bytes>"
     return str(selector)

@@ -19,6 +19,7 @@ from typing import Any
 
 import pluggy
 
+from kruntimes_core.model.deprecated import renamed, warn
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.selectors import Affinity, LabelSet
@@ -33,7 +34,7 @@ hookspec = pluggy.HookspecMarker(PROJECT)
 hookimpl = pluggy.HookimplMarker(PROJECT)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, init=False)
 class Reject:
     """The answer of a plugin that one Pod cannot take the Run.
 
@@ -48,6 +49,31 @@ class Reject:
     detail: str | None = None
     retry_at: datetime | None = None
     pinned_elsewhere: bool = False
+
+    again_at = renamed("again_at", "retry_at")
+    elsewhere = renamed("elsewhere", "pinned_elsewhere")
+
+    def __init__(
+        self,
+        reason: str,
+        detail: str | None = None,
+        retry_at: datetime | None = None,
+        pinned_elsewhere: bool = False,
+        *,
+        again_at: datetime | None = None,
+        elsewhere: bool | None = None,
+    ) -> None:
+        """again_at, elsewhere: deprecated names of `retry_at` and `pinned_elsewhere`."""
+        if again_at is not None:
+            warn("Reject(again_at=)", "retry_at")
+            retry_at = again_at
+        if elsewhere is not None:
+            warn("Reject(elsewhere=)", "pinned_elsewhere")
+            pinned_elsewhere = elsewhere
+        object.__setattr__(self, "reason", reason)
+        object.__setattr__(self, "detail", detail)
+        object.__setattr__(self, "retry_at", retry_at)
+        object.__setattr__(self, "pinned_elsewhere", pinned_elsewhere)
 
 
 class InvalidRun(Exception):  # noqa: N818 - a public name

@@ -14,6 +14,7 @@ from enum import StrEnum
 from typing import Self, TypeVar
 
 from kruntimes_core.model.bounded import LARGE, MIB, BoundedCache
+from kruntimes_core.model.deprecated import set_of_requirements
 from kruntimes_core.model.fields import (
     DecodeError,
     is_label_value,
@@ -47,6 +48,9 @@ _ANSWER_ENTRY = 128
 _COMPILED_ENTRY = 256
 _COMPILED_FACTOR = 8
 
+selector_size = bytes.__len__
+"""The bytes that a selector takes. Its `len` is the number of its requirements, and deprecated."""
+
 
 class LabelSet(FrozenMap[str, str]):
     """The labels of one object. Decoding shares equal sets, and with them the remembered answers."""
@@ -77,12 +81,12 @@ class _RememberedAnswers:
 
     def remember(self, answers: dict[LabelSelector, bool], selector: LabelSelector, answer: bool) -> None:
         """Add an answer to those of a label set, unless the selector is large."""
-        if len(selector) > LARGE:
+        if selector_size(selector) > LARGE:
             return
         # In this order, because another thread may forget all of them meanwhile.
         answers[selector] = answer
         self._tables[id(answers)] = answers
-        self._size += len(selector) + _ANSWER_ENTRY
+        self._size += selector_size(selector) + _ANSWER_ENTRY
         if self._size > ANSWER_BYTES:
             tables, self._tables, self._size = self._tables, {}, 0
             for table in list(tables.values()):
@@ -134,15 +138,16 @@ _Compiled = tuple[tuple[str, frozenset[str | None], bool], ...]
 """Key, values, and whether the label's value is to be one of them; the value of a missing label is None."""
 
 
+@set_of_requirements
 class LabelSelector(bytes):
     """A label selector: a set of requirements, all of which must match.
 
     Equality ignores order and repetition: `matchLabels` and the same requirements as `matchExpressions` are
     equal selectors.
 
-    A selector is stored as `bytes`, so `len` is its size. That takes a fifth of the memory of separate
-    objects, which matters because waiting Runs may have hundreds of thousands. `bytes` also caches its hash
-    and compares in C. Selectors that are looked at often are kept compiled; a large one is matched from its
+    A selector is stored as `bytes` (see `selector_size`). That takes a fifth of the memory of separate
+    objects, which matters because waiting Runs may have hundreds of thousands. `bytes` also caches its hash.
+    Selectors that are looked at often are kept compiled; a large one is matched from its
     text.
     """
 
@@ -156,6 +161,9 @@ class LabelSelector(bytes):
 
         Raises `ValueError` for a key or value with a NUL or a newline: no label has one.
         """
+        source: object = requirements
+        if isinstance(source, LabelSelector):
+            return super().__new__(cls, source)
         given = members_of("LabelSelector", requirements, Requirement)
         return super().__new__(cls, b"".join(sorted({_text(requirement) for requirement in given})))
 
@@ -200,12 +208,12 @@ class LabelSelector(bytes):
 
     def matches(self, labels: Mapping[str, str]) -> bool:
         """Whether every requirement matches `labels`."""
-        if len(self) > LARGE:
+        if selector_size(self) > LARGE:
             return self._matches_by_text(labels)
         compiled = _COMPILED.get(self)
         if compiled is None:
             compiled = tuple([_compiled(requirement) for requirement in self.requirements])
-            _COMPILED.keep(self, compiled, _COMPILED_ENTRY + _COMPILED_FACTOR * len(self))
+            _COMPILED.keep(self, compiled, _COMPILED_ENTRY + _COMPILED_FACTOR * selector_size(self))
         # A loop, because this is called for each new pair of a selector and a label set.
         for key, values, inside in compiled:  # noqa: SIM110
             if (labels.get(key) in values) is not inside:
@@ -310,7 +318,7 @@ def affinity_size(affinity: Affinity) -> int:
     """About how many bytes an affinity takes."""
     terms = [*affinity.required, *affinity.required_anti]
     terms += [weighted.term for weighted in (*affinity.preferred, *affinity.preferred_anti)]
-    return sum([len(term.selector) + _TERM_BYTES for term in terms])
+    return sum([selector_size(term.selector) + _TERM_BYTES for term in terms])
 
 
 REQUIRED_TERMS = "requiredDuringSchedulingIgnoredDuringExecution"

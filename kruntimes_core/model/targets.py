@@ -10,8 +10,9 @@ from collections.abc import Iterator, Mapping
 
 from immutables import Map
 
+from kruntimes_core.model import deprecated
 from kruntimes_core.model.bounded import LARGE
-from kruntimes_core.model.selectors import LabelSelector, LabelSet
+from kruntimes_core.model.selectors import LabelSelector, LabelSet, selector_size
 from kruntimes_core.model.validation import check_instance, mapping, whole
 
 # Label sets whose matching selectors an index remembers. Users write labels: memory must not grow with them.
@@ -109,7 +110,7 @@ class Targets(Mapping[LabelSet, int]):
         counted = counts.get(selector) if counts is not None else None
         if counted is None:
             counted = sum(n for labels, n in self._sets.items() if labels.satisfies(selector))
-            if counts is not None and len(selector) <= LARGE:
+            if counts is not None and selector_size(selector) <= LARGE:
                 if len(counts) >= _COUNTED_SELECTORS:
                     counts = self._counts = SelectorCounts(SelectorIndex())
                 counts.remember(selector, counted)
@@ -122,6 +123,8 @@ class Targets(Mapping[LabelSet, int]):
     def total(self) -> int:
         """How many targets there are, as `Counter.total`; `len` counts their distinct label sets."""
         return self.count(LabelSelector())
+
+    differing = deprecated.differing
 
     def changed_by(self, labels: LabelSet, difference: int) -> Targets:
         """The multiset with `difference` more (or, negative, fewer) targets that carry `labels`."""

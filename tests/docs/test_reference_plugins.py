@@ -56,7 +56,11 @@ def test_every_public_attribute_of_a_value_is_listed(name: str) -> None:
     kind = getattr(kruntimes_core, name)
     own = {attribute for attribute in (*vars(kind), *getattr(kind, "_fields", ())) if attribute[0] != "_"}
     listed = {word for cell in first_column(_section_or_nothing(name)) for word in cell.split(", ")}
-    assert listed == own
+    assert listed == {attribute for attribute in own if not _is_deprecated(vars(kind).get(attribute))}
+
+
+def _is_deprecated(value: object) -> bool:
+    return (inspect.getdoc(value) or "").startswith("Deprecated")
 
 
 @pytest.mark.parametrize(
@@ -79,6 +83,8 @@ def signatures(name: str) -> list[str]:
         return [f"{name}(value: str)"]
     lines = [f"{name}{inspect.signature(kind)}".partition(" -> ")[0]]
     for attribute, value in vars(kind).items():
+        if _is_deprecated(value):
+            continue
         if isinstance(value, property) and attribute[0] != "_":
             lines.append(f"{name}.{attribute}: {value.fget.__annotations__['return']}")
         elif inspect.isroutine(value) and attribute[0] != "_":

@@ -6,10 +6,11 @@ import errno
 import re
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from aiohttp import web
 
+from kruntimes_core.cluster.observability.former_names import FORMER_CHECKS
 from kruntimes_core.cluster.observability.http_server import (
     BoundedServer,
     RequestFunction,
@@ -98,17 +99,20 @@ class Endpoints:
         metrics: Exposition,
         problems: RequestProblems,
         debug: Mapping[str, Page] | None = None,
+        counts: Mapping[str, Page] | None = None,
     ) -> None:
         """alive, ready, metrics: called for each request. problems: learns of requests without an answer.
 
         debug: further pages of the debug address, by path; it has `/checks` in any case.
+        counts: further pages beside `/metrics`, which must show no names.
         """
         self._probes: _Pages = {
             "/healthz": _probe(alive),
             "/livez": _probe(alive),
             "/readyz": _probe(ready),
         }
-        self._metrics: _Pages = {"/metrics": _exposition(metrics)}
+        beside = {path: _shown(page) for path, page in (counts or {}).items()}
+        self._metrics: _Pages = {"/metrics": _exposition(metrics), **beside}
         pages = {"/checks": _checks_page(alive, ready), **(debug or {})}
         self._debug: _Pages = {path: _shown(page) for path, page in pages.items()}
         self._problems = problems
@@ -179,7 +183,8 @@ async def _answer(pages: _Pages, request: web.BaseRequest) -> web.StreamResponse
 
 def _probe(checks: Checks) -> RequestFunction:
     async def answer(request: web.BaseRequest) -> web.Response:
-        found = checks()
+        found = list(checks())
+        found += [replace(one, name=FORMER_CHECKS[one.name]) for one in found if one.name in FORMER_CHECKS]
         status = 200 if all(check.holds for check in found) else 503
         return web.Response(text=probe_text(found, "verbose" in request.query), status=status)
 

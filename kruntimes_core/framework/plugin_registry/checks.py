@@ -25,6 +25,7 @@ from kruntimes_core.framework.hookspecs import PROJECT, SchedulerHooks, argument
 from kruntimes_core.framework.plugin_registry.errors import HOST_API, InvalidPlugin, plugin_code
 from kruntimes_core.framework.profile import Hook
 from kruntimes_core.framework.runtime.plugin_calls import safe_repr
+from kruntimes_core.model.deprecated import warn
 from kruntimes_core.model.messages import did_you_mean
 
 CAPACITY = "capacity"
@@ -329,9 +330,17 @@ def _read_declaration(plugin: object) -> Declaration:
         arguments=_arguments_model(_attribute(plugin, "Arguments", None)),
         stateful=_flag(plugin, "stateful", default=False),
         provides=_provides(_attribute(plugin, "provides", ())),
-        normalize_keeps_best=_flag(plugin, "normalize_keeps_best", default=False),
+        normalize_keeps_best=_flag(plugin, "normalize_keeps_best", default=_best_stays_best(plugin)),
         on_by_default=_flag(plugin, "on_by_default", default=True),
     )
+
+
+def _best_stays_best(plugin: object) -> bool:
+    """The former name of `normalize_keeps_best`."""
+    if _attribute(plugin, "best_stays_best", None) is None:
+        return False
+    warn("the plugin attribute best_stays_best", "normalize_keeps_best")
+    return _flag(plugin, "best_stays_best", default=False)
 
 
 def _attribute(plugin: object, name: str, default: Any) -> Any:

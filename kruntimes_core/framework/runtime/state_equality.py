@@ -13,7 +13,7 @@ from enum import Enum
 from typing import Any
 
 from kruntimes_core.model.frozen import FrozenMap
-from kruntimes_core.model.selectors import AffinityTerm, LabelSelector, WeightedTerm
+from kruntimes_core.model.selectors import AffinityTerm, LabelSelector, WeightedTerm, selector_size
 
 # Types whose equal values are indistinguishable. A float is not one of them: 0.0 == -0.0.
 _PLAIN = (str, bytes, int, bool, type(None))
@@ -119,9 +119,9 @@ def _plain_type(values: Iterable[object]) -> type | None:
 def _size(key: object, unknown: int) -> int:
     """About how many bytes a key takes, as `share_key` makes them."""
     if isinstance(key, AffinityTerm):
-        return 2 * _OBJECT_BYTES + len(key.selector)
+        return 2 * _OBJECT_BYTES + selector_size(key.selector)
     if isinstance(key, WeightedTerm):
-        return 3 * _OBJECT_BYTES + len(key.term.selector)
+        return 3 * _OBJECT_BYTES + selector_size(key.term.selector)
     if isinstance(key, tuple):
         return _OBJECT_BYTES + sum([_MEMBER_BYTES + _size(part, unknown) for part in key])
     if isinstance(key, FrozenMap):
@@ -129,6 +129,8 @@ def _size(key: object, unknown: int) -> int:
         return _OBJECT_BYTES + sum([_MEMBER_BYTES + _size(part, unknown) for part in items])
     if isinstance(key, frozenset):
         return _OBJECT_BYTES + sum([2 * _MEMBER_BYTES + _size(part, unknown) for part in key])
+    if isinstance(key, LabelSelector):
+        return _OBJECT_BYTES + selector_size(key)
     if isinstance(key, str | bytes):
         return _OBJECT_BYTES + len(key)
     if isinstance(key, StateKey):

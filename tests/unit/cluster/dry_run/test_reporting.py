@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import io
 import json
+import re
 from typing import Any
 
 import aiohttp
@@ -195,3 +196,19 @@ def test_it_is_served_on_the_debug_address_while_it_runs(profiles: Profiles) -> 
     assert (text.splitlines()[0][-28:], kind) == ("1 agreed, 2 differed, 0 open", "text/plain")
     text, kind = asyncio.run(asked({"output": "json"}))
     assert (json.loads(text)["agreed"], kind) == (1, "application/json")
+
+
+def test_the_page_for_the_metrics_address_has_the_counts_and_no_names(profiles: Profiles) -> None:
+    async def scene(site: Site, other: Beside) -> None:
+        await some_of_each(site, other)
+        whole = json.loads(report_page(other.comparer, site.clock)({"output": "json"})[0])
+        page = report_page(other.comparer, site.clock, names=False)
+        counts, text = json.loads(page({"output": "json"})[0]), page({})[0]
+        assert counts.keys() == whole.keys()
+        assert (counts["agreed"], [one["count"] for one in counts["differences"]]) == (1, [1, 1])
+        assert "1 agreed, 2 differed, 0 open" in text
+        names = {one[key] for one in whole["latest"] for key in ("namespace", "run", "uid", "ours", "theirs")}
+        assert len(names) > 3
+        assert names.isdisjoint(re.findall(r"[\w-]+", text + page({"output": "json"})[0]))
+
+    play(profiles, scene)

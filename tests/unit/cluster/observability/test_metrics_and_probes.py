@@ -105,7 +105,7 @@ def test_the_reference_names_all_metrics_of_a_host(profiles: Profiles) -> None:
         register_dry_run_metrics(site.host.metrics, dry_run.report, lambda: dry_run.held)
         site.host.metrics.register_process()
         shown = site.host.metrics.exposition().decode()
-        families = re.findall(r"^# TYPE (\S+) ", shown, re.MULTILINE)
+        families = re.findall(r"^# HELP (\S+) (?!Deprecated)", shown, re.MULTILINE)
         assert sorted(set(re.findall(r"`((?:kruntimes_scheduler|process)_\w+)`", page))) == sorted(families)
 
     play(profiles, scene, events=EventWay().sink())
@@ -392,3 +392,8 @@ def test_what_is_no_address_is_refused_with_its_option(text: str) -> None:
 @pytest.mark.parametrize("text", ["0", "false"])
 def test_an_endpoint_is_off_as_in_go(text: str) -> None:
     assert parse_address(text, "--x") is None
+
+
+def test_a_failed_check_is_listed_under_its_former_name_too() -> None:
+    answers = asked([("probes", "/readyz")], local(), None, HealthCheck("permissions", "may not list"))
+    assert answers == [(503, "[-]permissions failed: may not list\n[-]rights failed: may not list\nnot ok\n")]
