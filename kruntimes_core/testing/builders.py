@@ -51,8 +51,12 @@ def make_affinity(
 ) -> Affinity:
     """`spec.affinity` from selectors; preferred terms are pairs of a weight (1..100) and a selector."""
     return Affinity(
-        required=tuple(AffinityTerm(selector) for selector in required),
-        required_anti=tuple(AffinityTerm(selector) for selector in required_anti),
+        required=tuple(
+            AffinityTerm(selector) for selector in members_of("required", required, LabelSelector)
+        ),
+        required_anti=tuple(
+            AffinityTerm(selector) for selector in members_of("required_anti", required_anti, LabelSelector)
+        ),
         preferred=tuple(WeightedTerm(weight, AffinityTerm(selector)) for weight, selector in preferred),
         preferred_anti=tuple(
             WeightedTerm(weight, AffinityTerm(selector)) for weight, selector in preferred_anti

@@ -64,6 +64,8 @@ def store(manifest: Manifest) -> None:
             **spec,
             **{key: _pruned(spec[key]) for key in spec.keys() & {"resources", "affinity"}},
         }
+    if manifest.kind == RUN and "attempt" in members(status := content.get("status")):
+        content["status"] = {**members(status), "attempt": _pruned(members(status)["attempt"])}
     for key, shape in _SHAPES[manifest.kind].items():
         if manifest.kind == RUN and not isinstance(content.get(key), dict):
             continue
@@ -75,7 +77,12 @@ def store(manifest: Manifest) -> None:
 
 
 def _pruned(value: Any, depth: int = 12) -> Any:
-    """A copy, because a YAML alias may share the value. depth: more levels than the schema has."""
+    """Without nulls, and with 2 for 2.0. A copy, because a YAML alias may share the value.
+
+    depth: more levels than the schema has.
+    """
+    if isinstance(value, float) and value.is_integer():
+        return int(value)
     if depth and isinstance(value, dict):
         return {key: _pruned(item, depth - 1) for key, item in value.items() if item is not None}
     return [_pruned(item, depth - 1) for item in value] if depth and isinstance(value, list) else value

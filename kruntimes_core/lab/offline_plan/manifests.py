@@ -118,6 +118,9 @@ def _other(kind: str, api_version: str, place: Place) -> str | None:
     group, _, version = api_version.rpartition("/")
     if (group, version, kind) == ("", "v1", POD):
         return None
+    for known in {"": (POD,), GROUP: (RUN, WORKSPACE)}.get(group, ()):
+        if kind != known and kind.lower() == known.lower():
+            raise InputError(f"{name_place(place.at('kind'))}: there is no kind {kind}: write {known}")
     if group != GROUP or kind not in (RUN, WORKSPACE):
         return kind if kind not in (RUN, POD, WORKSPACE) else f"{kind} of {api_version}"
     if version != VERSION:

@@ -55,6 +55,10 @@ def test_an_empty_label_or_annotation_is_empty_text_and_other_empty_fields_are_l
     assert (run.invalid, dict(run.run.labels), dict(run.run.request)) == (None, {"team": ""}, {"runs": 2})
 
 
+def test_a_whole_number_may_have_a_point():
+    assert read(DUMP.replace("attempt: 2", "attempt: 2.0")).runs[0].run.attempt == 2
+
+
 @pytest.mark.parametrize(
     ("right", "wrong", "said"),
     [
@@ -70,6 +74,7 @@ def test_an_empty_label_or_annotation_is_empty_text_and_other_empty_fields_are_l
             "boundPod: 0",
             "30: PersistentWorkspace default/w: status.boundPod: 0 is not text",
         ),
+        ("kind: Run", "kind: run", "20: there is no kind run: write Run"),
         ("2026-01-02T03:04:05Z", "today", "3: now is not a time"),
         (
             "dump/v1",
