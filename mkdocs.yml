@@ -58,6 +58,7 @@ nav:
   - Reference:
       - reference/cli.md
       - reference/scheduler.md
+      - reference/kubeconfig.md
       - reference/plugins.md
       - reference/plugin-api.md
       - reference/formats.md
