@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 import yaml
-from programs import HELM
 
 from deployment.chart import DEPLOY, NAMESPACE, Rendered, render, value_sets
 from kruntimes_core.crds import crds
+from programs import HELM
 from realcluster.access import install_crds
 from realcluster.fixtures import cluster, kubectl, namespace
 from realcluster.servers import Cluster, running_cluster

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 import yaml
-from programs import OLDEST_SERVER
 
 from kruntimes_core.crds import crds
+from programs import OLDEST_SERVER
 from realcluster.access import install_crds
 from realcluster.assets import ETCD, KUBE_APISERVER
 from realcluster.fixtures import need

@@ -5,12 +5,12 @@ from collections.abc import Iterator
 from shutil import which
 
 from programs import HELM, OLDEST_SERVER
-
 from realcluster.assets import TOOLS, locate
 from realcluster.build import find_go
 
 _NEEDS = {
     "chromium or chromium-browser": "the tests of the live page in a browser",
+    "python3.15": "the tests on the newest Python",
     "promtool": "the tests of the alerts",
     "zsh": "the test of completion in zsh",
     "fish": "the test of completion in fish",

@@ -169,6 +169,9 @@ def _metadata(distribution: Distribution) -> _Metadata:
             name, version = (headers[key] or "" if key in headers else "" for key in ("Name", "Version"))
     except UnicodeDecodeError:
         problem = "its METADATA is not UTF-8"
+    except FileNotFoundError:
+        # Python 3.15 raises it where earlier ones give no headers.
+        name = ""
     except Exception as error:  # noqa: BLE001 - broken metadata can raise anything
         problem = f"its METADATA cannot be read ({error})"
     if problem is None and not name:

@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from programs import HELM
 
 from kruntimes_core.model.yaml_files import load_documents
+from programs import HELM
 
 Values = Mapping[str, Any]
 Object = dict[str, Any]
