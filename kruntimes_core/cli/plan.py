@@ -154,6 +154,7 @@ def plan(
     stale = list(plan_output.stale(states))
     outage = states is not None and states.outage
     print_notes(stale if outage else ())
+    print_notes(f"warning: {problem}" for problem in reading.refused)
     print_notes(() if live else plan_output.absent(reading.world, namespace))
     if named:
         answers = calls.call(lambda: _answers(planner, reading.world, named, options, live))

@@ -9,10 +9,10 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Any
 
-from kruntimes_core.lab.offline_plan.field_lines import Step, name_place
+from kruntimes_core.lab.offline_plan.field_lines import Place, Step
 from kruntimes_core.lab.offline_plan.manifests import POD, RUN, WORKSPACE, Manifest
 from kruntimes_core.model.fields import members
-from kruntimes_core.model.messages import InputError, quoted
+from kruntimes_core.model.messages import quoted
 from kruntimes_core.model.pod import RUNTIME_LABEL
 from kruntimes_core.model.times import parse_time
 
@@ -49,12 +49,12 @@ _WANTED = {
 _Misfit = tuple[tuple[Step, ...], object, type]
 
 
-def store(manifest: Manifest) -> None:
-    """Treat nulls as a server does, in place. Raises `InputError` with file and line for what it refuses."""
+def store(manifest: Manifest) -> tuple[Place, str] | None:
+    """Treat nulls as a server does, in place. Returns the first field that it would refuse, and why."""
     content, metadata = manifest.content, manifest.content["metadata"]
     labels = metadata.get("labels")
     if manifest.kind == POD and isinstance(labels, dict | None) and RUNTIME_LABEL not in members(labels):
-        return
+        return None
     # Go reads a null in a map of strings as "". In a custom resource, the server prunes other nulls.
     for name in ("labels", "annotations"):
         if None in members(metadata.get(name)).values():
@@ -72,8 +72,8 @@ def store(manifest: Manifest) -> None:
         for path, value, wanted in _misfits(content.get(key), shape, (key,)):
             field = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in path)[1:]
             title = f"{manifest.kind} {metadata['namespace']}/{metadata['name']}"
-            where = name_place(manifest.place.at(*path))
-            raise InputError(f"{where}: {title}: {field}: {quoted(value)} is not {_WANTED[wanted]}")
+            return manifest.place.at(*path), f"{title}: {field}: {quoted(value)} is not {_WANTED[wanted]}"
+    return None
 
 
 def _pruned(value: Any, depth: int = 12) -> Any:

@@ -105,6 +105,8 @@ class Reading:
     skipped: Counter[str]
     namespaces: frozenset[str]
     """The namespaces of all objects, including skipped ones."""
+    refused: tuple[str, ...] = ()
+    """`FILE:LINE: problem` for each object that an API server would refuse for the type of a field."""
 
 
 class Reader:
@@ -116,6 +118,7 @@ class Reader:
         self._namespace = namespace
         self._known = KnownObjects()
         self._unreadable: list[tuple[RunObservation, Place]] = []
+        self._refused: list[tuple[Place, str]] = []
         self._times = ObjectTimes()
         self._skipped: Counter[str] = Counter()
         self._namespaces: set[str] = set()
@@ -161,13 +164,16 @@ class Reader:
             ),
             invented_uids=frozenset(known.identity.uid for known in self._known if known.identity.invented),
         )
-        names = name_places(place for _, place in self._unreadable)
+        names = name_places(
+            [*(place for _, place in self._unreadable), *(place for place, _ in self._refused)]
+        )
         unreadable = tuple(Unreadable(observation, names[place]) for observation, place in self._unreadable)
         return Reading(
             world=world,
             unreadable=unreadable,
             skipped=self._skipped,
             namespaces=frozenset(self._namespaces),
+            refused=tuple(f"{names[place]}: {problem}" for place, problem in self._refused),
         )
 
     def _note_dump(self, head: Mapping[str, object], place: Place) -> None:
@@ -188,7 +194,8 @@ class Reader:
 
     def _add(self, manifest: Manifest) -> None:
         identity = identify(manifest, self._namespace)
-        store(manifest)
+        if refused := store(manifest):
+            self._refused.append(refused)
         observation = self._decoded(manifest)
         if observation is None:
             self._skip(manifest, _OTHER_PEOPLES_POD)

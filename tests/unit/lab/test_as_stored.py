@@ -1,7 +1,10 @@
 """A file is read as an API server would store it, and what a server refuses is named with its line."""
 
+import json
+
 import pytest
 
+from kruntimes_core.cli.main import main
 from kruntimes_core.lab.offline_plan.manifest_reader import Reader
 from kruntimes_core.lab.offline_plan.sources import Source
 from kruntimes_core.model.decode import Decoder
@@ -74,6 +77,21 @@ def test_a_whole_number_may_have_a_point():
             "boundPod: 0",
             "30: PersistentWorkspace default/w: status.boundPod: 0 is not text",
         ),
+    ],
+)
+def test_a_field_of_a_wrong_type_is_named_and_the_plan_goes_on(right, wrong, said, tmp_path, capsys):
+    file = tmp_path / "a.yaml"
+    file.write_text(DUMP.replace(right, wrong))
+    assert main(["plan", "-f", str(file), "-o", "json"]) in (0, 1)
+    printed = capsys.readouterr()
+    assert f"warning: {file}:{said}" in printed.err
+    assert printed.err.count("warning: ") == 1
+    assert json.loads(printed.out)["decisions"]
+
+
+@pytest.mark.parametrize(
+    ("right", "wrong", "said"),
+    [
         ("kind: Run", "kind: run", "20: there is no kind run: write Run"),
         ("2026-01-02T03:04:05Z", "today", "3: now is not a time"),
         (
@@ -83,7 +101,7 @@ def test_a_whole_number_may_have_a_point():
         ),
     ],
 )
-def test_what_cannot_be_read_is_named(right, wrong, said):
+def test_what_is_not_this_format_is_refused(right, wrong, said):
     with pytest.raises(InputError) as caught:
         read(DUMP.replace(right, wrong))
     assert str(caught.value).startswith(f"a.yaml:{said}")
