@@ -20,7 +20,7 @@ from kruntimes_core.engine.answers import (
     NoSuchRunError,
     WhatIf,
 )
-from kruntimes_core.engine.api_calls import Applied, Found, Write
+from kruntimes_core.engine.api_calls import Applied, Write
 from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.decisions import (
     Decision,
@@ -29,13 +29,14 @@ from kruntimes_core.engine.decisions import (
     decision_document,
     plugin_document,
 )
-from kruntimes_core.engine.engine import Engine, Settings
+from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.pending_runs import PendingState
-from kruntimes_core.engine.plugin_work import Runners, Work, WorkResult, plugins_of
+from kruntimes_core.engine.plugin_work import Runners
 from kruntimes_core.engine.queue_document import QueueDocument, queue_document
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import CurrentCall, PluginError
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, PodStates, pod_states
+from kruntimes_core.lab.virtual_time import VirtualTimeDriver
 from kruntimes_core.model.messages import InputError, object_hint, quoted
 from kruntimes_core.model.pod import PodObservation
 from kruntimes_core.model.run import Phase, Run, RunObservation
@@ -97,28 +98,25 @@ class Planner:
         self._now = Now(now, 0) if now is not None else None
         self._settings = Settings.of(configuration)
         self._namespace = namespace
-        self._runners = Runners()
-        self._engine: Engine | None = None
+        self._driver: _Moment | None = None
         self._current = current or CurrentCall()
         self._decisions: dict[tuple[str, str], Decision] = {}
         self.plugin_errors: list[PluginError] = []
         """Each failure of a plugin once, in order of appearance."""
 
     def decisions(self) -> Iterator[int]:
-        """Run the plan. Yields the number of Runs with a decision after each step."""
+        """Run the plan. Yields the number of Runs with a decision whenever it grows."""
         if (now := self._now) is None:
             return
-        self._engine = engine = Engine(self._profiles, self._settings, now)
-        engine.journal.listeners.append(self._collect)
-        self._observe(engine, now)
-        engine.lead(now)
-        while (work := engine.take(now)) is not None:
-            engine.finish(work, self._executed(work), now)
-            _answer_requests(engine, now)
-            yield len(self._decisions)
-
-    def _executed(self, work: Work) -> WorkResult:
-        return self._current.call(plugins_of(work), lambda: work.execute(self._runners))
+        self._driver = driver = _Moment(self._profiles, self._settings, now.wall, current=self._current)
+        driver.engine.journal.listeners.append(self._collect)
+        for event in self._lists():
+            driver.tell(event)
+        driver.engine.lead(now)
+        decided = 0
+        while driver.step():
+            if decided != (decided := len(self._decisions)):
+                yield decided
 
     @property
     def pod_states(self) -> PodStates | None:
@@ -129,9 +127,9 @@ class Planner:
 
     def queue(self, runs: int) -> QueueDocument:
         """The queue document, after `decisions` at a known time. runs: how many Runs to list."""
-        if self._engine is None or self._now is None:
+        if self._driver is None or self._now is None:
             raise RuntimeError("nothing was planned")
-        listing = self._engine.pending.listing(self._now)
+        listing = self._driver.engine.pending.listing(self._now)
         for _ in listing.find_first(runs):
             pass
         # A plan binds nothing: the Runs that it placed still wait for a scheduler.
@@ -157,8 +155,8 @@ class Planner:
         never = NeverFits()
         for decision in self._decisions.values():
             document = decision_document(decision, self._uid, never.of(decision))
-            if explain:
-                document["candidates"] = self._candidates(decision)
+            if explain and self._driver is not None:
+                document["candidates"] = self._candidates(decision, self._driver.runners)
             yield document
 
     def answer(
@@ -168,7 +166,7 @@ class Planner:
 
         assumed: the changes with which this plan was made.
         """
-        engine, now = self._engine, self._now
+        engine, now = self._driver.engine if self._driver else None, self._now
         question = engine.questions.about(run.namespace, run.name, now, source) if engine and now else None
         if question is None:
             raise InputError(
@@ -184,13 +182,13 @@ class Planner:
             document = self._current.call(profile.plugins, lambda: answer.advance(profile, lambda: True))
         return document
 
-    def _candidates(self, decision: Decision) -> list[dict[str, Any]]:
+    def _candidates(self, decision: Decision, runners: Runners) -> list[dict[str, Any]]:
         plugins = decision.profile.plugins if decision.profile is not None else ()
-        return self._current.call(plugins, lambda: candidates_document(decision, self._runners.of))
+        return self._current.call(plugins, lambda: candidates_document(decision, runners.of))
 
-    def _observe(self, engine: Engine, now: Now) -> None:
+    def _lists(self) -> tuple[events.Event, ...]:
         world, inside = self._world, self._inside
-        lists: tuple[events.Event, ...] = (
+        return (
             events.PodsListed(observations=self._pods()),
             events.WorkspacesListed(
                 observations=tuple(o for o in world.workspaces if inside(o.workspace.namespace))
@@ -201,8 +199,6 @@ class Planner:
             ),
             events.RunsListed(observations=tuple(o for o in world.runs if inside(o.run.namespace))),
         )
-        for event in lists:
-            engine.handle(event, now)
 
     def _pods(self) -> tuple[PodObservation, ...]:
         return tuple(seen for seen in self._world.pods if self._inside(seen.pod.namespace))
@@ -233,10 +229,8 @@ class Planner:
         return None if uid in self._world.invented_uids else uid
 
 
-def _answer_requests(engine: Engine, now: Now) -> None:
-    """Answer that every write was applied. No watch event follows, so all reservations stay."""
-    while (request := engine.next_request(now)) is not None:
-        if isinstance(request, Write):
-            engine.written(request, Applied(request.guard), now)
-        elif (entry := engine.find(request.namespace, request.name)) is not None:
-            engine.read(request, Found(entry.observation), now)
+class _Moment(VirtualTimeDriver):
+    """A cluster that applies every write. No watch event follows, so all reservations stay."""
+
+    def serve_write(self, write: Write) -> Applied:
+        return Applied(write.guard)

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import datetime
 from typing import Any
 
-from kruntimes_core.testing.builders import NAMESPACE, NOW
+from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness.object_tracker import PODS, RUNS, WORKSPACES, ObjectTracker
 from kruntimes_core.testing.objects import Object, pod_object, run_object, time_text, workspace_object
 
@@ -14,15 +14,15 @@ from kruntimes_core.testing.objects import Object, pod_object, run_object, time_
 class SimulatedCluster:
     """The objects of one server, and the wall clock that is stamped on them."""
 
-    def __init__(self, server: ObjectTracker) -> None:
+    def __init__(self, server: ObjectTracker, wall: Callable[[], datetime]) -> None:
         self.server = server
-        self._wall = NOW
+        self._wall = wall
         self._beating: set[tuple[str, str]] = set()
 
     def pod(self, name: str = "py-0", *, runs: int | str = 1, beating: bool = True, **fields: Any) -> Object:
         """Create a Runtime Pod with room for `runs` Runs, alive now. fields: of `pod_object`."""
         capacity = {"runs": str(runs), **fields.pop("capacity", {})}
-        fields.setdefault("probed_at", self._wall)
+        fields.setdefault("probed_at", self._wall())
         made = self.server.create(pod_object(name, capacity=capacity, **fields))
         if beating:
             self._beating.add((made["metadata"]["namespace"], name))
@@ -49,7 +49,7 @@ class SimulatedCluster:
     def beat(self, name: str, namespace: str = NAMESPACE, probed_at: datetime | None = None) -> None:
         """A heartbeat of a Pod: probed now unless given."""
         conditions = self.server.get(PODS, namespace, name)["status"]["conditions"]
-        text = time_text(probed_at or self._wall)
+        text = time_text(probed_at or self._wall())
         beaten = [c | {"lastProbeTime": text} if c["type"].startswith("kruntimes") else c for c in conditions]
         self.server.change(PODS, namespace, name, {"status": {"conditions": beaten}})
 
@@ -65,7 +65,7 @@ class SimulatedCluster:
 
     def end(self, name: str, namespace: str = NAMESPACE, phase: str = "Succeeded") -> None:
         """Let a Run end."""
-        self.change(name, namespace, status={"phase": phase, "completionTime": time_text(self._wall)})
+        self.change(name, namespace, status={"phase": phase, "completionTime": time_text(self._wall())})
 
     def delete(self, name: str, namespace: str = NAMESPACE, kind: str = RUNS) -> None:
         """Delete an object; a Run unless said otherwise."""

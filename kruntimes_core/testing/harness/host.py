@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import heapq
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from datetime import timedelta
 
 from kruntimes_core.cluster.informers.event_handler import ResourceEventHandler, resource_event_handlers
 from kruntimes_core.engine.api_calls import (
@@ -18,17 +16,17 @@ from kruntimes_core.engine.api_calls import (
     Write,
     WriteAnswer,
 )
-from kruntimes_core.engine.clock import SECOND, Now, ticks
 from kruntimes_core.engine.counters import WakeupSource
-from kruntimes_core.engine.engine import Engine, Settings
+from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.events import Event
-from kruntimes_core.engine.plugin_work import BatchRetryWork, Runners, UnreserveWork, Work, WorkResult
+from kruntimes_core.engine.plugin_work import BatchRetryWork, UnreserveWork, Work, WorkResult
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import PluginFailure
 from kruntimes_core.lab.apiserver.storage import StorageEvent
+from kruntimes_core.lab.virtual_time import VirtualTimeDriver
 from kruntimes_core.model.snapshot import Pods
-from kruntimes_core.testing.builders import NAMESPACE, RUNTIME
+from kruntimes_core.testing.builders import NAMESPACE, NOW, RUNTIME
 from kruntimes_core.testing.harness.cluster import SimulatedCluster
 from kruntimes_core.testing.harness.object_tracker import (
     PLURALS,
@@ -119,8 +117,8 @@ class Watches:
         return True
 
 
-class Host(SimulatedCluster):
-    """Drives one `Engine`. Nothing happens until `settle`, `advance` or one of the single steps.
+class Host(SimulatedCluster, VirtualTimeDriver):
+    """Drives one `Engine` on the objects of a server.
 
     Every Pod made by `pod` gets a heartbeat every 5 s of virtual time, until `silence`.
     """
@@ -138,7 +136,8 @@ class Host(SimulatedCluster):
 
         leading: whether to list all kinds and lead from the beginning.
         """
-        super().__init__(server or ObjectTracker())
+        SimulatedCluster.__init__(self, server or ObjectTracker(), lambda: self.now.wall)
+        VirtualTimeDriver.__init__(self, profiles, settings or Settings(), NOW, reuse=reuse)
         self.transport: WriteFault = apply
         """What happens to each write for which `disturb` sets no fault."""
         self.read_faults: deque[ReadFault] = deque()
@@ -152,73 +151,17 @@ class Host(SimulatedCluster):
         self.watches = Watches(self.server, self.tell)
         self._write_faults: defaultdict[str, deque[WriteFault]] = defaultdict(deque)
         self._unreserve_errors: list[PluginError] = []
-        self._ticks = 0
-        self._timers: list[tuple[int, int, Callable[[], object]]] = []
-        """Actions sorted by their time in ticks; those with equal times in the order in which they were set.
-        """
-        self._timers_set = 0
-        self._runners = Runners(reuse)
-        self.engine = Engine(profiles, settings or Settings(), self.now)
         self.later(_BEAT_SECONDS, self._beat)
         if leading:
             self.relist(*_KINDS)
             self.engine.lead(self.now)
 
-    # Time
-
-    @property
-    def now(self) -> Now:
-        """The two clocks of the host."""
-        return Now(self._wall, self._ticks)
-
-    def later(self, seconds: float, action: Callable[[], object]) -> None:
-        """Do something after some virtual time."""
-        self._timers_set += 1
-        heapq.heappush(self._timers, (self._ticks + ticks(seconds), self._timers_set, action))
-
-    def advance(self, seconds: float) -> None:
-        """Let time pass. Every timer, heartbeat and late answer comes at its time."""
-        self.settle()
-        end = self._ticks + ticks(seconds)
-        while (due := self._next_moment()) is not None and due <= end:
-            self._pass_to(due)
-            while self._timers and self._timers[0][0] <= due:
-                heapq.heappop(self._timers)[2]()
-            self.settle()
-        self._pass_to(end)
-        self.settle()
-
-    def pass_time(self, seconds: float, tick: bool = True) -> None:
-        """Let time pass in one step, and do all that became due at its end.
-
-        tick: False if the host's timer is late, so that nothing is done yet.
-        """
-        self._pass_to(self._ticks + ticks(seconds), tick)
-
-    def jump(self, seconds: float) -> None:
-        """Set the wall clock forward or back, but not the monotonic clock."""
-        self._wall += timedelta(seconds=seconds)
-
     # Steps
-
-    def settle(self) -> None:
-        """Go on until there is nothing more to observe, to plan or to send at this time."""
-        while self.step():
-            pass
-
-    def step(self) -> bool:
-        """Deliver one change, do one piece of work, or send one request; False if there is nothing to do."""
-        # A request that is no longer wanted is dropped when its turn comes, and that may cause new work.
-        return self.watches.step() or self._work_once() or self.send() or self._work_once()
 
     def observe(self) -> None:
         """Deliver all changes that are not held back, without doing any work."""
         while self.watches.step():
             pass
-
-    def tell(self, event: Event) -> None:
-        """Give the engine an event."""
-        self.engine.handle(event, self.now)
 
     def relist(self, *kinds: str, listing: Listing | None = None) -> None:
         """List these kinds, and watch from there. listing: the answer, if it is not to be the true one."""
@@ -232,9 +175,9 @@ class Host(SimulatedCluster):
             raise AssertionError("there is no work")
         return work
 
-    def finish(self, work: Work) -> None:
-        """Do a piece of work, and give the engine its result."""
-        result: WorkResult = work.execute(self._runners)
+    def finish(self, work: Work) -> WorkResult:
+        """Do a piece of work, and count it."""
+        result = super().finish(work)
         if isinstance(work, BatchRetryWork):
             # A plan for the first Run of each class that was reached.
             self.works["PlanWork"] += len(result)
@@ -242,27 +185,26 @@ class Host(SimulatedCluster):
             self.works[type(work).__name__] += 1
         if isinstance(work, UnreserveWork) and isinstance(result, PluginFailure):
             self._unreserve_errors.append(result.error)
-        self.engine.finish(work, result, self.now)
+        return result
 
-    def work(self) -> None:
-        """Do all work, but send no request."""
-        while self._work_once():
-            pass
+    # The cluster
 
-    def send(self) -> bool:
-        """Send the next request; False if there is none."""
-        request = self.engine.next_request(self.now)
-        if request is None:
-            return False
-        self.requests.append(request)
-        if isinstance(request, Read):
-            self._read(request)
-        else:
-            faults = self._write_faults[request.name]
-            answer = (faults.popleft() if faults else self.transport)(self, request)
-            if answer is not None:
-                self.answer(request, answer)
-        return True
+    def deliver(self) -> bool:
+        """Deliver the next change that is not held back."""
+        return self.watches.step()
+
+    def serve_write(self, write: Write) -> WriteAnswer | None:
+        """What the next fault, or else the transport, makes of a write."""
+        self.requests.append(write)
+        faults = self._write_faults[write.name]
+        return (faults.popleft() if faults else self.transport)(self, write)
+
+    def serve_read(self, read: Read) -> ReadAnswer | None:
+        """What the next fault, or else the server, makes of a read."""
+        self.requests.append(read)
+        if self.read_faults:
+            return self.read_faults.popleft()(self, read)
+        return self.server.read(read.namespace, read.name)
 
     # Trouble
 
@@ -321,7 +263,7 @@ class Host(SimulatedCluster):
 
     def pods(self, namespace: str = NAMESPACE, runtime: str = RUNTIME) -> Pods:
         """The Pods of a Runtime in the engine's cache, with their usage."""
-        return self.engine.cache.snapshot(namespace, runtime, self._wall).pods
+        return self.engine.cache.snapshot(namespace, runtime, self.now.wall).pods
 
     def usage(self, name: str = "py-0") -> dict[str, int]:
         """The usage of a Pod in the engine's cache."""
@@ -333,32 +275,6 @@ class Host(SimulatedCluster):
         return {source: number for source, number in self.engine.counters.wakeups.items() if number}
 
     # Inside
-
-    def _work_once(self) -> bool:
-        work = self.engine.take(self.now)
-        if work is not None:
-            self.finish(work)
-        return work is not None
-
-    def _read(self, request: Read) -> None:
-        if self.read_faults:
-            answer = self.read_faults.popleft()(self, request)
-        else:
-            answer = self.server.read(request.namespace, request.name)
-        if answer is not None:
-            self.engine.read(request, answer, self.now)
-
-    def _next_moment(self) -> int | None:
-        next_timer = self._timers[0][0] if self._timers else None
-        due = [at for at in (self.engine.wake_at, next_timer) if at is not None]
-        return max(min(due), self._ticks) if due else None
-
-    def _pass_to(self, moment: int, tick: bool = True) -> None:
-        self._wall += timedelta(seconds=(moment - self._ticks) / SECOND)
-        self._ticks = moment
-        wake_at = self.engine.wake_at
-        if tick and wake_at is not None and wake_at <= moment:
-            self.engine.tick(self.now)
 
     def _beat(self) -> None:
         self.beat_all()

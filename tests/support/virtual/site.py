@@ -28,7 +28,7 @@ class VirtualCluster(SimulatedCluster):
 
     def __init__(self) -> None:
         self.clock = VirtualClock(NOW)
-        super().__init__(ObjectTracker(now=lambda: self.clock.now().wall))
+        super().__init__(ObjectTracker(now=lambda: self.clock.now().wall), lambda: self.clock.now().wall)
         self.api = FaultyTransport(self.server.api)
         self._beating_task: asyncio.Task[None] | None = None
 
@@ -44,7 +44,6 @@ class VirtualCluster(SimulatedCluster):
     async def passes(self, seconds: float) -> None:
         """Let virtual time pass."""
         await asyncio.sleep(seconds)
-        self._wall = self.clock.now().wall
 
     def backup(self) -> Backup:
         """The stored objects as they are now, for `restore`."""
@@ -68,7 +67,6 @@ class VirtualCluster(SimulatedCluster):
     async def _beat(self) -> None:
         while True:
             await asyncio.sleep(_BEAT_SECONDS)
-            self._wall = self.clock.now().wall
             self.beat_all()
 
 

@@ -8,22 +8,22 @@ from collections import deque
 from collections.abc import Callable, Container, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from datetime import timedelta
+from datetime import datetime
 
 from kruntimes_core.cluster.garbage_collection import (
     collect_young_objects,
     freeze_objects,
     unfreeze_objects,
 )
-from kruntimes_core.engine.api_calls import Applied, Found, Write, WriteKind
-from kruntimes_core.engine.clock import Now, ticks
-from kruntimes_core.engine.engine import Engine, Settings
-from kruntimes_core.engine.events import Event, PodsListed, RunsListed, WorkspacesListed
-from kruntimes_core.engine.plugin_work import Runners, RunWork, Work, plugins_of
+from kruntimes_core.engine.api_calls import Applied, Write, WriteKind
+from kruntimes_core.engine.engine import Settings
+from kruntimes_core.engine.events import PodsListed, RunsListed, WorkspacesListed
+from kruntimes_core.engine.plugin_work import RunWork
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import CurrentCall
 from kruntimes_core.lab.bench.engine.cluster import START, BenchRun, MeasuredCluster
 from kruntimes_core.lab.bench.engine.shape import Shape
+from kruntimes_core.lab.virtual_time import VirtualTimeDriver
 from kruntimes_core.model.messages import InputError
 
 ReadNanoseconds = Callable[[], int]
@@ -79,26 +79,29 @@ class EngineSetup:
     """The current plugin call, for the thread that enforces the time limit."""
 
 
-class EngineDriver:
+class EngineDriver(VirtualTimeDriver):
     """One engine. Nothing happens but what a workload asks for; time stands still until it passes."""
 
     def __init__(self, cluster: MeasuredCluster, setup: EngineSetup) -> None:
         self.cluster = cluster
         self._setup = setup
-        self.now = Now(START, 0)
-        """The two clocks."""
         self.runs: dict[str, BenchRun] = {}
         """The Runs that may still be bound or end, by name."""
         self.running: deque[BenchRun] = deque()
         """In a full cluster: the Runs that hold the slots, oldest first."""
         self.placed = 0
         """How many Runs were bound."""
-        self.restart()
+        self._written: deque[tuple[Write, str]] = deque()
+        """The writes that the engine has not seen on a watch yet, each with its new version."""
+        self._begin(START)
 
     def restart(self) -> None:
         """Begin again with an engine that knows nothing."""
-        self._runners = Runners()
-        self.engine = Engine(self._setup.profiles, self._setup.settings, self.now)
+        self._begin(self.now.wall)
+
+    def _begin(self, wall: datetime) -> None:
+        setup = self._setup
+        super().__init__(setup.profiles, setup.settings, wall, current=setup.under_way)
 
     def list_pods(self) -> None:
         """List the Pods, and workspaces, of which there are none."""
@@ -123,41 +126,34 @@ class EngineDriver:
         """Decide from now on."""
         self.engine.lead(self.now)
 
-    def tell(self, event: Event) -> None:
-        """Hand on what was observed."""
-        self.engine.handle(event, self.now)
-
-    def take(self) -> Work | None:
-        """Do one piece of work, if there is one."""
-        work = self.engine.take(self.now)
-        if work is not None:
-            result = self._setup.under_way.call(plugins_of(work), lambda: work.execute(self._runners))
-            self.engine.finish(work, result, self.now)
-        return work
-
-    def work(self) -> None:
-        """Do all work that there is."""
-        while self.take() is not None:
-            pass
-
     def work_for(self, names: Container[str], watch: Stopwatch) -> None:
         """Do all work, timing the work for these Runs (`decide`) apart from that for others (`offer`)."""
-        while (work := self.take()) is not None:
+        while (work := self.work_once()) is not None:
             others = isinstance(work, RunWork) and work.run.name not in names
             watch.lap("offer" if others else "decide")
         watch.lap("decide")
 
-    def send(self) -> list[tuple[Write, str]]:
-        """Let the API server apply all that is to be written; each write with its new version."""
-        engine, now, written = self.engine, self.now, []
-        while (request := engine.next_request(now)) is not None:
-            if isinstance(request, Write):
-                version = self.cluster.next_version()
-                engine.written(request, Applied(version), now)
-                written.append((request, version))
-            elif (run := self.runs.get(request.name)) is not None:
-                engine.read(request, Found(run.observation()), now)
+    def send_all(self) -> list[tuple[Write, str]]:
+        """Let the API server apply all that is to be written. The workload tells the engine of the result."""
+        while self.send():
+            pass
+        written = list(self._written)
+        self._written.clear()
         return written
+
+    def serve_write(self, write: Write) -> Applied:
+        """Apply a write."""
+        version = self.cluster.next_version()
+        self._written.append((write, version))
+        return Applied(version)
+
+    def deliver(self) -> bool:
+        """Tell the engine of the next write, if it was a bind."""
+        if not self._written:
+            return False
+        for run in self.bound([self._written.popleft()]):
+            self.tell(run.seen())
+        return True
 
     # What happens to Runs
 
@@ -170,20 +166,6 @@ class EngineDriver:
                 if write.kind is WriteKind.BIND:
                     self.placed += 1
                     yield run
-
-    def settle(self) -> None:
-        """Decide, write and observe what was written, until nothing is left to do."""
-        self.work()
-        while written := self.send():
-            for run in self.bound(written):
-                self.tell(run.seen())
-            self.work()
-
-    def pass_time(self, seconds: float) -> None:
-        """Let time pass, and do what is due then."""
-        self.now = Now(self.now.wall + timedelta(seconds=seconds), self.now.ticks + ticks(seconds))
-        self.engine.tick(self.now)
-        self.settle()
 
     def check(self) -> None:
         """Raises: `InputError` if a plugin failed: what follows is backoff, which is not to be measured."""

@@ -154,7 +154,7 @@ def burst(driver: EngineDriver, watch: Stopwatch) -> int:
         driver.tell(event)
     watch.lap("arrive")
     driver.work_for({run.name for run in runs}, watch)
-    written = driver.send()
+    written = driver.send_all()
     watch.lap("send")
     echoes = [run.seen() for run in driver.bound(written)]
     watch.start()
@@ -173,7 +173,7 @@ def _place(driver: EngineDriver, watch: Stopwatch, run: BenchRun) -> BenchRun:
     driver.tell(seen)
     watch.lap("arrive")
     driver.work_for((run.name,), watch)
-    written = driver.send()
+    written = driver.send_all()
     watch.lap("send")
     for bound in driver.bound(written):
         echo = bound.seen()
@@ -231,7 +231,7 @@ def _free(driver: EngineDriver, watch: Stopwatch, ending: BenchRun) -> BenchRun 
     watch.lap("end")
     driver.work()
     watch.lap("decide")
-    written = driver.send()
+    written = driver.send_all()
     watch.lap("send")
     taken = None
     for taken in driver.bound(written):
@@ -257,6 +257,7 @@ def _intruder(driver: EngineDriver, former: BenchRun) -> BenchRun:
 def heartbeats(driver: EngineDriver, watch: Stopwatch) -> int:
     """A repeat of one heartbeat of each Pod, which changes nothing."""
     driver.pass_time(_BEAT_SECONDS)
+    driver.settle()
     events = [PodObserved(observation) for observation in driver.cluster.pods(driver.now.wall)]
     watch.start()
     for event in events:
@@ -283,7 +284,7 @@ def restart(driver: EngineDriver, watch: Stopwatch) -> int:
     driver.tell(runs)
     watch.lap("list runs")
     driver.lead()
-    driver.take()
+    driver.work_once()
     watch.lap("first decision")
     driver.work()
     watch.lap("decide all")

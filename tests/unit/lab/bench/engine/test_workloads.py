@@ -43,9 +43,9 @@ def test_a_repeat_leaves_everything_as_it_was(name: str, means: EngineSetup, tin
     workload.repeat(site, watch)
     before, lives = site.engine.sizes, len(site.runs)
     workload.repeat(site, watch)
-    assert {name: size for name, size in site.engine.sizes.items() if name != "timers"} == {
-        name: size for name, size in before.items() if name != "timers"
-    }
+    # Runs that were listed as Running are replaced by ones that stay Scheduled.
+    varying = {"timers": 0, "scheduled": 0}
+    assert site.engine.sizes | varying == before | varying
     assert len(site.runs) == lives
 
 

@@ -1,0 +1,154 @@
+"""The loop that drives an engine in virtual time, on one thread: for plans, benches and the testing kit.
+
+A subclass plays the cluster: it answers the engine's requests, and delivers what changed.
+"""
+
+from __future__ import annotations
+
+import heapq
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from datetime import datetime, timedelta
+from itertools import count
+
+from kruntimes_core.engine.api_calls import Found, NotFound, Read, ReadAnswer, Write, WriteAnswer
+from kruntimes_core.engine.clock import Now, ticks
+from kruntimes_core.engine.engine import Engine, Settings
+from kruntimes_core.engine.events import Event
+from kruntimes_core.engine.plugin_work import Runners, Work, WorkResult, plugins_of
+from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.framework.profile import CurrentCall
+
+Action = Callable[[], object]
+
+
+class VirtualTimeDriver(ABC):
+    """One engine and its two clocks. Nothing happens until `settle`, `advance` or one of the single steps.
+
+    It keeps no record of what it did, so its memory does not grow with the requests.
+    """
+
+    def __init__(
+        self,
+        profiles: Profiles,
+        settings: Settings,
+        wall: datetime,
+        *,
+        current: CurrentCall | None = None,
+        reuse: bool = True,
+    ) -> None:
+        """wall: the time of the start. reuse: see `Runner`.
+
+        current: where calls of plugins are noted, for another thread that limits their time.
+        """
+        self.now = Now(wall, 0)
+        self.engine = Engine(profiles, settings, self.now)
+        self.runners = Runners(reuse)
+        self._current = current or CurrentCall()
+        self._actions: list[tuple[int, int, Action]] = []
+        """A heap by time in ticks; actions of one time in the order in which they were set."""
+        self._numbers = count()
+
+    # The cluster
+
+    @abstractmethod
+    def serve_write(self, write: Write) -> WriteAnswer | None:
+        """The answer to a write; None if the subclass gives it to the engine later."""
+
+    def serve_read(self, read: Read) -> ReadAnswer | None:
+        """The same for a read. By default the cluster has the Run as the engine knows it."""
+        entry = self.engine.find(read.namespace, read.name)
+        return Found(entry.observation) if entry is not None else NotFound()
+
+    def deliver(self) -> bool:
+        """Tell the engine of one change, as a watch does; False if there is none."""
+        return False
+
+    # Steps
+
+    def settle(self) -> None:
+        """Go on until there is nothing more to observe, to plan or to send at this time."""
+        while self.step():
+            pass
+
+    def step(self) -> bool:
+        """Deliver one change, do one piece of work, or send one request; False if there is nothing to do."""
+        # A request that is no longer wanted is dropped when its turn comes, and that may cause new work.
+        return self.deliver() or self.work_once() is not None or self.send() or self.work_once() is not None
+
+    def tell(self, event: Event) -> None:
+        """Give the engine an event."""
+        self.engine.handle(event, self.now)
+
+    def work(self) -> None:
+        """Do all work, but send no request."""
+        while self.work_once() is not None:
+            pass
+
+    def work_once(self) -> Work | None:
+        """Do the next piece of work, if there is one, and return it."""
+        work = self.engine.take(self.now)
+        if work is not None:
+            self.finish(work)
+        return work
+
+    def finish(self, work: Work) -> WorkResult:
+        """Call the plugins for a piece of work, and give the engine the result."""
+        result = self._current.call(plugins_of(work), lambda: work.execute(self.runners))
+        self.engine.finish(work, result, self.now)
+        return result
+
+    def send(self) -> bool:
+        """Send the next request; False if there is none."""
+        request = self.engine.next_request(self.now)
+        if isinstance(request, Write):
+            if (written := self.serve_write(request)) is not None:
+                self.engine.written(request, written, self.now)
+        elif request is not None and (read := self.serve_read(request)) is not None:
+            self.engine.read(request, read, self.now)
+        return request is not None
+
+    # Time
+
+    def later(self, seconds: float, action: Action) -> None:
+        """Do something after some virtual time."""
+        heapq.heappush(self._actions, (self.now.ticks + ticks(seconds), next(self._numbers), action))
+
+    @property
+    def next_moment(self) -> int | None:
+        """When the next action or timer of the engine is due, in ticks."""
+        due = self.engine.wake_at
+        if self._actions and (due is None or self._actions[0][0] < due):
+            due = self._actions[0][0]
+        return max(due, self.now.ticks) if due is not None else None
+
+    def advance(self, seconds: float) -> None:
+        """Let time pass. Every timer and action comes at its time."""
+        self.settle()
+        end = self.now.ticks + ticks(seconds)
+        while (due := self.next_moment) is not None and due <= end:
+            self.go_to(due)
+        self.go_to(end)
+
+    def go_to(self, moment: int) -> None:
+        """Go to a time in ticks: first do all actions that are due by then, and then settle."""
+        self._set_clocks(moment, tick=True)
+        while self._actions and self._actions[0][0] <= moment:
+            heapq.heappop(self._actions)[2]()
+        self.settle()
+
+    def pass_time(self, seconds: float, tick: bool = True) -> None:
+        """Let time pass in one step, and let the engine's timers fire at its end.
+
+        tick: False if the host's timer is late, so that nothing is done yet.
+        """
+        self._set_clocks(self.now.ticks + ticks(seconds), tick)
+
+    def jump(self, seconds: float) -> None:
+        """Set the wall clock forward or back, but not the monotonic clock."""
+        self.now = Now(self.now.wall + timedelta(seconds=seconds), self.now.ticks)
+
+    def _set_clocks(self, moment: int, tick: bool) -> None:
+        self.now = Now(self.now.wall + timedelta(microseconds=moment - self.now.ticks), moment)
+        if tick:
+            self.engine.tick(self.now)
