@@ -26,8 +26,12 @@ from kruntimes_core.cluster.dry_run.report import (
     Hint,
     NotCompared,
     ours,
+    register_dry_run_metrics,
 )
+from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.cluster.observability.log import Log
+from kruntimes_core.cluster.observability.metrics import Metrics
+from kruntimes_core.cluster.observer import Observer
 from kruntimes_core.cluster.plugin_worker import PluginWorker
 from kruntimes_core.engine import events
 from kruntimes_core.engine.api_calls import Applied, Refused, Write, WriteKind
@@ -93,7 +97,7 @@ class ComparedRun:
         )
 
 
-class DryRunComparer:
+class DryRunComparer(Observer):
     """Called before and after the engine handles an event; an idle scheduling loop calls `process_next`."""
 
     def __init__(
@@ -129,7 +133,21 @@ class DryRunComparer:
         """Do one thing that is due; False if nothing is."""
         return self._held.process_next() or self._take_backs.process_next() or self._placements.process_next()
 
-    def take_write(self, write: Write) -> None:
+    def register_metrics(self, metrics: Metrics) -> None:
+        """Add the counts of the report."""
+        register_dry_run_metrics(metrics, self.report, lambda: self.held)
+
+    def checks(self) -> list[HealthCheck]:
+        """A check that always holds, and says that this is a dry run."""
+        counts = f"{self.report.agreed} agreed, {self.report.differed} differed"
+        return [HealthCheck("dry-run", note=f"nothing is written; {counts}")]
+
+    @property
+    def write_taker(self) -> Callable[[Write], None]:
+        """No write reaches the API server."""
+        return self._take_write
+
+    def _take_write(self, write: Write) -> None:
         """Hold a write; but a text or a withdrawal counts as written, in the same version."""
         if write.kind in _HELD:
             self._held.add(write)
@@ -138,7 +156,7 @@ class DryRunComparer:
         else:
             self._engine.written(write, Applied(write.guard), self._clock.now())
 
-    def was_read(self) -> None:
+    def answered(self) -> None:
         """A Run was read, and the engine knows what was found."""
         self._held.review()
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from kruntimes_core.cluster.client.resources import PODS, RUNS, ApiResource
 from kruntimes_core.cluster.observability.log import Log
+from kruntimes_core.cluster.observer import Observer
 from kruntimes_core.engine import events
 from kruntimes_core.engine.cache import Allocation, Allocations, PodKey
 from kruntimes_core.model.metadata import version_number
@@ -34,7 +35,7 @@ class _Suspect:
     """The Run whose event raised the suspicion, if any."""
 
 
-class OversoldPods:
+class OversoldPods(Observer):
     """Counts how often a Pod became oversold.
 
     The watches of Runs and of Pods are seldom at the same version, and a Run that was read alone is ahead of

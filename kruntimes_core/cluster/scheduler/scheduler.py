@@ -9,11 +9,9 @@ from functools import partial
 from random import Random
 
 from kruntimes_core.cluster.api_dispatcher import ApiDispatcher
-from kruntimes_core.cluster.client.resources import ApiResource
 from kruntimes_core.cluster.client.transport import ReadOnlyTransport, Transport
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.dry_run.comparer import DryRunComparer, DryRunSettings
-from kruntimes_core.cluster.dry_run.report import register_dry_run_metrics
 from kruntimes_core.cluster.event_recorder.recorder import EventRecorder, EventSink, register_event_metrics
 from kruntimes_core.cluster.informers.event_handler import resource_event_handlers
 from kruntimes_core.cluster.informers.reflector import Informers, Reflector
@@ -92,22 +90,22 @@ class Scheduler:
         self.namespaces = namespaces
         decoder = Decoder()
 
-        self._reflectors = [
-            Reflector(
-                transport=self.transport,
-                handler=handler,
+        self.event_recorder = None
+        if events is not None:
+            self.event_recorder = EventRecorder(
+                sink=replace(events, transport=PermissionTransport(events.transport, self._permissions)),
+                engine=self.engine,
                 clock=clock,
                 random=random,
                 log=self._log,
-                changed=lambda: self.leadership.changed(),
+                may_record=lambda: self.leadership.deciding and leadership.leading,
+                timeout_seconds=leadership.limits.write_seconds,
             )
-            for handler in resource_event_handlers(
-                decoder, namespaces, self.observed, self._known, self._bookmark, self._is_behind
-            )
-        ]
-        self._informers = Informers(self._reflectors)
-        followed = [one.handler for one in self._reflectors]
-        self.cache_comparer = CacheComparer(self.engine, self.transport, followed, clock)
+        self.oversold_pods = OversoldPods(
+            log,
+            namespaces,
+            self.event_recorder.sources.oversold if self.event_recorder is not None else None,
+        )
         self.comparer = None
         if dry_run is not None:
             self.comparer = DryRunComparer(
@@ -118,6 +116,24 @@ class Scheduler:
                 log=self._log,
                 wake=self._wakeup.set,
             )
+        # A dry run reserves room on top of the real Runs, so its Pods may well look oversold.
+        self._observer = observer = self.comparer or self.oversold_pods
+        self._reflectors = [
+            Reflector(
+                transport=self.transport,
+                handler=handler,
+                clock=clock,
+                random=random,
+                log=self._log,
+                changed=lambda: self.leadership.changed(),
+            )
+            for handler in resource_event_handlers(
+                decoder, namespaces, self.observed, self._known, observer.reached, observer.behind
+            )
+        ]
+        self._informers = Informers(self._reflectors)
+        followed = [one.handler for one in self._reflectors]
+        self.cache_comparer = CacheComparer(self.engine, self.transport, followed, clock)
         self.dispatcher = ApiDispatcher(
             engine=self.engine,
             transport=self.transport,
@@ -126,7 +142,7 @@ class Scheduler:
             log=self._log,
             answered=self._answered,
             freed=self._wakeup.set,
-            take_write=self.comparer.take_write if self.comparer is not None else None,
+            take_write=observer.write_taker,
             in_flight=in_flight,
             timeout_seconds=leadership.limits.write_seconds,
         )
@@ -151,23 +167,7 @@ class Scheduler:
             metrics=self.metrics,
             log=self._log,
             wakeup=self._wakeup,
-            background_work=self.comparer.process_next if self.comparer is not None else lambda: False,
-        )
-        self.event_recorder = None
-        if events is not None:
-            self.event_recorder = EventRecorder(
-                sink=replace(events, transport=PermissionTransport(events.transport, self._permissions)),
-                engine=self.engine,
-                clock=clock,
-                random=random,
-                log=self._log,
-                may_record=lambda: self.leadership.deciding and leadership.leading,
-                timeout_seconds=leadership.limits.write_seconds,
-            )
-        self.oversold_pods = OversoldPods(
-            log,
-            namespaces,
-            self.event_recorder.sources.oversold if self.event_recorder is not None else None,
+            background_work=observer.process_next,
         )
         self._unreadable_runs = UnreadableRuns(log)
         self._listen_to_decisions()
@@ -187,8 +187,7 @@ class Scheduler:
     def _register_metrics(self) -> None:
         if self.event_recorder is not None:
             register_event_metrics(self.metrics, self.event_recorder)
-        if (comparer := self.comparer) is not None:
-            register_dry_run_metrics(self.metrics, comparer.report, lambda: comparer.held)
+        self._observer.register_metrics(self.metrics)
         register_pending_runs(self.metrics, self.pending_groups, self._clock)
         register_scheduler_metrics(
             self.metrics,
@@ -206,28 +205,13 @@ class Scheduler:
 
     def observed(self, event: engine_events.Event) -> None:
         """A watch or a list has an event for the engine."""
-        comparer, recorder = self.comparer, self.event_recorder
-        if comparer is not None:
-            comparer.before(event)
+        self._observer.before(event)
         self.engine.handle(event, self._clock.now())
-        if comparer is not None:
-            # A dry run reserves room on top of the real Runs, so its Pods may well look oversold.
-            comparer.after(event)
-        else:
-            self.oversold_pods.after(event)
+        self._observer.after(event)
         self._unreadable_runs.after(event)
-        if recorder is not None:
-            recorder.sources.observed(event)
+        if self.event_recorder is not None:
+            self.event_recorder.sources.observed(event)
         self._wakeup.set()
-
-    def _bookmark(self, resource: ApiResource, namespace: str | None, version: str) -> None:
-        """A watch has shown all up to this version."""
-        if self.comparer is None:
-            self.oversold_pods.reached(resource, namespace, version)
-
-    def _is_behind(self, resource: ApiResource, namespace: str | None) -> bool:
-        """Whether a list is needed to tell if a Pod is oversold."""
-        return self.comparer is None and self.oversold_pods.behind(resource, namespace)
 
     def _answered(self, request: Request, answer: WriteAnswer | ReadAnswer) -> None:
         """A request was answered, and the engine knows."""
@@ -236,8 +220,7 @@ class Scheduler:
             self._count_bind(request)
         if self.event_recorder is not None:
             self.event_recorder.sources.answered(request, answer)
-        if self.comparer is not None:
-            self.comparer.was_read()
+        self._observer.answered()
 
     def _count_bind(self, bind: Request) -> None:
         """Note how long the Run was queued, and how often it was tried."""
@@ -307,8 +290,7 @@ class Scheduler:
         """Wait for writes in flight, and call `unreserve` for reservations that ended."""
         try:
             async with asyncio.timeout(_SETTLE_SECONDS):
-                if self.comparer is not None:
-                    self.comparer.stop()
+                self._observer.stop()
                 await self.dispatcher.settle()
                 await self._loop.finish_work()
         except TimeoutError:
@@ -331,18 +313,8 @@ class Scheduler:
             self._permissions.check(),
             *self._election.checks(),
             *(self.event_recorder.checks() if self.event_recorder is not None else ()),
-            *self._dry_run_checks(),
+            *self._observer.checks(),
             HealthCheck("shutdown", "the scheduler is stopping" if self.leadership.stopping else ""),
-        ]
-
-    def _dry_run_checks(self) -> list[HealthCheck]:
-        if self.comparer is None:
-            return []
-        report = self.comparer.report
-        return [
-            HealthCheck(
-                "dry-run", note=f"nothing is written; {report.agreed} agreed, {report.differed} differed"
-            )
         ]
 
 
