@@ -15,10 +15,7 @@ FORMER_GAUGES = {
 
 
 def with_former_names(family: Metric) -> Iterator[Metric]:
-    """A metric, with its series under their former names too."""
-    if family.name == "kruntimes_scheduler_requests":
-        unknown = [one for one in family.samples if one.labels["outcome"] == "OutcomeUnknown"]
-        family.samples += [one._replace(labels={**one.labels, "outcome": "InDoubt"}) for one in unknown]
+    """A metric, and a copy under its former name if it had one."""
     yield family
     if former := FORMER_GAUGES.get(family.name):
         copy = Metric(former, f"Deprecated: use {family.name}.", family.type)
