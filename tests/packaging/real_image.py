@@ -78,4 +78,6 @@ def test_it_has_the_supplied_plugins(inside: Command) -> None:
 
 def test_it_runs_the_demo(inside: Command) -> None:
     demo = ("--demo", "--runs=9", "--failure-rate=0", "--duration=50ms", "--exit-when-done")
-    assert json.loads(inside("kruntimes", "dev", *demo, "-o", "json"))["runs"]["succeeded"] == 9
+    # The image's user has no home.
+    printed = inside("kruntimes", "dev", *demo, "--kubeconfig-out=/tmp/kubeconfig", "-o", "json")
+    assert json.loads(printed)["runs"]["succeeded"] == 9
