@@ -1,1 +1,1 @@
-"""The `kruntimes` command: it reads options, calls the rooms below, and shows what they answer."""
+"""The `kruntimes` command: it reads options, calls the packages below, and shows what they answer."""

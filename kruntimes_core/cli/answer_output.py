@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from kruntimes_core.cli.output.screen import Screen
-from kruntimes_core.cli.output.table import table
-from kruntimes_core.cli.output.text import printable, wrapped
-from kruntimes_core.cli.question_options import QuestionOptions
 from kruntimes_core.engine.answers import BasisSource, group_of
 from kruntimes_core.engine.decisions import HOST
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.times import format_duration
+from kruntimes_core.output.screen import Screen
+from kruntimes_core.output.table import table
+from kruntimes_core.output.text import printable, wrapped
+from kruntimes_core.server.answer_query import QuestionOptions
 
 OUTCOME_COLOURS = {
     "Scheduled": "green",

@@ -8,7 +8,6 @@ from typing import Any
 
 from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError
 from kruntimes_core.cli.live_planner import LivePlanner
-from kruntimes_core.cli.question_options import QuestionOptions
 from kruntimes_core.engine.answers import ANSWER_API_VERSION, AnswerDocument, BasisSource, NoSuchRunError
 from kruntimes_core.framework.configuration import (
     describe_plugins,
@@ -17,6 +16,7 @@ from kruntimes_core.framework.configuration import (
 )
 from kruntimes_core.framework.plugin_registry import PluginFile
 from kruntimes_core.model.messages import InputError, wrong_format
+from kruntimes_core.server.answer_query import QuestionOptions
 
 _Setup = tuple[Mapping[str, Any], Mapping[str, Any]]
 """The documents of the plugins and of the configuration."""

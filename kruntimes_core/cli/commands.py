@@ -1,22 +1,20 @@
-"""The parts that commands share: exit codes, groups that import late, time limits for plugins, signals."""
+"""The parts that commands share: exit codes, groups that import late, time limits for plugins."""
 
 from __future__ import annotations
 
 import os
-import resource
-import signal
-from collections.abc import Callable, Coroutine, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from enum import IntEnum
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
-from kruntimes_core.model.messages import InputError, did_you_mean
+from kruntimes_core.model.messages import did_you_mean
 
 if TYPE_CHECKING:
-    from kruntimes_core.cluster.plugin_thread import AttendedCalls
     from kruntimes_core.framework.profile import CurrentCall
+    from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
 
 T = TypeVar("T")
 
@@ -109,47 +107,8 @@ def with_time_limit(current: CurrentCall) -> AttendedCalls | UnlimitedCalls:
     if os.environ.get(DEBUG):
         return UnlimitedCalls()
     # Imported here, because `--help` does not need it.
-    from kruntimes_core.cluster.plugin_thread import AttendedCalls
+    from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
 
     calls = AttendedCalls(current)
     click.get_current_context().call_on_close(calls.close)
     return calls
-
-
-def run_loop(main: Coroutine[Any, Any, T]) -> T:
-    """Run `main` on a standard asyncio loop, even if a plugin installed another loop policy."""
-    import asyncio
-
-    asyncio.set_event_loop_policy(None)
-    return asyncio.run(main)
-
-
-def stop_on_signals(stop: Callable[[signal.Signals], None], *numbers: signal.Signals) -> None:
-    """Call `stop` at the first of these signals; the second one ends the process at once."""
-    import asyncio
-
-    received: list[signal.Signals] = []
-
-    def on_signal(number: signal.Signals) -> None:
-        if received:
-            os._exit(128 + number)
-        received.append(number)
-        stop(number)
-
-    loop = asyncio.get_running_loop()
-    for number in numbers:
-        loop.add_signal_handler(number, on_signal, number)
-
-
-def require_descriptors(needed: int) -> None:
-    """Raise the limit of open files if it is too low. Raises `InputError` if that is not allowed."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    if soft == resource.RLIM_INFINITY or soft >= needed:
-        return
-    try:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (needed, hard))
-    except (ValueError, OSError) as error:
-        raise InputError(
-            f"this process may have {hard} files and connections open, and the scheduler needs {needed}:"
-            " raise the limit (ulimit -n, LimitNOFILE)"
-        ) from error

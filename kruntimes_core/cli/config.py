@@ -11,7 +11,9 @@ import click
 
 from kruntimes_core.cli.commands import Exit, LazyGroup, with_time_limit
 from kruntimes_core.cli.options import CONFIG, examples, output_option
-from kruntimes_core.cli.output.screen import (
+from kruntimes_core.cli.plugin_command import PluginCommand
+from kruntimes_core.model.messages import counted
+from kruntimes_core.output.screen import (
     Screen,
     note_waiting,
     print_lines,
@@ -20,10 +22,8 @@ from kruntimes_core.cli.output.screen import (
     standard_output,
     write_output,
 )
-from kruntimes_core.cli.output.table import table
-from kruntimes_core.cli.output.text import printable
-from kruntimes_core.cli.plugin_output import PluginCommand
-from kruntimes_core.model.messages import counted
+from kruntimes_core.output.table import table
+from kruntimes_core.output.text import printable
 
 if TYPE_CHECKING:
     from kruntimes_core.framework.configuration import ActiveEntry, Setting
@@ -72,9 +72,9 @@ def schema() -> Exit:
 
     The arguments of the installed plugins are part of it.
     """
-    from kruntimes_core.cli.output.documents import write_json
     from kruntimes_core.framework.configuration import configuration_schema
     from kruntimes_core.framework.plugin_registry import PluginRegistry
+    from kruntimes_core.output.documents import write_json
 
     registry = PluginRegistry()
     described = with_time_limit(registry.current).call(lambda: configuration_schema(registry))
@@ -97,7 +97,6 @@ def show(config: str | None, form: str) -> Exit:
 
     Exit codes: 0 success, 2 the scheduler would not start with this configuration.
     """
-    from kruntimes_core.cli.output.documents import write_json, write_yaml
     from kruntimes_core.framework.configuration import (
         active_entries,
         build_profiles,
@@ -106,6 +105,7 @@ def show(config: str | None, form: str) -> Exit:
         effective_settings,
     )
     from kruntimes_core.framework.plugin_registry import PluginRegistry
+    from kruntimes_core.output.documents import write_json, write_yaml
 
     configuration, registry = configuration_from(config), PluginRegistry()
     with_time_limit(registry.current).call(lambda: build_profiles(configuration, registry))

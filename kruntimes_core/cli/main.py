@@ -17,10 +17,10 @@ from kruntimes_core import __version__
 from kruntimes_core.cli.commands import DEBUG, PROGRAM, Exit, LazyGroup
 from kruntimes_core.cli.completion import answer_kubectl, answer_shell
 from kruntimes_core.cli.options import examples, output_option
-from kruntimes_core.cli.output.screen import lost_its_reader
-from kruntimes_core.cli.output.text import printable
-from kruntimes_core.cli.process_end import ProcessEnd
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.output.screen import lost_its_reader
+from kruntimes_core.output.text import printable
+from kruntimes_core.plugin_execution.process_end import ProcessEnd
 
 # The name by which kubectl finds the command, and the words with which its users call it.
 _KUBECTL_PLUGIN, _BY_KUBECTL = "kubectl-kruntimes", "kubectl kruntimes"
@@ -41,7 +41,7 @@ _TLS_KEYS = "SSLKEYLOGFILE"
         "plan": "kruntimes_core.cli.plan:plan",
         "plugins": "kruntimes_core.cli.plugins.command:plugins",
         "queue": "kruntimes_core.cli.queue.command:queue",
-        "scheduler": "kruntimes_core.cli.scheduler.command:scheduler",
+        "scheduler": "kruntimes_core.cli.scheduler:scheduler",
         "ui": "kruntimes_core.cli.ui:ui",
         "why": "kruntimes_core.cli.why:why",
     },
@@ -67,8 +67,8 @@ def version(form: str) -> Exit:
         click.echo(f"{PROGRAM} {__version__} (Python {python})")
         return Exit.DONE
     # Imported late: help needs neither YAML nor the framework.
-    from kruntimes_core.cli.output.documents import write_json, write_yaml
     from kruntimes_core.framework.plugin_registry.errors import HOST_API
+    from kruntimes_core.output.documents import write_json, write_yaml
 
     write = write_json if form == "json" else write_yaml
     write(
@@ -119,7 +119,7 @@ def _invoke(arguments: list[str], end: ProcessEnd | None) -> int:
 
 
 def _scheduler_program() -> click.Command:
-    from kruntimes_core.cli.scheduler.command import scheduler
+    from kruntimes_core.cli.scheduler import scheduler
 
     return scheduler
 

@@ -23,18 +23,19 @@ from kruntimes_core.cli.options import (
     kubeconfig_options,
     output_option,
 )
-from kruntimes_core.cli.output.screen import follow, note_waiting, print_note, print_notes, standard_output
-from kruntimes_core.cli.plugin_output import PluginCommand
-from kruntimes_core.cli.question_options import QuestionOptions, question_options, run_reference
+from kruntimes_core.cli.plugin_command import PluginCommand
+from kruntimes_core.cli.question_options import question_options, run_reference
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.times import parse_time
+from kruntimes_core.output.screen import follow, note_waiting, print_note, print_notes, standard_output
+from kruntimes_core.server.answer_query import QuestionOptions
 
 if TYPE_CHECKING:
-    from kruntimes_core.cluster.plugin_thread import AttendedCalls
     from kruntimes_core.engine.answers import AnswerDocument, AnswerOptions, WhatIf
     from kruntimes_core.framework.plugin_registry import PluginFile
     from kruntimes_core.lab.offline_plan.manifest_reader import Reader, Reading
     from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
+    from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
 
 _NO = frozenset({"Waiting", "Failed"})
 _SHOWN_NAMESPACES = 10
@@ -141,7 +142,7 @@ def plan(
         raise click.UsageError("--all-pods says how to explain: give --explain too")
     # Imported late, as below: help needs neither YAML nor the engine.
     from kruntimes_core.cli import plan_output
-    from kruntimes_core.cluster.garbage_collection import no_garbage_collection
+    from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 
     options = question.parsed()
     named = [run_reference(run, namespace) for run in dict.fromkeys(runs)]

@@ -8,11 +8,6 @@ from datetime import UTC, datetime
 from typing import Any
 
 from kruntimes_core.cli.answer_output import OUTCOME_COLOURS, answer_lines, candidate_table
-from kruntimes_core.cli.output.documents import stream_json, stream_yaml
-from kruntimes_core.cli.output.screen import Screen, print_lines
-from kruntimes_core.cli.output.table import table
-from kruntimes_core.cli.output.text import printable
-from kruntimes_core.cli.question_options import QuestionOptions
 from kruntimes_core.engine.answers import alike, group_of
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.framework.profile import PluginError
@@ -22,6 +17,11 @@ from kruntimes_core.lab.offline_plan.planner import PlanInput
 from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import Unavailability
+from kruntimes_core.output.documents import stream_json, stream_yaml
+from kruntimes_core.output.screen import Screen, print_lines
+from kruntimes_core.output.table import table
+from kruntimes_core.output.text import printable
+from kruntimes_core.server.answer_query import QuestionOptions
 
 DecisionDocument = Mapping[str, Any]
 """A decision of the plan document."""

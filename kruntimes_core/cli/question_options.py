@@ -1,51 +1,18 @@
-"""The options of a question about a Run, as `why` and `plan` take them and as the page `/answer` does."""
+"""The options of a question about a Run, as `why` and `plan` take them."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import wraps
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any
 
 import click
 
 from kruntimes_core.cli.options import NAMESPACE
+from kruntimes_core.server.answer_query import QuestionOptions
 
-if TYPE_CHECKING:
-    from kruntimes_core.engine.answers import AnswerOptions
-
-_LISTS = ("if", "without", "addPod")
 # How `kubectl get -o name` and `plan -o name` begin the name of a Run.
 _KIND = "run.kruntimes.io/"
-
-
-class QuestionOptions(NamedTuple):
-    """The options as the user wrote them."""
-
-    pod: str | None = None
-    all_pods: bool = False
-    ifs: tuple[str, ...] = ()
-    without: tuple[str, ...] = ()
-    added_pods: tuple[str, ...] = ()
-
-    @classmethod
-    def of_query(cls, query: Mapping[str, str]) -> QuestionOptions:
-        """The options in the query of a URL, which repeats a parameter or separates its values by `;`."""
-        joined = (";".join(value for key, value in query.items() if key == name) for name in _LISTS)
-        lists = (tuple(filter(None, values.split(";"))) for values in joined)
-        return cls(query.get("pod") or None, query.get("allPods") == "true", *lists)
-
-    def query(self) -> dict[str, str]:
-        """What `of_query` reads."""
-        lists = dict(zip(_LISTS, map(";".join, (self.ifs, self.without, self.added_pods)), strict=True))
-        return {"pod": self.pod or "", "allPods": str(self.all_pods).lower(), **lists}
-
-    def parsed(self) -> AnswerOptions:
-        """The options for an answer. Raises `InputError`."""
-        # Imported late: help does not need the engine.
-        from kruntimes_core.engine.answers import AnswerOptions, WhatIf
-
-        what_if = WhatIf.parse(self.ifs, self.without, self.added_pods)
-        return AnswerOptions(pod=self.pod or None, all_pods=self.all_pods, what_if=what_if)
 
 
 def question_options(command: Callable[..., Any]) -> Callable[..., Any]:

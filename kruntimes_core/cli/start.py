@@ -27,9 +27,9 @@ def start() -> int:
     # Imports make many objects and little garbage. With Python's 700, collections take a tenth of the start.
     gc.set_threshold(_YOUNG_OBJECTS)
     try:
-        from kruntimes_core.cli.fork_signals import ForkSignals
         from kruntimes_core.cli.main import main
-        from kruntimes_core.cli.process_end import ProcessEnd
+        from kruntimes_core.plugin_execution.fork_signals import ForkSignals
+        from kruntimes_core.plugin_execution.process_end import ProcessEnd
 
         ForkSignals().install()
         end = ProcessEnd()

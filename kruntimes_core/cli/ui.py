@@ -20,8 +20,8 @@ from kruntimes_core.cli.options import (
     examples,
     number_option,
 )
-from kruntimes_core.cli.output.screen import print_note
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.output.screen import print_note
 
 if TYPE_CHECKING:
     from kruntimes_core.cli.cluster_access import ClusterAccess
@@ -61,7 +61,7 @@ def ui(
     """
     # Imported late: help needs no API client.
     from kruntimes_core.cli.cluster_access import ClusterAccess
-    from kruntimes_core.cli.web.rendering import link
+    from kruntimes_core.server.web.rendering import link
 
     with ClusterAccess(cluster) as access:
         address = access.address(port or 0)

@@ -17,9 +17,10 @@ from kruntimes_core.cli.options import (
     examples,
     output_option,
 )
-from kruntimes_core.cli.output.screen import print_lines, standard_output
-from kruntimes_core.cli.plugin_output import PluginCommand
-from kruntimes_core.cli.question_options import QuestionOptions, question_options, run_reference
+from kruntimes_core.cli.plugin_command import PluginCommand
+from kruntimes_core.cli.question_options import question_options, run_reference
+from kruntimes_core.output.screen import print_lines, standard_output
+from kruntimes_core.server.answer_query import QuestionOptions
 
 if TYPE_CHECKING:
     from kruntimes_core.framework.plugin_registry import PluginFile
@@ -71,7 +72,7 @@ def why(
     from kruntimes_core.cli.answer_output import answer_lines
     from kruntimes_core.cli.cluster_access import ClusterAccess
     from kruntimes_core.cli.cluster_answers import ClusterAnswers
-    from kruntimes_core.cli.output.documents import write_json, write_yaml
+    from kruntimes_core.output.documents import write_json, write_yaml
 
     namespace, name = run_reference(run, namespace)
     with ClusterAccess(cluster) as access:

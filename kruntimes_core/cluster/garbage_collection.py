@@ -10,11 +10,8 @@ from __future__ import annotations
 
 import ctypes
 import gc
-import sys
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from types import FrameType
+from collections.abc import Callable
 
 THRESHOLDS = (5_000, 4, 1_000)
 """A collection visits at most 25,000 objects, which takes less than 20 ms."""
@@ -24,24 +21,6 @@ _FULL_SECONDS = 600.0
 """The shortest time between two full collections."""
 _FULL_SHARE = 10_000
 """The next full collection waits this many times as long as the last one took."""
-
-
-@contextmanager
-def no_garbage_collection() -> Iterator[None]:
-    """Pause the collector for a block."""
-    was_enabled = gc.isenabled()
-    gc.disable()
-    try:
-        yield
-    finally:
-        if was_enabled:
-            gc.enable()
-
-
-def current_frames() -> dict[int, FrameType]:
-    """`sys._current_frames()`, in which a collection deadlocks some versions of Python 3.11 (gh-106883)."""
-    with no_garbage_collection():
-        return sys._current_frames()
 
 
 def collect_young_objects() -> None:

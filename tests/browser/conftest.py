@@ -13,12 +13,12 @@ import pytest
 from playwright.sync_api import Browser, Page, expect, sync_playwright
 from virtual.site import Site
 
-from kruntimes_core.cli.web import live_page
 from kruntimes_core.cluster.observability.endpoints import Endpoints, ListenAddress
 from kruntimes_core.cluster.observability.http_server import RequestProblems
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.framework.configuration import Configuration, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.server.web import live_page
 from kruntimes_core.testing import affinity_object, term_object
 from kruntimes_core.testing.api_server import in_thread
 from kruntimes_core.testing.builders import NOW

@@ -14,12 +14,12 @@ import pytest
 from virtual.live_page import view
 from virtual.site import Site
 
-from kruntimes_core.cli.debug_pages import queue_page
 from kruntimes_core.engine.events import PodsListed, RunsListed, WorkspacesListed
 from kruntimes_core.engine.plugin_work import Runners
 from kruntimes_core.framework.configuration import Configuration, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.model.decode import Decoder
+from kruntimes_core.server.debug_pages import queue_page
 from kruntimes_core.testing import pod_object, run_object
 from kruntimes_core.testing.objects import Object
 

@@ -8,11 +8,12 @@ import kubernetes_validate
 import pytest
 
 from deployment.chart import Object, Rendered, is_test, notes, render
-from kruntimes_core.cli.scheduler.command import SchedulerOptions, scheduler
-from kruntimes_core.cli.scheduler.serve import durations_of
+from kruntimes_core.cli.scheduler import scheduler
 from kruntimes_core.cluster.leader_election.leader_lookup import debug_port
 from kruntimes_core.framework.configuration import build_profiles, load_configuration
 from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.server.assembly import durations_of
+from kruntimes_core.server.options import SchedulerOptions
 
 KUBERNETES = "1.37"
 OLDEST = "1.30"

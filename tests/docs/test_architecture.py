@@ -17,9 +17,8 @@ def rules() -> ConfigParser:
 
 
 def test_the_layers_are_those_that_are_enforced() -> None:
-    assert first_column(MAP.section("Layers")) == re.findall(
-        r"\((\w+)\)", rules()["importlinter:contract:rooms"]["layers"]
-    )
+    enforced = rules()["importlinter:contract:packages"]["layers"].split()
+    assert first_column(MAP.section("Layers")) == enforced
 
 
 def test_what_the_engine_never_imports_is_what_is_enforced() -> None:
@@ -61,7 +60,17 @@ def test_the_map_of_the_runtime_has_all_of_its_files() -> None:
     assert set(mapped) == files - {"__init__.py"}
 
 
+def test_the_map_of_plugin_execution_has_all_of_its_files() -> None:
+    files = {path.name for path in (ROOT / "kruntimes_core/plugin_execution").glob("*.py")}
+    assert set(first_column(MAP.section("Running the code of plugins"))) == files - {"__init__.py"}
+
+
 def test_modules_that_are_named_exist() -> None:
-    named = set(re.findall(r"\b((?:model|framework|engine|cluster|lab|cli)/[\w/]+(?:\.py|/))", MAP.text))
+    named = set(
+        re.findall(
+            r"\b((?:model|framework|engine|cluster|lab|cli|server|plugin_execution)/[\w/]+(?:\.py|/))",
+            MAP.text,
+        )
+    )
     assert len(named) > 20
     assert [name for name in sorted(named) if not (ROOT / "kruntimes_core" / name).exists()] == []

@@ -8,8 +8,6 @@ from typing import Any
 import pytest
 import yaml
 
-from kruntimes_core.cli.debug_pages import report_lines
-from kruntimes_core.cli.output.screen import Screen
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.dry_run.held_decisions import PATIENCE_SECONDS
 from kruntimes_core.cluster.dry_run.report import (
@@ -26,6 +24,8 @@ from kruntimes_core.cluster.dry_run.report import (
 )
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.permissions import REQUIRED, Permission
+from kruntimes_core.output.screen import Screen
+from kruntimes_core.server.debug_pages import report_lines
 from kruntimes_core.testing.builders import make_run
 from tests.docs.pages import first_column, page, rows
 

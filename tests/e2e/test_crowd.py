@@ -27,7 +27,6 @@ import pytest
 from kruntimes_core.cluster.client.connection import connect
 from kruntimes_core.cluster.client.http import HttpTransport
 from kruntimes_core.cluster.clock import SystemClock
-from kruntimes_core.cluster.garbage_collection import no_garbage_collection
 from kruntimes_core.cluster.observability.log import Level, Log
 from kruntimes_core.lab.bench.figures import Latency, latency
 from kruntimes_core.lab.bench.live.api import Api, beside
@@ -37,6 +36,7 @@ from kruntimes_core.lab.bench.live.round import LoadRound
 from kruntimes_core.lab.bench.live.watch import BenchWatch
 from kruntimes_core.lab.bench.objects import ROLE_LABEL
 from kruntimes_core.lab.invariants import ENDED, RunVersion
+from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 from realcluster.scheduler import Scheduler, running_scheduler
 from realcluster.servers import Cluster
 from timed import TIMED

@@ -133,7 +133,9 @@ def _schema_keys(schema, above):
 def served_surface(scratch, keep=None):
     """Routes, checks and metrics of a leader and of a dry run. keep: takes a dump of the cluster."""
     package = Path(importlib.import_module("kruntimes_core").__file__).parent
-    sources = [file.read_text() for part in ("cli", "cluster") for file in (package / part).rglob("*.py")]
+    sources = [
+        file.read_text() for part in ("cli", "server", "cluster") for file in (package / part).rglob("*.py")
+    ]
     paths = sorted({path for text in sources for path in re.findall(r'"(/[a-z-]*)"', text)})
     flags = {"metrics": "--metrics-bind-address", "probes": "--health-probe-bind-address"}
     if "command kruntimes scheduler --debug-bind-address" in command_surface():

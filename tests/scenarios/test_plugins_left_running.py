@@ -150,7 +150,7 @@ def test_other_commands_end_too(tmp_path: Path, command: str) -> None:
 
 def test_a_machine_that_is_slow_to_find_what_was_left_names_it_too(tmp_path: Path) -> None:
     slowly = (
-        "from kruntimes_core.cli import process_end as end; "
+        "from kruntimes_core.plugin_execution import process_end as end; "
         "end.left_running = lambda look=end.left_running: never.wait(1.5) or look(); thread(work)"
     )
     ended = install(tmp_path, Kind("at_import", slowly, "")).run("plugins", "list")
@@ -177,7 +177,7 @@ def test_what_ends_by_itself_is_waited_for_in_silence(tmp_path: Path) -> None:
 
 
 def test_what_no_thread_can_limit_is_shown_and_ended_by_the_kernel(tmp_path: Path) -> None:
-    sooner = "from kruntimes_core.cli import process_end; process_end.LAST_RESORT_SECONDS = 3; "
+    sooner = "from kruntimes_core.plugin_execution import process_end; process_end.LAST_RESORT_SECONDS = 3; "
     finalizer = "import signal, sys; sys.x = type('X', (), {'__del__': lambda _, f=signal.pause: f()})()"
     lock = "import re; atexit.register(lambda: re.match('(a+)+b', 'a' * 99))"
     kinds = {name: Kind("at_import", sooner + one, "") for name, one in (("del", finalizer), ("lock", lock))}

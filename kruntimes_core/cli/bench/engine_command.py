@@ -20,7 +20,7 @@ from kruntimes_core.cli.options import (
     number_option,
     output_option,
 )
-from kruntimes_core.cli.plugin_output import PluginCommand
+from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.lab.bench.engine.shape import DIMENSIONS, Shape
 
 if TYPE_CHECKING:

@@ -6,9 +6,6 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import asdict
 
 from kruntimes_core.cli.commands import Exit, with_time_limit
-from kruntimes_core.cli.output.documents import write_json
-from kruntimes_core.cli.output.screen import Screen, follow, print_lines, print_notes, standard_output
-from kruntimes_core.cli.output.table import table
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.framework.configuration import build_profiles, configuration_from
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
@@ -18,6 +15,9 @@ from kruntimes_core.lab.bench.engine.shape import Shape
 from kruntimes_core.lab.bench.engine.workloads import WHOLE, WORKLOADS, Timed
 from kruntimes_core.lab.bench.figures import MICROSECONDS
 from kruntimes_core.model.messages import counted
+from kruntimes_core.output.documents import write_json
+from kruntimes_core.output.screen import Screen, follow, print_lines, print_notes, standard_output
+from kruntimes_core.output.table import table
 
 _A_SECOND = 1_000_000
 # In microseconds. A rate per second means little for anything shorter.

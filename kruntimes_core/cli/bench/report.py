@@ -14,11 +14,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from kruntimes_core import __version__
-from kruntimes_core.cli.commands import Exit, stop_on_signals
-from kruntimes_core.cli.output.documents import write_json
-from kruntimes_core.cli.output.screen import Screen, print_lines, print_note, print_notes, standard_output
-from kruntimes_core.cli.output.table import table
-from kruntimes_core.cli.output.text import printable
+from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.log import Level, Log
 from kruntimes_core.lab.bench.live.bench import measure
@@ -27,6 +23,11 @@ from kruntimes_core.lab.bench.live.results import Results, RoundResult
 from kruntimes_core.lab.bench.live.scheduler import SchedulerEndedError
 from kruntimes_core.lab.invariants import Invariant
 from kruntimes_core.model.messages import InputError, counted, plural
+from kruntimes_core.output.documents import write_json
+from kruntimes_core.output.screen import Screen, print_lines, print_note, print_notes, standard_output
+from kruntimes_core.output.table import table
+from kruntimes_core.output.text import printable
+from kruntimes_core.server.process_setup import stop_on_signals
 
 T = TypeVar("T")
 _FIGURES = ("FIGURE", "MEDIAN", "LOWEST", "HIGHEST")
@@ -213,7 +214,7 @@ def write_page(path: Path, results: Results) -> None:
 def page(results: Results) -> str:
     """The whole file."""
     # Imported late: Jinja2 takes as long to import as the rest of the bench.
-    from kruntimes_core.cli.web.rendering import render
+    from kruntimes_core.server.web.rendering import render
 
     command = " ".join(results.command) if results.command is not None else "one that ran already"
     return render(

@@ -20,7 +20,7 @@ from kruntimes_core.cli.options import (
     number_option,
     output_option,
 )
-from kruntimes_core.cli.plugin_output import PluginCommand
+from kruntimes_core.cli.plugin_command import PluginCommand
 
 # Short enough for the names of its Pods.
 _RUNTIME = NameType(50, "name: use at most 50 of a-z, 0-9 and -, with no - at either end")

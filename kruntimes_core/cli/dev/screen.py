@@ -15,10 +15,10 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from kruntimes_core.cli.output.screen import has_no_reader
-from kruntimes_core.cli.output.text import printable, shortened
 from kruntimes_core.lab.dev.overview import Overview, PastDecision, short_name
 from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.output.screen import has_no_reader
+from kruntimes_core.output.text import printable, shortened
 
 _KEPT_NOTICES = 3
 _SILENT_LOOKS = 4

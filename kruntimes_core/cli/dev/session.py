@@ -16,28 +16,15 @@ from urllib.parse import urlsplit
 
 import click
 
-from kruntimes_core.cli.cache_dumper import DumpFiles, dump_chunks
-from kruntimes_core.cli.commands import Exit, require_descriptors, run_loop, stop_on_signals
-from kruntimes_core.cli.debug_pages import endpoints_of
+from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.dev.reloading import PluginFileWatcher
 from kruntimes_core.cli.dev.screen import Display, Lines, LivePicture, can_be_redrawn
 from kruntimes_core.cli.options import DurationRange
-from kruntimes_core.cli.output.documents import write_json
-from kruntimes_core.cli.output.screen import (
-    own_errors,
-    own_output,
-    own_terminal,
-    print_note,
-    standard_output,
-    write_output,
-)
-from kruntimes_core.cli.output.text import wrapped
-from kruntimes_core.cli.plugin_output import notes_to, plugin_output
+from kruntimes_core.cli.plugin_command import plugin_output
 from kruntimes_core.cluster.clock import Clock, SystemClock
 from kruntimes_core.cluster.event_recorder.recorder import EventSettings
 from kruntimes_core.cluster.observability.endpoints import Endpoints, ListenAddress
 from kruntimes_core.cluster.observability.log import Level, Log
-from kruntimes_core.cluster.plugin_worker import ThreadPluginWorker
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.engine.decisions import Outcome, plugin_document
 from kruntimes_core.engine.engine import Settings
@@ -51,6 +38,21 @@ from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import capacity_amount
 from kruntimes_core.model.run import TERMINAL_PHASES, Phase
+from kruntimes_core.output.documents import write_json
+from kruntimes_core.output.screen import (
+    own_errors,
+    own_output,
+    own_terminal,
+    print_note,
+    standard_output,
+    write_output,
+)
+from kruntimes_core.output.text import wrapped
+from kruntimes_core.plugin_execution.output_capture import notes_to
+from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWorker
+from kruntimes_core.server.cache_dumper import DumpFiles, dump_chunks
+from kruntimes_core.server.debug_pages import endpoints_of
+from kruntimes_core.server.process_setup import require_descriptors, run_loop, stop_on_signals
 
 API_VERSION = "kruntimes.io/dev/v1"
 _ENDS = tuple(phase.value for phase in Phase if phase in TERMINAL_PHASES)

@@ -11,11 +11,11 @@ import click
 
 from kruntimes_core.cli.commands import Exit, with_time_limit
 from kruntimes_core.cli.options import CONFIG, TABLE_OR_DOCUMENT, examples, output_option
-from kruntimes_core.cli.output.screen import Screen, print_lines, print_note, standard_output
-from kruntimes_core.cli.output.table import table
-from kruntimes_core.cli.output.text import printable, wrapped
-from kruntimes_core.cli.plugin_output import PluginCommand, plugin_output
+from kruntimes_core.cli.plugin_command import PluginCommand, plugin_output
 from kruntimes_core.model.messages import InputError, counted
+from kruntimes_core.output.screen import Screen, print_lines, print_note, standard_output
+from kruntimes_core.output.table import table
+from kruntimes_core.output.text import printable, wrapped
 
 if TYPE_CHECKING:
     from kruntimes_core.framework.configuration import Configuration
@@ -52,9 +52,9 @@ def check(wanted: str | None, config: str | None, strict: bool, form: str) -> Ex
     Exit codes: 0 no check failed, 1 a check failed, 2 the plugin was not found, its arguments are not valid,
     or a call hangs.
     """
-    from kruntimes_core.cli.output.documents import write_json
     from kruntimes_core.cli.plugins.selection import select_plugins
     from kruntimes_core.framework.configuration import configuration_from
+    from kruntimes_core.output.documents import write_json
 
     configuration, screen = configuration_from(config), standard_output()
     reports: list[ConformanceReport] = []

@@ -9,17 +9,11 @@ import click
 
 from kruntimes_core.cli.commands import Exit, LazyGroup, with_time_limit
 from kruntimes_core.cli.options import CONFIG, FORMS, examples, output_option
-from kruntimes_core.cli.output.screen import (
-    Screen,
-    print_lines,
-    print_note,
-    standard_output,
-    write_output,
-)
-from kruntimes_core.cli.output.table import table
-from kruntimes_core.cli.output.text import printable
-from kruntimes_core.cli.plugin_output import PluginCommand
+from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.output.screen import Screen, print_lines, print_note, standard_output, write_output
+from kruntimes_core.output.table import table
+from kruntimes_core.output.text import printable
 
 if TYPE_CHECKING:
     from kruntimes_core.framework.configuration import BuildAttempts, Configuration, PluginState
@@ -97,8 +91,8 @@ def _why_not(configuration: Configuration, registry: PluginRegistry, attempts: B
 
 
 def _show(states: Sequence[PluginState], form: str) -> None:
-    from kruntimes_core.cli.output.documents import write_json, write_yaml
     from kruntimes_core.framework.configuration import plugins_document
+    from kruntimes_core.output.documents import write_json, write_yaml
 
     if form == "json":
         write_json(plugins_document(states))

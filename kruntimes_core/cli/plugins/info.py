@@ -11,11 +11,11 @@ import click
 
 from kruntimes_core.cli.commands import Exit, with_time_limit
 from kruntimes_core.cli.options import examples, output_option
-from kruntimes_core.cli.output.screen import Screen, print_lines, standard_output
-from kruntimes_core.cli.output.table import table
-from kruntimes_core.cli.output.text import printable, wrapped
-from kruntimes_core.cli.plugin_output import PluginCommand
+from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.output.screen import Screen, print_lines, standard_output
+from kruntimes_core.output.table import table
+from kruntimes_core.output.text import printable, wrapped
 
 if TYPE_CHECKING:
     from kruntimes_core.framework.plugin_registry import LoadedPlugin
@@ -43,8 +43,8 @@ def info(wanted: str, form: str) -> Exit:
 
     Exit codes: 0 done, 2 the plugin was not found or cannot be loaded.
     """
-    from kruntimes_core.cli.output.documents import write_json, write_yaml
     from kruntimes_core.cli.plugins.selection import select_plugins
+    from kruntimes_core.output.documents import write_json, write_yaml
 
     registry, names = select_plugins(wanted)
     if len(names) > 1:

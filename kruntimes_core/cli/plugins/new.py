@@ -15,8 +15,8 @@ import click
 import kruntimes_core
 from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.options import examples
-from kruntimes_core.cli.output.screen import write_output
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.output.screen import write_output
 
 HOOKS = ("filter", "score", "queue_key", "reserve")
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9]*([-_][A-Za-z0-9]+)*")

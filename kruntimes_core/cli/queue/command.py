@@ -18,7 +18,7 @@ from kruntimes_core.cli.options import (
     examples,
     output_option,
 )
-from kruntimes_core.cli.plugin_output import PluginCommand
+from kruntimes_core.cli.plugin_command import PluginCommand
 
 if TYPE_CHECKING:
     from kruntimes_core.framework.plugin_registry import PluginFile

@@ -6,12 +6,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
-from kruntimes_core.cli.output.documents import write_json, write_yaml
-from kruntimes_core.cli.output.screen import Screen, print_lines, print_notes, standard_output, write_output
-from kruntimes_core.cli.output.table import table
-from kruntimes_core.cli.output.text import printable, wrapped
 from kruntimes_core.engine.queue_document import TIER_LABELS, QueueDocument
 from kruntimes_core.model.times import format_duration
+from kruntimes_core.output.documents import write_json, write_yaml
+from kruntimes_core.output.screen import Screen, print_lines, print_notes, standard_output, write_output
+from kruntimes_core.output.table import table
+from kruntimes_core.output.text import printable, wrapped
 
 _Group = Mapping[str, Any]
 _HEADINGS = ("RUNTIME", "RUNS", "TIER", "REASON", "AGE", "NEXT TRY", "OLDEST", "NEEDS")

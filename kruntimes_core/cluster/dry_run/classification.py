@@ -17,7 +17,6 @@ from kruntimes_core.cluster.dry_run.report import (
     ScorePair,
     ours,
 )
-from kruntimes_core.cluster.plugin_worker import PluginWorker
 from kruntimes_core.engine.decisions import Decision, Outcome
 from kruntimes_core.engine.plugin_work import EvaluateWork, Evaluation, EvaluationInput, WorkResult
 from kruntimes_core.framework.hookspecs import Reject
@@ -26,6 +25,7 @@ from kruntimes_core.framework.runtime import PluginFailure, PodScores
 from kruntimes_core.framework.runtime.plugin_calls import safe_str
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
+from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
 
 # An evaluation on a thousand Pods takes some milliseconds, so this is a few seconds of work.
 _LONGEST = 500

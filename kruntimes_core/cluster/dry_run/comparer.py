@@ -32,7 +32,6 @@ from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.observability.metrics import Metrics
 from kruntimes_core.cluster.observer import Observer
-from kruntimes_core.cluster.plugin_worker import PluginWorker
 from kruntimes_core.engine import events
 from kruntimes_core.engine.api_calls import Applied, Refused, Write, WriteKind
 from kruntimes_core.engine.decisions import Decision, Outcome
@@ -41,6 +40,7 @@ from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.model.metadata import older
 from kruntimes_core.model.run import Phase, RunObservation
 from kruntimes_core.model.snapshot import Snapshot
+from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
 
 _HELD = frozenset({WriteKind.BIND, WriteKind.TERMINAL})
 _CONFLICT = Refused(409)

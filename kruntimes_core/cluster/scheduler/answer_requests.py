@@ -10,13 +10,13 @@ from functools import partial
 from weakref import WeakKeyDictionary
 
 from kruntimes_core.cluster.clock import Clock
-from kruntimes_core.cluster.plugin_worker import PluginWorker
 from kruntimes_core.engine.answers import Answer, AnswerDocument, AnswerOptions, BasisSource
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.plugin_work import AnswerWork, WorkResult
 from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.framework.runtime import PluginFailure
+from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
 
 _SLICE = SECOND // 1000
 _PLANS_PER_SLICE = 9

@@ -8,9 +8,9 @@ from collections.abc import Iterator, Sequence
 from kruntimes_core.cluster.api_dispatcher import ApiDispatcher
 from kruntimes_core.cluster.informers.reflector import WITHOUT_OPTIONAL, Reflector
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
-from kruntimes_core.cluster.plugin_worker import Block, PluginWorker
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.model.messages import counted
+from kruntimes_core.plugin_execution.worker_and_watchdog import Block, PluginWorker
 
 _BLOCKED_SECONDS = 60.0
 """How long hung plugin calls may block all pending Runs before the check fails."""

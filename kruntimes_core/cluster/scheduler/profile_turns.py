@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from kruntimes_core.cluster.plugin_thread import LIMIT_SECONDS
-from kruntimes_core.cluster.plugin_worker import PluginWorker
-from kruntimes_core.cluster.slow_calls import SLOW_SHARE
 from kruntimes_core.engine.api_calls import CallPriority
 from kruntimes_core.engine.clock import SECOND, Now, ticks
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.plugin_work import UnreserveWork, Work
+from kruntimes_core.plugin_execution.slow_calls import SLOW_SHARE
+from kruntimes_core.plugin_execution.thread import LIMIT_SECONDS
+from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
 
 _LONG = SECOND // 100
 _SLOW = ticks(LIMIT_SECONDS * SLOW_SHARE)

@@ -20,7 +20,6 @@ from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.cluster.observability.log import Level, Log, PluginErrorLog, log_decision, log_stuck_run
 from kruntimes_core.cluster.observability.metrics import Metrics
 from kruntimes_core.cluster.permissions import MissingPermissions, PermissionTransport
-from kruntimes_core.cluster.plugin_worker import PluginWorker
 from kruntimes_core.cluster.scheduler.answer_requests import AnswerRequests
 from kruntimes_core.cluster.scheduler.cache_comparer import CacheComparer
 from kruntimes_core.cluster.scheduler.health_checks import HealthChecks
@@ -43,6 +42,7 @@ from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.run import RunObservation
+from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
 
 _FORMER_SECONDS = 60.0
 """How often a scheduler looks, after a reload, whether former profiles still hold reservations."""

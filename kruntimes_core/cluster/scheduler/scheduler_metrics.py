@@ -11,7 +11,6 @@ from kruntimes_core.cluster.informers.reflector import Reflector
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.observability.metrics import Labels, Metrics, Samples, counted
 from kruntimes_core.cluster.permissions import MissingPermissions
-from kruntimes_core.cluster.plugin_worker import PluginWorker
 from kruntimes_core.cluster.scheduler.leader_callbacks import SchedulerLeadership
 from kruntimes_core.cluster.scheduler.oversold_pods import OversoldPods
 from kruntimes_core.engine.api_calls import (
@@ -27,6 +26,7 @@ from kruntimes_core.engine.counters import OTHER
 from kruntimes_core.engine.decisions import HOST, INSUFFICIENT_CAPACITY, PLUGIN_ERROR, WRITE_FAILED, Tier
 from kruntimes_core.engine.pending_runs import PendingGroup, PendingState
 from kruntimes_core.framework.runtime import NO_RUNTIME_PODS
+from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
 
 _READ_OUTCOMES = (Found, NotFound, OutcomeUnknown)
 _WRITE_OUTCOMES = (Applied, Refused, OutcomeUnknown)

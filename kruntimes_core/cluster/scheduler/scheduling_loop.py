@@ -11,7 +11,6 @@ from kruntimes_core.cluster.api_dispatcher import ApiDispatcher
 from kruntimes_core.cluster.clock import SLICE_TICKS, Clock
 from kruntimes_core.cluster.observability.log import Log, RareWarning
 from kruntimes_core.cluster.observability.metrics import Metrics
-from kruntimes_core.cluster.plugin_worker import PluginWorker
 from kruntimes_core.cluster.scheduler.answer_requests import AnswerRequests
 from kruntimes_core.cluster.scheduler.profile_turns import ProfileTurns
 from kruntimes_core.engine.clock import SECOND, Now
@@ -19,6 +18,7 @@ from kruntimes_core.engine.counters import Counters
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork, Work, WorkResult
 from kruntimes_core.engine.scheduling_queue import SMALLEST_PAUSE
+from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
 
 # The timers of asyncio stop while the machine is suspended, but the engine's clock goes on. So the loop
 # checks at least every second whether something is due.

@@ -17,7 +17,6 @@ from kruntimes_core.cluster.event_recorder.recorder import EventSettings, events
 from kruntimes_core.cluster.leader_election.lease_lock import new_identity
 from kruntimes_core.cluster.leader_election.protocol import AlwaysLeading
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.cluster.plugin_worker import PluginWorker
 from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.framework.configuration import Profiles
@@ -27,6 +26,7 @@ from kruntimes_core.lab.dev.workload import NAMESPACE, Arrival, feed, runtime
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.lab.runtimes.simulated_runtimes import SimulatedRuntimes
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
 
 _IN_FLIGHT = 32
 _SPARE_CONNECTIONS = 8

@@ -9,9 +9,9 @@ from typing import Any, ClassVar
 
 from packaging.specifiers import SpecifierSet
 
-from kruntimes_core.cluster.plugin_thread import AttendedCalls
 from kruntimes_core.framework.plugin_registry import HOST_API
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
 from kruntimes_core.testing.conformance.report import Check, ConformanceReport
 from kruntimes_core.testing.conformance.suite import check_conformance
 from kruntimes_core.testing.plugins import find_plugin

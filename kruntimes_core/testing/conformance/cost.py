@@ -9,7 +9,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
-from kruntimes_core.cluster.garbage_collection import no_garbage_collection
 from kruntimes_core.framework.profile import ActivePlugin, Hook, PluginError, wrap_hooks
 from kruntimes_core.framework.runtime import Runner
 from kruntimes_core.framework.runtime.state_equality import share_key
@@ -17,6 +16,7 @@ from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
+from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 from kruntimes_core.testing.builders import make_pod, make_snapshot
 from kruntimes_core.testing.conformance.own_code import code_of
 from kruntimes_core.testing.conformance.report import Check

@@ -13,9 +13,9 @@ from functools import partial
 from types import FrameType
 from typing import Any
 
-from kruntimes_core.cluster.plugin_thread import AttendedCalls
 from kruntimes_core.framework.profile import CurrentCall
 from kruntimes_core.framework.runtime.state_equality import share_key
+from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
 from kruntimes_core.testing.conformance.hook_rules import check_queue_keys
 from kruntimes_core.testing.conformance.own_code import OwnCode
 from kruntimes_core.testing.conformance.report import Check

@@ -19,8 +19,8 @@ from functools import cache
 from types import CodeType, FrameType
 from typing import Any
 
-from kruntimes_core.cluster.garbage_collection import no_garbage_collection
 from kruntimes_core.model.frozen import FrozenMap
+from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 from kruntimes_core.testing.conformance.own_code import OwnCode
 
 _BEFOREHAND = "do that once in the constructor, or let a controller put the answer into a label of the Pod"

@@ -19,8 +19,8 @@ from threading import Thread
 from types import CodeType, MemberDescriptorType, ModuleType, SimpleNamespace
 from typing import Any
 
-from kruntimes_core.cluster.garbage_collection import current_frames
 from kruntimes_core.framework.plugin_registry import LoadedPlugin
+from kruntimes_core.plugin_execution.gc_pause import current_frames
 
 _DEEPEST = 30
 

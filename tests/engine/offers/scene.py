@@ -6,11 +6,11 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from kruntimes_core import Reject, RuntimePod
-from kruntimes_core.cluster.plugin_worker import failed
 from kruntimes_core.engine.decisions import Outcome
 from kruntimes_core.engine.plugin_work import BatchRetryWork, Runners, Work, WorkResult
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import ActivePlugin
+from kruntimes_core.plugin_execution.worker_and_watchdog import failed
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS, RUNS, Host
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of

@@ -7,7 +7,6 @@ from dataclasses import replace
 
 from hypothesis import strategies as st
 
-from kruntimes_core.cluster.plugin_worker import failed
 from kruntimes_core.engine.api_calls import OutcomeUnknown, Write, WriteAnswer
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.plugin_work import (
@@ -22,6 +21,7 @@ from kruntimes_core.engine.plugin_work import (
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import ActivePlugin, InterruptedCallError
 from kruntimes_core.framework.runtime import PluginFailure, plugin_calls
+from kruntimes_core.plugin_execution.worker_and_watchdog import failed
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import (
     PODS,

@@ -6,7 +6,7 @@ import html
 import re
 from urllib.parse import parse_qsl
 
-from kruntimes_core.cli.web.live_page import LivePage
+from kruntimes_core.server.web.live_page import LivePage
 from virtual.site import Site
 
 

@@ -13,13 +13,13 @@ from datetime import datetime, timedelta
 from types import MappingProxyType
 from typing import Any, TypeVar
 
-from kruntimes_core.cluster.observability.hook_durations import HookDurations
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.cluster.plugin_worker import Block, Done
-from kruntimes_core.cluster.slow_calls import SlowCalls
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.plugin_work import PluginWork, Runners
 from kruntimes_core.framework.profile import Profile
+from kruntimes_core.plugin_execution.hook_durations import HookDurations
+from kruntimes_core.plugin_execution.slow_calls import SlowCalls
+from kruntimes_core.plugin_execution.worker_and_watchdog import Block, Done
 from kruntimes_core.testing.builders import NOW
 
 _T = TypeVar("_T")

@@ -21,7 +21,6 @@ from embedded.bodies import lease_body, namespace_body, pod_body, run_body
 from embedded.place import serving
 from kruntimes_core.cli import port_forward
 from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError
-from kruntimes_core.cli.debug_pages import json_page
 from kruntimes_core.cli.main import main
 from kruntimes_core.cli.options import ClusterOptions
 from kruntimes_core.cluster.client.http import HttpTransport
@@ -34,6 +33,7 @@ from kruntimes_core.cluster.observability.http_server import RequestProblems
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.engine.clock import Now
 from kruntimes_core.lab.dev.kubeconfig import kubeconfig
+from kruntimes_core.server.debug_pages import json_page
 from kruntimes_core.testing import pod_object
 from kruntimes_core.testing.access_rules import AccessRules, PolicyRule
 from kruntimes_core.testing.api_server import in_thread

@@ -18,12 +18,13 @@ import click
 import pytest
 
 from kruntimes_core.cli.bench import engine_tables as bench_answer
-from kruntimes_core.cli.commands import stop_on_signals, with_time_limit
+from kruntimes_core.cli.commands import with_time_limit
 from kruntimes_core.cli.main import main
-from kruntimes_core.cluster import plugin_thread
-from kruntimes_core.cluster.plugin_thread import AttendedCalls
 from kruntimes_core.framework import configuration
 from kruntimes_core.framework.profile import ActivePlugin, CurrentCall
+from kruntimes_core.plugin_execution import command_watchdog as plugin_thread
+from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
+from kruntimes_core.server.process_setup import stop_on_signals
 from kruntimes_core.testing import pod_object, run_object
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 
@@ -136,7 +137,7 @@ IMPATIENT = f"""
 import sys
 from functools import partial
 from kruntimes_core.cli.main import main
-import kruntimes_core.cluster.plugin_thread as worker
+import kruntimes_core.plugin_execution.command_watchdog as worker
 worker.AttendedCalls = partial(worker.AttendedCalls, limit_seconds={LIMIT})
 sys.exit(main(sys.argv[1:]))
 """

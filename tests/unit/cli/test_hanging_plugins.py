@@ -14,15 +14,15 @@ import pytest
 
 from kruntimes_core.cli.dev import session as dev_session
 from kruntimes_core.cli.main import main
-from kruntimes_core.cli.scheduler import serve
-from kruntimes_core.cli.scheduler.reloading import Reloading
-from kruntimes_core.cluster import plugin_thread
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.cluster.plugin_thread import AttendedCalls
-from kruntimes_core.cluster.plugin_worker import ThreadPluginWorker
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.plugin_execution import command_watchdog as plugin_thread
+from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
+from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWorker
+from kruntimes_core.server import assembly as serve
+from kruntimes_core.server.reloading import Reloading
 from kruntimes_core.testing import pod_object, run_object
 
 LIMIT = 0.5

@@ -7,10 +7,10 @@ import pytest
 import yaml
 
 from kruntimes_core.cli.main import main
-from kruntimes_core.cli.output.screen import Screen
 from kruntimes_core.cli.plugins import command as plugins
 from kruntimes_core.framework import plugin_registry
 from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.output.screen import Screen
 
 FILTER = """
 from kruntimes_core import hookimpl

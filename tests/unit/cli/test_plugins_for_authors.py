@@ -12,8 +12,8 @@ import pytest
 from hatchling.builders.wheel import WheelBuilder
 
 from kruntimes_core.cli.main import main
-from kruntimes_core.cli.output.screen import Screen
 from kruntimes_core.cli.plugins.new import HOOKS
+from kruntimes_core.output.screen import Screen
 
 RULE = '''\
 import time

@@ -11,8 +11,9 @@ import click
 import pytest
 
 from kruntimes_core.cli.main import main
-from kruntimes_core.cli.scheduler import serve as serving
-from kruntimes_core.cli.scheduler.command import SchedulerOptions, scheduler
+from kruntimes_core.cli.scheduler import scheduler
+from kruntimes_core.server import assembly as serving
+from kruntimes_core.server.options import SchedulerOptions
 
 
 @pytest.fixture

@@ -16,8 +16,8 @@ from devcluster import running
 from kruntimes_core.cli.answer_output import answer_lines
 from kruntimes_core.cli.cluster_access import ClusterAccess
 from kruntimes_core.cli.main import main
-from kruntimes_core.cli.output.screen import Screen
-from kruntimes_core.cli.question_options import QuestionOptions
+from kruntimes_core.output.screen import Screen
+from kruntimes_core.server.answer_query import QuestionOptions
 from kruntimes_core.testing import run_object
 from tests.docs.pages import ROOT, first_column, page
 

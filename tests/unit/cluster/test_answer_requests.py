@@ -13,15 +13,15 @@ import pytest
 from virtual.site import Site, play
 
 from kruntimes_core import Run
-from kruntimes_core.cli.debug_pages import answer_page
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.dry_run.comparer import DryRunSettings
 from kruntimes_core.cluster.observability.endpoints import PageError
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.cluster.plugin_worker import ThreadPluginWorker
 from kruntimes_core.cluster.scheduler import answer_requests
 from kruntimes_core.engine.answers import Answer, AnswerOptions
 from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWorker
+from kruntimes_core.server.debug_pages import answer_page
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import Host
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of

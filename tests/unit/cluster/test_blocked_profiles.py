@@ -10,9 +10,9 @@ from virtual.site import Site, play
 from virtual.time import InlinePlanner
 
 from kruntimes_core.cluster.observability.endpoints import probe_text
-from kruntimes_core.cluster.plugin_worker import Block, Done, not_begun
 from kruntimes_core.engine.plugin_work import PluginWork, QueueKeyWork, RunWork, profile_of
 from kruntimes_core.framework.profile import PluginError, Profile, Profiles
+from kruntimes_core.plugin_execution.worker_and_watchdog import Block, Done, not_begun
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.plugins import fake_plugin
 from tests.unit.cluster.leader_election.site import Site as Replicas

@@ -5,9 +5,9 @@ from __future__ import annotations
 from virtual.site import Site
 from virtual.time import InlinePlanner, run_virtual
 
-from kruntimes_core.cluster.plugin_worker import Done
 from kruntimes_core.engine.plugin_work import PluginWork
 from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.plugin_execution.worker_and_watchdog import Done
 
 
 class Forgetful(InlinePlanner):

@@ -11,7 +11,6 @@ from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from kruntimes_core.cluster.plugin_thread import AttendedCalls
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.framework.configuration import build_profiles, configuration_from
 from kruntimes_core.framework.plugin_registry import PluginRegistry
@@ -20,6 +19,7 @@ from kruntimes_core.lab.bench.engine.driver import EngineDriver, EngineSetup
 from kruntimes_core.lab.bench.engine.shape import Shape
 from kruntimes_core.lab.bench.figures import BYTES, MEGABYTES, Quantity, Sample
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
 
 _MODULE = "kruntimes_core.lab.bench.engine.memory"
 _MEGABYTE = 1_000_000

@@ -20,11 +20,11 @@ from pathlib import Path
 from typing import Any
 
 from kruntimes_core.cluster.client.child_process import killed_if_we_die
-from kruntimes_core.cluster.plugin_thread import AttendedCalls
 from kruntimes_core.framework.configuration import build_profiles, configuration_from
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.yaml_files import SETTINGS_BYTES, load_documents, read_file
+from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
 
 PLACEHOLDERS: Mapping[str, str] = {
     "kubeconfig": "the path of a kubeconfig whose current context is the measured one",

@@ -14,11 +14,11 @@ import pytest
 from kruntimes_core.cli.bench import report as showing
 from kruntimes_core.cli.bench.report import ROWS, page, report
 from kruntimes_core.cli.main import main
-from kruntimes_core.cli.output.screen import Screen
 from kruntimes_core.lab.bench.live.load import BenchLoad, BenchSettings, Mode
 from kruntimes_core.lab.bench.live.results import Results, RoundResult
 from kruntimes_core.lab.bench.live.scheduler import SchedulerEndedError
 from kruntimes_core.lab.invariants import Invariant, Violation
+from kruntimes_core.output.screen import Screen
 
 MEASURED: dict[str, float | None] = {
     "perSecond": 2 / 11,

@@ -12,8 +12,6 @@ import aiohttp
 from virtual.site import Site
 from virtual.time import VirtualClock
 
-from kruntimes_core.cli.debug_pages import REPORT_PATH, report_lines, report_page
-from kruntimes_core.cli.output.screen import Screen
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.dry_run.report import (
     BLAMED,
@@ -27,6 +25,8 @@ from kruntimes_core.cluster.observability.endpoints import Endpoints, ListenAddr
 from kruntimes_core.cluster.observability.http_server import RequestProblems
 from kruntimes_core.cluster.observability.log import Format, Log
 from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.output.screen import Screen
+from kruntimes_core.server.debug_pages import REPORT_PATH, report_lines, report_page
 from kruntimes_core.testing.builders import NOW, make_run
 from tests.unit.cluster.dry_run.scene import Beside, play
 from tests.unit.cluster.played import dry_run_scene

@@ -14,13 +14,13 @@ from urllib.request import urlopen
 import pytest
 from virtual.site import Site
 
-from kruntimes_core.cli.debug_pages import endpoints_of
 from kruntimes_core.cli.main import main
 from kruntimes_core.cluster.observability.endpoints import ListenAddress
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.observability.metrics import PREFIX
 from kruntimes_core.framework.configuration import Configuration
 from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.server.debug_pages import endpoints_of
 
 T = TypeVar("T")
 _registry = cache(PluginRegistry)

@@ -13,9 +13,9 @@ from virtual.site import Site
 
 from embedded.bodies import run_body
 from kruntimes_core.cli.main import main
-from kruntimes_core.cli.output.screen import Screen
 from kruntimes_core.cli.queue import cluster_queue
 from kruntimes_core.cli.queue.output import queue_lines
+from kruntimes_core.output.screen import Screen
 from tests.docs.pages import first_column, page
 from tests.unit.cli.test_cluster_access import Workstation, here
 from tests.unit.cluster.played import scheduler_scene

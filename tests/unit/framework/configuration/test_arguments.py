@@ -9,7 +9,6 @@ import pytest
 import yaml
 from pydantic import ValidationError
 
-from kruntimes_core.cli.output.documents import _yaml
 from kruntimes_core.framework.configuration import (
     ConfigurationError,
     build_profiles,
@@ -19,6 +18,7 @@ from kruntimes_core.framework.configuration import (
 )
 from kruntimes_core.framework.configuration.arguments import MASK
 from kruntimes_core.framework.runtime.plugin_calls import describe
+from kruntimes_core.output.documents import _yaml
 
 VAULT = """
 from pydantic import ConfigDict, Field, SecretBytes, SecretStr, field_validator

@@ -1,0 +1,199 @@
+"""The options of `kruntimes scheduler`. The implementation is imported only when the command runs."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
+from typing import Any
+
+import click
+
+from kruntimes_core.cli.commands import Exit
+from kruntimes_core.cli.options import CONFIG, NAMESPACE, Command, Count, examples, with_default
+from kruntimes_core.cli.plugin_command import PluginCommand, plugin_output
+from kruntimes_core.model.times import parse_duration
+from kruntimes_core.output.screen import own_errors, print_lines, standard_output
+from kruntimes_core.server.options import SchedulerOptions
+
+_TRUE = frozenset({"1", "t", "T", "true", "TRUE", "True"})
+_FALSE = frozenset({"0", "f", "F", "false", "FALSE", "False"})
+
+
+class GoBoolean(click.ParamType[bool]):
+    """A boolean as Go reads it; an option without a value means true."""
+
+    name = "true|false"
+
+    def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> bool:
+        """The value, or a usage error."""
+        if isinstance(value, bool):
+            return value
+        if value not in _TRUE | _FALSE:
+            self.fail(f"{value!r} is not a valid boolean: write true or false", param, ctx)
+        return value in _TRUE
+
+
+class GoDuration(click.ParamType[float]):
+    """A duration as Go writes it (`15s`, `1m30s`), in seconds."""
+
+    name = "duration"
+
+    def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> float:
+        """The seconds, or a usage error."""
+        if isinstance(value, float):
+            return value
+        seconds = parse_duration(value)
+        if seconds is None:
+            self.fail(f"{value!r} is not a valid duration: write 15s or 1m30s", param, ctx)
+        return seconds
+
+
+class GoCommand(PluginCommand):
+    """A command whose long options may have one dash: `-leader-elect`, `-leader-elect=true`."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Parse the arguments, adding a second dash to Go-style long options."""
+        return super().parse_args(ctx, list(self._dashed(args)))
+
+    def _dashed(self, args: Iterable[str]) -> Iterator[str]:
+        known = {name for param in self.params for name in param.opts}
+        for argument in args:
+            # `-v2` is short; any other word is long, known or not, so that an error names all of it.
+            word = re.fullmatch(r"-([a-zA-Z][\w-]+)(=.*)?", argument, re.DOTALL)
+            is_long = f"-{argument.partition('=')[0]}" in known or (word and argument[:2] not in known)
+            yield f"-{argument}" if is_long else argument
+
+
+def _names(ctx: click.Context, param: click.Parameter, values: tuple[str, ...]) -> tuple[str, ...]:
+    """Namespaces, given many times or with commas. An empty name is a mistake, not all namespaces."""
+    names = [name.strip() for value in values for name in value.split(",")]
+    if not all(names):
+        raise click.BadParameter("a name is empty: leave the option out for all namespaces")
+    return tuple(dict.fromkeys(NAMESPACE.convert(name, param, ctx) for name in names))
+
+
+def _switch(name: str, about: str) -> Callable[[Command], Command]:
+    return click.option(
+        name,
+        type=GoBoolean(),
+        is_flag=False,
+        flag_value="true",
+        default=False,
+        help=f"{about} Default: false.",
+    )
+
+
+def _duration(name: str, default: str, about: str) -> Callable[[Command], Command]:
+    return click.option(
+        name, type=GoDuration(), metavar="DURATION", default=default, help=with_default(about, default)
+    )
+
+
+def _address(name: str, default: str, about: str) -> Callable[[Command], Command]:
+    return click.option(name, metavar="ADDRESS", default=default, help=with_default(about, default))
+
+
+@click.command(
+    cls=GoCommand,
+    context_settings={"help_option_names": ["-h", "--help"]},
+    epilog=examples(
+        "kruntimes scheduler --leader-elect --config config.yaml",
+        "kruntimes scheduler --dry-run --namespaces team-a",
+    ),
+)
+@_switch("--leader-elect", "Elect the scheduler that decides among several, with a Lease.")
+@_duration(
+    "--leader-elect-lease-duration",
+    "15s",
+    "How long the Lease must stay unchanged before another scheduler takes it.",
+)
+@_duration(
+    "--leader-elect-renew-deadline", "10s", "How long a leader writes after its last successful renewal."
+)
+@_duration("--leader-elect-retry-period", "2s", "How often a leader renews the Lease.")
+@click.option(
+    "--lease-namespace",
+    metavar="NAME",
+    help="The namespace of the Lease. Default: $POD_NAMESPACE, else the ServiceAccount's namespace,"
+    " else the namespace of the kubeconfig's context.",
+)
+@_address("--metrics-bind-address", ":8080", "Where to serve /metrics; 0 switches it off.")
+@_address(
+    "--health-probe-bind-address",
+    ":8081",
+    "Where to serve /healthz, /livez and /readyz; 0 switches them off. May be the same address as that of the"
+    " metrics.",
+)
+@_address(
+    "--debug-bind-address",
+    "0",
+    "Where to serve the live page and the debug pages, which why, queue and ui read. They contain names of"
+    " Runs and namespaces. Must be a loopback address; 0 switches them off.",
+)
+@_switch("--dry-run", "Write nothing and take no Lease; compare with what the running scheduler does.")
+@click.option(
+    "-o",
+    "--output",
+    type=click.Choice(["table", "json"]),
+    help="Format of the report that a dry run prints at its end. Default: table.",
+)
+@CONFIG
+@click.option(
+    "--kubeconfig",
+    metavar="FILE",
+    help="How to reach the cluster. Default: in-cluster config, else $KUBECONFIG, else ~/.kube/config.",
+)
+@click.option("--context", metavar="NAME", help="The context of the kubeconfig. Default: the current one.")
+@click.option(
+    "--namespaces",
+    metavar="NAMES",
+    multiple=True,
+    callback=_names,
+    help="Place Runs in these namespaces only, which needs rights in these alone. Separated by commas, or"
+    " given many times. Default: all namespaces.",
+)
+@click.option(
+    "-v",
+    "--v",
+    "verbosity",
+    metavar="LEVEL",
+    type=Count(0),
+    default=0,
+    help="0: what an operator needs to know, 1: each decision, 2: each request. Default: 0.",
+)
+@click.option(
+    "--log-format",
+    type=click.Choice(["text", "json"]),
+    default="text",
+    help="Format of the log lines. Default: text.",
+)
+def scheduler(**options: object) -> Exit:
+    """Place the Runs of a cluster, until SIGTERM or SIGINT.
+
+    After the signal the scheduler begins no new cycle, and waits until each request in flight has an answer
+    or has reached its time limit. A second signal ends it at once. On SIGHUP it reads its configuration
+    again. On SIGUSR2 it dumps its state to a file, and logs the path.
+
+    Exit codes: 0 stopped by a signal, 2 it cannot start.
+    """
+    given = SchedulerOptions(**options)  # type: ignore[arg-type]
+    if given.output is not None and not given.dry_run:
+        raise click.UsageError("-o sets the format of a dry run's report: add --dry-run")
+    from kruntimes_core.server.assembly import Console, serve
+
+    end = click.get_current_context().obj
+    serve(given, Console(own_errors(), plugin_output(), partial(_print_report, given.output), end))
+    return Exit.DONE
+
+
+def _print_report(form: str | None, document: Mapping[str, Any]) -> None:
+    """Write the report of a dry run to standard output, as a table or as JSON."""
+    from kruntimes_core.output.documents import write_json
+    from kruntimes_core.server.debug_pages import report_lines
+
+    if form == "json":
+        write_json(document)
+    else:
+        screen = standard_output()
+        print_lines(report_lines(document, screen), screen)

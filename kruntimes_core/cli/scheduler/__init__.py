@@ -1,1 +1,0 @@
-"""`kruntimes scheduler` runs the host."""

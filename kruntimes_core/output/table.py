@@ -1,0 +1,101 @@
+"""Tables as kubectl prints them: columns of text, three spaces apart, no lines."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from types import MappingProxyType
+
+from kruntimes_core.output.screen import Screen
+from kruntimes_core.output.text import printable, width, wrapped
+
+NONE = "<none>"
+_GAP = "   "
+_BELOW = "  "
+# Text wrapped to fewer columns than this is hard to read.
+_LEAST_COLUMNS = 20
+
+
+Colours = Mapping[str, Mapping[str, str]]
+_NO_COLOURS: Colours = MappingProxyType({})
+
+
+def table(
+    headings: Sequence[str],
+    rows: Iterable[Sequence[object]],
+    screen: Screen,
+    indent: str = "",
+    *,
+    colours: Colours = _NO_COLOURS,
+    keep: Sequence[str] = (),
+) -> Iterator[str]:
+    """The lines of a table. rows: of values; None or an empty text where a value does not apply.
+
+    colours: by heading, then by value. keep: the headings of the columns that are the last to move below.
+
+    Nothing is cut or left out. On a narrow screen the last column wraps between words. If that is not enough,
+    the widest columns move below their rows, as `heading: value`.
+    """
+    cells = [[_cell(value) for value in row] for row in rows]
+    columns = [
+        _Column(index, texts[0], max(map(width, texts)), colours.get(texts[0], {}))
+        for index, texts in enumerate(zip(headings, *cells, strict=True))
+    ]
+    room = sys.maxsize if screen.columns is None else screen.columns - len(indent)
+    beside = _fitting(columns, [headings, *cells], room, keep)
+    below = [column for column in columns if column not in beside]
+    yield from (indent + line for line in _side_by_side(headings, beside, room, screen))
+    for row in cells:
+        lines = (*_side_by_side(row, beside, room, screen), *_below(row, below, room))
+        yield from (indent + line for line in lines)
+
+
+@dataclass(frozen=True, slots=True)
+class _Column:
+    index: int
+    heading: str
+    width: int
+    colours: Mapping[str, str]
+
+
+def _cell(value: object) -> str:
+    return NONE if value is None or value == "" else printable(str(value))
+
+
+def _fitting(
+    columns: Sequence[_Column], rows: Sequence[Sequence[str]], room: int, keep: Sequence[str]
+) -> list[_Column]:
+    """The columns that stay side by side. The first one names the row, and always stays."""
+    kept = list(columns)
+    while len(kept) > 1 and not _fits(kept[-1], rows, room - _start_of_last(kept)):
+        kept.remove(max(kept[1:], key=lambda column: (column.heading not in keep, column.width)))
+    return kept
+
+
+def _fits(last: _Column, rows: Sequence[Sequence[str]], room: int) -> bool:
+    words = (word for row in rows for word in row[last.index].split(" "))
+    return last.width <= room or (room >= _LEAST_COLUMNS and all(width(word) <= room for word in words))
+
+
+def _start_of_last(columns: Sequence[_Column]) -> int:
+    return sum(column.width + len(_GAP) for column in columns[:-1])
+
+
+def _side_by_side(row: Sequence[str], columns: Sequence[_Column], room: int, screen: Screen) -> list[str]:
+    start = _start_of_last(columns)
+    *cells, last = (row[column.index] for column in columns)
+    first, *more = wrapped(last, room - start)
+    padded = (
+        screen.painted(cell, column.colours.get(cell)) + " " * (column.width - width(cell))
+        for cell, column in zip([*cells, first], columns, strict=True)
+    )
+    return [_GAP.join(padded).rstrip(" "), *(" " * start + line for line in more)]
+
+
+def _below(row: Sequence[str], columns: Sequence[_Column], room: int) -> Iterator[str]:
+    for column in columns:
+        if row[column.index] != NONE:
+            first, *more = wrapped(f"{column.heading.lower()}: {row[column.index]}", room - 2 * len(_BELOW))
+            yield _BELOW + first
+            yield from (2 * _BELOW + line for line in more)

@@ -1,0 +1,102 @@
+"""Notices a hanging plugin where the caller waits for it: in a command such as `plan`, and in a build."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from itertools import islice
+from queue import Empty, SimpleQueue
+from typing import NoReturn, TypeVar
+
+from kruntimes_core.framework.plugin_registry import HangingPluginError
+from kruntimes_core.framework.profile import CurrentCall
+from kruntimes_core.plugin_execution.culprit import overdue
+from kruntimes_core.plugin_execution.thread import LIMIT_SECONDS, PluginThread
+
+T = TypeVar("T")
+
+_LOOKS = 20
+"""How often the watchdog checks a call within its limit. It counts checks rather than seconds, so time that
+the process spends stopped does not count.
+"""
+
+
+def call_on(thread: PluginThread, action: Callable[[], T], current: CurrentCall, limit_seconds: float) -> T:
+    """Do something on a thread, and return what it returns. current: where the thread notes its calls.
+
+    Raises what it raises, and `HangingPluginError` that names the plugin whose call does not return.
+    """
+    results: list[T] = []
+    # Not a `Queue`: a Ctrl-C between its lock and its condition leaves it inconsistent. The operations of
+    # a `SimpleQueue` are atomic.
+    ended: SimpleQueue[BaseException | None] = SimpleQueue()
+
+    def job() -> None:
+        try:
+            results.append(action())
+        except BaseException as error:  # noqa: BLE001 - it is raised again where the call is awaited
+            ended.put(error)
+        else:
+            ended.put(None)
+
+    thread.execute(job)
+    error = _end_of_job(thread, ended, current, limit_seconds)
+    if error is not None:
+        raise error
+    return results[0]
+
+
+def _end_of_job(
+    thread: PluginThread,
+    ended: SimpleQueue[BaseException | None],
+    current: CurrentCall,
+    limit_seconds: float,
+) -> BaseException | None:
+    """What the job raised, if anything. The limit is that of each call of a plugin, and not of the job."""
+    seen, looks = -1, 0
+    while True:
+        try:
+            return ended.get(timeout=limit_seconds / _LOOKS)
+        except Empty:
+            number, calling = current.number, current.calling
+        looks = looks + 1 if calling and number == seen else 0
+        seen = number
+        if looks == _LOOKS:
+            if not thread.in_debugger:
+                _give_up(thread, current, limit_seconds)
+            looks = 0
+
+
+def _give_up(thread: PluginThread, current: CurrentCall, limit_seconds: float) -> NoReturn:
+    error = overdue(thread, current, limit_seconds)
+    thread.interrupt()
+    thread.retire()
+    raise HangingPluginError(f"{error}; correct, upgrade or disable it")
+
+
+class AttendedCalls:
+    """Runs all plugin calls of a one-off command, such as `plan`, on the thread that built the plugins.
+
+    The main thread watches the calls. Where one hangs, it names the plugin and ends the command.
+    """
+
+    def __init__(self, current: CurrentCall, *, limit_seconds: float = LIMIT_SECONDS) -> None:
+        """current: where the calls are noted. limit_seconds: how long one may take."""
+        self._current = current
+        self._limit = limit_seconds
+        self._thread = PluginThread(name="kruntimes-plan")
+
+    def call(self, action: Callable[[], T]) -> T:
+        """Run an action that imports, builds or calls plugins, and return its result.
+
+        Raises what it raises; `InputError` that names the plugin where a call takes too long.
+        """
+        return call_on(self._thread, action, self._current, self._limit)
+
+    def values(self, values: Iterator[T]) -> Iterator[T]:
+        """Iterate over `values`, computing each on the plugin thread. Raises as `call` does."""
+        while made := self.call(lambda: tuple(islice(values, 1))):
+            yield made[0]
+
+    def close(self) -> None:
+        """Call no more: the thread ends as soon as it can."""
+        self._thread.retire()

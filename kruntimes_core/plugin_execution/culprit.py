@@ -1,0 +1,70 @@
+"""Names the plugin and the hook whose call hangs or has failed, by the stack of its thread."""
+
+from __future__ import annotations
+
+import inspect
+import traceback
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from types import CodeType, FrameType
+from typing import Any
+
+from kruntimes_core import __version__
+from kruntimes_core.framework.profile import ActivePlugin, CurrentCall, PluginError
+from kruntimes_core.plugin_execution.thread import PluginThread
+
+Culprit = tuple[ActivePlugin, str]
+"""A plugin and its hook that was called."""
+
+
+def overdue(thread: PluginThread, current: CurrentCall, limit_seconds: float) -> PluginError:
+    """The error for the thread's current call, which is being abandoned."""
+    return whereabouts(thread, current, f"did not return within {limit_seconds:g} s: the call is abandoned")
+
+
+def whereabouts(thread: PluginThread, current: CurrentCall, problem: str) -> PluginError:
+    """An error that names the plugin and the hook that the thread is in now."""
+    loading = current.loading
+    if loading is not None:
+        return PluginError(loading.plugin, loading.origin, loading.step, problem)
+    return failure(culprit_in_frame(thread.frame, current.plugins), problem)
+
+
+def failure(culprit: Culprit | None, problem: str) -> PluginError:
+    """The error that names the culprit; the host itself if it was in no plugin's code."""
+    if culprit is None:
+        return PluginError("PluginWorker", f"kruntimes-core {__version__}", "plan", problem)
+    return culprit[0].error(culprit[1], problem)
+
+
+def culprit_in_frame(frame: FrameType | None, plugins: Sequence[ActivePlugin]) -> Culprit | None:
+    """The plugin whose code a thread is running, given the thread's innermost frame."""
+    return _culprit((entry.f_code for entry, _ in traceback.walk_stack(frame)), plugins)
+
+
+def culprit_in_error(error: BaseException, plugins: Sequence[ActivePlugin]) -> Culprit | None:
+    """The plugin whose code appears in an exception's traceback."""
+    return _culprit((entry.f_code for entry, _ in traceback.walk_tb(error.__traceback__)), plugins)
+
+
+def _culprit(codes: Iterable[CodeType], plugins: Sequence[ActivePlugin]) -> Culprit | None:
+    owners: dict[CodeType, set[tuple[int, str]]] = {}
+    for place, plugin in enumerate(plugins):
+        for name, hook in plugin.hooks.items():
+            for code in _codes(hook.function):
+                owners.setdefault(code, set()).add((place, name))
+    # The code of a shared decorator belongs to all plugins that use it, and identifies none of them.
+    named = (owners[code] for code in codes if len(owners.get(code, ())) == 1)
+    found = next(named, None)
+    if found is None:
+        return None
+    ((place, name),) = found
+    return plugins[place], name
+
+
+def _codes(function: Callable[..., Any] | None) -> Iterator[CodeType]:
+    """The code of a function, and of what it wraps."""
+    while function is not None:
+        code = getattr(function, "__code__", None)
+        if inspect.iscode(code):
+            yield code
+        function = getattr(function, "__wrapped__", None)

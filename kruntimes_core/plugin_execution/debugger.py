@@ -1,0 +1,140 @@
+"""`breakpoint()` in a plugin: pdb gets the terminal and all the time it wants, and `q` ends the command."""
+
+from __future__ import annotations
+
+import atexit
+import logging
+import os
+import pdb
+import signal
+import sys
+import termios
+import traceback
+from contextlib import ExitStack, suppress
+from threading import Lock, Thread, current_thread, main_thread
+from types import FrameType
+from typing import Any, NoReturn, TextIO
+
+from kruntimes_core.output.screen import Terminal
+from kruntimes_core.plugin_execution.code_owners import HOST, function_of, package_of
+from kruntimes_core.plugin_execution.thread import lift_time_limit
+
+_INPUT, _OUTPUT = 0, 1
+_END_SECONDS = 10
+
+
+class Breakpoints:
+    """The breakpoints of one command. They share one pdb, so it remembers `b` and `display`."""
+
+    def __init__(self, terminal: Terminal) -> None:
+        streams = _terminal_streams()
+        self._debugger = PluginDebugger(terminal, *streams) if streams is not None else None
+        self._skipped: set[str] = set()
+
+    def stop(self, frame: FrameType) -> None:
+        """Stop in a frame. Without a terminal, go on: a forgotten breakpoint must not hold up Runs."""
+        place = f"{frame.f_code.co_filename}:{frame.f_lineno}"
+        if self._debugger is not None:
+            self._debugger.enter(frame)
+        elif place not in self._skipped:
+            self._skipped.add(place)
+            logging.getLogger("breakpoint").warning("skipped at %s: there is no terminal", place)
+
+
+class PluginDebugger(pdb.Pdb):
+    """Owns the terminal and the streams of `sys` from a breakpoint until `continue`."""
+
+    def __init__(self, terminal: Terminal, keys: TextIO, screen: TextIO) -> None:
+        # Signals belong to the command. Using `input` gives the prompt readline's history.
+        super().__init__(stdin=keys, stdout=screen, nosigint=True)
+        self.use_rawinput = True
+        self._terminal = terminal
+        self._lent: ExitStack | None = None
+        self._quit = False
+        self._prompt = Lock()
+        self._stopped: Thread | None = None
+        """The thread that holds the prompt. Those of other profiles wait for it at their breakpoints."""
+
+    def enter(self, frame: FrameType) -> None:
+        """Stop at the next line of a frame, here or in the debugger that PYTHONBREAKPOINT names."""
+        if self._quit:
+            raise KeyboardInterrupt
+        if os.environ.get("PYTHONBREAKPOINT", "") in ("", "pdb.set_trace"):
+            self._take_prompt()
+            self.set_trace(frame)
+        else:
+            # Another debugger does not tell us when it continues, so it keeps the terminal.
+            self._take_terminal()
+            sys.__breakpointhook__()
+
+    def interaction(self, frame: FrameType | None, traceback: Any) -> None:
+        """Show the prompt. Stepping out of the plugin into the host resumes the command."""
+        if not _in_plugin(frame):
+            self.set_continue()
+            return
+        self._take_prompt()
+        super().interaction(frame, traceback)
+        if self._quit:
+            _end_command()
+
+    def set_continue(self) -> None:
+        """Give the terminal back."""
+        super().set_continue()
+        lent, self._lent = self._lent, None
+        if lent is not None:
+            lent.close()
+        if self._stopped is current_thread():
+            self._stopped = None
+            self._prompt.release()
+
+    def set_quit(self) -> None:
+        """End the command as Ctrl-C does."""
+        super().set_quit()
+        self._quit = True
+
+    def _take_prompt(self) -> None:
+        if self._stopped is not current_thread():
+            lift_time_limit()
+            self._prompt.acquire()
+            self._stopped = current_thread()
+        self._take_terminal()
+
+    def _take_terminal(self) -> None:
+        lift_time_limit()
+        if self._lent is None:
+            self._lent = ExitStack()
+            self._terminal.lend()
+            self._lent.callback(self._terminal.take_back)
+            self._lent.callback(vars(sys).update, stdin=sys.stdin, stdout=sys.stdout, stderr=sys.stderr)
+            vars(sys).update(stdin=self.stdin, stdout=self.stdout, stderr=self.stdout)
+
+
+def _end_command() -> NoReturn:
+    os.kill(os.getpid(), signal.SIGINT)
+    # While the command runs, it would report any exception from here as an error of the plugin.
+    if current_thread() is not main_thread():
+        main_thread().join(_END_SECONDS)
+    raise KeyboardInterrupt
+
+
+def _in_plugin(innermost: FrameType | None) -> bool:
+    packages = {package_of(function_of(frame)[0]) for frame, _ in traceback.walk_stack(innermost)}
+    return bool(packages - sys.stdlib_module_names - {HOST})
+
+
+def _terminal_streams() -> tuple[TextIO, TextIO] | None:
+    """Keyboard and screen, even if manifests come through a pipe; None without a terminal."""
+    keys, screen = _INPUT, _OUTPUT
+    if not (os.isatty(keys) and os.isatty(screen)):
+        try:
+            keys = screen = os.open(os.ctermid(), os.O_RDWR | os.O_NOCTTY)
+        except OSError:
+            return None
+    # After Ctrl-C at the prompt, the process ends while readline has the echo switched off.
+    atexit.register(_restore, keys, termios.tcgetattr(keys))
+    return open(keys, closefd=False), open(screen, "w", 1, errors="backslashreplace", closefd=False)
+
+
+def _restore(descriptor: int, modes: list[Any]) -> None:
+    with suppress(termios.error):  # the terminal is gone
+        termios.tcsetattr(descriptor, termios.TCSANOW, modes)

@@ -1,0 +1,191 @@
+"""What plugins print, log and warn while a command runs: lines on standard error, or of the scheduler's log.
+
+Standard output belongs to the command (see `cli/start.py`), whose tables and documents must stay whole.
+"""
+
+from __future__ import annotations
+
+import io
+import logging
+import os
+import sys
+import threading
+import traceback
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from typing import Any, TextIO
+
+import click
+
+from kruntimes_core.output.text import printable
+from kruntimes_core.plugin_execution.code_owners import PluginOwners, function_of
+
+_PLUGINS_DESCRIPTOR = 1
+"""`start` leads it to standard error, and the host never writes to it."""
+_LONGEST_LINE = 8_192
+"""How many characters are buffered for a line without a newline."""
+
+Tell = Callable[[int, str | None, str], None]
+"""Reports a line: its `logging` level, where it comes from (a function, a logger), and its text."""
+
+
+class PluginOutput:
+    """Takes what plugins print, log and warn, and passes each line to one `Tell`."""
+
+    def __init__(self, tell: Tell) -> None:
+        self._tell = tell
+        self._streams = (PrintedLines(self._say), PrintedLines(self._say))
+        self._records = Records(self._say)
+
+    def install(self) -> ExitStack:
+        """Replace `sys.stdout` and `sys.stderr`, and capture logs and warnings. Returns an undo function."""
+        undo, root = ExitStack(), logging.getLogger()
+        undo.callback(vars(sys).update, stdout=sys.stdout, stderr=sys.stderr)
+        self.reset_streams()
+        logging.captureWarnings(True)
+        undo.callback(logging.captureWarnings, False)
+        root.addHandler(self._records)
+        undo.callback(root.removeHandler, self._records)
+        undo.callback(setattr, threading, "excepthook", threading.excepthook)
+        threading.excepthook = self._thread_failed
+        return undo
+
+    @contextmanager
+    def redirected(self, tell: Tell, level: int = logging.WARNING) -> Iterator[None]:
+        """Pass the lines to `tell` for a while. level: the lowest `logging` level to pass on."""
+        root = logging.getLogger()
+        former_tell, former_level = self._tell, root.level
+        self._tell = tell
+        root.setLevel(level)
+        try:
+            yield
+        finally:
+            self.reset_streams()
+            self._tell = former_tell
+            root.setLevel(former_level)
+
+    def reset_streams(self) -> None:
+        """Pass on the lines that have not ended, and undo what plugins did to the streams in `sys`."""
+        sys.stdout, sys.stderr = self._streams
+        for stream in self._streams:
+            stream.flush()
+
+    def after_fork(self) -> None:
+        """Write straight to standard error: a fork has neither the log's thread nor the table of `dev`."""
+        self._tell = _write_unbuffered
+        for stream in self._streams:
+            stream.after_fork()
+
+    def _thread_failed(self, failure: threading.ExceptHookArgs) -> None:
+        """Report the traceback as an error. Python would print it, and what is printed counts as `info`."""
+        if failure.exc_type is not SystemExit:
+            for line in "".join(traceback.format_exception(failure.exc_value)).splitlines():
+                self._say(logging.ERROR, f"thread {threading.current_thread().name}", line)
+
+    def _say(self, level: int, source: str | None, text: str) -> None:
+        # A full or closed standard error must not make a plugin's `print` fail.
+        with suppress(OSError):
+            self._tell(level, source, text)
+
+
+def notes_to(out: TextIO) -> Tell:
+    """Writes lines for people to `out`."""
+    return lambda level, source, text: click.echo(printable(_noted(level, source, text)), file=out)
+
+
+def _write_unbuffered(level: int, source: str | None, text: str) -> None:
+    line = printable(_noted(level, source, text)) + "\n"
+    os.write(_PLUGINS_DESCRIPTOR, line.encode("utf-8", "backslashreplace"))
+
+
+def _noted(level: int, source: str | None, text: str) -> str:
+    return f"{logging.getLevelName(level).lower()} from {source}: {text}" if source else text
+
+
+class PrintedLines(io.TextIOBase, TextIO):
+    """Stands in for `sys.stdout` or `sys.stderr`: reports whole lines, with the plugin that printed them."""
+
+    encoding = "utf-8"
+
+    def __init__(self, tell: Tell) -> None:
+        self._tell = tell
+        self._lock = threading.RLock()  # a finalizer may print in the middle of a print
+        self._begun = ""
+        self._owners: PluginOwners | None = None
+
+    @property
+    def buffer(self) -> Any:
+        """A stream for bytes. A plugin may wrap or close it: the descriptor stays open."""
+        return io.FileIO(self.fileno(), "w", closefd=False)
+
+    def detach(self) -> Any:
+        """The same as `buffer`; this stream goes on working."""
+        return self.buffer
+
+    def fileno(self) -> int:
+        """A descriptor that leads to standard error. A plugin may close or redirect it."""
+        return _PLUGINS_DESCRIPTOR
+
+    def close(self) -> None:
+        """Only flush: other plugins use this stream too."""
+        self.flush()
+
+    def after_fork(self) -> None:
+        """Forget the parent's unfinished line, and a lock that one of its threads may hold."""
+        self._lock, self._begun = threading.RLock(), ""
+
+    def reconfigure(self, **_: object) -> None:
+        """Accept what a real stream accepts. Encoding and buffering stay those of the host."""
+
+    def writable(self) -> bool:
+        """Always true."""
+        return True
+
+    def write(self, text: str) -> int:
+        """Report each line that `text` completes."""
+        with self._lock:
+            *lines, self._begun = (self._begun + text).split("\n")
+            if len(self._begun) > _LONGEST_LINE:
+                lines, self._begun = [*lines, self._begun], ""
+        for line in lines:
+            self._say(line)
+        return len(text)
+
+    def flush(self) -> None:
+        """Report an unfinished line."""
+        if sys.is_finalizing():  # Python has stopped the other threads, with whatever locks they held
+            return
+        with self._lock:
+            line, self._begun = self._begun, ""
+        if line:
+            self._say(line)
+
+    def _say(self, line: str) -> None:
+        if self._owners is None:
+            self._owners = PluginOwners()
+        stack = (function_of(frame) for frame, _ in traceback.walk_stack(None))
+        self._tell(logging.INFO, self._owners.plugin_function(stack), line)
+
+
+class Records(logging.Handler):
+    """Reports each record of the standard library's loggers, whatever level and formatters those have."""
+
+    def __init__(self, tell: Tell) -> None:
+        super().__init__()
+        self._tell = tell
+
+    def emit(self, record: logging.LogRecord) -> None:
+        """Report a record, even if its arguments cannot be formatted."""
+        try:
+            text = record.getMessage()
+        except Exception as error:  # noqa: BLE001 - the arguments are a plugin's
+            said = record.msg if isinstance(record.msg, str) else "a record"
+            text = f"{said} ({type(error).__name__} in its arguments)"
+        if record.exc_info and record.exc_info[1] is not None:
+            # Imported late: help needs nothing of the framework.
+            from kruntimes_core.framework.runtime.plugin_calls import describe
+
+            text += f" ({describe(record.exc_info[1])})"
+        if record.name == "py.warnings":  # without the line of the source
+            text = text.partition("\n")[0]
+        self._tell(record.levelno, record.name, text.strip())

@@ -1,0 +1,111 @@
+"""Threads that run the code of plugins, and the time limit of a call.
+
+A thread that hangs can be interrupted while it runs Python code, and is left behind where that does not help.
+(A call that holds the interpreter lock stops the whole process until it returns: no thread can help there.)
+"""
+
+from __future__ import annotations
+
+import ctypes
+import sys
+import traceback
+from collections.abc import Callable
+from contextlib import suppress
+from queue import SimpleQueue
+from threading import Thread, current_thread, get_ident
+from types import FrameType
+
+from kruntimes_core.framework.profile import InterruptedCallError
+from kruntimes_core.plugin_execution.gc_pause import current_frames
+
+LIMIT_SECONDS = 5.0
+"""For how long a call may run. A plan on thousands of Pods takes milliseconds; this ends what hangs."""
+_DEBUGGERS = frozenset({"bdb", "debugpy", "ipdb", "pdb", "pudb", "pydevd"})
+
+
+class _JobThread(Thread):
+    debugged = False
+    """Whether a debugger has stopped the job under way."""
+
+
+def lift_time_limit() -> None:
+    """Give the caller's job unlimited time: after a stop in a debugger, its limit may be nearly spent."""
+    thread = current_thread()
+    if isinstance(thread, _JobThread):
+        thread.debugged = True
+
+
+class PluginThread:
+    """Executes one job after another until it is retired or an exception escapes.
+
+    The thread is a daemon, because a plugin that never returns must not keep the process from ending.
+    """
+
+    def __init__(
+        self,
+        ended: Callable[[PluginThread, BaseException | None], None] | None = None,
+        name: str = "kruntimes-plugin-worker",
+    ) -> None:
+        """ended: called once on this thread as it exits, with any exception that escaped."""
+        self._ended = ended
+        self._jobs: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
+        self._retired = False
+        self._thread = _JobThread(target=self._main, name=name, daemon=True)
+        self._thread.start()
+
+    def execute(self, job: Callable[[], None]) -> None:
+        """Execute a job after those that were given before."""
+        self._jobs.put(job)
+
+    def retire(self) -> None:
+        """Take no more jobs after the one under way."""
+        self._retired = True
+        self._jobs.put(None)
+
+    def interrupt(self) -> None:
+        """Raise `InterruptedCallError` in the job, as soon as it runs Python code."""
+        if self._thread.ident is not None:
+            _raise_in(self._thread.ident)
+        if sys.version_info < (3, 12):
+            # Python 3.11 has one flag for the pending exceptions of all threads. While a blocked job leaves
+            # it set, every call under a debugger or profiler spins for ever. Catching an exception here
+            # clears the flag, and the job sets it again when it wakes.
+            with suppress(InterruptedCallError):
+                _raise_in(get_ident())
+
+    @property
+    def frame(self) -> FrameType | None:
+        """The innermost frame of the job under way."""
+        return current_frames().get(self._thread.ident or 0)
+
+    @property
+    def in_debugger(self) -> bool:
+        """Whether the job is stopped in a debugger on a terminal, or has called `lift_time_limit`."""
+        if self._thread.debugged:
+            return True
+        innermost = self.frame
+        if innermost is None or sys.stdin is None or sys.stdin.closed or not sys.stdin.isatty():
+            return False
+        modules = (str(frame.f_globals.get("__name__")) for frame, _ in traceback.walk_stack(innermost))
+        return any(module.split(".")[0] in _DEBUGGERS for module in modules)
+
+    def _main(self) -> None:
+        escaped: BaseException | None = None
+        try:
+            self._work()
+        except BaseException as error:  # noqa: BLE001 - an interruption that came late, or a KeyboardInterrupt of a plugin
+            escaped = error
+        if self._ended is not None:
+            self._ended(self, escaped)
+
+    def _work(self) -> None:
+        while not self._retired and (job := self._jobs.get()) is not None:
+            self._thread.debugged = False
+            job()
+            del job
+
+
+def _raise_in(thread_id: int) -> None:
+    ctypes.pythonapi.PyThreadState_SetAsyncExc(
+        ctypes.c_ulong(thread_id), ctypes.py_object(InterruptedCallError)
+    )

@@ -1,0 +1,353 @@
+"""Assembles the scheduler process from its options, and runs it until a signal stops it."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import signal
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import dataclass, replace
+from random import Random
+from typing import Any, TextIO
+
+from kruntimes_core import __version__
+from kruntimes_core.cluster.client.connection import Connection, ServerAwayError, connect, try_connection
+from kruntimes_core.cluster.client.http import HttpTransport
+from kruntimes_core.cluster.client.transport import Gate
+from kruntimes_core.cluster.clock import Clock, SystemClock
+from kruntimes_core.cluster.dry_run.comparer import DryRunSettings
+from kruntimes_core.cluster.event_recorder.recorder import EventSettings, events_to
+from kruntimes_core.cluster.garbage_collection import freeze_regularly
+from kruntimes_core.cluster.leader_election.elector import (
+    LeaderElector,
+    LeaseDurations,
+    LeaseTerm,
+    register_election_metrics,
+)
+from kruntimes_core.cluster.leader_election.lease_lock import lease_namespace, new_identity
+from kruntimes_core.cluster.leader_election.protocol import AlwaysLeading
+from kruntimes_core.cluster.observability.endpoints import Endpoints, ListenAddress, parse_address
+from kruntimes_core.cluster.observability.http_server import CONNECTIONS
+from kruntimes_core.cluster.observability.log import Format, Level, Log, PluginLines, log_loop_problems
+from kruntimes_core.cluster.observability.log_writer import BackgroundWriter
+from kruntimes_core.cluster.permissions import MissingPermissions, PermissionTransport
+from kruntimes_core.cluster.scheduler.scheduler import Scheduler
+from kruntimes_core.engine.engine import Settings
+from kruntimes_core.framework.configuration import Configuration, Profiles, configuration_from
+from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.model.messages import InputError
+from kruntimes_core.plugin_execution.output_capture import PluginOutput
+from kruntimes_core.plugin_execution.process_end import ProcessEnd, Tell
+from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWorker
+from kruntimes_core.server.cache_dumper import DumpFiles, dump_chunks
+from kruntimes_core.server.debug_pages import dry_run_report, endpoints_of
+from kruntimes_core.server.options import SchedulerOptions
+from kruntimes_core.server.process_setup import require_descriptors, run_loop, stop_on_signals
+from kruntimes_core.server.reloading import Reloading
+
+_USER_AGENT = f"kruntimes-scheduler/{__version__}"
+_STREAMS_A_NAMESPACE = 3
+_SPARE_CONNECTIONS = 4
+_LEASE_CONNECTIONS = 2
+"""One for the renewal, one for the next renewal while the first is given up."""
+_EVENT_CONNECTIONS = 1
+"""Events are sent one after the other, and no bind waits for this connection."""
+_OTHER_DESCRIPTORS = 48
+"""Standard streams, the loop, listening sockets, and files that plugins open."""
+_PORTS = 3
+_Addresses = tuple[ListenAddress | None, ListenAddress | None, ListenAddress | None]
+
+
+@dataclass(frozen=True, slots=True)
+class Console:
+    """What the command lends to the scheduler."""
+
+    errors: TextIO
+    """Standard error, for the log."""
+    plugin_output: PluginOutput
+    show_report: Callable[[Mapping[str, Any]], None]
+    """Takes the report of a dry run at its end."""
+    end: ProcessEnd | None
+    """Ends the process once the scheduler has stopped; None if the process keeps running."""
+
+
+def serve(options: SchedulerOptions, console: Console) -> None:
+    """Run the scheduler. Raises `InputError` for whatever keeps it from starting."""
+    durations_of(options)
+    addresses = addresses_of(options)
+    configuration = configuration_from(options.config)
+    options = replace(options, config=options.config and os.path.abspath(options.config))
+    environment = dict(os.environ)
+    clock, writer = SystemClock(), _log_writer(console.errors)
+    log = Log(writer, clock, options.verbosity, Format(options.log_format))
+    plugin_worker = ThreadPluginWorker(log)
+    registry = PluginRegistry()
+
+    async def to_the_end(connection: Connection) -> None:
+        await _serve(arguments, connection, registry, addresses, console, clock, log)
+        if console.end is not None:
+            console.end.begin(os.EX_OK, _tell_of_rest(options, clock))
+
+    try:
+        # Plugins may change the working directory, the environment and more, so read the connection settings
+        # before loading them. Errors in those settings are reported after plugin errors.
+        read = asyncio.run(_read_connection(options, environment, clock))
+        with console.plugin_output.redirected(PluginLines(log, clock), _records_wanted(log)):
+            profiles = plugin_worker.build(configuration, registry)
+            arguments = SchedulerArguments(options, environment, configuration, profiles, plugin_worker)
+            arguments.require_descriptors()
+            if isinstance(read, InputError):
+                raise read
+            run_loop(to_the_end(read))
+    finally:
+        if isinstance(writer, BackgroundWriter):
+            writer.close()
+
+
+def addresses_of(options: SchedulerOptions) -> _Addresses:
+    """Where to listen for probes, metrics and debug pages; None for what is switched off.
+
+    Raises `InputError`.
+    """
+    debug = parse_address(options.debug_bind_address, "--debug-bind-address")
+    if debug is not None and not debug.on_loopback:
+        raise InputError(
+            f"{debug.flag} {debug} is not a loopback address: write 127.0.0.1:PORT,"
+            " and reach it with kubectl port-forward"
+        )
+    probes = parse_address(options.health_probe_bind_address, "--health-probe-bind-address")
+    return probes, parse_address(options.metrics_bind_address, "--metrics-bind-address"), debug
+
+
+def _log_writer(errors: TextIO) -> BackgroundWriter | TextIO:
+    """Standard error, written beside the loop. The descriptor is a copy: a plugin may close the original."""
+    try:
+        return BackgroundWriter(os.dup(errors.fileno()))
+    except (OSError, ValueError):  # no descriptor: a stream in memory
+        return errors
+
+
+async def _read_connection(
+    options: SchedulerOptions, environment: Mapping[str, str], clock: Clock
+) -> Connection | InputError:
+    try:
+        return await connect(options.kubeconfig, options.context, environment, clock)
+    except InputError as error:
+        return error
+
+
+def _records_wanted(log: Log) -> int:
+    """The lowest `logging` level of plugin records that the log accepts."""
+    return logging.DEBUG if log.speaks(Level.DEBUG) else logging.INFO
+
+
+def _tell_of_rest(options: SchedulerOptions, clock: Clock) -> Tell:
+    """Logs what the process abandons at exit. The log's own writer is already closed by then."""
+    out = open(2, "w", encoding="utf-8", errors="backslashreplace", closefd=False)  # noqa: SIM115 - to the end
+    log = Log(out, clock, options.verbosity, Format(options.log_format))
+    return lambda left: log.warning(
+        "exiting without waiting any longer: plugins must stop what they start", left="; ".join(left)
+    )
+
+
+async def _serve(
+    arguments: SchedulerArguments,
+    connection: Connection,
+    registry: PluginRegistry,
+    addresses: _Addresses,
+    console: Console,
+    clock: Clock,
+    log: Log,
+) -> None:
+    options = arguments.options
+    log_loop_problems(asyncio.get_running_loop(), log, clock)
+    async with scheduler_of(arguments, connection, clock, log) as host:
+        build = arguments.plugin_worker.build
+        reloading = Reloading(
+            host.reload, options.config, arguments.configuration, registry, arguments.profiles, build, log
+        )
+        DumpFiles(
+            lambda: dump_chunks(host, clock, *reloading.in_force[:2]), arguments.environment, log
+        ).on_signal()
+        host.metrics.register_process()
+        endpoints = endpoints_of(host, clock, lambda: reloading.in_force, log)
+        try:
+            await endpoints.open(*addresses)
+            reloading.on_hangup()
+            _say_started(options, connection, endpoints, log)
+            await _run(host, log)
+        finally:
+            await endpoints.close()
+        log.info("stopped")
+    if host.comparer is not None:
+        console.show_report(dry_run_report(host.comparer, clock))
+
+
+def _say_started(options: SchedulerOptions, connection: Connection, endpoints: Endpoints, log: Log) -> None:
+    log.info(
+        "started",
+        version=__version__,
+        server=connection.server,
+        origin=connection.origin,
+        dry_run=options.dry_run or None,
+    )
+    for what, (name, port) in sorted(endpoints.listening.items()):
+        log.info("listening", endpoint=what, address=ListenAddress(name, port, what))
+
+
+async def _run(host: Scheduler, log: Log) -> None:
+    def stop(number: signal.Signals) -> None:
+        log.info("stopping", signal=number.name)
+        host.stop()
+
+    stop_on_signals(stop, signal.SIGTERM, signal.SIGINT)
+    freezing = asyncio.create_task(freeze_regularly(lambda: host.deciding))
+    try:
+        await host.run()
+    except BaseExceptionGroup as group:
+        raise _first(group) from group
+    finally:
+        freezing.cancel()
+
+
+def _first(error: BaseException) -> BaseException:
+    """The defect that ended the host; the other exceptions in the group are its consequences."""
+    while isinstance(error, BaseExceptionGroup):
+        error = error.exceptions[0]
+    return error
+
+
+# The assembly, on connections that are closed when the scheduler ends
+
+
+@dataclass(frozen=True, slots=True)
+class SchedulerArguments:
+    """What a scheduler is started with, read and checked."""
+
+    options: SchedulerOptions
+    environment: Mapping[str, str]
+    """The environment of the process before any plugin was loaded."""
+    configuration: Configuration
+    profiles: Profiles
+    plugin_worker: ThreadPluginWorker
+    """It has built the profiles."""
+
+    @property
+    def connections(self) -> int:
+        """How many connections requests and watches take together."""
+        streams = _STREAMS_A_NAMESPACE * max(len(self.options.namespaces), 1)
+        return self.configuration.requests_in_flight + streams + _SPARE_CONNECTIONS
+
+    def require_descriptors(self) -> None:
+        """Raise the limit of open files if need be. Raises `InputError` if that is not allowed."""
+        beside = _LEASE_CONNECTIONS + _EVENT_CONNECTIONS + _PORTS * CONNECTIONS + _OTHER_DESCRIPTORS
+        require_descriptors(self.connections + beside)
+
+
+def durations_of(options: SchedulerOptions) -> LeaseDurations:
+    """The durations of the election. Raises `InputError` if they do not go together."""
+    durations = LeaseDurations(
+        lease=options.leader_elect_lease_duration,
+        deadline=options.leader_elect_renew_deadline,
+        retry=options.leader_elect_retry_period,
+    )
+    if options.leader_elect:
+        durations.check()
+    return durations
+
+
+@asynccontextmanager
+async def scheduler_of(
+    arguments: SchedulerArguments, connection: Connection, clock: Clock, log: Log
+) -> AsyncIterator[Scheduler]:
+    """The scheduler for these arguments. Raises `InputError` for a server that cannot be used."""
+    options, configuration = arguments.options, arguments.configuration
+    permissions = MissingPermissions(clock, log)
+    async with AsyncExitStack() as stack:
+        elector = await _elector(stack, arguments, connection, clock, log, permissions)
+        gate = _gate(options, elector)
+        transport = HttpTransport(
+            connection, user_agent=_USER_AGENT, connections=arguments.connections, gate=gate
+        )
+        await stack.enter_async_context(transport)
+        events = None
+        if not options.dry_run:
+            event_transport = HttpTransport(
+                connection, user_agent=f"{_USER_AGENT} events", connections=_EVENT_CONNECTIONS, gate=gate
+            )
+            await stack.enter_async_context(event_transport)
+            instance = elector.identity if elector is not None else new_identity()
+            events = events_to(event_transport, instance, EventSettings.of(configuration))
+        await _try_once(transport, connection, clock, log)
+        scheduler = Scheduler(
+            profiles=arguments.profiles,
+            settings=Settings.of(configuration),
+            transport=transport,
+            clock=clock,
+            random=Random(),  # noqa: S311 - for jitter
+            plugin_worker=arguments.plugin_worker,
+            leadership=elector or AlwaysLeading(),
+            log=log,
+            namespaces=options.namespaces or None,
+            permissions=permissions,
+            in_flight=configuration.requests_in_flight,
+            events=events,
+            runtime_label=configuration.metrics_runtime_label,
+            dry_run=DryRunSettings() if options.dry_run else None,
+        )
+        if elector is not None:
+            register_election_metrics(scheduler.metrics, elector)
+        yield scheduler
+
+
+async def _try_once(transport: HttpTransport, connection: Connection, clock: Clock, log: Log) -> None:
+    """Raises `InputError` for a wrong certificate, credentials or server; not for an outage.
+
+    The reflectors outlast an outage and show it on /readyz. A crash loop would add up to five minutes to it.
+    """
+    try:
+        await try_connection(transport, connection, clock, patience_seconds=0)
+    except ServerAwayError as error:
+        log.warning(str(error), meanwhile="not ready, and trying again")
+
+
+async def _elector(
+    stack: AsyncExitStack,
+    arguments: SchedulerArguments,
+    connection: Connection,
+    clock: Clock,
+    log: Log,
+    permissions: MissingPermissions,
+) -> LeaderElector | None:
+    """The elector, on connections of its own; None without an election, and in a dry run.
+
+    Raises `InputError` without a namespace for the Lease.
+    """
+    options = arguments.options
+    if not options.leader_elect:
+        return None
+    if options.dry_run:
+        log.info("a dry run takes no lease: --leader-elect is ignored")
+        return None
+    namespace = lease_namespace(options.lease_namespace, arguments.environment, connection.namespace)
+    transport = HttpTransport(
+        connection, user_agent=f"{_USER_AGENT} leader-election", connections=_LEASE_CONNECTIONS
+    )
+    await stack.enter_async_context(transport)
+    return LeaderElector(
+        transport=PermissionTransport(transport, permissions),
+        clock=clock,
+        log=log,
+        term=LeaseTerm(clock=clock, durations=durations_of(options)),
+        namespace=namespace,
+        identity=new_identity(),
+    )
+
+
+def _gate(options: SchedulerOptions, elector: LeaderElector | None) -> Gate | None:
+    """Checked before a request body is sent. In a dry run it blocks every body."""
+    if options.dry_run:
+        return lambda: False
+    return elector.term.lasts if elector is not None else None

@@ -1,0 +1,217 @@
+"""The routes and pages of the debug address, which name Runs and namespaces; the report of a dry run."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+from collections.abc import Callable, Iterator, Mapping
+from itertools import islice
+from typing import Any
+
+from kruntimes_core.cluster.client.errors import ApiFailure
+from kruntimes_core.cluster.clock import Clock, TimeSlices
+from kruntimes_core.cluster.dry_run.comparer import DryRunComparer
+from kruntimes_core.cluster.dry_run.report import report_document
+from kruntimes_core.cluster.observability.endpoints import Endpoints, Page, PageError
+from kruntimes_core.cluster.observability.http_server import RequestProblems
+from kruntimes_core.cluster.observability.log import Log
+from kruntimes_core.cluster.scheduler.scheduler import Scheduler
+from kruntimes_core.engine.pending_runs import ListedRun, PendingGroup
+from kruntimes_core.engine.queue_document import queue_document
+from kruntimes_core.framework.configuration import (
+    Configuration,
+    Profiles,
+    describe_plugins,
+    effective_document,
+    plugins_document,
+)
+from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.model.messages import quoted
+from kruntimes_core.output.screen import Screen
+from kruntimes_core.output.table import table
+from kruntimes_core.output.text import printable
+from kruntimes_core.server.answer_query import QuestionOptions
+from kruntimes_core.server.cache_dumper import dump_chunks
+from kruntimes_core.server.web.live_page import LivePage
+
+REPORT_PATH = "/dry-run"
+_MOST_CHANGES = 32
+"""The limit for one what-if, because the scheduling loop applies its changes without a pause."""
+_RUNS_A_STEP = 100
+"""Reading the clock takes longer than sorting one Run."""
+_HEADINGS = ("KIND", "PLUGIN", "REASON", "RUNS", "CLEAR", "LAST")
+InForce = Callable[[], tuple[Configuration, PluginRegistry, Profiles]]
+"""Gives the present configuration, its plugins, and the profiles built from it."""
+_TextPage = Callable[[Mapping[str, str]], tuple[str, str]]
+
+
+def endpoints_of(host: Scheduler, clock: Clock, in_force: InForce, log: Log) -> Endpoints:
+    """The probes, metrics and debug pages of a scheduler, not yet listening."""
+    return Endpoints(
+        alive=host.alive,
+        ready=host.ready,
+        metrics=host.metrics.negotiated,
+        problems=RequestProblems(log, clock),
+        debug=debug_pages(host, clock, in_force),
+        counts={REPORT_PATH: report_page(host.comparer, clock, names=False)} if host.comparer else None,
+    )
+
+
+def debug_pages(host: Scheduler, clock: Clock, in_force: InForce) -> dict[str, Page]:
+    """The debug pages by path, for `kruntimes scheduler` and `kruntimes dev`."""
+    pages: dict[str, Page] = {
+        "/queue": queue_page(host, clock),
+        "/answer": answer_page(host),
+        **decider_pages(in_force),
+        **LivePage(host, clock).pages(),
+        "/dump": lambda _: (dump_chunks(host, clock, *in_force()[:2]), "application/json"),
+        "/cache-comparison": lambda _: _cache_comparison(host),
+    }
+    if host.comparer is not None:
+        pages[REPORT_PATH] = report_page(host.comparer, clock)
+    return pages
+
+
+def queue_page(host: Scheduler, clock: Clock) -> Page:
+    """The queue document. `?namespace=` for one namespace; `?runs=N` lists the first N Runs."""
+
+    async def page(query: Mapping[str, str]) -> tuple[str, str]:
+        namespace, runs, now = query.get("namespace") or None, query.get("runs", "0"), clock.now().wall
+        if not re.fullmatch(r"[0-9]{1,9}", runs):
+            raise PageError(400, f"runs={quoted(runs)} is not a number of Runs: write one such as 100")
+        if namespace and host.namespaces and namespace not in host.namespaces:
+            raise PageError(404, f"this scheduler does not watch the namespace {quoted(namespace)}")
+        if not host.deciding:
+            raise PageError(503, "this scheduler is not deciding: ask the leader")
+        groups, listed = await _queue(host, clock, namespace, int(runs))
+        return await asyncio.to_thread(lambda: json_page(queue_document(groups, now, listed)))
+
+    return page
+
+
+async def _queue(
+    host: Scheduler, clock: Clock, namespace: str | None, runs: int
+) -> tuple[list[PendingGroup], list[ListedRun]]:
+    """The groups and their first Runs. The Runs are sorted in time slices, between placements."""
+    if not runs:
+        return host.engine.pending.recent_groups(clock.now(), namespace), []
+    slices, listing = TimeSlices(clock), host.engine.pending.listing(clock.now(), namespace)
+    for _ in islice(listing.find_first(runs), 0, None, _RUNS_A_STEP):
+        await slices.give_way()
+    return listing.groups, listing.runs
+
+
+def answer_page(host: Scheduler) -> Page:
+    """The answer document for the Run `?namespace=&run=`, with the options of `kruntimes why`."""
+
+    async def page(query: Mapping[str, str]) -> tuple[str, str]:
+        namespace, name = query.get("namespace"), query.get("run")
+        if not namespace or not name:
+            raise PageError(400, "name a Run: /answer?namespace=NAME&run=NAME")
+        if not host.deciding:
+            raise PageError(503, "this scheduler is not deciding: it is starting, or it is a standby")
+        options = QuestionOptions.of_query(query).parsed()
+        if (changes := len(options.what_if.changes)) > _MOST_CHANGES:
+            raise PageError(
+                400, f"{changes} changes are too many: give at most {_MOST_CHANGES}, or use --live"
+            )
+        answer = await host.answers.answer(namespace, name, options)
+        if answer is None:
+            raise PageError(
+                404, f"the scheduler knows no Run {quoted(name)} in the namespace {quoted(namespace)}"
+            )
+        if changes and not answer["whatIf"]:  # the last decision is no answer to a what-if
+            raise PageError(503, f"in the scheduler, {answer['help']['notes'][0]}")
+        if host.comparer is not None:
+            answer["basis"]["notes"].append("this scheduler is a dry run: another one binds the Runs")
+        return await asyncio.to_thread(json_page, answer)
+
+    return page
+
+
+async def _cache_comparison(host: Scheduler) -> tuple[str, str]:
+    try:
+        return json_page(await host.cache_comparer.compare())
+    except ApiFailure as failure:
+        raise PageError(503, str(failure)) from failure
+
+
+# The report of a dry run
+
+
+def report_page(comparer: DryRunComparer, clock: Clock, *, names: bool = True) -> _TextPage:
+    """The report as a page: a table, or JSON with `?output=json`. names: False leaves only the counts."""
+
+    def page(query: Mapping[str, str]) -> tuple[str, str]:
+        document = dry_run_report(comparer, clock)
+        if not names:
+            document = _without_names(document)
+        if query.get("output") == "json":
+            return json_page(document)
+        return "\n".join(report_lines(document, Screen())) + "\n", "text/plain"
+
+    return page
+
+
+def report_lines(document: Mapping[str, Any], screen: Screen) -> Iterator[str]:
+    """What was compared in a line or two, and a table of the differences, the most frequent first."""
+    yield (
+        f"dry run from {document['from']} to {document['to']}: {document['agreed']} agreed,"
+        f" {document['differed']} differed, {document['open']} open"
+    )
+    skipped = [f"{number} {why}" for why, number in document["notCompared"].items() if number]
+    if skipped:
+        yield f"not compared: {', '.join(skipped)}"
+    if document["differences"]:
+        yield from table(_HEADINGS, [_row(one) for one in document["differences"]], screen)
+    for one in document["differences"]:
+        last = one["last"]
+        if one["clear"] and last["detail"]:
+            yield printable(f"{last['namespace']}/{last['run']}: {last['detail']}")
+
+
+def dry_run_report(comparer: DryRunComparer, clock: Clock) -> dict[str, Any]:
+    """The report up to now, as a document."""
+    return report_document(comparer.report, comparer.held, clock.now().wall)
+
+
+def _without_names(document: Mapping[str, Any]) -> dict[str, Any]:
+    """The report with all its keys, and nothing of a Run, a Pod or a namespace."""
+    groups = [{**one, "last": dict.fromkeys(one["last"], "")} for one in document["differences"]]
+    return {**document, "differences": groups, "latest": []}
+
+
+def _row(one: Mapping[str, Any]) -> tuple[object, ...]:
+    last = one["last"]
+    said = f"{last['namespace']}/{last['run']}: {last['ours']} here, {last['theirs']} there"
+    return (
+        one["kind"],
+        one["plugin"],
+        one["reason"],
+        one["count"],
+        one["clear"],
+        said if last["run"] else None,
+    )
+
+
+# What decides
+
+
+def decider_pages(in_force: InForce) -> dict[str, _TextPage]:
+    """Pages of the configuration and of the plugins by which Runs are placed now, as documents."""
+
+    def configuration(_: object) -> tuple[str, str]:
+        now, registry, _profiles = in_force()
+        return json_page(effective_document(now, registry))
+
+    def plugins(_: object) -> tuple[str, str]:
+        now, registry, profiles = in_force()
+        return json_page(plugins_document(describe_plugins(now, registry, decides=profiles)))
+
+    return {"/configuration": configuration, "/plugins": plugins}
+
+
+def json_page(document: Any) -> tuple[str, str]:
+    """A document as the content of a page."""
+    return json.dumps(document, indent=2, default=str) + "\n", "application/json"

@@ -1,0 +1,52 @@
+"""What a long-running process sets up: its event loop, the signals that stop it, its limit of open files."""
+
+from __future__ import annotations
+
+import os
+import resource
+import signal
+from collections.abc import Callable, Coroutine
+from typing import Any, TypeVar
+
+from kruntimes_core.model.messages import InputError
+
+T = TypeVar("T")
+
+
+def run_loop(main: Coroutine[Any, Any, T]) -> T:
+    """Run `main` on a standard asyncio loop, even if a plugin installed another loop policy."""
+    import asyncio
+
+    asyncio.set_event_loop_policy(None)
+    return asyncio.run(main)
+
+
+def stop_on_signals(stop: Callable[[signal.Signals], None], *numbers: signal.Signals) -> None:
+    """Call `stop` at the first of these signals; the second one ends the process at once."""
+    import asyncio
+
+    received: list[signal.Signals] = []
+
+    def on_signal(number: signal.Signals) -> None:
+        if received:
+            os._exit(128 + number)
+        received.append(number)
+        stop(number)
+
+    loop = asyncio.get_running_loop()
+    for number in numbers:
+        loop.add_signal_handler(number, on_signal, number)
+
+
+def require_descriptors(needed: int) -> None:
+    """Raise the limit of open files if it is too low. Raises `InputError` if that is not allowed."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if soft == resource.RLIM_INFINITY or soft >= needed:
+        return
+    try:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (needed, hard))
+    except (ValueError, OSError) as error:
+        raise InputError(
+            f"this process may have {hard} files and connections open, and the scheduler needs {needed}:"
+            " raise the limit (ulimit -n, LimitNOFILE)"
+        ) from error

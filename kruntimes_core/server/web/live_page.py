@@ -1,0 +1,81 @@
+"""The live page: each view as a whole page, and as server-sent events that replace its content.
+
+The loop collects immutable values. One thread filters, sorts and renders them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+
+from kruntimes_core import __version__
+from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.observability.endpoints import Page, PageContent
+from kruntimes_core.cluster.scheduler.scheduler import Scheduler
+from kruntimes_core.server.web.rendering import ASSETS, asset, render
+from kruntimes_core.server.web.views import VIEWS, View
+
+UPDATE_SECONDS = 1.0
+FULL_RATE_VIEWERS = 5
+"""Beyond this many viewers, updates slow down, so that open pages cannot hog the scheduler's CPU."""
+
+
+class LivePage:
+    """Shows one scheduler. It has no task and no listener: only a request makes it work."""
+
+    def __init__(self, host: Scheduler, clock: Clock) -> None:
+        self._host = host
+        self._clock = clock
+        # Not the loop's default executor, in which the API client resolves host names.
+        self._renderer = ThreadPoolExecutor(1, "live page")
+        self.viewers = 0
+        """How many streams of events are open."""
+
+    def pages(self) -> dict[str, Page]:
+        """Its debug pages, by path."""
+        pages: dict[str, Page] = {f"/ui/static/{name}": partial(_asset, name) for name in ASSETS}
+        for kind in VIEWS:
+            pages[kind.path] = partial(self._page, kind)
+            pages[f"/ui/events/{kind.name}"] = partial(self._events, kind)
+        return pages
+
+    async def _page(self, kind: type[View], query: Mapping[str, str]) -> PageContent:
+        runtimes = self._host.engine.cache.runtimes()
+        return await self._html(kind(self._host, query), "live_page", runtimes=runtimes), "text/html"
+
+    def _events(self, kind: type[View], query: Mapping[str, str]) -> PageContent:
+        return self._updates(kind(self._host, query)), "text/event-stream"
+
+    async def _updates(self, view: View) -> AsyncGenerator[str, None]:
+        self.viewers += 1
+        try:
+            yield "retry: 1000\n\n"
+            while not self._host.leadership.stopping:
+                await asyncio.sleep(UPDATE_SECONDS * max(1, self.viewers / FULL_RATE_VIEWERS))
+                # A line break would end the event's data; in these templates it is only white space.
+                html = (await self._html(view, "live_view")).replace("\n", " ").replace("\r", " ")
+                yield f"event: view\ndata: {html}\n\n"
+        finally:
+            self.viewers -= 1
+
+    async def _html(self, view: View, template: str, **more: object) -> str:
+        host, now = self._host, self._clock.now()
+        content = await view.read(now)
+        frame = more | {
+            "view": view,
+            "views": VIEWS,
+            "filters": view.filters,
+            "now": now.wall,
+            "version": __version__,
+            "deciding": host.deciding,
+            "dry_run": host.comparer is not None,
+            "failed_checks": [check for check in (*host.alive(), *host.ready()) if not check.holds],
+        }
+        loop = asyncio.get_running_loop()
+        return await loop.run_in_executor(self._renderer, lambda: render(template, **frame, **content()))
+
+
+def _asset(name: str, _: object) -> PageContent:
+    return asset(name), ASSETS[name]

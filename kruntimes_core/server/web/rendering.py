@@ -1,0 +1,69 @@
+"""The one template environment, for the live page and for reports, and the files that pages load."""
+
+from __future__ import annotations
+
+from functools import cache, lru_cache
+from pathlib import Path
+from urllib.parse import urlencode
+
+from jinja2 import Environment, FileSystemLoader, StrictUndefined
+
+from kruntimes_core.engine.queue_document import TIER_LABELS
+from kruntimes_core.model.quantity import format_amount
+from kruntimes_core.model.times import format_duration, format_time
+from kruntimes_core.output.text import printable
+
+ASSETS = {
+    "base.css": "text/css",
+    "live.css": "text/css",
+    "live.js": "text/javascript",
+    "icon.svg": "image/svg+xml",
+    "vendor/htmx.min.js": "text/javascript",
+    "vendor/sse.min.js": "text/javascript",
+}
+"""The files of `static/` that are served, with their media types."""
+
+
+def render(template: str, /, **values: object) -> str:
+    """The HTML of `templates/TEMPLATE.html.jinja`. All values are escaped. Any thread may call it."""
+    return _environment().get_template(f"{template}.html.jinja").render(values)
+
+
+@cache
+def asset(name: str) -> str:
+    """The text of a file of `static/`."""
+    return (Path(__file__).with_name("static") / name).read_text(encoding="utf-8")
+
+
+@lru_cache(256)  # each update of a view repeats most of its links
+def link(path: str, /, **query: object) -> str:
+    """An address on this server; empty parameters are left out."""
+    encoded = urlencode({name: value for name, value in query.items() if value}, errors="replace")
+    return f"{path}?{encoded}" if encoded else path
+
+
+def _counted(count: int, noun: str) -> str:
+    return f"{count:,} {noun}{'' if count == 1 else 's'}"
+
+
+@cache
+def _environment() -> Environment:
+    environment = Environment(
+        loader=FileSystemLoader(Path(__file__).with_name("templates")),
+        autoescape=True,
+        auto_reload=False,
+        undefined=StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+        keep_trailing_newline=True,
+        finalize=lambda value: printable(value) if type(value) is str else value,
+    )
+    environment.globals.update(asset=asset, link=link, TIER_LABELS=TIER_LABELS)
+    environment.filters.update(
+        amount=format_amount,
+        counted=_counted,
+        duration=format_duration,
+        number="{:,}".format,
+        rfc3339=format_time,
+    )
+    return environment
