@@ -17,7 +17,8 @@ from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles, load_configuration
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.server.reloading import Reloading
-from realcluster.scheduler import STEADY
+
+STEADY = "heartbeatStalenessSeconds: 3600\n"
 
 
 class Lines(io.StringIO):
