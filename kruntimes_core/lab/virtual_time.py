@@ -1,4 +1,4 @@
-"""The loop that drives an engine in virtual time, on one thread: for plans, benches and the testing kit.
+"""The loop that drives an engine in virtual time, on one thread: for plans, simulations, benches and tests.
 
 A subclass plays the cluster: it answers the engine's requests, and delivers what changed.
 """
@@ -112,7 +112,16 @@ class VirtualTimeDriver(ABC):
 
     def later(self, seconds: float, action: Action) -> None:
         """Do something after some virtual time."""
-        heapq.heappush(self._actions, (self.now.ticks + ticks(seconds), next(self._numbers), action))
+        self.at(self.now.ticks + ticks(seconds), action)
+
+    def at(self, moment: int, action: Action) -> None:
+        """Do something at a time in ticks."""
+        heapq.heappush(self._actions, (moment, next(self._numbers), action))
+
+    @property
+    def actions_wait(self) -> bool:
+        """Whether an action is still to come."""
+        return bool(self._actions)
 
     @property
     def next_moment(self) -> int | None:

@@ -1,0 +1,1 @@
+"""Simulation: the real engine and the installed plugins on a workload, in virtual time."""

@@ -1,0 +1,241 @@
+"""The simulator: plays the cluster for an engine in virtual time, and notes what becomes of each Run.
+
+Within one instant all ends, arrivals and changes of Pods come before the decisions. There are no heartbeats,
+sweeps or waiting texts, so the cost follows the number of events and not the time between them.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from functools import partial
+from itertools import count
+from typing import NamedTuple
+
+from kruntimes_core.engine import events
+from kruntimes_core.engine.api_calls import Applied, PendingBind, PendingTerminal, Write
+from kruntimes_core.engine.clock import SECOND, ticks
+from kruntimes_core.engine.decisions import HOST, Decision
+from kruntimes_core.engine.engine import Settings
+from kruntimes_core.framework.configuration import Configuration, Profiles
+from kruntimes_core.framework.profile import CurrentCall
+from kruntimes_core.lab.simulation.workload import Arrival, FleetPod, Workload
+from kruntimes_core.lab.virtual_time import VirtualTimeDriver
+from kruntimes_core.model.frozen import FrozenMap
+from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.pod import PodObservation, RuntimePod, Unavailability
+from kruntimes_core.model.run import Phase, Run, RunObservation
+from kruntimes_core.model.workspace import WorkspaceObservation
+
+_NEVER = 10**20
+"""In ticks: later than a `datetime` can be."""
+# When only plugins' timers are left, the simulation gives up after so many of them have placed nothing.
+_FRUITLESS_TIMERS = 10_000
+_MOMENTS_IN_A_STEP = 512
+_NO_ANNOTATIONS: FrozenMap[str, str] = FrozenMap()
+
+
+class Unplaced(NamedTuple):
+    """Why a Run was never placed."""
+
+    plugin: str
+    reason: str
+    message: str
+
+
+@dataclass(slots=True)
+class SimulatedRun:
+    """What became of a Run. Times are seconds from the start."""
+
+    arrival: Arrival
+    arrived: float
+    """`arrival.at`, rounded to the engine's clock."""
+    placed: float | None = None
+    start: float | None = None
+    end: float | None = None
+    pod: str | None = None
+    unplaced: Unplaced | None = None
+
+
+class CapacityChange(NamedTuple):
+    """An available Pod joined (sign 1) or is gone (-1)."""
+
+    at: float
+    pod: RuntimePod
+    sign: int
+
+
+class Simulator(VirtualTimeDriver):
+    """One simulation. `runs` and `capacity_changes` are complete when `steps` is exhausted."""
+
+    def __init__(
+        self,
+        workload: Workload,
+        profiles: Profiles,
+        configuration: Configuration,
+        current: CurrentCall | None = None,
+    ) -> None:
+        """profiles: built for this simulation, as plugins may keep state. current: see the base class."""
+        settings = replace(
+            Settings.of(configuration), heartbeat_staleness=_NEVER, sweep_interval=_NEVER, text_delay=_NEVER
+        )
+        super().__init__(profiles, settings, workload.began, current=current)
+        self.runs: list[SimulatedRun] = []
+        """In order of arrival; a Run's UID is its index."""
+        self.capacity_changes: list[CapacityChange] = []
+        self._workload = workload
+        self._latency = ticks(workload.start_latency)
+        self._versions = count(1)
+        self._watch: deque[events.Event] = deque()
+        self._draining: dict[str, RuntimePod] = {}
+        self._settled = 0
+        """How many Runs are placed or have failed."""
+
+    @property
+    def seconds(self) -> float:
+        """The virtual time."""
+        return self.now.ticks / SECOND
+
+    def steps(self) -> Iterator[int]:
+        """Simulate; yields how many Runs are placed now and then. Raises `InputError` if a plugin fails."""
+        self._begin()
+        try:
+            yield from self._until_nothing_helps()
+            # Every waiting Run once more, as the sweep would, so that its reason is of the final state.
+            self.engine.reload(self.engine.profiles, self.now)
+            self.settle()
+            if self.actions_wait:
+                yield from self._until_nothing_helps()
+        except OverflowError as error:
+            raise InputError("the simulation runs past the year 9999: shorten the durations") from error
+        for seen in self.engine.dump(self.now).observations():
+            if isinstance(seen, RunObservation):
+                self._note_unplaced(seen.run)
+
+    def _begin(self) -> None:
+        workload = self._workload
+        self.engine.journal.listeners.append(_stop_at_error)
+        self.tell(events.PodsListed(observations=()))
+        self.tell(events.RunsListed(observations=()))
+        workspaces = tuple(WorkspaceObservation(workspace=one) for one in workload.workspaces)
+        self.tell(events.WorkspacesListed(observations=workspaces))
+        self.engine.lead(self.now)
+        for one in workload.pods:
+            self.at(ticks(one.joins), partial(self._join, one))
+        if workload.arrivals:
+            self.at(ticks(workload.arrivals[0].at), self._arrive)
+
+    def _until_nothing_helps(self) -> Iterator[int]:
+        fruitless = 0
+        for number in count(1):
+            due = self.next_moment
+            if due is None or due >= _NEVER or fruitless == _FRUITLESS_TIMERS:
+                return
+            self.go_to(due)
+            fruitless = 0 if self.actions_wait else fruitless + 1
+            if number % _MOMENTS_IN_A_STEP == 0:
+                yield self._settled
+
+    def _note_unplaced(self, run: Run) -> None:
+        entry = self.engine.find(run.namespace, run.name)
+        if entry is not None and (made := entry.decision) is not None:
+            self.runs[int(run.uid)].unplaced = Unplaced(made.plugin or HOST, made.reason, made.message)
+
+    # Runs
+
+    def _arrive(self) -> None:
+        arrivals, number = self._workload.arrivals, len(self.runs)
+        arrival, uid = arrivals[number], str(number)
+        template = arrival.template
+        self.runs.append(SimulatedRun(arrival, self.seconds))
+        # A second Run of one name would replace the first.
+        taken = self.engine.find(template.namespace, arrival.name) is not None
+        run = Run(
+            namespace=template.namespace,
+            name=f"{arrival.name}#{uid}" if taken else arrival.name,
+            uid=uid,
+            runtime=template.runtime,
+            labels=template.labels,
+            annotations=_NO_ANNOTATIONS,
+            created=self.now.wall,
+            request=template.request,
+            affinity=template.affinity,
+        )
+        self.tell(events.RunObserved(RunObservation(run=run, version=self._version(), held=run.request)))
+        if number + 1 < len(arrivals):
+            self.at(ticks(arrivals[number + 1].at), self._arrive)
+
+    def serve_write(self, write: Write) -> Applied:
+        """Start a Run that is bound, and remove one that a plugin finds invalid."""
+        version, pending, record = self._version(), write.pending, self.runs[int(write.uid)]
+        if isinstance(pending, PendingBind):
+            self._start(record, pending.assumption.run, pending.assumption.pod, version)
+        elif isinstance(pending, PendingTerminal):
+            record.unplaced = Unplaced(HOST, pending.reason, pending.message)
+            self._watch.append(events.RunGone(namespace=write.namespace, name=write.name, uid=write.uid))
+        self._settled += 1
+        return Applied(version)
+
+    def deliver(self) -> bool:
+        """Show the engine what became of its last write."""
+        if not self._watch:
+            return False
+        self.tell(self._watch.popleft())
+        return True
+
+    def _start(self, record: SimulatedRun, run: Run, pod: RuntimePod, version: str) -> None:
+        start = self.now.ticks + self._latency
+        end = start + ticks(record.arrival.lasts)
+        record.placed, record.start, record.end = self.seconds, start / SECOND, end / SECOND
+        record.pod = pod.name
+        running = RunObservation(
+            run=run,
+            version=version,
+            phase=Phase.RUNNING,
+            assigned_pod=pod.name,
+            assigned_pod_uid=pod.uid,
+            held=run.request,
+        )
+        self._watch.append(events.RunObserved(running))
+        self.at(end, partial(self._end, run, pod.uid))
+
+    def _end(self, run: Run, pod_uid: str) -> None:
+        self.tell(events.RunGone(namespace=run.namespace, name=run.name, uid=run.uid))
+        if pod_uid in self._draining:
+            self._remove_if_idle(self._draining[pod_uid])
+
+    # Pods
+
+    def _join(self, one: FleetPod) -> None:
+        self._show(one.pod)
+        if one.pod.available:
+            self.capacity_changes.append(CapacityChange(self.seconds, one.pod, 1))
+        if one.leaves is not None:
+            self.at(ticks(one.leaves), partial(self._drain, one.pod))
+
+    def _drain(self, pod: RuntimePod) -> None:
+        self._draining[pod.uid] = pod
+        self._show(replace(pod, unavailable=Unavailability.TERMINATING))
+        self._remove_if_idle(pod)
+
+    def _remove_if_idle(self, pod: RuntimePod) -> None:
+        known = self.engine.cache.pods.get(pod.namespace, pod.name)
+        if known is None or not known.usage:
+            del self._draining[pod.uid]
+            self.tell(events.PodGone(namespace=pod.namespace, name=pod.name, uid=pod.uid))
+            if pod.available:
+                self.capacity_changes.append(CapacityChange(self.seconds, pod, -1))
+
+    def _show(self, pod: RuntimePod) -> None:
+        seen = PodObservation(pod=pod, version=self._version(), probed_at=self.now.wall)
+        self.tell(events.PodObserved(seen))
+
+    def _version(self) -> str:
+        return str(next(self._versions))
+
+
+def _stop_at_error(decision: Decision) -> None:
+    """What follows a failure is backoff, and the result would say nothing about the rule."""
+    if decision.error is not None:
+        raise InputError(f"{decision.error.with_place}: correct it, or disable it with --config")

@@ -1,0 +1,98 @@
+"""A workload: the Pods of a simulation, and the Runs that arrive. All times are seconds from its start."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from fractions import Fraction
+from typing import NamedTuple
+
+from kruntimes_core.model.pod import RUNTIME_LABEL, Capacity, RuntimePod
+from kruntimes_core.model.run import Request
+from kruntimes_core.model.selectors import Affinity, LabelSet
+from kruntimes_core.model.workspace import Workspace
+
+MOST_RUNS = 10_000_000
+MOST_PODS = 100_000
+LONGEST_SECONDS = 100 * 365 * 86_400
+"""The limit for any one time or duration."""
+DEFAULT_NAMESPACE = "default"
+DEFAULT_RUNTIME = "py"
+TENANT_LABEL = "tenant"
+"""The label by which results are grouped."""
+
+Pool = tuple[str, str]
+"""A namespace and a Runtime."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunTemplate:
+    """What a Run asks for. Equal Runs should share one, which saves memory and time."""
+
+    namespace: str = DEFAULT_NAMESPACE
+    runtime: str = DEFAULT_RUNTIME
+    request: Request = field(default_factory=lambda: Request({"runs": 1}))
+    labels: LabelSet = field(default_factory=LabelSet)
+    affinity: Affinity = field(default_factory=Affinity)
+
+    @property
+    def pool(self) -> Pool:
+        """Where its Runs can be placed."""
+        return self.namespace, self.runtime
+
+
+class Arrival(NamedTuple):
+    """One Run. Its name need not be unique."""
+
+    at: float
+    duration: float
+    name: str
+    template: RunTemplate
+    timeout: float | None = None
+
+    @property
+    def lasts(self) -> float:
+        """How long it runs: it ends at its timeout at the latest."""
+        return self.duration if self.timeout is None else min(self.duration, self.timeout)
+
+
+class FleetPod(NamedTuple):
+    """An idle Pod. From `leaves` on it takes no Runs, and it is gone when its last Run has ended."""
+
+    pod: RuntimePod
+    joins: float = 0.0
+    leaves: float | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Workload:
+    """All that a simulation needs besides the plugins."""
+
+    pods: Sequence[FleetPod]
+    arrivals: Sequence[Arrival]
+    """In order of time."""
+    workspaces: Sequence[Workspace] = ()
+    start_latency: float = 0.0
+    """From the placement of a Run to its start. The Run holds its capacity meanwhile."""
+    began: datetime = datetime(2026, 1, 1, tzinfo=UTC)
+    """What the plugins' clock shows at the start."""
+
+
+def equal_pods(pool: Pool, number: int, capacity: Mapping[str, int | Fraction]) -> list[FleetPod]:
+    """So many Pods of one capacity, named after their Runtime."""
+    namespace, runtime = pool
+    labels, shared = LabelSet({RUNTIME_LABEL: runtime}), Capacity(capacity)
+    return [
+        FleetPod(
+            RuntimePod(
+                namespace=namespace,
+                name=f"{runtime}-{place}",
+                uid=f"{namespace}/{runtime}-{place}",
+                runtime=runtime,
+                labels=labels,
+                capacity=shared,
+            )
+        )
+        for place in range(number)
+    ]
