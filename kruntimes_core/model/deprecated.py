@@ -13,7 +13,7 @@ _Class = TypeVar("_Class", bound=type)
 _SETS = (set, frozenset)
 _SET_METHODS = (
     *("copy", "difference", "intersection", "isdisjoint", "issubset", "issuperset", "symmetric_difference"),
-    *("union", "__iter__", "__len__", "__contains__", "__le__", "__lt__", "__ge__", "__gt__"),
+    *("union", "__iter__", "__contains__", "__le__", "__lt__", "__ge__", "__gt__"),
     *(f"__{side}{operator}__" for operator in ("and", "or", "sub", "xor") for side in ("", "r")),
 )
 
@@ -63,6 +63,8 @@ def set_of_requirements(selector: _Class) -> _Class:
 
     methods = {name: delegated(name) for name in _SET_METHODS}
     methods |= {"__eq__": equals, "__ne__": object.__ne__, "__bool__": lambda self: bytes.__len__(self) > 0}
+    # Without a warning: pytest takes the length of any `bytes` among a test's parameters.
+    methods["__len__"] = lambda self: len(self.requirements)
     for name, method in methods.items():
         setattr(selector, name, method)
     return selector
