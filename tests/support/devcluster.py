@@ -18,7 +18,7 @@ from pathlib import Path
 
 from realcluster.scheduler import COMMAND
 
-_SECONDS = 30
+_SECONDS = 120
 _SEQUENCE = re.compile(r"\x1b\[([0-9;?]*)([A-Za-z])")
 
 

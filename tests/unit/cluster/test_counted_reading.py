@@ -9,8 +9,8 @@ import pytest
 from pydantic_core import from_json
 from virtual.site import Site
 
+from kruntimes_core.cluster.client import json_body
 from kruntimes_core.cluster.client.transport import Call
-from kruntimes_core.cluster.informers import lister_watcher
 from kruntimes_core.cluster.scheduler import scheduler
 from kruntimes_core.model.decode import Decoder
 from tests.unit.cluster.played import scheduler_scene
@@ -32,7 +32,7 @@ def read(monkeypatch: pytest.MonkeyPatch) -> Counter[str]:
                 setattr(self, name, _counted(counts, name, getattr(self, name)))
 
     monkeypatch.setattr(scheduler, "Decoder", Counted)
-    monkeypatch.setattr(lister_watcher, "from_json", _counted(counts, "from_json", from_json))
+    monkeypatch.setattr(json_body, "from_json", _counted(counts, "from_json", from_json))
     return counts
 
 
@@ -71,7 +71,8 @@ async def test_a_placement_is_read_as_it_comes_and_as_it_is_bound(site: Site, re
         site.run(f"r{number}")
     await site.passes(1)
     assert all(site.pod_of(f"r{number}") for number in range(RUNS))
-    assert read == {"run": 2 * RUNS, "from_json": 2 * RUNS}
+    # The answer to the bind is parsed too, to see whether it shows the bind.
+    assert read == {"run": 2 * RUNS, "from_json": 3 * RUNS}
 
 
 @scheduler_scene()
