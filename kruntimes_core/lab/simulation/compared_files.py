@@ -1,0 +1,111 @@
+"""The two files of a comparison: both configurations, or both results of simulations."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any
+
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
+from pydantic.alias_generators import to_camel
+
+from kruntimes_core.framework.configuration import Configuration
+from kruntimes_core.framework.configuration.files import load_configuration, worded
+from kruntimes_core.framework.configuration.models import dotted
+from kruntimes_core.lab.simulation.results import SIMULATION_API_VERSION, Document
+from kruntimes_core.model.fields import members
+from kruntimes_core.model.messages import InputError, other_format, quoted
+from kruntimes_core.model.yaml_files import SETTINGS_BYTES, load_documents, read_file
+
+_Number = Annotated[float, Field(ge=0, le=1e18)]
+
+
+class _Part(BaseModel):
+    """What a comparison reads of a result. Later releases may add keys."""
+
+    model_config = ConfigDict(alias_generator=to_camel, strict=True)
+
+
+class _Runs(_Part):
+    total: _Number
+    placed: _Number
+    unplaced: _Number
+
+
+class _Mean(_Part):
+    mean: _Number | None
+
+
+class _Waits(_Mean):
+    p50: _Number | None
+    p95: _Number | None
+    p99: _Number | None
+    max: _Number | None
+
+
+class _OfRuns(_Part):
+    runs: _Runs
+    wait_seconds: _Waits
+    bounded_slowdown: _Mean
+
+
+class _OfRuntime(_OfRuns):
+    runtime: str
+
+
+class _OfTenant(_OfRuns):
+    tenant: str | None
+
+
+class _OfSize(_OfRuns):
+    request: str
+
+
+class _Use(_Mean):
+    runtime: str
+    resource: str
+
+
+class _Unplaced(_Part):
+    plugin: str
+    message: str
+
+
+class _Result(_OfRuns):
+    seconds: _Number = 0
+    workload: dict[str, str] = {}
+    by_runtime: list[_OfRuntime] = []
+    by_tenant: list[_OfTenant] = []
+    by_size: list[_OfSize] = []
+    utilization: list[_Use] = []
+    unplaced: list[_Unplaced] = []
+
+
+def read_compared(path: str) -> Configuration | Document:
+    """A configuration or the result of a simulation, by its `apiVersion`. Raises `InputError`, `OSError`."""
+    if not path:
+        raise InputError("a file's name is empty: name a configuration, or the result of a simulation")
+    text = read_file(path, SETTINGS_BYTES)
+    documents = [document for _, document in load_documents(text, path)]
+    version = members(documents[0] if documents else None).get("apiVersion")
+    if later := other_format(version, SIMULATION_API_VERSION):
+        raise InputError(f"{path}: {later}")
+    if version == SIMULATION_API_VERSION:
+        if any(other is not None for other in documents[1:]):
+            raise InputError(f"{path} holds several documents: give a file with one result")
+        return _checked(documents[0], path)
+    ours = Configuration().api_version
+    if isinstance(version, str) and version != ours and not other_format(version, ours):
+        raise InputError(
+            f"{path} is {quoted(version)}: give a configuration, or what `simulate -o json` has written"
+        )
+    return load_configuration(text, path)
+
+
+def _checked(document: Any, path: str) -> Document:
+    try:
+        _Result.model_validate(document)
+    except ValidationError as error:
+        first = error.errors(include_url=False)[0]
+        problem = {"missing": "is missing", "model_type": "must be a mapping"}.get(first["type"])
+        problem = problem or worded(first["msg"], first["input"], first["type"])
+        raise InputError(f"{path}: {dotted(first['loc'])} {problem}: simulate again") from error
+    return dict(document)

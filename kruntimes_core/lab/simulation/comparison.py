@@ -1,0 +1,145 @@
+"""Two sides, A and B, compared figure by figure: the document `kruntimes.io/comparison/v1`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from statistics import fmean
+
+from kruntimes_core.lab.simulation.conditions import Condition, check_groups
+from kruntimes_core.lab.simulation.confidence import CONFIDENCE, interval_of_mean
+from kruntimes_core.lab.simulation.figures import OF_PLACED_RUNS, UNPLACED, Figure, Figures, figures_of
+from kruntimes_core.lab.simulation.results import Document
+
+COMPARISON_API_VERSION = "kruntimes.io/comparison/v1"
+_DIGITS = 6
+
+
+@dataclass(frozen=True, slots=True)
+class Side:
+    """A file, and its simulations: one for each seed, in the same order on both sides."""
+
+    file: str
+    documents: Sequence[Document]
+
+
+@dataclass(frozen=True, slots=True)
+class Difference:
+    """One figure on both sides, as means over the seeds. None: no Run was placed."""
+
+    a: float | None
+    b: float | None
+    interval: tuple[float, float] | None = None
+    """Of B minus A."""
+
+
+def comparison_document(
+    a: Side, b: Side, conditions: Sequence[Condition], seeds: Sequence[int] = ()
+) -> Document:
+    """seeds: empty if chance has no part. Raises `InputError` for a condition on an unknown group."""
+    differences = _differences(*([figures_of(one) for one in side.documents] for side in (a, b)))
+    check_groups(conditions, differences)
+    other = _other_workload(a.documents[0], b.documents[0])
+    return {
+        "apiVersion": COMPARISON_API_VERSION,
+        "a": _side(a),
+        "b": _side(b),
+        "seeds": list(seeds),
+        "confidence": CONFIDENCE,
+        "sameWorkload": not other,
+        "warnings": [*other, *_unplaced_warnings(a, b)],
+        "figures": {str(figure): _figure(difference) for figure, difference in differences.items()},
+        "failIf": [_verdict(condition, differences) for condition in conditions],
+    }
+
+
+def _differences(a: Sequence[Figures], b: Sequence[Figures]) -> dict[Figure, Difference]:
+    figures = dict.fromkeys(figure for seed in (*a, *b) for figure in seed)
+    return {one: _difference([seed.get(one) for seed in a], [seed.get(one) for seed in b]) for one in figures}
+
+
+def _difference(a: Sequence[float | None], b: Sequence[float | None]) -> Difference:
+    """Paired by seed, which takes the luck of the draw out of the difference."""
+    pairs = [(one, other) for one, other in zip(a, b, strict=True) if one is not None and other is not None]
+    if not pairs:
+        return Difference(_mean(a), _mean(b))
+    before, after = zip(*pairs, strict=True)
+    return Difference(fmean(before), fmean(after), interval_of_mean([other - one for one, other in pairs]))
+
+
+def _mean(values: Sequence[float | None]) -> float | None:
+    known = [value for value in values if value is not None]
+    return fmean(known) if known else None
+
+
+def _figure(difference: Difference) -> Document:
+    a, b, interval = difference.a, difference.b, difference.interval
+    change = None if a is None or b is None else b - a
+    return {
+        "a": _rounded(a),
+        "b": _rounded(b),
+        "difference": _rounded(change),
+        "relative": _rounded(change / a) if a and change is not None else None,
+        "interval": interval and [_rounded(end) for end in interval],
+    }
+
+
+def _rounded(value: float | None) -> float | None:
+    # Adding zero turns -0.0 into 0.0.
+    return None if value is None else round(value, _DIGITS) + 0.0
+
+
+# What makes a difference misleading
+
+
+def _other_workload(a: Document, b: Document) -> list[str]:
+    ours, theirs = a.get("workload") or {}, b.get("workload") or {}
+    differing = {part for part in ours.keys() & theirs.keys() if ours[part] != theirs[part]}
+    if "runs" in differing or a["runs"]["total"] != b["runs"]["total"]:
+        return ["A and B are of different workloads: their Runs differ, by trace, scenario or seed"]
+    return ["A and B are of different workloads: the same Runs, but other Pods"] if differing else []
+
+
+def _side(side: Side) -> Document:
+    """Why Runs were never placed is taken from the seed with most of them."""
+    worst = max(side.documents, key=lambda one: one["runs"]["unplaced"])
+    return {"file": side.file, "unplaced": worst.get("unplaced") or []}
+
+
+def _unplaced_warnings(a: Side, b: Side) -> Iterator[str]:
+    for name, side in (("A", a), ("B", b)):
+        if unplaced := sum(one["runs"]["unplaced"] for one in side.documents):
+            total = sum(one["runs"]["total"] for one in side.documents)
+            seeds = f" in {len(side.documents)} seeds" if len(side.documents) > 1 else ""
+            reasons = "".join(f" ({one['plugin']}: {one['message']})" for one in _side(side)["unplaced"][:1])
+            yield (
+                f"{name} never places {unplaced} of {total} Runs{seeds}{reasons}; its waits leave them out,"
+                " and so look better than they are"
+            )
+
+
+# Conditions
+
+
+def _verdict(condition: Condition, differences: Mapping[Figure, Difference]) -> Document:
+    failed, why = _judged(condition, differences)
+    return {"condition": condition.text, "failed": failed, "message": why}
+
+
+def _judged(condition: Condition, differences: Mapping[Figure, Difference]) -> tuple[bool, str]:
+    """Whether the check fails, and why. B must not pass by leaving Runs out."""
+    figure = condition.figure
+    difference, unplaced = differences[figure], differences.get(figure._replace(path=UNPLACED))
+    a, b = difference.a, difference.b
+    if b is None:
+        return True, "B has no such figure, as it places none of these Runs"
+    if figure.path in OF_PLACED_RUNS and unplaced and (unplaced.b or 0) > (unplaced.a or 0):
+        return True, "B leaves more Runs unplaced than A, and this figure leaves them out"
+    if a is None and condition.of_change:
+        return False, "A has no such figure, as it places none of these Runs"
+    before = a or 0.0
+    failed = condition.holds(b, before)
+    why = f"B has {b:.6g}, and the limit is {condition.threshold(before):.6g}"
+    if any(condition.holds(before + end, before) != failed for end in difference.interval or ()):
+        why += "; the limit is within the interval, so more seeds may turn this"
+    return failed, why

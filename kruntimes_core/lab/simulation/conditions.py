@@ -1,0 +1,100 @@
+"""Conditions on a figure or on its change, such as `waitSeconds.p99<=2` and `waitSeconds.p99>+10%`."""
+
+from __future__ import annotations
+
+import operator
+import re
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass
+from math import isfinite
+
+from kruntimes_core.lab.simulation.figures import GROUPINGS, OF_RUNS, SECONDS, UTILIZATION, Figure
+from kruntimes_core.model.messages import InputError, did_you_mean, quoted
+from kruntimes_core.model.times import parse_duration
+
+_CONDITION = re.compile(
+    r"(?:(?P<grouping>\w+)\[(?P<group>[^\]]*)\]\.)?(?P<path>[\w.-]+)\s*"
+    r"(?P<relation>[<>]=?)\s*(?P<sign>[-+]?)(?P<limit>[^-+%]*)(?P<percent>%?)"
+)
+_RELATIONS = {"<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge}
+_DIGITS = 9
+"""Beyond these, a difference is floating-point error: 1.1 is not more than 10% above 1."""
+_LISTED_GROUPS = 200
+
+
+@dataclass(frozen=True, slots=True)
+class Condition:
+    """A limit with a sign is on the change of the figure, and one without a sign on the figure itself."""
+
+    text: str
+    figure: Figure
+    relation: str
+    limit: float
+    of_change: bool = False
+    relative: bool = False
+    """The limit is a share of the earlier value."""
+
+    def threshold(self, before: float) -> float:
+        """The value of the figure at which the condition turns. Any share of zero is zero."""
+        if not self.of_change:
+            return self.limit
+        return before + (self.limit * before if self.relative else self.limit)
+
+    def holds(self, value: float, before: float = 0.0) -> bool:
+        """Whether the condition is true of a figure that was `before`."""
+        return bool(_RELATIONS[self.relation](round(value - self.threshold(before), _DIGITS), 0))
+
+
+def parse_condition(text: str) -> Condition:
+    """Raises `InputError`. Whether a group exists is for `check_groups`."""
+    text = text.strip()
+    found = _CONDITION.fullmatch(text)
+    if found is None:
+        raise InputError(
+            f"{quoted(text)} is not a condition: write a figure, one of < <= > >=, and a number, all in"
+            " quotes, as in 'waitSeconds.p99<=2'"
+        )
+    figure = Figure(found["path"], found["grouping"] or "", found["group"] or "")
+    _check_name(figure)
+    of_change, percent = bool(found["sign"]), bool(found["percent"])
+    limit = _number(found["limit"].strip(), is_time=not percent and SECONDS in figure.path.lower())
+    if limit is None:
+        raise InputError(f"{quoted(text)} does not end in a number: write one such as 2 or 0.5")
+    if percent and not of_change and figure.grouping != UTILIZATION:
+        raise InputError(f"{quoted(text)}: a percentage is a change, and needs a sign: write +{limit:g}%")
+    limit *= (-1 if found["sign"] == "-" else 1) / (100 if percent else 1)
+    return Condition(text, figure, found["relation"], limit, of_change, percent and of_change)
+
+
+def _check_name(figure: Figure) -> None:
+    groupings = (*GROUPINGS, UTILIZATION)
+    if figure.grouping and figure.grouping not in groupings:
+        raise InputError(
+            f"unknown figure {quoted(figure.grouping)}{did_you_mean(figure.grouping, groupings)}"
+        )
+    known = {"": (*OF_RUNS, SECONDS), UTILIZATION: ("mean",)}.get(figure.grouping, OF_RUNS)
+    if figure.path in known:
+        return
+    first = figure.path.partition(".")[0]
+    if first in groupings:
+        example = "[RUNTIME/RESOURCE].mean" if first == UTILIZATION else "[NAME].waitSeconds.p99"
+        raise InputError(f"unknown figure {quoted(figure.path)}: write {first}{example}")
+    raise InputError(f"unknown figure {quoted(figure.path)}{did_you_mean(figure.path, known)}")
+
+
+def _number(text: str, *, is_time: bool) -> float | None:
+    try:
+        number = float(text)
+    except ValueError:
+        return parse_duration(text) if is_time else None
+    return number if isfinite(number) else None
+
+
+def check_groups(conditions: Iterable[Condition], known: Collection[Figure]) -> None:
+    """Raises `InputError` for a condition on a figure that is not among `known`."""
+    for condition in conditions:
+        figure = condition.figure
+        if figure not in known:
+            groups = {one.group for one in known if one.grouping == figure.grouping and one.group}
+            hint = did_you_mean(figure.group, groups) if len(groups) <= _LISTED_GROUPS else ""
+            raise InputError(f"the workload has no figure {quoted(str(figure))}{hint}")

@@ -1,0 +1,66 @@
+"""The figures of a simulation's document by name, such as `waitSeconds.p99` or `byTenant[a].runs.placed`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
+
+from kruntimes_core.lab.simulation.results import Document, simulation_document
+from kruntimes_core.lab.simulation.simulator import CapacityChange, SimulatedRun
+from kruntimes_core.lab.simulation.workload import Workload
+
+UNPLACED = "runs.unplaced"
+OF_PLACED_RUNS = (
+    *(f"waitSeconds.{key}" for key in ("mean", "p50", "p95", "p99", "max")),
+    "boundedSlowdown.mean",
+)
+"""The figures that leave out the Runs that were never placed."""
+OF_RUNS = ("runs.total", "runs.placed", UNPLACED, *OF_PLACED_RUNS)
+SECONDS = "seconds"
+UTILIZATION = "utilization"
+GROUPINGS = {"byRuntime": "runtime", "byTenant": "tenant", "bySize": "request"}
+"""The lists of groups in a document, each with the key of a group's name."""
+
+
+class Figure(NamedTuple):
+    """The name of a figure. Without a grouping, it is of all Runs."""
+
+    path: str
+    grouping: str = ""
+    group: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.grouping}[{self.group}].{self.path}" if self.grouping else self.path
+
+
+Figures = Mapping[Figure, float | None]
+
+
+def figures_of(document: Document) -> Figures:
+    """Each figure of the document. Raises `LookupError` or `TypeError` for a document of another shape."""
+    return dict(_figures(document))
+
+
+def _figures(document: Document) -> Iterator[tuple[Figure, float | None]]:
+    for path in OF_RUNS:
+        yield Figure(path), _at(document, path)
+    if SECONDS in document:
+        yield Figure(SECONDS), document[SECONDS]
+    for use in document.get(UTILIZATION) or ():
+        yield Figure("mean", UTILIZATION, f"{use['runtime']}/{use['resource']}"), use["mean"]
+    for grouping, key in GROUPINGS.items():
+        for group in document.get(grouping) or ():
+            for path in OF_RUNS:
+                yield Figure(path, grouping, str(group[key] or "")), _at(group, path)
+
+
+def _at(part: Document, path: str) -> Any:
+    outer, inner = path.split(".")
+    return part[outer][inner]
+
+
+def figures_to_expect(workload: Workload) -> set[Figure]:
+    """Which figures a simulation of the workload has, known before it runs."""
+    runs = [SimulatedRun(arrival, arrival.at) for arrival in workload.arrivals]
+    joins = [CapacityChange(one.joins, one.pod, 1) for one in workload.pods if one.pod.available]
+    return set(figures_of(simulation_document(runs, joins)))

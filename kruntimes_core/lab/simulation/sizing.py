@@ -1,0 +1,208 @@
+"""How many Pods each Runtime needs to meet conditions: a search by doubling and bisection.
+
+Each Runtime is searched alone, with its own Runs. A last simulation checks them all together.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Hashable, Sequence
+from dataclasses import dataclass, replace
+from itertools import accumulate, count, cycle, islice
+from math import ceil
+
+from kruntimes_core.lab.simulation.conditions import Condition, check_groups
+from kruntimes_core.lab.simulation.figures import (
+    UNPLACED,
+    UTILIZATION,
+    Figure,
+    figures_of,
+    figures_to_expect,
+)
+from kruntimes_core.lab.simulation.results import Document, simulation_document
+from kruntimes_core.lab.simulation.simulator import Simulator
+from kruntimes_core.lab.simulation.workload import MOST_PODS, Arrival, FleetPod, Pool, Workload
+from kruntimes_core.model.messages import InputError, counted, quoted
+from kruntimes_core.model.pod import RuntimePod
+
+Simulate = Callable[[Workload, str], Simulator]
+"""Runs a simulation to its end, with new plugins. The text describes it for a progress bar."""
+_SPARE_PODS = 16
+"""A plugin may keep some Pods free."""
+
+
+def check_target(condition: Condition) -> None:
+    """Raises `InputError` unless more Pods bring the condition nearer, which the search relies on."""
+    text = quoted(condition.text)
+    if condition.of_change:
+        raise InputError(f"{text} is a change, but there is nothing to compare with: leave out the sign")
+    if condition.relation.startswith(">") or condition.figure.path in ("runs.total", "runs.placed"):
+        raise InputError(f"{text} is not an upper limit that Pods help with: write, say, waitSeconds.p99<=2")
+
+
+def size_runtimes(
+    workload: Workload, conditions: Sequence[Condition], simulate: Simulate
+) -> tuple[Workload, Simulator, list[Document]]:
+    """The workload with the Pods that were found, its simulation, and the answer for each Runtime.
+
+    A Runtime keeps its Pods if no condition concerns it, or no number helps. Raises `InputError`.
+    """
+    searches = _searches(workload, conditions, simulate)
+    found = {search.pool: search.fewest() for search in searches}
+    pods = [one for one in workload.pods if found.get(_pool(one.pod)) is None]
+    for search in searches:
+        pods += search.pods(found[search.pool] or 0)
+    sized = replace(workload, pods=pods)
+    together = simulate(sized, "simulating")
+    return sized, together, [search.answer(found[search.pool], together) for search in searches]
+
+
+def _searches(workload: Workload, conditions: Sequence[Condition], simulate: Simulate) -> list[_Search]:
+    arrivals: defaultdict[Pool, list[Arrival]] = defaultdict(list)
+    pods: defaultdict[Pool, list[FleetPod]] = defaultdict(list)
+    for arrival in workload.arrivals:
+        arrivals[arrival.template.pool].append(arrival)
+    for one in workload.pods:
+        pods[_pool(one.pod)].append(FleetPod(replace(one.pod, unavailable=None)))
+    searches, known = [], set()
+    for pool in sorted(arrivals):
+        alone = replace(workload, arrivals=arrivals[pool], pods=pods[pool])
+        figures = figures_to_expect(alone)
+        known |= figures
+        if own := [condition for condition in conditions if condition.figure in figures]:
+            if not alone.pods:
+                raise InputError(
+                    f"the Runtime {quoted('/'.join(pool))} has Runs, but no Pod to copy: give it one"
+                )
+            searches.append(_Search(pool, alone, own, simulate))
+    check_groups(conditions, known)
+    return searches
+
+
+def _pool(pod: RuntimePod) -> Pool:
+    return pod.namespace, pod.runtime
+
+
+@dataclass(frozen=True, slots=True)
+class _Trial:
+    """What one number of Pods gives."""
+
+    pods: int
+    figures: dict[str, float | None]
+    unmet: list[Condition]
+    unplaced: list[Document]
+
+    @property
+    def met(self) -> bool:
+        return not self.unmet and not self.figures[UNPLACED]
+
+    def document(self) -> Document:
+        return {"pods": self.pods, "met": self.met, "figures": self.figures, "unplaced": self.unplaced}
+
+
+class _Search:
+    """The search for one Runtime in one namespace."""
+
+    def __init__(
+        self, pool: Pool, workload: Workload, conditions: Sequence[Condition], simulate: Simulate
+    ) -> None:
+        self.pool = pool
+        self._workload = workload
+        self._conditions = conditions
+        self._simulate = simulate
+        self._trials: dict[int, _Trial] = {}
+        self._models, rarest = _interleaved([one.pod for one in workload.pods])
+        self._plenty = min(ceil((_peak(workload) + _SPARE_PODS) * len(self._models) / rarest), MOST_PODS)
+        """With so many Pods, each Run finds an idle one of each kind."""
+
+    def fewest(self) -> int | None:
+        """A number that meets the conditions while one fewer does not; None if no number helps."""
+        low, high = 0, min(_busy_pods(self._workload, self._models), self._plenty)
+        while not (trial := self._trial(high)).met:
+            stalled = trial.unplaced or (low and trial.figures == self._trial(low).figures)
+            if high == MOST_PODS or ((stalled or high >= self._plenty) and self._hopeless()):
+                return None
+            low, high = high, min(2 * high, MOST_PODS)
+        while high - low > 1:
+            middle = (low + high) // 2
+            low, high = (low, middle) if self._trial(middle).met else (middle, high)
+        return high
+
+    def _hopeless(self) -> bool:
+        """Only utilization falls further when no Run waits for room."""
+        trial = self._trial(self._plenty)
+        return bool(trial.figures[UNPLACED]) or any(
+            one.figure.grouping != UTILIZATION or not one.limit for one in trial.unmet
+        )
+
+    def pods(self, number: int) -> list[FleetPod]:
+        """So many Pods: the given ones, and then copies of them."""
+        namespace, runtime = self.pool
+        taken = {pod.name for pod in self._models}
+        names = (name for place in count() if (name := f"{runtime}-{place}") not in taken)
+        copies = (
+            replace(pod, name=name, uid=f"{namespace}/{name}")
+            for pod, name in zip(cycle(self._models), names, strict=False)
+        )
+        given = self._models[:number]
+        return [FleetPod(pod) for pod in (*given, *islice(copies, number - len(given)))]
+
+    def _trial(self, number: int) -> _Trial:
+        if number not in self._trials:
+            workload = replace(self._workload, pods=self.pods(number))
+            self._trials[number] = self._judged(number, self._simulate(workload, counted(number, "Pod")))
+        return self._trials[number]
+
+    def _judged(self, number: int, simulator: Simulator) -> _Trial:
+        document = simulation_document(
+            [run for run in simulator.runs if run.arrival.template.pool == self.pool],
+            [change for change in simulator.capacity_changes if _pool(change.pod) == self.pool],
+        )
+        figures = figures_of(document)
+        unmet = [
+            one
+            for one in self._conditions
+            if (value := figures.get(one.figure)) is None or not one.holds(value)
+        ]
+        shown = (*(one.figure for one in self._conditions), Figure(UNPLACED))
+        return _Trial(number, {str(one): figures.get(one) for one in shown}, unmet, document["unplaced"])
+
+    def answer(self, number: int | None, together: Simulator) -> Document:
+        """together: the simulation of all Runtimes, in which this one has `number` Pods."""
+        return {
+            "namespace": self.pool[0],
+            "runtime": self.pool[1],
+            "conditions": [condition.text for condition in self._conditions],
+            "pods": number,
+            "met": number is not None and self._judged(number, together).met,
+            "trials": [self._trials[pods].document() for pods in sorted(self._trials)],
+        }
+
+
+def _interleaved(pods: Sequence[RuntimePod]) -> tuple[list[RuntimePod], int]:
+    """The Pods in an order of which every beginning has their mix, and how many the rarest kind has."""
+    kinds: defaultdict[Hashable, list[RuntimePod]] = defaultdict(list)
+    for pod in pods:
+        kinds[frozenset(pod.labels.items()), frozenset(pod.capacity.items())].append(pod)
+    placed = [(place / len(kind), pod) for kind in kinds.values() for place, pod in enumerate(kind)]
+    return [pod for _, pod in sorted(placed, key=lambda one: one[0])], min(map(len, kinds.values()))
+
+
+def _peak(workload: Workload) -> int:
+    """How many Runs would hold capacity at once if none waited."""
+    starts = [(one.at, -1) for one in workload.arrivals]
+    ends = [(one.at + workload.start_latency + one.lasts, 1) for one in workload.arrivals]
+    return -min(accumulate(step for _, step in sorted(starts + ends)))
+
+
+def _busy_pods(workload: Workload, models: Sequence[RuntimePod]) -> int:
+    """How many Pods the Runs keep busy on average. Far fewer would only simulate a long queue."""
+    held: defaultdict[str, float] = defaultdict(float)
+    for one in workload.arrivals:
+        for resource, amount in one.template.request.items():
+            held[resource] += amount * one.lasts
+    offered: Counter[str] = Counter()
+    for pod in models:
+        offered.update({resource: ceil(amount) for resource, amount in pod.capacity.items()})
+    seconds = max(one.at + one.lasts for one in workload.arrivals) or 1.0
+    return max([1, *(ceil(held[name] * len(models) / (total * seconds)) for name, total in offered.items())])

@@ -1,0 +1,106 @@
+"""The search for the number of Pods, with the real engine and plugins."""
+
+import random
+from collections import Counter
+from dataclasses import replace
+
+import pytest
+
+from kruntimes_core.framework.configuration import Configuration, build_profiles
+from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.lab.simulation.conditions import parse_condition
+from kruntimes_core.lab.simulation.results import waits_of
+from kruntimes_core.lab.simulation.simulator import Simulator
+from kruntimes_core.lab.simulation.sizing import check_target, size_runtimes
+from kruntimes_core.lab.simulation.workload import Arrival, FleetPod, RunTemplate, Workload, equal_pods
+from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.run import Request
+
+
+def simulate(workload, _=""):
+    simulator = Simulator(workload, build_profiles(Configuration(), PluginRegistry()), Configuration())
+    list(simulator.steps())
+    return simulator
+
+
+def pods(number=1, runtime="py", **capacity):
+    return equal_pods(("default", runtime), number, capacity or {"runs": 1})
+
+
+def burst(number, runtime="py", **request):
+    """Runs of ten seconds that all arrive at the start."""
+    template = RunTemplate(runtime=runtime, request=Request({"runs": 1, **request}))
+    return [Arrival(0, 10, f"{runtime}-{place}", template) for place in range(number)]
+
+
+def sized(workload, *conditions):
+    return size_runtimes(workload, [parse_condition(text) for text in conditions], simulate)
+
+
+def test_the_answer_is_that_of_trying_every_number():
+    chance = random.Random(3)
+    times = sorted(chance.uniform(0, 10) for _ in range(30))
+    arrivals = [Arrival(at, chance.uniform(1, 6), "r", RunTemplate()) for at in times]
+    longest = {
+        n: waits_of(simulate(Workload(pods=pods(n), arrivals=arrivals)).runs)[-1] for n in range(1, 20)
+    }
+    for limit in (0, 2, 20, 1000):
+        *_, (answer,) = sized(Workload(pods=pods(3), arrivals=arrivals), f"waitSeconds.max<={limit}")
+        fewest = min(n for n, wait in longest.items() if wait <= limit)
+        trials = {one["pods"]: one["met"] for one in answer["trials"]}
+        assert (answer["pods"], answer["met"]) == (fewest, True)
+        assert fewest == 1 or trials[fewest - 1] is False
+        assert len(trials) <= 7
+
+
+def test_each_runtime_gets_its_own_answer_unless_the_condition_names_one():
+    workload = Workload(pods=[*pods(), *pods(runtime="go")], arrivals=[*burst(6), *burst(10, "go")])
+    *_, answers = sized(workload, "waitSeconds.max<=10")
+    assert {one["runtime"]: one["pods"] for one in answers} == {"py": 3, "go": 5}
+    found, _, answers = sized(workload, "byRuntime[go].waitSeconds.max<=10")
+    assert [one["runtime"] for one in answers] == ["go"]
+    assert Counter(one.pod.runtime for one in found.pods) == {"py": 1, "go": 5}
+
+
+def test_the_mix_of_pods_is_kept():
+    large = FleetPod(replace(pods(runs=1, gpu=1)[0].pod, name="large", uid="large"))
+    found, _, (answer,) = sized(
+        Workload(pods=[*pods(2), large], arrivals=burst(3, gpu=1)), "waitSeconds.max<=0"
+    )
+    assert answer["pods"] == 8
+    assert sum("gpu" in one.pod.capacity for one in found.pods) == 3
+    assert len({one.pod.name for one in found.pods}) == 8
+
+
+def test_utilization_is_searched_beyond_the_peak():
+    *_, (answer,) = sized(Workload(pods=pods(), arrivals=burst(2)), "utilization[py/runs].mean<=5%")
+    assert answer["pods"] == 40
+
+
+def test_a_run_that_fits_no_pod_ends_the_search_with_the_reason():
+    workload = Workload(pods=pods(runs=1, cpu=2), arrivals=[*burst(5), *burst(1, cpu=3)])
+    *_, (answer,) = sized(workload, "waitSeconds.max<=1000")
+    assert (answer["pods"], answer["met"], len(answer["trials"])) == (None, False, 2)
+    assert [(why["plugin"], why["runs"]) for why in answer["trials"][-1]["unplaced"]] == [
+        ("RuntimePodAvailability", 1)
+    ]
+
+
+def test_a_wait_that_pods_do_not_shorten_ends_the_search():
+    *_, (answer,) = sized(Workload(pods=pods(), arrivals=burst(4), start_latency=3), "waitSeconds.max<=2")
+    assert answer["pods"] is None
+    assert answer["trials"][-1]["figures"] == {"waitSeconds.max": 3, "runs.unplaced": 0}
+    assert len(answer["trials"]) == 3
+
+
+def test_an_unknown_runtime_and_one_without_pods_are_refused():
+    with pytest.raises(InputError, match="did you mean py"):
+        sized(Workload(pods=pods(), arrivals=burst(1)), "byRuntime[pyy].waitSeconds.max<=1")
+    with pytest.raises(InputError, match="'default/go' has Runs, but no Pod"):
+        sized(Workload(pods=pods(), arrivals=burst(1, "go")), "waitSeconds.max<=1")
+
+
+@pytest.mark.parametrize("condition", ["waitSeconds.p99>2", "waitSeconds.p99<=+10%", "runs.total<5"])
+def test_a_condition_that_pods_do_not_help_with_is_refused(condition):
+    with pytest.raises(InputError):
+        check_target(parse_condition(condition))
