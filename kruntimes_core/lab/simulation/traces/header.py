@@ -1,0 +1,155 @@
+"""The header of a CSV or TSV file: where it is, its delimiter, and what each column means."""
+
+from __future__ import annotations
+
+import csv
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from kruntimes_core.lab.simulation.traces.trace_file import TraceFile
+from kruntimes_core.lab.simulation.workload import TENANT_LABEL
+from kruntimes_core.model.messages import InputError, did_you_mean, quoted
+
+ARRIVAL, DURATION, TIMEOUT = TIMES = ("arrival", "duration", "timeout")
+NAME, NAMESPACE, RUNTIME = _TEXTS = ("name", "namespace", "runtime")
+REQUEST, LABEL = "request.", "label."
+INVISIBLE = "\N{ZERO WIDTH NO-BREAK SPACE}\N{ZERO WIDTH SPACE}"
+
+_DELIMITERS = "\t,;|"
+_DECLARED = re.compile(r'"?sep=(.)"?[,;\t]*\s*', re.IGNORECASE)
+_LOWER_CASE_KEYS = frozenset({"runs", "cpu", "memory", TENANT_LABEL})
+_UNITS = {
+    **dict.fromkeys(("s", "sec", "secs", "seconds"), 1.0),
+    **dict.fromkeys(("ms", "millis", "milliseconds"), 1e-3),
+    **dict.fromkeys(("us", "microseconds"), 1e-6),
+    **dict.fromkeys(("ns", "nanoseconds"), 1e-9),
+    **dict.fromkeys(("min", "mins", "minutes"), 60.0),
+    **dict.fromkeys(("h", "hours"), 3600.0),
+}
+_WITH_UNIT = re.compile(
+    rf"(.{{1,200}}?)(?:[ _(\[]{{1,3}}|(?<=[a-z])(?=[A-Z]))(?i:({'|'.join(_UNITS)}))[)\]]?", re.ASCII
+)
+_MOST_NAMED = 12
+
+
+@dataclass(frozen=True, slots=True)
+class Header:
+    """The row that names the columns."""
+
+    line: int
+    delimiter: str
+    titles: Sequence[str]
+    places: Mapping[str, int]
+    """By our name of a column, where it is."""
+
+    def title(self, column: str) -> str:
+        """What the file calls a column."""
+        return self.titles[self.places[column]]
+
+    def unit(self, column: str) -> float:
+        """The seconds that the number 1 stands for: `duration (ms)` holds milliseconds."""
+        match = _WITH_UNIT.fullmatch(self.title(column))
+        return _UNITS[match[2].lower()] if match else 1.0
+
+
+def find_header(file: TraceFile, columns: Mapping[str, str]) -> Header:
+    """Of the first lines, the one that names the most columns. Raises `InputError`.
+
+    columns: from our name of a column to its title in the file.
+    """
+    mapped = {_our_name(name): title for name, title in columns.items()}
+    candidates = list(_candidates(file.head))
+    if not candidates:
+        raise InputError(f"{file.name} is empty: a trace has a header with {ARRIVAL}, and a row for each Run")
+
+    def merit(candidate: tuple[int, str, list[str]]) -> tuple[bool, int, int]:
+        found = _places(candidate[2], mapped)
+        return ARRIVAL in found, len(found), len(candidate[2])
+
+    line, delimiter, titles = max(candidates, key=merit)
+    found, where = _places(titles, mapped), f"{file.name}:{line}"
+    for name, title in mapped.items():
+        if name not in found:
+            raise InputError(
+                f"{where}: no column {quoted(title)} for {name}: the header has {listed(titles)}"
+            )
+    if ARRIVAL not in found:
+        if file.head[0].lstrip().startswith(("{", "[", "apiVersion:")):
+            raise InputError(f"{file.name} is JSON or YAML: kruntimes trace -f makes a trace of Runs")
+        raise InputError(
+            f"{where}: no column {ARRIVAL} among {listed(titles)}:"
+            f" add a header row, or name the column with --column {ARRIVAL}=HEADER"
+        )
+    for name, (first, *others) in found.items():
+        if others:
+            raise InputError(f"{where}: columns {first + 1} and {others[0] + 1} are both {name}: rename one")
+    return Header(line, delimiter, titles, {name: places[0] for name, places in found.items()})
+
+
+def listed(titles: Sequence[str]) -> str:
+    """Titles for a message."""
+    more = f" and {len(titles) - _MOST_NAMED} more" if len(titles) > _MOST_NAMED else ""
+    return ", ".join(map(quoted, titles[:_MOST_NAMED])) + more
+
+
+def is_declaration(line: str) -> bool:
+    """Whether this is the line by which Excel is told the delimiter."""
+    return _DECLARED.fullmatch(line) is not None
+
+
+def title_in(cell: str) -> str:
+    """A cell of the header without what cannot be seen."""
+    return " ".join(cell.strip().strip(INVISIBLE).split())
+
+
+def _candidates(head: Sequence[str]) -> Iterator[tuple[int, str, list[str]]]:
+    declared = _DECLARED.fullmatch(head[0]) if head else None
+    for number, line in enumerate(head, 1):
+        if not line.strip() or is_declaration(line):
+            continue
+        for delimiter in declared[1] if declared and declared[1] not in '" \r' else _DELIMITERS:
+            # NumPy writes the header as a comment.
+            text = line.lstrip(INVISIBLE).removeprefix("# ")
+            try:
+                cells = next(csv.reader([text], delimiter=delimiter, skipinitialspace=True), [])
+            except csv.Error:
+                continue
+            yield number, delimiter, list(map(title_in, cells))
+
+
+def _places(titles: Sequence[str], mapped: Mapping[str, str]) -> dict[str, list[int]]:
+    found: dict[str, list[int]] = {}
+    for name, given in mapped.items():
+        wanted = title_in(given)
+        exact = [place for place, title in enumerate(titles) if title == wanted]
+        if places := exact or [
+            place for place, title in enumerate(titles) if title.lower() == wanted.lower()
+        ]:
+            found[name] = places
+    taken = {place for places in found.values() for place in places}
+    for place, title in enumerate(titles):
+        meaning = _meaning(title)
+        if meaning is not None and meaning not in mapped and place not in taken:
+            found.setdefault(meaning, []).append(place)
+    return found
+
+
+def _meaning(title: str) -> str | None:
+    lower = title.lower()
+    if lower in TIMES or lower in _TEXTS:
+        return lower
+    for prefix in (REQUEST, LABEL):
+        if lower.startswith(prefix) and lower != prefix:
+            # Keys are case-sensitive, but `LABEL.TEAM` is a header in another case.
+            exact = title.startswith(prefix) and lower.removeprefix(prefix) not in _LOWER_CASE_KEYS
+            return title if exact else lower
+    match = _WITH_UNIT.fullmatch(title)
+    return match[1].lower() if match and match[1].lower() in TIMES else None
+
+
+def _our_name(name: str) -> str:
+    if (meaning := _meaning(name.strip())) is None:
+        hint = did_you_mean(name, (*TIMES, *_TEXTS, f"{REQUEST}RESOURCE", f"{LABEL}KEY"))
+        raise InputError(f"a trace has no column {quoted(name)} (a mapping is NAME=HEADER){hint}")
+    return meaning

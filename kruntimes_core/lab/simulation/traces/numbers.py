@@ -1,0 +1,106 @@
+"""Numbers in cells, as spreadsheets write them: with a decimal point or comma, and with grouped digits."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from functools import cached_property
+
+from kruntimes_core.model.messages import quoted
+from kruntimes_core.model.quantity import request_amount
+from kruntimes_core.model.times import parse_duration
+
+_SPACERS = " '\N{NO-BREAK SPACE}\N{NARROW NO-BREAK SPACE}\N{THIN SPACE}\N{RIGHT SINGLE QUOTATION MARK}"
+_NUMBER_AND_UNIT = re.compile(rf"([-+]?[0-9.,][0-9.,{_SPACERS}]*+)(.*)", re.DOTALL)
+_SPELLINGS = {
+    mark: re.compile(
+        rf"[-+]?(?:[0-9]*|[1-9][0-9]{{0,2}}(?:[{other}{_SPACERS}][0-9]{{3}})+)(?:[{mark}][0-9]*)?"
+    )
+    for mark, other in (".,", ",.")
+}
+_PLAIN = {mark: str.maketrans({mark: ".", **dict.fromkeys(other + _SPACERS)}) for mark, other in (".,", ",.")}
+_FLOAT = re.compile(r"[-+]?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][-+]?[0-9]+)?")
+_NOT_IN_A_FLOAT = re.compile(r"[^-+0-9.eE]")
+CLOCK = re.compile(r"(?:([0-9]{1,5})-)?([0-9]{1,6}):([0-5][0-9]):([0-5][0-9](?:[.,][0-9]+)?)")
+"""Hours, minutes and seconds; Slurm writes days before them."""
+
+
+class DecimalMark:
+    """Reads the numbers of one file. Its other numbers decide whether `1,234` is about one or a thousand."""
+
+    def __init__(self, columns: Sequence[Iterable[str]], delimiter: str) -> None:
+        """columns: all cells that hold numbers."""
+        self._columns = columns
+        self._usual = "," if delimiter == ";" else "."
+
+    def plain(self, cell: str) -> str:
+        """The cell with a decimal point and without grouping. Raises `ValueError` if it is ambiguous."""
+        number, unit = _split(cell)
+        readings = _readings(number)
+        if not readings:
+            return cell
+        if len(set(readings.values())) == 1:
+            return readings.popitem()[1] + unit
+        if len(self._marks) == 1:
+            return readings[next(iter(self._marks))] + unit
+        if not self._marks and self._usual in number:
+            return readings[self._usual] + unit
+        fraction, whole = sorted(readings.values(), key=float)
+        raise ValueError(
+            f"{quoted(cell)} is ambiguous in this file: write {whole}{unit} or {fraction}0{unit}"
+        )
+
+    def floats(self, cells: Sequence[str]) -> list[float] | None:
+        """The fast way for a column of bare numbers; None if its cells must be read one by one."""
+        text = "".join(cells)
+        if "," in text and "." not in text and self._marks == {","}:
+            cells, text = [cell.replace(",", ".") for cell in cells], text.replace(",", "")
+        elif "." in text and not self._points_are_decimal:
+            return None
+        try:
+            return None if _NOT_IN_A_FLOAT.search(text) else list(map(float, cells))
+        except ValueError:
+            return None
+
+    def seconds(self, cell: str, unit: float) -> float:
+        """A number of `unit` seconds, a duration as Go writes it, or `1:30:00`. Raises `ValueError`."""
+        if clock := CLOCK.fullmatch(cell):
+            days, hours, minutes, rest = clock.groups("0")
+            return ((int(days) * 24 + int(hours)) * 60 + int(minutes)) * 60 + float(rest.replace(",", "."))
+        text = self.plain(cell)
+        if _FLOAT.fullmatch(text):
+            return float(text) * unit
+        if (seconds := parse_duration(text.replace(" ", "").replace("min", "m"))) is None:
+            raise ValueError(f"{quoted(cell)} is not a duration: write seconds (1.5), 300ms or 0:01:30")
+        return seconds
+
+    def amount(self, cell: str) -> int:
+        """A requested quantity. Raises `ValueError`."""
+        return request_amount(self.plain(cell))
+
+    @property
+    def _points_are_decimal(self) -> bool:
+        if self._usual == "." and not any("," in "".join(column) for column in self._columns):
+            return True
+        return self._marks == {"."}
+
+    @cached_property
+    def _marks(self) -> set[str]:
+        """The decimal marks that some cell proves."""
+        marks: set[str] = set()
+        for column in self._columns:
+            for sign in ".,":
+                # The first proof in a column is enough.
+                readings = (_readings(_split(cell)[0]) for cell in column if sign in cell)
+                marks.update(next((one for one in readings if len(one) == 1), ()))
+        return marks
+
+
+def _split(cell: str) -> tuple[str, str]:
+    match = _NUMBER_AND_UNIT.fullmatch(cell.replace("\N{MINUS SIGN}", "-"))
+    return (match[1].rstrip(), match[2]) if match else (cell, "")
+
+
+def _readings(number: str) -> dict[str, str]:
+    """The plain number, by each decimal mark with which it can be read."""
+    return {mark: number.translate(_PLAIN[mark]) for mark, one in _SPELLINGS.items() if one.fullmatch(number)}

@@ -1,0 +1,123 @@
+"""Timestamps in cells. The whole column decides whether 01/02/2026 begins with the day or the month."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import datetime
+from functools import cache
+
+from kruntimes_core.model.messages import quoted
+
+_ISO = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}:[0-9]{2}(?:[.,][0-9]+)?(?:Z|[-+]..:..)?")
+_DATED = re.compile(r"[0-9]{1,4}([-/.])[0-9]{1,2}\1[0-9]{1,4}|[A-Za-z]{3}.{0,20}[0-9]{2}|[0-9]{8}T")
+_TIMESTAMP = re.compile(
+    r"(?P<date>.{6,40}?)(?:(?:T|,?\s{1,3})(?P<hour>[0-9]{1,2}):(?P<minute>[0-5][0-9])"
+    r"(?::(?P<second>[0-5][0-9])(?:[.,](?P<fraction>[0-9]+))?)?\s?(?:(?P<half>[AP])\.?M\.?)?"
+    r"\s?(?P<utc>Z|UTC|GMT)?"
+    r"(?:(?P<sign>[-+])(?P<hours>[01]?[0-9]):?(?P<minutes>[0-5][0-9])?(?: [A-Z]{3,5})?)?)?",
+    re.IGNORECASE,
+)
+_WEEKDAY = re.compile(r"^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*", re.IGNORECASE)
+_BETWEEN_FIELDS = re.compile(r"[-/.,\s]+")
+_UNAMBIGUOUS = ("%Y %m %d", "%d %b %Y", "%d %B %Y", "%b %d %Y", "%B %d %Y", "%d %b %y", "%Y %b %d")
+_ORDERS = (("%d %m %Y", "%d %m %y"), ("%m %d %Y", "%m %d %y"))
+_MICROS = 10**6
+_EXAMPLE = "2026-01-31T14:05:09Z"
+
+
+class CellError(ValueError):
+    """A cell of a column that cannot be used. row: its index."""
+
+    def __init__(self, row: int, problem: str) -> None:
+        super().__init__(problem)
+        self.row = row
+
+
+def has_date(cell: str) -> bool:
+    """Whether a cell is meant as a timestamp, and not as a number of seconds."""
+    return _DATED.search(cell) is not None
+
+
+def seconds_since_first(cells: Sequence[str]) -> list[float]:
+    """The seconds from the earliest timestamp to each, to the microsecond. Raises `CellError`."""
+    if all(map(_ISO.fullmatch, cells)):
+        # The fast way. If it fails, the other one names the cell.
+        with suppress(ValueError, TypeError):
+            moments = list(map(datetime.fromisoformat, cells))
+            first = min(moments)
+            return [(moment - first).total_seconds() for moment in moments]
+    dates, clocks = _dates_and_clocks(cells)
+    days = _days(dates, cells)
+    micros = [days[day] * 86_400 * _MICROS + clock for day, clock in zip(dates, clocks, strict=True)]
+    earliest = min(micros)
+    return [(one - earliest) / _MICROS for one in micros]
+
+
+def _dates_and_clocks(cells: Sequence[str]) -> tuple[list[str], list[int]]:
+    """The text of each date, and the microseconds from its midnight in UTC."""
+    dates: list[str] = []
+    clocks: list[int] = []
+    zoned: bool | None = None
+    readings = cache(_readings)
+    for row, cell in enumerate(cells):
+        match = _TIMESTAMP.fullmatch(cell)
+        if match is None or not any(readings(match["date"])) or (clock := _clock(match)) is None:
+            raise CellError(row, f"{quoted(cell)} is not a timestamp: write it as {_EXAMPLE}")
+        has_zone = bool(match["utc"] or match["sign"])
+        if zoned not in (None, has_zone):
+            raise CellError(
+                row,
+                f"{quoted(cell)} has {'a' if has_zone else 'no'} time zone, unlike {quoted(cells[0])}:"
+                " give every timestamp one, or none",
+            )
+        zoned = has_zone
+        dates.append(match["date"])
+        clocks.append(clock)
+    return dates, clocks
+
+
+def _clock(match: re.Match[str]) -> int | None:
+    _, hour, minute, second, fraction, half, _, sign, hours, minutes = match.groups("0")
+    if int(hour) > (12 if match["half"] else 23):
+        return None
+    since_midnight = int(hour) % 12 + 12 * (half in "Pp") if match["half"] else int(hour)
+    offset = (int(hours) * 60 + int(minutes)) * (-1 if sign == "-" else 1)
+    seconds = (since_midnight * 60 + int(minute) - offset) * 60 + int(second)
+    return seconds * _MICROS + int(fraction[:6].ljust(6, "0"))
+
+
+def _days(dates: Sequence[str], cells: Sequence[str]) -> dict[str, int]:
+    """The number of each date's day, by the order of day and month that fits all of them."""
+    readings = {text: _readings(text) for text in dates}
+    fitting = [
+        {text: days[order] for text, days in readings.items()}
+        for order in range(len(_ORDERS))
+        if all(days[order] for days in readings.values())
+    ]
+    # Both orders give the same result for a trace of one day.
+    if fitting and len({fitting[0][text] - fitting[-1][text] for text in readings}) == 1:
+        return fitting[0]
+    row = next(row for row, text in enumerate(dates) if len(set(readings[text])) > 1)
+    problem = (
+        "may begin with the day or the month" if fitting else "has day and month in another order than others"
+    )
+    raise CellError(row, f"{quoted(cells[row])} {problem}: write the dates as {_EXAMPLE[:10]}")
+
+
+def _readings(text: str) -> tuple[int, ...]:
+    """The number of the day if the day comes first, and if the month does; 0 where there is no such date."""
+    fields = _BETWEEN_FIELDS.sub(" ", _WEEKDAY.sub("", text)).strip()
+    if day := _day(fields, _UNAMBIGUOUS):
+        return day, day
+    day_first, month_first = (_day(fields, formats) for formats in _ORDERS)
+    # No country writes the month first with dots.
+    return day_first, day_first if "." in text else month_first
+
+
+def _day(fields: str, formats: Sequence[str]) -> int:
+    for one in formats:
+        with suppress(ValueError):
+            return datetime.strptime(fields, one).toordinal()
+    return 0

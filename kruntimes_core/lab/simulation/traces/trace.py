@@ -1,0 +1,50 @@
+"""A trace that has been read, whatever its format."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from math import isnan, nan
+from operator import itemgetter
+
+from kruntimes_core.engine.clock import SECOND
+from kruntimes_core.lab.simulation.workload import Arrival, Pool
+from kruntimes_core.model.messages import InputError
+
+NO_DURATION = nan
+"""The duration of a row that gives none."""
+
+
+class Trace:
+    """The Runs of one file."""
+
+    def __init__(self, rows: Iterable[Arrival], notes: Sequence[str], missing: str | None = None) -> None:
+        """rows: in the file's order. missing: the error to raise for the rows with `NO_DURATION`, if any."""
+        self._rows = sorted(rows, key=itemgetter(0))
+        self._missing = missing
+        self.notes = notes
+        """What was ignored or assumed, for standard error."""
+        self.pools: Sequence[Pool] = sorted({(r.template.namespace, r.template.runtime) for r in self._rows})
+
+    @property
+    def has_durations(self) -> bool:
+        """Whether every row has a duration."""
+        return self._missing is None
+
+    def arrivals(self, duration: Callable[[], float] | None) -> list[Arrival]:
+        """The Runs in order of time, from 0; equal times keep the order of the file.
+
+        duration: called for each row without one. If there is such a row and no function: `InputError`.
+        """
+        if self._missing is None:
+            return list(self._rows)
+        if duration is None:
+            raise InputError(self._missing)
+        return [Arrival(row.at, duration(), *row[2:]) if isnan(row.duration) else row for row in self._rows]
+
+
+def from_zero(times: Sequence[float]) -> Sequence[float]:
+    """The times since the first, in the engine's ticks, so without the rounding noise of the subtraction."""
+    first = min(times)
+    if first == 0:
+        return times
+    return [round((time - first) * SECOND) / SECOND for time in times]

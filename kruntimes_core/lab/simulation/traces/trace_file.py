@@ -1,0 +1,141 @@
+"""From the bytes of a trace to its lines: gzip, encodings, and the limits, before any row is parsed."""
+
+from __future__ import annotations
+
+import codecs
+import gzip
+import io
+import sys
+import zlib
+from collections.abc import Iterable, Iterator
+from itertools import chain, islice
+from pathlib import Path
+from typing import BinaryIO, TextIO, cast
+
+from kruntimes_core.lab.simulation.workload import MOST_RUNS
+from kruntimes_core.model.messages import InputError
+
+MOST_BYTES = 1 << 30
+HEAD_LINES = 200
+"""How many lines may stand above the first row."""
+_STEP_BYTES = 1 << 20
+_GZIP = b"\x1f\x8b"
+_NOT_TEXT = {
+    (b"PK\x03\x04", b"\xd0\xcf\x11\xe0"): "a workbook or a zip archive: save the table as CSV",
+    (b"BZh9", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd", _GZIP): "compressed, and not just with gzip: unpack it",
+    (b"PAR1",): "a Parquet file: export it as CSV",
+}
+
+
+class TraceFile:
+    """A file that is text and within the limits. It is kept as it came, so a gzip bomb is never in memory."""
+
+    def __init__(self, path: str) -> None:
+        """path: `-` is standard input. Raises `InputError`."""
+        self.name = "<stdin>" if path == "-" else path
+        self.notes: list[str] = []
+        try:
+            if path == "-":
+                self._content = self._read(sys.stdin.buffer)
+            else:
+                with Path(path).open("rb") as file:
+                    self._content = self._read(file)
+        except (OSError, ValueError) as error:
+            why = str(getattr(error, "strerror", None) or error).lower()
+            raise InputError(f"cannot read {path!r}: {why}: name a trace, or - for standard input") from error
+        try:
+            if self._content.startswith(_GZIP):
+                for _ in self._checked(_steps(self._unpacked())):
+                    pass
+            self._encoding = self._find_encoding()
+        except (OSError, EOFError, zlib.error) as error:
+            raise InputError(f"{self.name} is a damaged or incomplete gzip file: copy it again") from error
+        self.head = list(islice(self.lines(), HEAD_LINES))
+        """The first lines."""
+
+    def lines(self) -> TextIO:
+        """The text from its start, with the line ends that it has."""
+        return io.TextIOWrapper(self._unpacked(), self._encoding, newline="")
+
+    def note(self, text: str) -> None:
+        """Tell the user what was ignored or assumed."""
+        self.notes.append(f"{self.name}: {text}")
+
+    def check_rows(self, number: int) -> None:
+        """Raises `InputError` if a trace cannot have that many rows."""
+        if number > MOST_RUNS:
+            raise InputError(f"{self.name} has more than {MOST_RUNS:,} rows: simulate a part of it")
+
+    def _unpacked(self) -> BinaryIO:
+        stream = io.BytesIO(self._content)
+        return cast("BinaryIO", gzip.GzipFile(fileobj=stream)) if self._content.startswith(_GZIP) else stream
+
+    def _read(self, stream: BinaryIO) -> bytes:
+        steps = _steps(stream)
+        first = next(steps)
+        check = self._bounded if first.startswith(_GZIP) else self._checked
+        return b"".join(check(chain([first], steps)))
+
+    def _bounded(self, steps: Iterable[bytes]) -> Iterator[bytes]:
+        size = 0
+        for step in steps:
+            size += len(step)
+            if size > MOST_BYTES:
+                raise InputError(f"{self.name} holds more than {MOST_BYTES >> 30} GiB: simulate a part of it")
+            yield step
+
+    def _checked(self, steps: Iterable[bytes]) -> Iterator[bytes]:
+        feeds = returns = 0
+        wide = False
+        for number, step in enumerate(self._bounded(steps)):
+            if number == 0:
+                wide = _wide_encoding(step) is not None
+                for starts, what in _NOT_TEXT.items():
+                    if step.startswith(starts):
+                        raise InputError(f"{self.name} is {what}")
+            if not wide and b"\0" in step:
+                line = 1 + feeds + step.count(b"\n", 0, step.index(b"\0"))
+                raise InputError(f"{self.name}:{line}: this is not text: it has a null byte: name a trace")
+            if len(step) == _STEP_BYTES and b"\n" not in step and b"\r" not in step:
+                raise InputError(f"{self.name}:{feeds + 1}: the line is longer than 1 MiB: name a trace")
+            feeds += step.count(b"\n")
+            returns += 0 if feeds else step.count(b"\r")
+            self.check_rows(max(feeds, returns) - HEAD_LINES)
+            yield step
+
+    def _find_encoding(self) -> str:
+        start = self._unpacked().read(4)
+        declared = _wide_encoding(start) or ("utf-8-sig" if start.startswith(codecs.BOM_UTF8) else None)
+        encoding = declared or "utf-8"
+        if (line := self._undecodable_line(encoding)) is None:
+            return encoding
+        if declared or self._undecodable_line("cp1252") is not None:
+            name = encoding.removesuffix("-sig").upper()
+            raise InputError(f"{self.name}:{line}: this is not valid {name}: save the file as UTF-8")
+        self.note(f"line {line} is not UTF-8, so the file is read as Windows-1252")
+        return "cp1252"
+
+    def _undecodable_line(self, encoding: str) -> int | None:
+        decoder, line = codecs.getincrementaldecoder(encoding)(), 1
+        for step in _steps(self._unpacked()):
+            try:
+                line += decoder.decode(step, final=len(step) < _STEP_BYTES).count("\n")
+            except UnicodeDecodeError as error:
+                return line + error.object.count(b"\n", 0, error.start)
+        return None
+
+
+def _steps(stream: BinaryIO) -> Iterator[bytes]:
+    """The last step is the first short one, so that Ctrl-D at a terminal ends the input."""
+    while len(step := stream.read(_STEP_BYTES)) == _STEP_BYTES:
+        yield step
+    yield step
+
+
+def _wide_encoding(start: bytes) -> str | None:
+    if start.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):
+        return "utf-32"
+    if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        return "utf-16"
+    nulls = [place for place, byte in enumerate(start[:4]) if byte == 0]
+    return "utf-16-le" if nulls == [1, 3] else "utf-16-be" if nulls == [0, 2] else None

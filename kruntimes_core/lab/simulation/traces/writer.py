@@ -1,0 +1,92 @@
+"""Writes Runs as CSV that is a trace itself, with further columns for what became of them."""
+
+from __future__ import annotations
+
+import csv
+import os
+import sys
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, TextIO
+
+from kruntimes_core.lab.simulation.traces.formulas import escaped
+from kruntimes_core.lab.simulation.traces.header import (
+    ARRIVAL,
+    DURATION,
+    LABEL,
+    NAME,
+    NAMESPACE,
+    REQUEST,
+    RUNTIME,
+    TIMEOUT,
+)
+from kruntimes_core.lab.simulation.workload import Arrival, RunTemplate
+from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.quantity import format_amount
+
+if TYPE_CHECKING:
+    from kruntimes_core.lab.simulation.simulator import SimulatedRun
+
+_OUTCOME = ("start", "end", "pod", "wait", "reason")
+
+
+def write_runs(path: str | os.PathLike[str], runs: Sequence[SimulatedRun]) -> None:
+    """Write one row for each Run; `-` is standard output. Raises `InputError`."""
+    arrivals = [run.arrival for run in runs]
+    if path == "-":
+        write_trace(sys.stdout, arrivals, _OUTCOME, map(_outcome, runs))
+        return
+    try:
+        with Path(path).open("w", encoding="utf-8", errors="backslashreplace", newline="") as file:
+            write_trace(file, arrivals, _OUTCOME, map(_outcome, runs))
+    except OSError as error:
+        raise InputError(f"cannot write {path}: {str(error.strerror or error).lower()}") from error
+
+
+def write_trace(
+    file: TextIO, arrivals: Sequence[Arrival], titles: Sequence[str], cells: Iterable[Sequence[str]]
+) -> None:
+    """Write a trace. titles, cells: the further columns, and their cells for each Run."""
+    templates = {id(one.template): one.template for one in arrivals}
+    resources = sorted(
+        {
+            name
+            for one in templates.values()
+            for name, amount in one.request.items()
+            if (name, amount) != ("runs", 1)
+        }
+    )
+    keys = sorted({key for one in templates.values() for key in one.labels})
+    shared = {identity: _template_cells(one, resources, keys) for identity, one in templates.items()}
+    writer = csv.writer(file, lineterminator="\n")
+    asked = [*(REQUEST + name for name in resources), *(LABEL + key for key in keys)]
+    writer.writerow([NAME, ARRIVAL, *titles, DURATION, TIMEOUT, NAMESPACE, RUNTIME, *asked])
+    writer.writerows(
+        (escaped(name), _seconds(at), *further, _seconds(duration), _seconds(timeout), *shared[id(template)])
+        for (at, duration, name, template, timeout), further in zip(arrivals, cells, strict=True)
+    )
+
+
+def _template_cells(template: RunTemplate, resources: Sequence[str], keys: Sequence[str]) -> list[str]:
+    return [
+        escaped(template.namespace),
+        escaped(template.runtime),
+        *(format_amount(template.request[name]) if name in template.request else "" for name in resources),
+        *(escaped(template.labels.get(key, "")) for key in keys),
+    ]
+
+
+def _outcome(run: SimulatedRun) -> tuple[str, ...]:
+    if run.start is None:
+        return "", "", "", "", escaped(run.unplaced.reason) if run.unplaced else ""
+    return (
+        _seconds(run.start),
+        _seconds(run.end),
+        escaped(run.pod or ""),
+        _seconds(run.start - run.arrived),
+        "",
+    )
+
+
+def _seconds(seconds: float | None) -> str:
+    return "" if seconds is None else f"{seconds:.6f}".rstrip("0").removesuffix(".")
