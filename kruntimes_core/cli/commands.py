@@ -98,6 +98,9 @@ class UnlimitedCalls:
         """The same values."""
         return values
 
+    def close(self) -> None:
+        """There is no thread to end."""
+
 
 def with_time_limit(current: CurrentCall) -> AttendedCalls | UnlimitedCalls:
     """Calls plugins with the time limit that the scheduler has; with `KRUNTIMES_DEBUG` without a limit.

@@ -42,6 +42,7 @@ _TLS_KEYS = "SSLKEYLOGFILE"
         "plugins": "kruntimes_core.cli.plugins.command:plugins",
         "queue": "kruntimes_core.cli.queue.command:queue",
         "scheduler": "kruntimes_core.cli.scheduler:scheduler",
+        "simulate": "kruntimes_core.cli.simulate.command:simulate",
         "ui": "kruntimes_core.cli.ui:ui",
         "why": "kruntimes_core.cli.why:why",
     },

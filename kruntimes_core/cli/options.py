@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import wraps
 from math import isfinite
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
@@ -209,3 +209,36 @@ class DurationType(click.ParamType[DurationRange]):
                 f"{value!r} is not a valid duration: write 2s, 500ms, or a range such as 1s-5s", param, ctx
             )
         return shortest, longest
+
+
+_RESOURCE = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?")
+_LONGEST_RESOURCE = 63 - len("capacity.")
+
+
+class CapacityType(click.ParamType[Mapping[str, str]]):
+    """`runs=4,cpu=8`: resources and Kubernetes quantities."""
+
+    name = "capacity"
+
+    def convert(
+        self, value: object, param: click.Parameter | None, ctx: click.Context | None
+    ) -> Mapping[str, str]:
+        """The quantities by resource; or a usage error."""
+        # Imported late: help needs no quantities.
+        from kruntimes_core.model.quantity import capacity_amount
+
+        if isinstance(value, Mapping):
+            return value
+        capacity: dict[str, str] = {}
+        for part in str(value).split(","):
+            resource, _, amount = (side.strip() for side in part.partition("="))
+            if not _RESOURCE.fullmatch(resource) or len(resource) > _LONGEST_RESOURCE:
+                self.fail(f"{part!r} does not name a resource: write it as runs=4,cpu=8", param, ctx)
+            if resource in capacity:
+                self.fail(f"{resource} is given twice: keep one", param, ctx)
+            if capacity_amount(amount) is None:
+                self.fail(
+                    f"{amount!r} is not a valid amount of {resource}: write a positive quantity", param, ctx
+                )
+            capacity[resource] = amount
+        return capacity

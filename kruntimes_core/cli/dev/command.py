@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Mapping
-
 import click
 
 from kruntimes_core.cli.commands import Exit
@@ -12,6 +9,7 @@ from kruntimes_core.cli.options import (
     CONFIG,
     PLUGIN,
     TABLE_OR_DOCUMENT,
+    CapacityType,
     Count,
     DurationType,
     FiniteRange,
@@ -24,37 +22,6 @@ from kruntimes_core.cli.plugin_command import PluginCommand
 
 # Short enough for the names of its Pods.
 _RUNTIME = NameType(50, "name: use at most 50 of a-z, 0-9 and -, with no - at either end")
-_RESOURCE = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?")
-_LONGEST_RESOURCE = 63 - len("capacity.")
-
-
-class CapacityType(click.ParamType[Mapping[str, str]]):
-    """`runs=4,cpu=8`: resources and Kubernetes quantities."""
-
-    name = "capacity"
-
-    def convert(
-        self, value: object, param: click.Parameter | None, ctx: click.Context | None
-    ) -> Mapping[str, str]:
-        """The quantities by resource; or a usage error."""
-        # Imported late: help needs no quantities.
-        from kruntimes_core.model.quantity import capacity_amount
-
-        if isinstance(value, Mapping):
-            return value
-        capacity: dict[str, str] = {}
-        for part in str(value).split(","):
-            resource, _, amount = (side.strip() for side in part.partition("="))
-            if not _RESOURCE.fullmatch(resource) or len(resource) > _LONGEST_RESOURCE:
-                self.fail(f"{part!r} does not name a resource: write it as runs=4,cpu=8", param, ctx)
-            if resource in capacity:
-                self.fail(f"{resource} is given twice: keep one", param, ctx)
-            if capacity_amount(amount) is None:
-                self.fail(
-                    f"{amount!r} is not a valid amount of {resource}: write a positive quantity", param, ctx
-                )
-            capacity[resource] = amount
-        return capacity
 
 
 def _no_repetition(ctx: click.Context, param: click.Parameter, names: tuple[str, ...]) -> tuple[str, ...]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import typing
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, TypeVar
 
 from pydantic import ValidationError
 
@@ -33,6 +33,8 @@ _ADVICE = "name a readable configuration file"
 _ARGUMENTS = "arguments"
 _COMPLETE = frozenset({"list", "mapping"})
 
+S = TypeVar("S", bound=Section)
+
 
 def configuration_from(path: str | None) -> Configuration:
     """The configuration in the file at `path`; the defaults when None.
@@ -59,21 +61,24 @@ def load_configuration(text: str | bytes, source: str) -> Configuration:
     for every other mistake that shows without the installed plugins.
     """
     origin = Origin(source, text)
-    documents = list(load_documents(text, source))
-    if len(documents) > 1:
-        line = documents[1][0]
-        raise ConfigurationError(f"{source}:{line}: a second document: only one is allowed, so remove it")
-    value = documents[0][1] if documents else None
-    if later := other_format(members(value).get("apiVersion"), Configuration().api_version):
-        raise origin.error(("apiVersion",), later)
-    try:
-        configuration = Configuration.model_validate(
-            {} if value is None else value, by_alias=True, by_name=False
-        ).read_from(origin)
-    except ValidationError as error:
-        raise _first_mistake(error, origin) from error
+    configuration = load_section(Configuration, origin, Configuration().api_version).read_from(origin)
     check_consistency(configuration)
     return configuration
+
+
+def load_section(model: type[S], origin: Origin, api_version: str) -> S:
+    """The one document of a file, as this model of this format. Raises as `load_configuration` does."""
+    documents = list(load_documents(origin.text, origin.source))
+    if len(documents) > 1:
+        where = f"{origin.source}:{documents[1][0]}"
+        raise ConfigurationError(f"{where}: a second document: only one is allowed, so remove it")
+    value = documents[0][1] if documents else None
+    if later := other_format(members(value).get("apiVersion"), api_version):
+        raise origin.error(("apiVersion",), later)
+    try:
+        return model.model_validate({} if value is None else value, by_alias=True, by_name=False)
+    except ValidationError as error:
+        raise _first_mistake(error, origin, model) from error
 
 
 def check_consistency(configuration: Configuration) -> None:
@@ -87,13 +92,17 @@ def check_consistency(configuration: Configuration) -> None:
         raise configuration.origin.error(("backoff", "initialSeconds"), problem)
 
 
-def _first_mistake(error: ValidationError, origin: Origin) -> ConfigurationError:
-    details = error.errors(include_url=False)[0]
+def _first_mistake(error: ValidationError, origin: Origin, model: type[Section]) -> ConfigurationError:
+    details, *others = error.errors(include_url=False)
+    if details["type"] == "missing":
+        # A misspelt key is the likely cause.
+        unknown = (one for one in others if one["type"] == "extra_forbidden")
+        details = next((one for one in unknown if one["loc"][:-1] == details["loc"][:-1]), details)
     path = details["loc"]
     if details["type"] == "missing":
         return origin.error(path, "is required: add it")
     if details["type"] == "extra_forbidden":
-        return origin.error(path, f"unknown key{did_you_mean(str(path[-1]), _known_keys(path[:-1]))}")
+        return origin.error(path, f"unknown key{did_you_mean(str(path[-1]), _known_keys(model, path[:-1]))}")
     hidden = _ARGUMENTS in path
     return origin.error(path, worded(details["msg"], details["input"], details["type"], hidden=hidden))
 
@@ -119,9 +128,8 @@ def _quotes(message: str, value: str | bytes | float) -> bool:
     return bool(text) and text in message
 
 
-def _known_keys(path: Path) -> list[str]:
-    """The keys of the section at `path`, as written in the file."""
-    section: type[Section] = Configuration
+def _known_keys(section: type[Section], path: Path) -> list[str]:
+    """The keys of the section at `path` below `section`, as written in the file."""
     for step in path:
         for name, field in section.model_fields.items():
             if step == (field.alias or name):

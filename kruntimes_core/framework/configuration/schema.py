@@ -13,7 +13,7 @@ from typing import Any
 from pydantic import BaseModel
 
 from kruntimes_core.framework.configuration.arguments import refuses_unknown
-from kruntimes_core.framework.configuration.models import EVERY, Configuration
+from kruntimes_core.framework.configuration.models import EVERY, Configuration, Section
 from kruntimes_core.framework.plugin_registry import (
     InvalidPlugin,
     LoadedPlugin,
@@ -38,11 +38,8 @@ class ConfigurationSchema:
 
 def configuration_schema(registry: PluginRegistry) -> ConfigurationSchema:
     """The schema of what this host takes. Imports every installed plugin, and raises nothing."""
-    document = {"$schema": DIALECT, **Configuration.model_json_schema()}
+    document = section_schema(Configuration)
     definitions = document["$defs"]
-    for section in (document, *definitions.values()):
-        _tidy(section)
-        _accept_nulls(section)
     rules, problems = [], []
     for name in registry.names:
         try:
@@ -51,6 +48,15 @@ def configuration_schema(registry: PluginRegistry) -> ConfigurationSchema:
             problems.append(str(error))
     _name_plugins(definitions, rules, registry.names)
     return ConfigurationSchema(document, tuple(problems))
+
+
+def section_schema(model: type[Section]) -> Schema:
+    """The schema of a file that `load_section` reads as this model."""
+    document = {"$schema": DIALECT, **model.model_json_schema()}
+    for section in (document, *document["$defs"].values()):
+        _tidy(section)
+        _accept_nulls(section)
+    return document
 
 
 def _tidy(section: Schema) -> None:

@@ -1,0 +1,1 @@
+"""`kruntimes simulate`, and what other commands that simulate share with it."""

@@ -1,0 +1,98 @@
+"""`kruntimes simulate`: what a configuration would do with a workload."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from kruntimes_core.cli.commands import Exit
+from kruntimes_core.cli.options import CONFIG, PLUGIN, examples, output_option
+from kruntimes_core.cli.plugin_command import PluginCommand
+from kruntimes_core.cli.simulate.output_files import checked_outputs
+from kruntimes_core.cli.simulate.workload_options import WorkloadOptions, workload_options
+from kruntimes_core.output.screen import print_lines, standard_output
+
+if TYPE_CHECKING:
+    from kruntimes_core.framework.plugin_registry import PluginFile
+    from kruntimes_core.lab.simulation.results import Document
+
+
+def _print_schema(ctx: click.Context, _: click.Parameter, asked: bool) -> None:
+    if asked and not ctx.resilient_parsing:
+        from kruntimes_core.framework.configuration.schema import section_schema
+        from kruntimes_core.lab.simulation.scenario import Scenario
+        from kruntimes_core.output.documents import write_json
+
+        write_json(section_schema(Scenario))
+        ctx.exit()
+
+
+@click.command(
+    cls=PluginCommand,
+    epilog=examples(
+        "kruntimes simulate",
+        "kruntimes simulate scenario.yaml --config config.yaml",
+        "kruntimes simulate --trace runs.csv --pods 8 --capacity runs=4,cpu=8",
+    ),
+)
+@click.argument("scenario", required=False, metavar="[SCENARIO]")
+@workload_options
+@CONFIG
+@PLUGIN
+@click.option(
+    "--runs-out", metavar="FILE.csv", help="Also write each Run with its arrival, start, end and Pod."
+)
+@click.option(
+    "--schema",
+    is_flag=True,
+    is_eager=True,
+    expose_value=False,
+    callback=_print_schema,
+    help="Print the JSON Schema of scenario files, and exit.",
+)
+@output_option(("table", "json", "yaml"), "How to show the result.")
+def simulate(
+    *,
+    scenario: str | None,
+    workload: WorkloadOptions,
+    config: str | None,
+    plugin_files: tuple[PluginFile, ...],
+    runs_out: str | None,
+    form: str,
+) -> Exit:
+    """Show how long the Runs of a workload would wait.
+
+    The scheduler's engine and the installed plugins place the Runs of a SCENARIO file or of --trace in
+    virtual time. Without either, the command simulates an example.
+
+    Exit codes: 0 every Run was placed, 1 a Run was never placed, 2 bad input or a broken plugin.
+    """
+    # Imported late: help needs neither YAML nor the engine.
+    from kruntimes_core.cli.simulate.running import simulate_once
+    from kruntimes_core.framework.configuration import configuration_from
+    from kruntimes_core.lab.simulation.results import simulation_document
+    from kruntimes_core.lab.simulation.traces import write_runs
+
+    configuration = configuration_from(config)
+    workloads = workload.read(scenario)
+    inputs = [*workloads.files, config, *(one.file for one in plugin_files)]
+    outputs = checked_outputs({"--runs-out": runs_out}, inputs)
+    simulator = simulate_once(workloads.of(workloads.seed), configuration, plugin_files, "simulating")
+    document = simulation_document(simulator.runs, simulator.capacity_changes)
+    # The files first: the reader of the output may go away.
+    if runs_out is not None:
+        write_runs(str(outputs["--runs-out"]), simulator.runs)
+    _show(document, form)
+    return Exit.ANSWER_IS_NO if document["runs"]["unplaced"] else Exit.DONE
+
+
+def _show(document: Document, form: str) -> None:
+    from kruntimes_core.cli.simulate.result_table import result_lines
+    from kruntimes_core.output.documents import write_json, write_yaml
+
+    if form == "table":
+        screen = standard_output()
+        print_lines(result_lines(document, screen), screen)
+    else:
+        {"json": write_json, "yaml": write_yaml}[form](document)

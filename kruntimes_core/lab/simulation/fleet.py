@@ -1,0 +1,102 @@
+"""The Pods of a simulation: those of a dump, or equal ones."""
+
+from __future__ import annotations
+
+import sys
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from fractions import Fraction
+
+from kruntimes_core.lab.offline_plan.manifest_reader import Reader
+from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND, read_sources
+from kruntimes_core.lab.simulation.workload import (
+    DEFAULT_NAMESPACE,
+    DEFAULT_RUNTIME,
+    MOST_PODS,
+    FleetPod,
+    Pool,
+    equal_pods,
+)
+from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.messages import InputError, counted
+from kruntimes_core.model.pod import DEFAULT_RUNS, RuntimePod
+from kruntimes_core.model.quantity import read_quantity
+from kruntimes_core.model.workspace import Workspace
+
+Note = Callable[[str], None]
+"""Tells the user something about the input."""
+
+# As in `kruntimes dev`.
+_USUAL_PODS = 3
+_USUAL_CAPACITY = {"runs": 4, "cpu": 8}
+
+
+@dataclass(frozen=True, slots=True)
+class Fleet:
+    """Idle Pods, the workspaces that came with them, and the files that they were read from."""
+
+    pods: Sequence[FleetPod] = ()
+    workspaces: Sequence[Workspace] = ()
+    files: Sequence[str] = ()
+
+    @property
+    def pool(self) -> Pool:
+        """The namespace and Runtime for Runs that name none: each that all Pods share, or the default."""
+        namespaces, runtimes = (
+            {one.pod.namespace for one in self.pods},
+            {one.pod.runtime for one in self.pods},
+        )
+        return (
+            namespaces.pop() if len(namespaces) == 1 else DEFAULT_NAMESPACE,
+            runtimes.pop() if len(runtimes) == 1 else DEFAULT_RUNTIME,
+        )
+
+    def of_equal_pods(
+        self, pools: Sequence[Pool], number: int | None, capacity: Mapping[str, str] | None, note: Note
+    ) -> Fleet:
+        """Equal Pods for each pool, in the place of these.
+
+        number, capacity: None for the number of the pool's Pods here, and the capacity of its first.
+        """
+        if len(pools) * (number or _USUAL_PODS) > MOST_PODS:
+            raise InputError(f"a simulation has at most {MOST_PODS:,} Pods in all: lower --pods")
+        present: defaultdict[Pool, list[RuntimePod]] = defaultdict(list)
+        for one in self.pods:
+            present[one.pod.namespace, one.pod.runtime].append(one.pod)
+        if any(pool not in present for pool in pools):
+            if number is None:
+                note(f"simulating {_USUAL_PODS} Pods for each Runtime: choose with --pods or -f")
+            if capacity is None:
+                note("each Pod offers runs=4,cpu=8: choose with --capacity")
+        given: Mapping[str, int | Fraction] | None = None
+        if capacity is not None:
+            given = {"runs": DEFAULT_RUNS} | {name: read_quantity(text) for name, text in capacity.items()}
+            if "runs" not in capacity:
+                note(f"--capacity names no runs, so each Pod takes {DEFAULT_RUNS} Runs at a time")
+        pods: list[FleetPod] = []
+        for pool in pools:
+            known = present[pool]
+            offered = given or (known[0].capacity if known else _USUAL_CAPACITY)
+            pods += equal_pods(pool, number or len(known) or _USUAL_PODS, offered)
+        return replace(self, pods=pods)
+
+
+def read_dump(filenames: Sequence[str], note: Note) -> Fleet:
+    """The Runtime Pods in manifests, without their Runs. Raises `InputError` if there are none."""
+    reader, files = Reader(Decoder()), []
+    for source in read_sources(filenames, sys.stdin.buffer):
+        files.append(source.name)
+        for _ in reader.read(source):
+            pass
+    world, named = reader.reading().world, ", ".join(filenames)
+    pods = [FleetPod(seen.pod) for seen in world.pods]
+    if not pods:
+        raise InputError(f"{named} has no Runtime Pods: give what {DUMP_COMMAND} prints")
+    if len(pods) > MOST_PODS:
+        raise InputError(f"{named} has more than {MOST_PODS:,} Runtime Pods: give fewer")
+    left_out = f", without its {counted(len(world.runs), 'Run')}" if world.runs else ""
+    unavailable = sum(not one.pod.available for one in pods)
+    stay = f"; not available throughout: {unavailable}" if unavailable else ""
+    note(f"simulating the {counted(len(pods), 'Pod')} of {named} as idle{left_out}{stay}")
+    return Fleet(pods, [seen.workspace for seen in world.workspaces], files)

@@ -1,0 +1,265 @@
+"""The scenario file as typed models. `kruntimes simulate --schema` prints them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from fractions import Fraction
+from typing import Annotated, Any, Literal, NoReturn
+
+from pydantic import AfterValidator, Field, PlainValidator, StringConstraints, WithJsonSchema
+from pydantic_core import PydanticCustomError
+
+from kruntimes_core.framework.configuration.models import Listed, RuntimeName, Section, what
+from kruntimes_core.lab.simulation.streams import Between, Durations, Exponential
+from kruntimes_core.lab.simulation.workload import LONGEST_SECONDS, MOST_PODS, MOST_RUNS
+from kruntimes_core.model.fields import is_label_value, is_qualified_name
+from kruntimes_core.model.quantity import QuantityError, capacity_amount, request_amount
+from kruntimes_core.model.times import parse_duration
+
+SCENARIO_API_VERSION = "kruntimes.io/scenario/v1"
+_SHORTEST_SECONDS = 1e-6
+"""One tick of the engine's clock."""
+
+
+def _refuse(wanted: str) -> NoReturn:
+    raise PydanticCustomError("scenario", wanted)
+
+
+def _seconds(value: object, least: float) -> float | None:
+    """A duration or a number of seconds; None for anything else, and out of bounds."""
+    seconds = (
+        value if isinstance(value, int | float) and not isinstance(value, bool) else parse_duration(value)
+    )
+    return float(seconds) if seconds is not None and least <= seconds <= LONGEST_SECONDS else None
+
+
+def _time(value: object) -> float:
+    if (seconds := _seconds(value, 0)) is None:
+        _refuse("write a time from 0 to 100 years, such as 90s, 5m or 48h")
+    return seconds
+
+
+def _span(value: object) -> float:
+    if (seconds := _seconds(value, _SHORTEST_SECONDS)) is None:
+        _refuse("write a duration above 0 and up to 100 years, such as 500ms, 90s or 48h")
+    return seconds
+
+
+def _durations(value: object) -> Durations:
+    if isinstance(value, dict) and list(value) == ["exponential"]:
+        if mean := _seconds(value["exponential"], _SHORTEST_SECONDS):
+            return Exponential(mean)
+    else:
+        ends = [end.strip() for end in value.split("-", 1)] if isinstance(value, str) else [value]
+        shortest, longest = (_seconds(end, _SHORTEST_SECONDS) for end in (ends[0], ends[-1]))
+        if shortest and longest and shortest <= longest:
+            return Between(shortest, longest)
+    _refuse("write a duration such as 2s, a range such as 1s-5s, or a mean as in {exponential: 2s}")
+
+
+def _offered(value: object) -> int | Fraction:
+    amount = capacity_amount(str(value) if isinstance(value, float) else value)
+    return amount or _refuse("write a positive quantity, such as 4 or 16Gi")
+
+
+def _requested(value: object) -> int:
+    try:
+        return request_amount(value)
+    except QuantityError:
+        _refuse("write a whole quantity, such as 4 or 16Gi")
+
+
+def _keys(given: dict[str, Any]) -> dict[str, Any]:
+    for key in given:
+        if not is_qualified_name(key):
+            problem = "{key} is not a valid name: write up to 63 letters, digits, '-', '_' or '.'"
+            raise PydanticCustomError("mapping", problem, {"key": what(key)})
+    return given
+
+
+def _label_value(value: object) -> str:
+    if not isinstance(value, str):
+        _refuse("write a text, in quotes")
+    return value if is_label_value(value) else _refuse("write up to 63 letters, digits, '-', '_' or '.'")
+
+
+def _scalar(read: Callable[[object], object]) -> PlainValidator:
+    return PlainValidator(read, json_schema_input_type=str | float)
+
+
+_SCALAR = {"type": ["string", "number"]}
+_MEAN = {"properties": {"exponential": _SCALAR}, "required": ["exponential"], "additionalProperties": False}
+
+Time = Annotated[float, _scalar(_time)]
+Span = Annotated[float, _scalar(_span)]
+Duration = Annotated[
+    Durations, PlainValidator(_durations), WithJsonSchema({"anyOf": [_SCALAR, {"type": "object", **_MEAN}]})
+]
+Labels = Annotated[
+    dict[str, Annotated[str, PlainValidator(_label_value, json_schema_input_type=str)]], AfterValidator(_keys)
+]
+DnsLabel = Annotated[str, StringConstraints(max_length=63, pattern=r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")]
+FileName = Annotated[str, StringConstraints(min_length=1)]
+
+
+# The shape of a Run's `spec.affinity`, so that a misspelt key is noticed. The Run's decoder has the rules.
+
+
+class Expression(Section):
+    """A requirement of a label selector."""
+
+    key: str
+    operator: str
+    values: list[str] | None = None
+
+
+class Selector(Section):
+    """A label selector."""
+
+    match_labels: dict[str, str] | None = None
+    match_expressions: list[Expression] | None = None
+
+
+class Term(Section):
+    """The Runs that a term is about."""
+
+    label_selector: Selector
+    topology_key: str
+
+
+class PreferredTerm(Section):
+    """A term with a weight from 1 to 100."""
+
+    weight: int
+    run_affinity_term: Term
+
+
+class Terms(Section):
+    """Required and preferred terms."""
+
+    required_during_scheduling_ignored_during_execution: list[Term] | None = None
+    preferred_during_scheduling_ignored_during_execution: list[PreferredTerm] | None = None
+
+
+class RunAffinity(Section):
+    """As `spec.affinity` of a Run."""
+
+    run_affinity: Terms | None = None
+    run_anti_affinity: Terms | None = None
+
+
+class PodGroup(Section):
+    """Equal Pods of one Runtime."""
+
+    runtime: RuntimeName | None = None
+    """Their Runtime. Default: that of the dump if it has only one, else py."""
+
+    namespace: DnsLabel | None = None
+    """Their namespace. Default: that of the dump if it has only one, else default."""
+
+    pods: int = Field(ge=1, le=MOST_PODS)
+    """How many."""
+
+    capacity: Annotated[dict[str, Annotated[int | Fraction, _scalar(_offered)]], AfterValidator(_keys)]
+    """What each offers. `runs` is 2 if it is left out, as on a real Pod."""
+
+    labels: Labels = Field(default_factory=dict)
+    """Their labels, besides `runtime`."""
+
+    start: Time = Field(default=0, alias="from")
+    """When they join."""
+
+    until: Time | None = None
+    """From then on they take no Runs, and each leaves when its last Run has ended. Default: they stay."""
+
+
+class PoissonArrivals(Section):
+    """Runs that arrive independently of each other."""
+
+    per_second: float = Field(gt=0, allow_inf_nan=False)
+    """How many, on average."""
+
+
+class BurstArrivals(Section):
+    """Runs that arrive together."""
+
+    runs: int = Field(ge=1, le=MOST_RUNS)
+    """How many at one instant."""
+
+    every: Span | None = None
+    """The time from one burst to the next. Default: there is only one."""
+
+
+class TraceArrivals(Section):
+    """The Runs of a trace. The keys of the stream count where a row has no value."""
+
+    file: FileName
+    """A CSV, TSV or SWF file, relative to the scenario."""
+
+    columns: dict[str, str] = Field(default_factory=dict)
+    """The file's own header for a column, as in `arrival: TIMESTAMP`."""
+
+
+class StreamSection(Section):
+    """Runs of one kind. It has one of `poisson`, `bursts` and `trace`."""
+
+    name: DnsLabel
+    """Unique. It names the Runs, and seeds their random arrivals and durations."""
+
+    poisson: PoissonArrivals | None = None
+    bursts: BurstArrivals | None = None
+    trace: TraceArrivals | None = None
+
+    start: Time = Field(default=0, alias="from")
+    """When the stream begins."""
+
+    until: Time | None = None
+    """From then on no Run arrives. Required for `poisson`, and for `bursts` with `every`."""
+
+    runtime: RuntimeName | None = None
+    """The Runtime of its Runs. Default: that of the Pods if they have only one, else py."""
+
+    namespace: DnsLabel | None = None
+    """The namespace of its Runs. Default: that of the Pods if they have only one, else default."""
+
+    requests: Annotated[dict[str, Annotated[int, _scalar(_requested)]], AfterValidator(_keys)] = Field(
+        default_factory=dict
+    )
+    """What each Run requests. `runs` is 1 if it is left out."""
+
+    labels: Labels = Field(default_factory=dict)
+    """The labels of its Runs. The result is grouped by the label `tenant`."""
+
+    affinity: RunAffinity | None = None
+
+    duration: Duration | None = None
+    """How long a Run takes: `2s`, evenly in a range `1s-5s`, or `{exponential: 2s}` with this mean. Required
+    unless the stream is a trace."""
+
+    timeout: Span | None = None
+    """A Run ends this long after its start at the latest."""
+
+
+class Scenario(Section):
+    """Pods, and streams of Runs. Times count from the start, as `90s` or `5m`, or as a number of seconds."""
+
+    api_version: Literal["kruntimes.io/scenario/v1"]
+    """The version of this format."""
+
+    kind: Literal["Scenario"] = "Scenario"
+    """The kind of this document."""
+
+    seed: int = 0
+    """The seed of random arrivals and durations."""
+
+    start_latency: Time = 0
+    """From the placement of a Run to its start. The Run holds its capacity meanwhile."""
+
+    dump: FileName | None = None
+    """Manifests whose Runtime Pods are simulated as idle, relative to the scenario."""
+
+    fleet: Annotated[tuple[PodGroup, ...], Listed] = ()
+    """Pods, in addition to those of the dump."""
+
+    streams: Annotated[tuple[StreamSection, ...], Listed] = Field(min_length=1)
+    """The Runs."""

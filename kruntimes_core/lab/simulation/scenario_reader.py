@@ -1,0 +1,154 @@
+"""Reading a scenario file, and the dump and traces that it names."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from itertools import count
+from math import inf
+from pathlib import Path
+from typing import Any
+
+from kruntimes_core.framework.configuration.files import load_section
+from kruntimes_core.framework.configuration.models import Origin
+from kruntimes_core.framework.configuration.models import Path as FieldPath
+from kruntimes_core.lab.simulation.fleet import Fleet, Note, read_dump
+from kruntimes_core.lab.simulation.scenario import SCENARIO_API_VERSION, PodGroup, Scenario, StreamSection
+from kruntimes_core.lab.simulation.streams import Bursts, Poisson, Replay, Stream
+from kruntimes_core.lab.simulation.workload import MOST_PODS, MOST_RUNS, FleetPod, Pool, RunTemplate
+from kruntimes_core.lab.simulation.workloads import Workloads
+from kruntimes_core.model.fields import DecodeError
+from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.pod import DEFAULT_RUNS, RUNTIME_LABEL, Capacity, RuntimePod
+from kruntimes_core.model.run import Request
+from kruntimes_core.model.selectors import Affinity, LabelSet, compile_affinity
+from kruntimes_core.model.yaml_files import SETTINGS_BYTES, read_file
+
+EXAMPLE = Path(__file__).with_name("example.yaml")
+
+
+def read_scenario(path: str, note: Note, fleet: Fleet | None = None) -> Workloads:
+    """The workloads of a scenario. fleet: replaces its Pods. Raises `InputError` with file and line."""
+    try:
+        origin = Origin(path, read_file(path, SETTINGS_BYTES))
+    except OSError as error:
+        reason = (error.strerror or type(error).__name__).lower()
+        raise InputError(f"{path!r}: {reason}: name a readable scenario file") from error
+    scenario = load_section(Scenario, origin, SCENARIO_API_VERSION)
+    reader = _Reader(origin, note)
+    fleet = fleet or reader.fleet(scenario)
+    streams = reader.streams(scenario.streams, fleet.pool)
+    return Workloads(
+        fleet=fleet,
+        streams=streams,
+        seed=scenario.seed,
+        start_latency=scenario.start_latency,
+        source_files=reader.files,
+    )
+
+
+class _Reader:
+    """Turns sections into Pods and streams, and finds the mistakes that no single field shows."""
+
+    def __init__(self, origin: Origin, note: Note) -> None:
+        self._origin = origin
+        self._note = note
+        self.files = [origin.source]
+
+    def fleet(self, scenario: Scenario) -> Fleet:
+        dump = Fleet()
+        if scenario.dump is not None:
+            dump = read_dump([self._file(scenario.dump, ("dump",))], self._note)
+        if len(dump.pods) + sum(group.pods for group in scenario.fleet) > MOST_PODS:
+            raise self._origin.error(("fleet",), f"has more than {MOST_PODS:,} Pods in all: give fewer")
+        pods, usual = list(dump.pods), dump.pool
+        taken = {(one.pod.namespace, one.pod.name) for one in pods}
+        numbers: defaultdict[Pool, Iterator[int]] = defaultdict(count)
+        for index, group in enumerate(scenario.fleet):
+            self._check_until(group, ("fleet", index))
+            namespace, runtime = pool = group.namespace or usual[0], group.runtime or usual[1]
+            if group.labels.get(RUNTIME_LABEL, runtime) != runtime:
+                problem = "names the Runtime: write it as the key runtime, beside labels"
+                raise self._origin.error(("fleet", index, "labels", RUNTIME_LABEL), problem)
+            labels = LabelSet({**group.labels, RUNTIME_LABEL: runtime})
+            capacity = Capacity({"runs": DEFAULT_RUNS, **group.capacity})
+            for _ in range(group.pods):
+                while (namespace, name := f"{runtime}-{next(numbers[pool])}") in taken:
+                    pass
+                pod = RuntimePod(
+                    namespace=namespace,
+                    name=name,
+                    uid=f"{namespace}/{name}",
+                    runtime=runtime,
+                    labels=labels,
+                    capacity=capacity,
+                )
+                pods.append(FleetPod(pod, group.start, group.until))
+        return replace(dump, pods=pods)
+
+    def streams(self, sections: Sequence[StreamSection], usual: Pool) -> list[Stream]:
+        streams: dict[str, Stream] = {}
+        runs = 0.0
+        for index, section in enumerate(sections):
+            path = ("streams", index)
+            if section.name in streams:
+                raise self._origin.error((*path, "name"), f"{section.name} names two streams: rename one")
+            stream = streams[section.name] = self._stream(section, path, usual)
+            runs += stream.expected
+            if runs > MOST_RUNS:
+                problem = f"makes more than {MOST_RUNS:,} Runs in all: lower the rate, or end earlier"
+                raise self._origin.error(path, problem)
+        return list(streams.values())
+
+    def _stream(self, section: StreamSection, path: FieldPath, usual: Pool) -> Stream:
+        poisson, bursts, trace = section.poisson, section.bursts, section.trace
+        if [poisson, bursts, trace].count(None) != 2:
+            raise self._origin.error(
+                path, "must say how its Runs arrive: give one of poisson, bursts and trace"
+            )
+        self._check_until(section, path)
+        requested = {name: amount for name, amount in section.requests.items() if amount}
+        template = RunTemplate(
+            namespace=section.namespace or usual[0],
+            runtime=section.runtime or usual[1],
+            request=Request({"runs": 1, **requested}),
+            labels=LabelSet(section.labels),
+            affinity=self._affinity(section, path),
+        )
+        until = inf if section.until is None else section.until
+        shared: dict[str, Any] = {"name": section.name, "template": template, "timeout": section.timeout}
+        shared |= {"start": section.start, "until": until}
+        if trace is not None:
+            file = self._file(trace.file, (*path, "trace", "file"))
+            return replace(
+                Replay.read(file, trace.columns, template.pool, section.duration, self._note), **shared
+            )
+        if section.duration is None:
+            raise self._origin.error((*path, "duration"), "is required: say how long a Run takes, as in 2s")
+        if section.until is None and (bursts is None or bursts.every):
+            raise self._origin.error((*path, "until"), "is required: say when the stream ends, as in 10m")
+        if bursts is not None:
+            return Bursts(runs=bursts.runs, every=bursts.every, durations=section.duration, **shared)
+        assert poisson is not None
+        return Poisson(per_second=poisson.per_second, durations=section.duration, **shared)
+
+    def _affinity(self, section: StreamSection, path: FieldPath) -> Affinity:
+        try:
+            return compile_affinity(section.affinity and section.affinity.model_dump(by_alias=True))
+        except DecodeError as error:
+            steps = [int(step) if step.isdigit() else step for step in re.findall(r"\w+", error.path)]
+            # The Run's path begins with `spec`.
+            raise self._origin.error((*path, *steps[1:]), error.problem) from error
+
+    def _check_until(self, section: PodGroup | StreamSection, path: FieldPath) -> None:
+        if section.until is not None and section.until <= section.start:
+            raise self._origin.error((*path, "until"), f"must be later than from ({section.start:g}s)")
+
+    def _file(self, name: str, path: FieldPath) -> str:
+        file = Path(self._origin.source).parent / name
+        if not file.exists():
+            raise self._origin.error(path, f"{file} does not exist: name a file, relative to the scenario")
+        self.files.append(str(file))
+        return str(file)

@@ -1,0 +1,201 @@
+"""Streams of Runs: when they arrive, and how long they take.
+
+Each stream draws its arrivals and its durations from two generators of its own, seeded with the seed and its
+name. So a change of one stream leaves the others as they were. Only `Random.random` is called, whose
+sequence Python keeps from version to version.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from functools import cache, partial
+from math import ceil, inf, log
+from random import Random
+from typing import NamedTuple
+
+from kruntimes_core.lab.simulation.traces import Trace, read_trace
+from kruntimes_core.lab.simulation.workload import Arrival, Pool, RunTemplate
+from kruntimes_core.model.run import Request
+from kruntimes_core.model.selectors import LabelSet
+
+
+class Between(NamedTuple):
+    """Seconds that are spread evenly between two ends, which may be equal."""
+
+    shortest: float
+    longest: float
+
+    @property
+    def random(self) -> bool:
+        """Whether draws differ."""
+        return self.shortest != self.longest
+
+    def draw(self, random: Random) -> float:
+        """One duration."""
+        return self.shortest + (self.longest - self.shortest) * random.random()
+
+
+class Exponential(NamedTuple):
+    """Seconds with an exponential distribution."""
+
+    mean: float
+
+    @property
+    def random(self) -> bool:
+        """Whether draws differ."""
+        return True
+
+    def draw(self, random: Random) -> float:
+        """One duration."""
+        return -log(1.0 - random.random()) * self.mean
+
+
+Durations = Between | Exponential
+USUAL_DURATION = Between(2.0, 2.0)
+"""As in `kruntimes dev`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Stream:
+    """What all kinds of streams have. Runs arrive from `start` on, and before `until`."""
+
+    name: str = ""
+    template: RunTemplate = field(default_factory=RunTemplate)
+    durations: Durations = USUAL_DURATION
+    timeout: float | None = None
+    start: float = 0.0
+    until: float = inf
+
+    @property
+    def random(self) -> bool:
+        """Whether the seed matters."""
+        return self.durations.random
+
+    @property
+    def pools(self) -> Collection[Pool]:
+        """The namespaces and Runtimes of its Runs."""
+        return (self.template.pool,)
+
+    @property
+    def expected(self) -> float:
+        """About how many Runs it has, known without making them."""
+        raise NotImplementedError
+
+    def arrivals(self, seed: int) -> Iterator[Arrival]:
+        """Its Runs, in order of time."""
+        duration = self._drawn_duration(seed)
+        for number, at in enumerate(self._times(self._generator(seed, "arrivals")), 1):
+            yield Arrival(at, duration(), f"{self.name}-{number}", self.template, self.timeout)
+
+    def _times(self, random: Random) -> Iterator[float]:
+        raise NotImplementedError
+
+    def _drawn_duration(self, seed: int) -> Callable[[], float]:
+        return partial(self.durations.draw, self._generator(seed, "durations"))
+
+    def _generator(self, seed: int, purpose: str) -> Random:
+        return Random(f"{seed}/{self.name}/{purpose}")  # noqa: S311 - a simulation
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Poisson(Stream):
+    """Runs that arrive independently of each other."""
+
+    per_second: float
+
+    @property
+    def random(self) -> bool:
+        """Whether the seed matters."""
+        return True
+
+    @property
+    def expected(self) -> float:
+        """The mean number of its Runs."""
+        return self.per_second * (self.until - self.start)
+
+    def _times(self, random: Random) -> Iterator[float]:
+        gap, passed = Exponential(1 / self.per_second), 0.0
+        while (passed := passed + gap.draw(random)) < self.until - self.start:
+            yield self.start + passed
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Bursts(Stream):
+    """So many Runs at one instant: at the start, and then at each period if there is one."""
+
+    runs: int
+    every: float | None = None
+
+    @property
+    def expected(self) -> float:
+        """The number of its Runs."""
+        return self.runs * self._bursts
+
+    @property
+    def _bursts(self) -> int:
+        # Rounded, since 2.1 / 0.3 is a little more than 7.
+        return 1 if self.every is None else max(1, ceil(round((self.until - self.start) / self.every, 6)))
+
+    def _times(self, random: Random) -> Iterator[float]:
+        for number in range(self._bursts):
+            yield from [self.start + number * (self.every or 0)] * self.runs
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Replay(Stream):
+    """The Runs of a trace. The stream's own values count where a row has none."""
+
+    trace: Trace
+
+    @classmethod
+    def read(
+        cls,
+        path: str,
+        columns: Mapping[str, str],
+        pool: Pool,
+        durations: Durations | None,
+        note: Callable[[str], None],
+    ) -> Replay:
+        """Read a trace. pool: of rows that name none. note: tells the user what is assumed or ignored."""
+        trace = read_trace(path, columns=columns, pool=pool)
+        for line in trace.notes:
+            note(line)
+        if trace.has_durations and durations is not None:
+            note(f"{path} has durations, so the given duration is not used")
+        if not trace.has_durations and durations is None:
+            note(f"{path} lacks durations, so such Runs take 2s: choose with --duration, or in the stream")
+        return cls(trace=trace, durations=durations or USUAL_DURATION)
+
+    @property
+    def random(self) -> bool:
+        """Whether the seed matters."""
+        return not self.trace.has_durations and self.durations.random
+
+    @property
+    def pools(self) -> Collection[Pool]:
+        """The namespaces and Runtimes of its Runs."""
+        return self.trace.pools
+
+    @property
+    def expected(self) -> float:
+        """The number of its rows."""
+        return len(self.trace.arrivals(float))
+
+    def arrivals(self, seed: int) -> Iterator[Arrival]:
+        """Its Runs, in order of time."""
+        completed = cache(self._completed)
+        for at, duration, name, template, timeout in self.trace.arrivals(self._drawn_duration(seed)):
+            if self.start + at < self.until:
+                limit = self.timeout if timeout is None else timeout
+                yield Arrival(self.start + at, duration, name, completed(template), limit)
+
+    def _completed(self, row: RunTemplate) -> RunTemplate:
+        own = self.template
+        requested = {name: amount for name, amount in row.request.items() if (name, amount) != ("runs", 1)}
+        return replace(
+            row,
+            request=Request({**own.request, **requested}),
+            labels=LabelSet({**own.labels, **row.labels}),
+            affinity=own.affinity,
+        )

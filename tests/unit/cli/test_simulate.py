@@ -1,0 +1,163 @@
+"""`kruntimes simulate`: its inputs, outputs and exit codes."""
+
+import csv
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import jsonschema
+import pytest
+import yaml
+
+from kruntimes_core.cli.main import main
+from kruntimes_core.lab.simulation.scenario_reader import EXAMPLE
+
+DUMP = str(Path(__file__).parents[3] / "docs/examples/cluster-dump.yaml")
+HEAD = "apiVersion: kruntimes.io/scenario/v1\n"
+THREE = "streams: [{name: a, bursts: {runs: 3}, duration: 10s}]\n"
+ONE_SLOT = "fleet: [{pods: 1, capacity: {runs: 1}}]\n"
+
+
+@pytest.fixture
+def simulate(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    Path("t.csv").write_text("arrival,duration\n0,10\n0,10\n1,10\n")
+    Path("s.yaml").write_text(HEAD + ONE_SLOT + THREE)
+
+    def run(*arguments):
+        code = main(["simulate", *arguments])
+        return code, *capsys.readouterr()
+
+    return run
+
+
+def lives(simulate, *arguments):
+    """The start, the end and the Pod of each Run."""
+    code, _, errors = simulate(*arguments, "--runs-out", "out.csv")
+    assert code == 0, errors
+    with Path("out.csv").open(newline="") as file:
+        return [(float(row["start"]), float(row["end"]), row["pod"]) for row in csv.DictReader(file)]
+
+
+def test_in_the_example_two_tenants_and_three_sizes_compete(simulate):
+    code, out, errors = simulate("-o", "json")
+    result = json.loads(out)
+    assert (code, "example" in errors) == (0, True)
+    assert (len(result["byTenant"]), len(result["bySize"])) == (2, 3)
+    assert all(group["waitSeconds"]["p95"] > 1 for group in result["bySize"])
+
+
+def test_a_trace_waits_for_the_given_pods(simulate):
+    pods = ("--trace", "t.csv", "--pods", "1", "--capacity", "runs=1")
+    assert lives(simulate, *pods) == [(0, 10, "py-0"), (10, 20, "py-0"), (20, 30, "py-0")]
+    assert yaml.safe_load(simulate(*pods, "-o", "yaml")[1])["waitSeconds"]["max"] == 19
+    first, _, _, waits, *_ = simulate(*pods)[1].splitlines()
+    assert first.startswith("3 of 3 Runs placed in 30s")
+    assert waits.split() == ["all", "3", "3", "9.67s", "10s", "19s", "19s", "19s"]
+
+
+def test_each_namespace_and_runtime_of_a_trace_gets_its_pods(simulate):
+    Path("t.csv").write_text("arrival,duration,namespace,runtime\n0,1,a,py\n0,1,b,py\n0,1,b,go\n0,1,b,go\n")
+    found = lives(simulate, "--trace", "t.csv", "--pods", "1", "--capacity", "runs=1")
+    assert found == [(0, 1, "py-0"), (0, 1, "py-0"), (0, 1, "go-0"), (1, 2, "go-0")]
+
+
+def test_what_is_assumed_for_a_bare_trace_is_said(simulate):
+    Path("t.csv").write_text("when\n0\n0\n0\n")
+    bare = ("--trace", "t.csv", "--column", "arrival=when")
+    assert sorted(lives(simulate, *bare)) == [(0, 2, "py-0"), (0, 2, "py-1"), (0, 2, "py-2")]
+    errors = simulate(*bare)[2]
+    assert all(said in errors for said in ("take 2s", "3 Pods", "runs=4,cpu=8"))
+    ends = {end for _, end, _ in lives(simulate, *bare, "--duration", "3s-5s")}
+    assert len(ends) == 3
+    assert all(3 <= end <= 5 for end in ends)
+
+
+def test_the_pods_of_a_dump_are_idle(simulate):
+    Path("t.csv").write_text("arrival,duration,namespace,runtime,request.cpu\n" + "0,1,team-a,py,4\n" * 3)
+    found = lives(simulate, "--trace", "t.csv", "-f", DUMP)
+    assert sorted(found) == [(0, 1, f"py-7d4f9-{number}") for number in range(3)]
+    assert "as idle, without its" in simulate("--trace", "t.csv", "-f", DUMP)[2]
+
+
+def test_pods_replaces_the_number_of_a_scenario_and_keeps_the_capacity(simulate):
+    assert [start for start, _, _ in lives(simulate, "s.yaml", "--pods", "2")] == [0, 0, 10]
+
+
+def test_pods_come_and_go_and_runs_start_late(simulate):
+    fleet = "fleet: [{pods: 1, capacity: {runs: 1}, until: 5s}, {pods: 1, capacity: {runs: 2}, from: 1m}]\n"
+    Path("s.yaml").write_text(HEAD + "startLatency: 500ms\n" + fleet + THREE)
+    assert lives(simulate, "s.yaml") == [(0.5, 10.5, "py-0"), (60.5, 70.5, "py-1"), (60.5, 70.5, "py-1")]
+
+
+def test_affinity_and_timeouts_take_effect(simulate):
+    Path("s.yaml").write_text(f"""{HEAD}
+fleet: [{{pods: 1, capacity: {{runs: 9}}}}]
+streams:
+  - name: a
+    bursts: {{runs: 2}}
+    duration: 1h
+    timeout: 3s
+    labels: {{app: x}}
+    affinity:
+      runAntiAffinity:
+        requiredDuringSchedulingIgnoredDuringExecution:
+          - labelSelector: {{matchLabels: {{app: x}}}}
+            topologyKey: kruntimes.io/runtime-pod
+""")
+    assert lives(simulate, "s.yaml") == [(0, 3, "py-0"), (3, 6, "py-0")]
+
+
+def test_a_run_that_never_fits_gives_exit_code_1_and_the_reason(simulate):
+    Path("s.yaml").write_text(HEAD + ONE_SLOT + THREE.replace("10s", "10s, requests: {gpu: 1}"))
+    code, out, _ = simulate("s.yaml")
+    assert code == 1
+    assert out.splitlines()[-1].split()[:4] == ["3", "py", "a-1", "RuntimePodAvailability"]
+
+
+def test_a_seed_gives_the_same_bytes_in_every_process(simulate):
+    Path("s.yaml").write_text(EXAMPLE.read_text().replace("10m", "20s"))
+    arguments = ["s.yaml", "--seed", "7", "-o", "json", "--runs-out", "out.csv"]
+    here = simulate(*arguments)[1], Path("out.csv").read_bytes()
+    command = [sys.executable, "-m", "kruntimes_core.cli", "simulate", *arguments]
+    environment = os.environ | {"PYTHONHASHSEED": "12345"}
+    there = subprocess.run(command, env=environment, capture_output=True, text=True, check=True).stdout
+    assert (there, Path("out.csv").read_bytes()) == here
+    assert simulate("s.yaml", "-o", "json")[1] != there
+
+
+@pytest.mark.parametrize(
+    ("arguments", "said"),
+    [
+        ("s.yaml --runs-out ./s.yaml", "is an input"),
+        ("--trace t.csv --runs-out link.csv", "is an input"),
+        ("s.yaml --config c.yaml --runs-out c.yaml", "is an input"),
+        ("s.yaml --runs-out none/out.csv", "a folder that does not exist"),
+        ("s.yaml --runs-out .", "is a folder"),
+        ("s.yaml --trace t.csv", "exclude each other"),
+        ("t.csv", "give a trace with --trace"),
+        ("none.yaml", "no such file"),
+        ("s.yaml --duration 1s", "--duration is for --trace"),
+        ("--trace t.csv --column arrival", "NAME=HEADER"),
+        ("--trace t.csv --pods 100001", "at most 100,000 Pods"),
+        ("--trace t.csv -f s.yaml --pods 1", "leave out --pods"),
+    ],
+)
+def test_bad_input_is_refused_and_nothing_is_lost(simulate, arguments, said):
+    Path("c.yaml").write_text("{}")
+    Path("link.csv").symlink_to("t.csv")
+    before = {path: path.read_bytes() for path in Path().iterdir()}
+    code, out, errors = simulate(*arguments.split())
+    assert (code, out) == (2, "")
+    assert said in errors.splitlines()[-1]
+    assert {path: path.read_bytes() for path in Path().iterdir()} == before
+
+
+def test_the_schema_takes_the_example_and_refuses_an_unknown_key(simulate):
+    validator = jsonschema.Draft202012Validator(json.loads(simulate("--schema")[1]))
+    example = yaml.safe_load(EXAMPLE.read_text())
+    validator.validate(example)
+    example["streams"][0]["duration"] = {"normal": "1s"}
+    assert not validator.is_valid(example)
