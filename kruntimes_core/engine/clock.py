@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from typing import NamedTuple
 
 # Ticks in a second: the monotonic clock is read in microseconds, so that deadlines are exact.
 SECOND = 1_000_000
@@ -48,12 +49,12 @@ class EngineClock:
         return self.now.ticks + max(ticks((moment - self.now.wall).total_seconds()), 0)
 
 
-@dataclass(order=True, slots=True)
-class _Timer:
+class _Timer(NamedTuple):
     at: int
     number: int
-    still_due: Callable[[], bool] = field(compare=False)
-    action: Callable[[], None] = field(compare=False)
+    """Unique, so that no comparison goes further."""
+    still_due: Callable[[], bool]
+    action: Callable[[], None]
 
 
 class Timers:
@@ -62,12 +63,13 @@ class Timers:
     def __init__(self) -> None:
         self._heap: list[_Timer] = []
         self._number = 0
+        self._cleaned_at = _CLEANED_EVERY
 
     def at(self, ticks: int, still_due: Callable[[], bool], action: Callable[[], None]) -> None:
         """Call `action` at `ticks`, if `still_due` then."""
         self._number += 1
         heapq.heappush(self._heap, _Timer(ticks, self._number, still_due, action))
-        if self._number % _CLEANED_EVERY == 0:
+        if self._number == self._cleaned_at:
             self._drop_void()
 
     def due(self, ticks: int) -> Iterator[Callable[[], None]]:
@@ -91,3 +93,5 @@ class Timers:
         """Deleted Runs must not stay in memory until their timers would have fired."""
         self._heap = [timer for timer in self._heap if timer.still_due()]
         heapq.heapify(self._heap)
+        # Many timers are looked at less often, so that setting one costs the same however many there are.
+        self._cleaned_at = self._number + max(len(self._heap), _CLEANED_EVERY)

@@ -158,6 +158,7 @@ class ActiveQueue:
         self._peeked: list[_Item] = []
         """The heap whose first item `peek` gave last."""
         self._number = 0
+        self._cleaned_at = _CLEANED_EVERY
 
     def push(self, entry: RunEntry) -> None:
         """Queue a Run, unless it is queued."""
@@ -219,7 +220,7 @@ class ActiveQueue:
     def _push(self, profile: str, order: Order, target: RunEntry | EquivalenceClass, token: int) -> None:
         self._number += 1
         heapq.heappush(self._heaps.setdefault(profile, []), (order, self._number, target, token))
-        if self._number % _CLEANED_EVERY == 0:
+        if self._number == self._cleaned_at:
             self._drop_void()
 
     def _drop_void(self) -> None:
@@ -227,3 +228,5 @@ class ActiveQueue:
         for heap in self._heaps.values():
             heap[:] = [item for item in heap if item[3] == item[2].token]
             heapq.heapify(heap)
+        # A long queue is looked at less often, so that a push costs the same however long it is.
+        self._cleaned_at = self._number + max(len(self), _CLEANED_EVERY)
