@@ -119,9 +119,9 @@ class VirtualTimeDriver(ABC):
         heapq.heappush(self._actions, (moment, next(self._numbers), action))
 
     @property
-    def actions_wait(self) -> bool:
-        """Whether an action is still to come."""
-        return bool(self._actions)
+    def next_action(self) -> int | None:
+        """When the next action is due, in ticks."""
+        return self._actions[0][0] if self._actions else None
 
     @property
     def next_moment(self) -> int | None:

@@ -18,8 +18,10 @@ from kruntimes_core.engine.api_calls import Applied, PendingBind, PendingTermina
 from kruntimes_core.engine.clock import SECOND, ticks
 from kruntimes_core.engine.decisions import HOST, Decision
 from kruntimes_core.engine.engine import Settings
+from kruntimes_core.engine.plugin_work import Work, WorkResult
 from kruntimes_core.framework.configuration import Configuration, Profiles
-from kruntimes_core.framework.profile import CurrentCall
+from kruntimes_core.framework.profile import CurrentCall, PluginError
+from kruntimes_core.framework.runtime import PluginFailure
 from kruntimes_core.lab.simulation.workload import Arrival, FleetPod, Workload
 from kruntimes_core.lab.virtual_time import VirtualTimeDriver
 from kruntimes_core.model.frozen import FrozenMap
@@ -30,8 +32,10 @@ from kruntimes_core.model.workspace import WorkspaceObservation
 
 _NEVER = 10**20
 """In ticks: later than a `datetime` can be."""
-# When only plugins' timers are left, the simulation gives up after so many of them have placed nothing.
-_FRUITLESS_TIMERS = 10_000
+_EXACT_RETRIES = 2_000
+"""Timers fire on time until they have caused so much plugin work without an event or a placement."""
+_PATIENCE = 365 * 86_400 * SECOND
+"""In ticks: for so long, at least, timers are followed after the last event or placement."""
 _MOMENTS_IN_A_STEP = 512
 _NO_ANNOTATIONS: FrozenMap[str, str] = FrozenMap()
 
@@ -101,12 +105,15 @@ class Simulator(VirtualTimeDriver):
         """Simulate; yields how many Runs are placed now and then. Raises `InputError` if a plugin fails."""
         self._begin()
         try:
-            yield from self._until_nothing_helps()
-            # Every waiting Run once more, as the sweep would, so that its reason is of the final state.
-            self.engine.reload(self.engine.profiles, self.now)
-            self.settle()
-            if self.actions_wait:
+            while True:
                 yield from self._until_nothing_helps()
+                # Every waiting Run once more, as the sweep would, so that its reason is of the final state.
+                settled = self._settled
+                self.engine.reload(self.engine.profiles, self.now)
+                self.settle()
+                if self._settled == settled:
+                    break
+                yield self._settled
         except OverflowError as error:
             raise InputError("the simulation runs past the year 9999: shorten the durations") from error
         for seen in self.engine.dump(self.now).observations():
@@ -127,15 +134,35 @@ class Simulator(VirtualTimeDriver):
             self.at(ticks(workload.arrivals[0].at), self._arrive)
 
     def _until_nothing_helps(self) -> Iterator[int]:
-        fruitless = 0
+        """Go from moment to moment.
+
+        A plugin that refuses for ever sets timers for ever. So once many retries have placed nothing, timers
+        fire late, by a share of that time which grows with their work: the cost is then logarithmic in time.
+        """
+        calls = self._current
+        since, first, earliest = self.now.ticks, calls.number, 0
         for number in count(1):
-            due = self.next_moment
-            if due is None or due >= _NEVER or fruitless == _FRUITLESS_TIMERS:
+            due, action = self.next_moment, self.next_action
+            if due is None or due >= _NEVER:
                 return
+            due = max(due, earliest) if action is None else max(due, min(earliest, action))
+            before, settled = calls.number, self._settled
             self.go_to(due)
-            fruitless = 0 if self.actions_wait else fruitless + 1
+            if (action is not None and action <= due) or self._settled != settled:
+                since, first, earliest = due, calls.number, 0
+            elif calls.number - first > _EXACT_RETRIES:
+                if action is None and due - since > _PATIENCE:
+                    return
+                earliest = due + (due - since) * min(calls.number - before, _EXACT_RETRIES) // _EXACT_RETRIES
             if number % _MOMENTS_IN_A_STEP == 0:
                 yield self._settled
+
+    def finish(self, work: Work) -> WorkResult:
+        """Also stop at a failure that is part of no decision, as that of an `unreserve`."""
+        result = super().finish(work)
+        if isinstance(result, PluginFailure):
+            raise _broken(result.error)
+        return result
 
     def _note_unplaced(self, run: Run) -> None:
         entry = self.engine.find(run.namespace, run.name)
@@ -150,10 +177,12 @@ class Simulator(VirtualTimeDriver):
         template = arrival.template
         self.runs.append(SimulatedRun(arrival, self.seconds))
         # A second Run of one name would replace the first.
-        taken = self.engine.find(template.namespace, arrival.name) is not None
+        name = arrival.name
+        while self.engine.find(template.namespace, name) is not None:
+            name = f"{name}#{uid}"
         run = Run(
             namespace=template.namespace,
-            name=f"{arrival.name}#{uid}" if taken else arrival.name,
+            name=name,
             uid=uid,
             runtime=template.runtime,
             labels=template.labels,
@@ -236,6 +265,10 @@ class Simulator(VirtualTimeDriver):
 
 
 def _stop_at_error(decision: Decision) -> None:
-    """What follows a failure is backoff, and the result would say nothing about the rule."""
     if decision.error is not None:
-        raise InputError(f"{decision.error.with_place}: correct it, or disable it with --config")
+        raise _broken(decision.error)
+
+
+def _broken(error: PluginError) -> InputError:
+    """What follows a failure is backoff, and the result would say nothing about the rule."""
+    return InputError(f"{error.with_place}: correct it, or disable it with --config")
