@@ -28,9 +28,10 @@ def test_a_command_is_understood(arguments: str) -> None:
 def test_a_measurement_changes_the_figures_and_nothing_else() -> None:
     spread = {"median": 0.002, "lowest": 0.001, "highest": 0.03}
     keys = [key for key, _ in figures.LATENCY_COLUMNS + figures.BACKLOG_COLUMNS]
+    names = ["decide", "whole", "a Pod", *figures.SIMULATED.values()]
     report = {
         "summary": dict.fromkeys([*keys, "residentBytes"], spread),
-        "workloads": [{"figures": [{"name": name, **spread} for name in ("decide", "a Pod", "a Run")]}],
+        "workloads": [{"figures": [{"name": name, **spread} for name in names]}],
         "machine": {"processors": 7},
         "server": {"version": "v1.37.2"},
     }

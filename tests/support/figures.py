@@ -34,6 +34,8 @@ BURST = "--mode burst --runs 50 --pods 2 --repeat 3"
 BACKLOG = "--runs 1000 --repeat 3"
 SPREAD = f"--runs 1000 --namespaces {NAMESPACES} --pods {NAMESPACES}"
 MEMORY = "engine --workload memory --pods 5000 --known 90000 --waiting 10000 --repeat 1"
+HEARTBEAT = "engine --workload heartbeats --waiting 0"
+SIMULATION = "engine --workload simulation --waiting 0 --runs 2000 --repeat 3"
 
 # A row is its title and the arguments of `kruntimes bench`.
 LATENCIES = {
@@ -54,7 +56,15 @@ DECISIONS = {
     "1,000 Pods, preferred affinity": "engine --workload preferences --waiting 0",
     "1,000 Pods, a request not seen before": "engine --workload new-states --waiting 0",
 }
-COMMANDS = [*LATENCIES.values(), *BACKLOGS.values(), *DECISIONS.values(), MEMORY]
+COMMANDS = [*LATENCIES.values(), *BACKLOGS.values(), *DECISIONS.values(), MEMORY, HEARTBEAT, SIMULATION]
+# A row is its title and the name of the figure.
+SIMULATED = {
+    "a simulated Run, µs": "a Run",
+    "the same, divided by the time of a whole placement": "a Run to a placement",
+    "20,000 Runs, divided by the time of 2,000": "ten times the Runs",
+    "the same if nearly all wait for one Pod": "ten times the backlog",
+    "memory of a Run that has ended, bytes": "an ended Run",
+}
 
 # A column is its key in the report, and the factor to its unit.
 CPU = ("processorSecondsPerRun", 1_000)
@@ -98,7 +108,7 @@ def _report(command: str, kubeconfig: Path, *, tiny: bool) -> Report:
 
 
 def rewritten(page: str, reports: Mapping[str, Report]) -> str:
-    """The page with these figures in the rows of its four tables, and with this machine."""
+    """The page with these figures in the rows of its tables, and with this machine."""
     decisions = [
         [title, _cell(_figure(reports[one], "decide")), _quoted(one)] for title, one in DECISIONS.items()
     ]
@@ -106,7 +116,9 @@ def rewritten(page: str, reports: Mapping[str, Report]) -> str:
         _loads(LATENCIES, LATENCY_COLUMNS, reports),
         _loads(BACKLOGS, BACKLOG_COLUMNS, reports),
         decisions,
+        [["a heartbeat", _cell(_figure(reports[HEARTBEAT], "whole")), _quoted(HEARTBEAT)]],
         _memory(reports),
+        _simulated(reports[SIMULATION]),
     ]
     bodies = ["".join(f"| {' | '.join(row)} |\n" for row in table) for table in tables]
     page = re.sub(r"(<!-- measured -->\n\n.*\n.*\n)(?:\|.*\n)*", lambda found: found[1] + bodies.pop(0), page)
@@ -154,6 +166,11 @@ def _memory(reports: Mapping[str, Report]) -> Iterable[list[str]]:
         f"{_number(namespace)} MB",
         "the difference between the two backlogs of 1,000 Runs",
     ]
+
+
+def _simulated(report: Report) -> Iterable[list[str]]:
+    for place, (title, name) in enumerate(SIMULATED.items()):
+        yield [title, _cell(_figure(report, name)), "the same" if place else _quoted(SIMULATION)]
 
 
 def _figure(report: Report, name: str) -> Report:

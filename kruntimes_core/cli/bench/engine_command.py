@@ -37,6 +37,7 @@ WORKLOADS = (
     "restart",
     "pauses",
     "memory",
+    "simulation",
 )
 """The workload names, repeated so that `--help` need not import them; a test keeps the lists equal."""
 _DEFAULT = Shape()

@@ -9,6 +9,8 @@ from statistics import median
 from typing import Any, NamedTuple
 
 MICROSECONDS, MILLISECONDS, BYTES, MEGABYTES = "microseconds", "milliseconds", "bytes", "megabytes"
+TIMES = "times"
+"""The unit of a ratio."""
 NANOSECONDS = {MICROSECONDS: 1_000, MILLISECONDS: 1_000_000}
 _INEXACT = 1e-9
 _SHORTEST_SECONDS = 0.1

@@ -21,6 +21,7 @@ from kruntimes_core.lab.bench.engine.driver import (
 )
 from kruntimes_core.lab.bench.engine.memory import Memory
 from kruntimes_core.lab.bench.engine.shape import Shape
+from kruntimes_core.lab.bench.engine.simulation import Simulation
 from kruntimes_core.lab.bench.figures import MICROSECONDS, MILLISECONDS, NANOSECONDS, Quantity, Sample
 from kruntimes_core.lab.bench.objects import COHORT_LABEL, near, rather_near
 
@@ -364,15 +365,22 @@ def _noted(clock: ReadNanoseconds) -> Iterator[list[int]]:
         gc.callbacks.remove(note)
 
 
-Workload = Timed | Pauses | Memory
+_PLACEMENTS = Timed(
+    name="placements",
+    each="placement",
+    repeat=one_by_one(plain),
+    grows_with=("pods", "known", "waiting", "requests", "namespaces", "runtimes"),
+)
+
+
+def _whole_placements(shape: Shape, setup: EngineSetup, repeat: int) -> Iterator[float]:
+    return (sample[Quantity(WHOLE, MICROSECONDS)] for sample in _PLACEMENTS.samples(shape, setup, repeat))
+
+
+Workload = Timed | Pauses | Memory | Simulation
 """Something to measure: `samples` takes the measurements, and `each` names their unit of work."""
 WORKLOADS: tuple[Workload, ...] = (
-    Timed(
-        name="placements",
-        each="placement",
-        repeat=one_by_one(plain),
-        grows_with=("pods", "known", "waiting", "requests", "namespaces", "runtimes"),
-    ),
+    _PLACEMENTS,
     Timed(name="burst", each="placement", repeat=burst, grows_with=("runs", "pods", "waiting")),
     Timed(
         name="affinity",
@@ -413,5 +421,6 @@ WORKLOADS: tuple[Workload, ...] = (
     ),
     Pauses(),
     Memory(),
+    Simulation(_whole_placements),
 )
 """All workloads, in the order in which they are measured and shown."""

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 
 import pytest
+from counting.effort import Ticks
 
 from kruntimes_core import Reject
 from kruntimes_core.framework.configuration import Profiles
@@ -15,7 +16,7 @@ from kruntimes_core.lab.bench.engine.shape import Shape
 from kruntimes_core.lab.bench.engine.workloads import WORKLOADS, Timed, Workload
 from kruntimes_core.lab.bench.figures import BYTES, MEGABYTES, MILLISECONDS, Quantity
 from kruntimes_core.model.messages import InputError
-from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+from kruntimes_core.testing.plugins import fake_plugin, profiles_of, supplied_plugins
 
 TIMED = {workload.name: workload for workload in WORKLOADS if isinstance(workload, Timed)}
 OTHERS: Mapping[str, Workload] = {one.name: one for one in WORKLOADS if one.name not in TIMED}
@@ -115,6 +116,25 @@ def test_a_process_that_fails_says_why(means: EngineSetup, tiny: Shape) -> None:
     gone = replace(means, config="/no/such/file.yaml")
     with pytest.raises(InputError, match=r"^the process that measures memory failed: .*/no/such/file\.yaml"):
         list(OTHERS["memory"].samples(tiny, gone, 1))
+
+
+def test_a_simulated_run_is_set_beside_a_placement_and_more_runs(
+    means_of: MakeMeans, ticks: Ticks, tiny: Shape
+) -> None:
+    def reserve() -> None:
+        ticks.spend(7_000)
+
+    setup = means_of(profiles_of(*supplied_plugins(), fake_plugin(reserve=reserve)))
+    (sample,) = OTHERS["simulation"].samples(tiny, setup, 1)
+    found = {quantity.name: value for quantity, value in sample.items()}
+    assert 100 < found.pop("an ended Run") < 1_000
+    assert found == {
+        "a Run": 7,
+        "a placement": 7,
+        "a Run to a placement": 1,
+        "ten times the Runs": 10,
+        "ten times the backlog": 10,
+    }
 
 
 def test_names_differ() -> None:

@@ -1,0 +1,95 @@
+"""What a simulated Run costs: in time beside a placement, with ten times the Runs, and in memory."""
+
+from __future__ import annotations
+
+import gc
+import tracemalloc
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+
+from kruntimes_core.framework.configuration import Configuration
+from kruntimes_core.lab.bench.engine.driver import EngineSetup, laid_aside
+from kruntimes_core.lab.bench.engine.shape import Shape
+from kruntimes_core.lab.bench.figures import BYTES, MICROSECONDS, NANOSECONDS, TIMES, Quantity, Sample
+from kruntimes_core.lab.simulation.results import simulation_document
+from kruntimes_core.lab.simulation.simulator import Simulator
+from kruntimes_core.lab.simulation.workload import Arrival, RunTemplate, Workload, equal_pods
+
+_SLOTS = 4
+_SHORT, _LONG = 4.5, 400.5
+"""Seconds that Runs last. One arrives each second, so most of the long ones wait if there is one Pod."""
+_MORE = 10
+_FILLING = 100
+"""So many Runs fill the bounded logs of a small fleet, and even out the steps in which tables grow."""
+
+
+@dataclass(frozen=True, slots=True)
+class Simulation:
+    """Simulates Runs with equal requests. All sides of a ratio are measured in turn."""
+
+    placement: Callable[[Shape, EngineSetup, int], Iterator[float]]
+    """Measures the microseconds of a whole placement, so many times."""
+    name: str = "simulation"
+    each: str = "simulated Run"
+
+    def samples(self, shape: Shape, setup: EngineSetup, repeat: int) -> Iterator[Sample]:
+        """Measure `repeat` times. Raises: `InputError` where a plugin fails."""
+        memory, sizes = _bytes_each(shape.runs, setup), (shape.runs, _MORE * shape.runs)
+        for placement in self.placement(shape, setup, repeat):
+            few, many = (_microseconds(shape.pods, runs, _SHORT, setup) for runs in sizes)
+            short, long = (_microseconds(1, runs, _LONG, setup) for runs in sizes)
+            yield {
+                Quantity("a Run", MICROSECONDS): few / shape.runs,
+                Quantity("a placement", MICROSECONDS): placement,
+                Quantity("a Run to a placement", TIMES): _ratio(few / shape.runs, placement),
+                Quantity("ten times the Runs", TIMES): _ratio(many, few),
+                Quantity("ten times the backlog", TIMES): _ratio(long, short),
+                Quantity("an ended Run", BYTES): memory,
+            }
+
+
+def _simulator(pods: int, runs: int, duration: float, setup: EngineSetup) -> Simulator:
+    """A simulator of these Runs, after one at the start that makes the plugins judge all Pods."""
+    template = RunTemplate()
+    workload = Workload(
+        pods=equal_pods(template.pool, pods, {"runs": _SLOTS}),
+        arrivals=[Arrival(float(at), duration, f"run-{at}", template) for at in range(runs + 1)],
+    )
+    return Simulator(workload, setup.profiles, Configuration(), setup.under_way)
+
+
+def _microseconds(pods: int, runs: int, duration: float, setup: EngineSetup) -> float:
+    """The time for these Runs and for the document, from when the Pods are known and judged."""
+    simulator, began = _simulator(pods, runs, duration, setup), []
+    simulator.later(0.5, lambda: began.append(setup.clock()))
+    with laid_aside():
+        list(simulator.steps())
+        simulation_document(simulator.runs, simulator.capacity_changes)
+        return (setup.clock() - began[0]) / NANOSECONDS[MICROSECONDS]
+
+
+def _bytes_each(runs: int, setup: EngineSetup) -> float:
+    """What a Run takes in the workload and in the results."""
+    runs, readings = max(runs, _FILLING), []
+
+    def read() -> None:
+        gc.collect()
+        readings.append(tracemalloc.get_traced_memory()[0])
+
+    tracemalloc.start()
+    try:
+        read()
+        simulator = _simulator(2, _FILLING + runs, _SHORT, setup)
+        simulator.engine.journal.most = 0  # it is bounded, but would grow for a thousand Runs
+        read()
+        simulator.later(_FILLING, read)
+        simulator.later(_FILLING + runs, read)
+        list(simulator.steps())
+    finally:
+        tracemalloc.stop()
+    empty, built, before, after = readings
+    return (built - empty) / (_FILLING + runs) + (after - before) / runs
+
+
+def _ratio(part: float, whole: float) -> float:
+    return part / whole if whole else 0.0
