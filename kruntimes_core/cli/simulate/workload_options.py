@@ -39,6 +39,8 @@ class WorkloadOptions(NamedTuple):
             note_waiting("manifests")
         dump = fleet.read_dump(self.filenames, print_note) if self.filenames else None
         if self.trace is not None:
+            if self.trace == "-":
+                note_waiting("rows")
             pods = dump or fleet.Fleet()
             durations = self.duration and streams.Between(*self.duration)
             stream = streams.Replay.read(self.trace, self.columns or {}, pods.pool, durations, print_note)
@@ -50,6 +52,7 @@ class WorkloadOptions(NamedTuple):
         if self.pods or self.capacity or not workloads.fleet.pods:
             equal = workloads.fleet.of_equal_pods(workloads.pools, self.pods, self.capacity, print_note)
             workloads = replace(workloads, fleet=equal)
+        workloads.fleet.note_missing(workloads.pools, print_note)
         return workloads if self.seed is None else replace(workloads, seed=self.seed)
 
     def _check(self, scenario: str | None) -> None:

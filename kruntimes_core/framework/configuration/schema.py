@@ -70,7 +70,10 @@ def _tidy(section: Schema) -> None:
 def _accept_nulls(section: Schema) -> None:
     """Let null stand for a key that is absent, as the reader does."""
     for key, field in section["properties"].items():
-        if key in section.get("required", ()) or "anyOf" in field:
+        if key in section.get("required", ()):
+            continue
+        if "anyOf" in field:
+            field["anyOf"] += [] if {"type": "null"} in field["anyOf"] else [{"type": "null"}]
             continue
         if "const" in field:
             field["enum"] = [field.pop("const"), None]

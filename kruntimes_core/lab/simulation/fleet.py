@@ -21,7 +21,7 @@ from kruntimes_core.lab.simulation.workload import (
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.messages import InputError, counted
 from kruntimes_core.model.pod import DEFAULT_RUNS, RuntimePod
-from kruntimes_core.model.quantity import read_quantity
+from kruntimes_core.model.quantity import capacity_amount
 from kruntimes_core.model.workspace import Workspace
 
 Note = Callable[[str], None]
@@ -52,6 +52,14 @@ class Fleet:
             runtimes.pop() if len(runtimes) == 1 else DEFAULT_RUNTIME,
         )
 
+    def note_missing(self, pools: Sequence[Pool], note: Note) -> None:
+        """Say so if Runs have no Pod at all: the cause is often a namespace that was left out."""
+        present = {(one.pod.namespace, one.pod.runtime) for one in self.pods}
+        if missing := [pool for pool in pools if pool not in present]:
+            namespace, runtime = missing[0]
+            more = f", and {len(missing) - 1} more" if missing[1:] else ""
+            note(f"warning: there are no Pods of the Runtime {runtime} in the namespace {namespace}{more}")
+
     def of_equal_pods(
         self, pools: Sequence[Pool], number: int | None, capacity: Mapping[str, str] | None, note: Note
     ) -> Fleet:
@@ -71,7 +79,8 @@ class Fleet:
                 note("each Pod offers runs=4,cpu=8: choose with --capacity")
         given: Mapping[str, int | Fraction] | None = None
         if capacity is not None:
-            given = {"runs": DEFAULT_RUNS} | {name: read_quantity(text) for name, text in capacity.items()}
+            amounts = {name: amount for name, text in capacity.items() if (amount := capacity_amount(text))}
+            given = {"runs": DEFAULT_RUNS, **amounts}
             if "runs" not in capacity:
                 note(f"--capacity names no runs, so each Pod takes {DEFAULT_RUNS} Runs at a time")
         pods: list[FleetPod] = []

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from fractions import Fraction
 from typing import Annotated, Any, Literal, NoReturn
@@ -17,6 +18,8 @@ from kruntimes_core.model.quantity import QuantityError, capacity_amount, reques
 from kruntimes_core.model.times import parse_duration
 
 SCENARIO_API_VERSION = "kruntimes.io/scenario/v1"
+_NUMBER = re.compile(r"[0-9]+(\.[0-9]+)?")
+_DNS_LABEL = "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
 _SHORTEST_SECONDS = 1e-6
 """One tick of the engine's clock."""
 
@@ -27,10 +30,12 @@ def _refuse(wanted: str) -> NoReturn:
 
 def _seconds(value: object, least: float) -> float | None:
     """A duration or a number of seconds; None for anything else, and out of bounds."""
-    seconds = (
-        value if isinstance(value, int | float) and not isinstance(value, bool) else parse_duration(value)
-    )
-    return float(seconds) if seconds is not None and least <= seconds <= LONGEST_SECONDS else None
+    seconds = value
+    if isinstance(value, str):
+        seconds = float(value) if _NUMBER.fullmatch(value) else parse_duration(value)
+    if isinstance(seconds, bool) or not isinstance(seconds, int | float):
+        return None
+    return float(seconds) if least <= seconds <= LONGEST_SECONDS else None
 
 
 def _time(value: object) -> float:
@@ -83,6 +88,12 @@ def _label_value(value: object) -> str:
     return value if is_label_value(value) else _refuse("write up to 63 letters, digits, '-', '_' or '.'")
 
 
+def _dns_label(value: str) -> str:
+    if re.fullmatch(_DNS_LABEL, value) is None:
+        _refuse("write up to 63 of a-z, 0-9 and '-', with no '-' at either end")
+    return value
+
+
 def _scalar(read: Callable[[object], object]) -> PlainValidator:
     return PlainValidator(read, json_schema_input_type=str | float)
 
@@ -98,7 +109,9 @@ Duration = Annotated[
 Labels = Annotated[
     dict[str, Annotated[str, PlainValidator(_label_value, json_schema_input_type=str)]], AfterValidator(_keys)
 ]
-DnsLabel = Annotated[str, StringConstraints(max_length=63, pattern=r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")]
+DnsLabel = Annotated[
+    str, AfterValidator(_dns_label), WithJsonSchema({"type": "string", "pattern": _DNS_LABEL})
+]
 FileName = Annotated[str, StringConstraints(min_length=1)]
 
 

@@ -82,6 +82,19 @@ def test_the_pods_of_a_dump_are_idle(simulate):
     assert "as idle, without its" in simulate("--trace", "t.csv", "-f", DUMP)[2]
 
 
+def test_runs_in_a_namespace_without_pods_get_a_warning(simulate):
+    Path("s.yaml").write_text(HEAD + ONE_SLOT + THREE.replace("10s", "10s, namespace: other"))
+    code, _, errors = simulate("s.yaml")
+    assert (code, "no Pods of the Runtime py in the namespace other" in errors) == (1, True)
+
+
+def test_a_scenario_in_which_no_run_arrives_has_a_result(simulate):
+    stream = "streams: [{name: a, poisson: {perSecond: 0.000001}, until: 1s, duration: 1s}]"
+    Path("s.yaml").write_text(HEAD + stream)
+    code, out, _ = simulate("s.yaml", "--capacity", "runs=1e99", "--runs-out", "out.csv")
+    assert (code, out.startswith("0 of 0 Runs placed")) == (0, True)
+
+
 def test_pods_replaces_the_number_of_a_scenario_and_keeps_the_capacity(simulate):
     assert [start for start, _, _ in lives(simulate, "s.yaml", "--pods", "2")] == [0, 0, 10]
 
@@ -155,9 +168,9 @@ def test_bad_input_is_refused_and_nothing_is_lost(simulate, arguments, said):
     assert {path: path.read_bytes() for path in Path().iterdir()} == before
 
 
-def test_the_schema_takes_the_example_and_refuses_an_unknown_key(simulate):
+def test_the_schema_takes_the_example_and_refuses_an_unknown_distribution(simulate):
     validator = jsonschema.Draft202012Validator(json.loads(simulate("--schema")[1]))
     example = yaml.safe_load(EXAMPLE.read_text())
-    validator.validate(example)
+    validator.validate(example | {"startLatency": None})
     example["streams"][0]["duration"] = {"normal": "1s"}
     assert not validator.is_valid(example)

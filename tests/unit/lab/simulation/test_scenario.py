@@ -33,7 +33,7 @@ def test_poisson_arrivals_and_exponential_durations_have_their_mean_and_spread(r
 
 
 def test_bursts_come_from_the_start_until_before_the_end(read):
-    workloads = read("{name: a, bursts: {runs: 2, every: 300ms}, until: 2.1s, duration: 1}")
+    workloads = read("{name: a, bursts: {runs: 2, every: 300ms}, until: '2.1', duration: 1}")
     times = [one.at for one in workloads.of(0).arrivals]
     assert times == pytest.approx([0.3 * (number // 2) for number in range(14)])
     assert not workloads.random
@@ -91,6 +91,7 @@ TERM = "{labelSelector: {matchLabels: {a: b}}, topologyKey: zone}"
         ("name: b, trace: {file: none.csv}", ".trace.file: "),
         (ONE.replace("b,", "a,"), ".name: a names two streams"),
         (ONE + ", from: 2m, until: 1m", ".until: must be later than from"),
+        (ONE + ", namespace: Team", ".namespace: write up to 63 of a-z"),
         (ONE + ", from: .nan", ".from: write a time"),
         (ONE + ", requests: {cpu: 500m}", ".requests.cpu: write a whole quantity"),
         (ONE + ", labels: {tenant: 1}", ".labels.tenant: write a text, in quotes"),
