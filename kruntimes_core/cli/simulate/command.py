@@ -43,6 +43,7 @@ def _print_schema(ctx: click.Context, _: click.Parameter, asked: bool) -> None:
 @click.option(
     "--runs-out", metavar="FILE.csv", help="Also write each Run with its arrival, start, end and Pod."
 )
+@click.option("--html", metavar="FILE", help="Also write the result with charts, as one self-contained file.")
 @click.option(
     "--schema",
     is_flag=True,
@@ -59,6 +60,7 @@ def simulate(
     config: str | None,
     plugin_files: tuple[PluginFile, ...],
     runs_out: str | None,
+    html: str | None,
     form: str,
 ) -> Exit:
     """Show how long the Runs of a workload would wait.
@@ -76,13 +78,17 @@ def simulate(
 
     configuration = configuration_from(config)
     workloads = workload.read(scenario)
-    inputs = [*workloads.files, config, *(one.file for one in plugin_files)]
-    outputs = checked_outputs({"--runs-out": runs_out}, inputs)
+    rules = [file for file in (config, *(one.file for one in plugin_files)) if file]
+    outputs = checked_outputs({"--runs-out": runs_out, "--html": html}, [*workloads.files, *rules])
     simulator = simulate_once(workloads.of(workloads.seed), configuration, plugin_files, "simulating")
     document = simulation_document(simulator.runs, simulator.capacity_changes)
     # The files first: the reader of the output may go away.
     if runs_out is not None:
         write_runs(str(outputs["--runs-out"]), simulator.runs)
+    if html is not None:
+        from kruntimes_core.cli.simulate.html_report import write_page
+
+        write_page(outputs["--html"], document, simulator, workloads, rules)
     _show(document, form)
     return Exit.ANSWER_IS_NO if document["runs"]["unplaced"] else Exit.DONE
 

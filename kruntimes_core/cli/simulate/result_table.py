@@ -21,7 +21,7 @@ def result_lines(document: Document, screen: Screen) -> Iterator[str]:
     runs, slowdown = document["runs"], document["boundedSlowdown"]["mean"]
     placed = f"{runs['placed']} of {counted(runs['total'], 'Run')} placed"
     end = "" if slowdown is None else f"; mean bounded slowdown {slowdown:.2f}"
-    yield f"{placed} in {_seconds(document['seconds'])} of virtual time{end}"
+    yield f"{placed} in {seconds_text(document['seconds'])} of virtual time{end}"
     yield ""
     yield from _waits(document, screen)
     if used := document["utilization"]:
@@ -54,11 +54,12 @@ def _waits(document: Document, screen: Screen) -> Iterator[str]:
 
 
 def _row(title: str, group: Document) -> tuple[object, ...]:
-    waits = (_seconds(group["waitSeconds"][key]) for key in _WAITS)
+    waits = (seconds_text(group["waitSeconds"][key]) for key in _WAITS)
     return title, group["runs"]["total"], group["runs"]["placed"], *waits
 
 
-def _seconds(seconds: float | None) -> str | None:
+def seconds_text(seconds: float | None) -> str | None:
+    """Three digits of a short span; a long one as kubectl shows an age."""
     if seconds is None:
         return None
     return f"{round(seconds, 3):.3g}s" if seconds < _EXACT_SECONDS else format_duration(seconds)

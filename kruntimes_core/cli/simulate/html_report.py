@@ -1,0 +1,88 @@
+"""The result of a simulation as one HTML file, with charts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+from kruntimes_core import __version__
+from kruntimes_core.cli.simulate.result_table import seconds_text
+from kruntimes_core.lab.simulation import series
+from kruntimes_core.lab.simulation.results import Document
+from kruntimes_core.lab.simulation.simulator import CapacityChange, SimulatedRun, Simulator
+from kruntimes_core.lab.simulation.workloads import Workloads
+from kruntimes_core.model.messages import InputError, counted
+from kruntimes_core.server.web.rendering import render
+
+MOST_USE_CHARTS = 12
+MOST_ROWS = 500
+_BINARY_UNITS = (("Ti", 2**40), ("Gi", 2**30), ("Mi", 2**20))
+
+
+def write_page(
+    path: Path, document: Document, simulator: Simulator, workloads: Workloads, rules: Sequence[str | Path]
+) -> None:
+    """rules: the files of the configuration and of plugins. Raises `InputError` if the write fails."""
+    # Without folders: a report is passed on, and should not depend on where it was made.
+    described = f"{_names(workloads.files)} on {counted(len(workloads.fleet.pods), 'Pod')}"
+    described += f", with {_names(rules) or 'the default configuration'}"
+    described += f"; seed {workloads.seed}" if workloads.random else ""
+    text = page(document, simulator.runs, simulator.capacity_changes, described)
+    try:
+        path.write_bytes(text.encode())
+    except OSError as error:
+        raise InputError(f"--html {path}: cannot be written: {error.strerror}: name another file") from error
+
+
+def _names(files: Sequence[str | Path]) -> str:
+    return ", ".join(Path(one).name for one in files)
+
+
+def page(
+    document: Document, runs: Sequence[SimulatedRun], changes: Sequence[CapacityChange], described: str
+) -> str:
+    """The whole file. document: that of these Runs. described: what was simulated, in a line."""
+    buckets = series.buckets_of(runs)
+    queue = series.queue_length(runs, buckets)
+    lines = {"peak": queue.peak, "mean": queue.mean}
+    if document["runs"]["unplaced"]:
+        lines["never placed"] = series.never_placed(runs, buckets).peak
+    used = sorted((one for one in document["utilization"] if one["mean"]), key=lambda one: -one["mean"])
+    bins, placed = series.wait_histogram(runs), document["runs"]["placed"]
+    return render(
+        "simulation",
+        document=document,
+        described=described,
+        version=__version__,
+        span=lambda seconds: seconds_text(seconds) or "-",
+        most_rows=MOST_ROWS,
+        bucket=buckets.width,
+        queue=_over_time(buckets, lines),
+        longest_queue=int(max(queue.peak)),
+        use=list(_use_charts(used[:MOST_USE_CHARTS], series.ResourceUse(runs, changes, buckets), buckets)),
+        more_use=len(used) > MOST_USE_CHARTS,
+        histogram={"bins": bins, "placed": placed, "atOnce": placed - sum(one.runs for one in bins)},
+    )
+
+
+def _use_charts(
+    entries: Sequence[Document], use: series.ResourceUse, buckets: series.Buckets
+) -> Iterator[tuple[Document, dict[str, Any]]]:
+    for entry in sorted(entries, key=lambda one: (one["runtime"], one["resource"])):
+        held = use.held(entry["runtime"], entry["resource"])
+        capacity = use.capacity(entry["runtime"], entry["resource"]).peak
+        unit = next((one for one in _BINARY_UNITS if max(capacity) >= 4 * one[1]), ("", 1))
+        yield entry, _over_time(buckets, {"peak": held.peak, "mean": held.mean, "capacity": capacity}, unit)
+
+
+def _over_time(
+    buckets: series.Buckets, lines: dict[str, list[float]], unit: tuple[str, int] = ("", 1)
+) -> dict[str, Any]:
+    sign, size = unit
+    return {
+        "times": [0, *buckets.ends],
+        "ticks": series.ROUND_SECONDS,
+        "unit": sign,
+        "lines": [(name, [round(value / size, 2) for value in values]) for name, values in lines.items()],
+    }
