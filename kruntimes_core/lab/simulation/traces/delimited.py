@@ -8,6 +8,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cache
 from itertools import islice, repeat
+from math import fsum, isclose
 from typing import TypeVar
 
 from kruntimes_core.lab.simulation.traces.formulas import unescaped
@@ -39,14 +40,19 @@ from kruntimes_core.model.selectors import LabelSet
 
 T = TypeVar("T")
 
+MOST_CELLS = 200_000_000
 _ROWS_IN_A_STEP = 256
+_TOTALS = frozenset({"total", "totals", "grand total", "subtotal", "sum", "summe", "gesamt"})
 _SERIAL_DATES = (36_526, 55_000)
 """The numbers by which spreadsheets store the dates from 2000 to 2050."""
 
 
 def read_delimited(file: TraceFile, columns: Mapping[str, str], pool: Pool) -> Trace:
     """The trace in a CSV or TSV file; see `read_trace`."""
-    return _Table(file, find_header(file, columns)).trace(pool)
+    header = find_header(file, columns)
+    if len(header.titles) * file.line_ends > MOST_CELLS:
+        raise InputError(f"{file.name} has more than {MOST_CELLS:,} cells: remove columns or rows")
+    return _Table(file, header).trace(pool)
 
 
 class _Table:
@@ -58,8 +64,10 @@ class _Table:
         self._odd: defaultdict[str, list[int]] = defaultdict(list)
         """The lines that are not plain rows, by what a note says about them."""
         self._cells: dict[str, list[str]] = {column: [] for column in header.places}
+        self._last_row: Sequence[str] = ()
         rows = self._rows()
         while step := list(islice(rows, _ROWS_IN_A_STEP)):
+            self._last_row = step[-1]
             for column, place in header.places.items():
                 self._cells[column] += [row[place].strip() for row in step]
         if not self._lines:
@@ -80,6 +88,7 @@ class _Table:
         timeouts = self._spans(TIMEOUT, None)
         if 0 in timeouts:
             raise self._error(TIMEOUT, timeouts.index(0), "a timeout is more than 0: leave it empty for none")
+        self._refuse_total(durations)
         given = self._cells.get(NAME) or repeat("", len(times))
         names = [unescaped(name) if name else str(number) for number, name in enumerate(given, 1)]
         rows = map(Arrival, times, durations, names, self._templates(pool), timeouts)
@@ -99,7 +108,9 @@ class _Table:
                 if plain or self._is_run(row, line):
                     self._lines.append(line)
                     yield row
-                line = header.line + reader.line_num + 1
+                if (last := header.line + reader.line_num) > line:
+                    self._odd["read {} with an open quote as going on below"].append(line)
+                line = last + 1
         except csv.Error as error:
             problem = f"cannot read the row ({error}): close each quote, and double a quote inside quotes"
             raise InputError(f"{self._file.name}:{line}: {problem}") from error
@@ -109,7 +120,7 @@ class _Table:
         titles, arrival = self._header.titles, self._header.places[ARRIVAL]
         if not "".join(row).strip().strip(INVISIBLE + "\x1a"):  # Ctrl-Z ends a file of DOS
             return False
-        if row[0].startswith("#") and not (len(row) == len(titles) and row[arrival][:1].isdigit()):
+        if row[0].startswith(("#", "```")) and not (len(row) == len(titles) and row[arrival][:1].isdigit()):
             self._odd["skipped {} with a comment"].append(line)
             return False
         if [title_in(cell).strip('"') for cell in row] == titles:
@@ -124,6 +135,14 @@ class _Table:
             self._odd["read the missing cells of {} as empty"].append(line)
         row += [""] * (len(titles) - len(row))
         return True
+
+    def _refuse_total(self, seconds: Sequence[float]) -> None:
+        """A spreadsheet's row of sums would be one more Run, and the longest."""
+        named = any(cell.strip(" :").lower() in _TOTALS for cell in self._last_row)
+        if named and len(seconds) > 2 and isclose(seconds[-1], fsum(seconds[:-1]), rel_tol=1e-3):
+            raise InputError(
+                f"{self._file.name}:{self._lines[-1]}: this row is the total of the others: remove it"
+            )
 
     def _note_what_is_ignored(self) -> None:
         header, used = self._header, set(self._header.places.values())

@@ -63,9 +63,10 @@ def find_header(file: TraceFile, columns: Mapping[str, str]) -> Header:
     if not candidates:
         raise InputError(f"{file.name} is empty: a trace has a header with {ARRIVAL}, and a row for each Run")
 
-    def merit(candidate: tuple[int, str, list[str]]) -> tuple[bool, int, int]:
+    def merit(candidate: tuple[int, str, list[str]]) -> tuple[bool, bool, int, int]:
         found = _places(candidate[2], mapped)
-        return ARRIVAL in found, len(found), len(candidate[2])
+        comment = file.head[candidate[0] - 1].startswith("# ")
+        return ARRIVAL in found, not comment, len(found), len(candidate[2])
 
     line, delimiter, titles = max(candidates, key=merit)
     found, where = _places(titles, mapped), f"{file.name}:{line}"

@@ -51,14 +51,14 @@ class DecimalMark:
         )
 
     def floats(self, cells: Sequence[str]) -> list[float] | None:
-        """The fast way for a column of bare numbers; None if its cells must be read one by one."""
+        """The fast way for a column of bare numbers, with 0 for an empty cell; None for any other column."""
         text = "".join(cells)
         if "," in text and "." not in text and self._marks == {","}:
             cells, text = [cell.replace(",", ".") for cell in cells], text.replace(",", "")
         elif "." in text and not self._points_are_decimal:
             return None
         try:
-            return None if _NOT_IN_A_FLOAT.search(text) else list(map(float, cells))
+            return None if _NOT_IN_A_FLOAT.search(text) else [float(cell or 0) for cell in cells]
         except ValueError:
             return None
 

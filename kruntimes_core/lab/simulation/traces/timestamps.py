@@ -20,6 +20,8 @@ _TIMESTAMP = re.compile(
     re.IGNORECASE,
 )
 _WEEKDAY = re.compile(r"^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*", re.IGNORECASE)
+_SHORT_DATE = re.compile(r"[0-9]{2}-[0-9]{2}-[0-9]{2}")
+"""It may begin with the year as well."""
 _BETWEEN_FIELDS = re.compile(r"[-/.,\s]+")
 _UNAMBIGUOUS = ("%Y %m %d", "%d %b %Y", "%d %B %Y", "%b %d %Y", "%B %d %Y", "%d %b %y", "%Y %b %d")
 _ORDERS = (("%d %m %Y", "%d %m %y"), ("%m %d %Y", "%m %d %y"))
@@ -90,7 +92,7 @@ def _clock(match: re.Match[str]) -> int | None:
 
 def _days(dates: Sequence[str], cells: Sequence[str]) -> dict[str, int]:
     """The number of each date's day, by the order of day and month that fits all of them."""
-    readings = {text: _readings(text) for text in dates}
+    readings = {text: _readings(text) for text in dict.fromkeys(dates)}
     fitting = [
         {text: days[order] for text, days in readings.items()}
         for order in range(len(_ORDERS))
@@ -111,6 +113,8 @@ def _readings(text: str) -> tuple[int, ...]:
     fields = _BETWEEN_FIELDS.sub(" ", _WEEKDAY.sub("", text)).strip()
     if day := _day(fields, _UNAMBIGUOUS):
         return day, day
+    if _SHORT_DATE.fullmatch(text):
+        return 0, 0
     day_first, month_first = (_day(fields, formats) for formats in _ORDERS)
     # No country writes the month first with dots.
     return day_first, day_first if "." in text else month_first

@@ -34,6 +34,7 @@ class TraceFile:
         """path: `-` is standard input. Raises `InputError`."""
         self.name = "<stdin>" if path == "-" else path
         self.notes: list[str] = []
+        self.line_ends = 0
         try:
             if path == "-":
                 self._content = self._read(sys.stdin.buffer)
@@ -100,7 +101,8 @@ class TraceFile:
                 raise InputError(f"{self.name}:{feeds + 1}: the line is longer than 1 MiB: name a trace")
             feeds += step.count(b"\n")
             returns += 0 if feeds else step.count(b"\r")
-            self.check_rows(max(feeds, returns) - HEAD_LINES)
+            self.line_ends = max(feeds, returns)
+            self.check_rows(self.line_ends - HEAD_LINES)
             yield step
 
     def _find_encoding(self) -> str:

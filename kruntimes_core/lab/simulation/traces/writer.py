@@ -58,13 +58,23 @@ def write_trace(
     )
     keys = sorted({key for one in templates.values() for key in one.labels})
     shared = {identity: _template_cells(one, resources, keys) for identity, one in templates.items()}
-    writer = csv.writer(file, lineterminator="\n")
+    writer = csv.writer(_LineFeeds(file))
     asked = [*(REQUEST + name for name in resources), *(LABEL + key for key in keys)]
     writer.writerow([NAME, ARRIVAL, *titles, DURATION, TIMEOUT, NAMESPACE, RUNTIME, *asked])
     writer.writerows(
         (escaped(name), _seconds(at), *further, _seconds(duration), _seconds(timeout), *shared[id(template)])
         for (at, duration, name, template, timeout), further in zip(arrivals, cells, strict=True)
     )
+
+
+class _LineFeeds:
+    """Ends each row with LF. Told to do that itself, `csv` of Python 3.11 leaves a cell with CR unquoted."""
+
+    def __init__(self, file: TextIO) -> None:
+        self._file = file
+
+    def write(self, row: str) -> None:
+        self._file.write(row.removesuffix("\r\n") + "\n")
 
 
 def _template_cells(template: RunTemplate, resources: Sequence[str], keys: Sequence[str]) -> list[str]:

@@ -1,0 +1,290 @@
+"""A trace as people save it gives the Runs of a clean one, or an error that names line, column and fix."""
+
+import csv
+import gzip
+import io
+import sys
+from itertools import count
+
+import pytest
+
+from kruntimes_core.lab.simulation.simulator import SimulatedRun, Unplaced
+from kruntimes_core.lab.simulation.traces import delimited, read_trace, trace_file, write_runs
+from kruntimes_core.lab.simulation.workload import Arrival, RunTemplate
+from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.run import Request
+from kruntimes_core.model.selectors import LabelSet
+
+
+@pytest.fixture
+def read(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+    def read(content, name="t.csv", **columns):
+        (tmp_path / name).write_bytes(content.encode() if isinstance(content, str) else content)
+        return read_trace(name, columns=columns, pool=("default", "py"))
+
+    return read
+
+
+def template(runtime="py", tenant=None, **request):
+    labels = LabelSet({"tenant": tenant} if tenant else {})
+    return RunTemplate(runtime=runtime, request=Request({"runs": 1} | request), labels=labels)
+
+
+CLEAN = (
+    "name,arrival,duration,timeout,runtime,request.memory,label.tenant\n"
+    "zoë,12.5,1500,60,,500Mi,red\n"
+    "b,10,0.25,,node,,\n"
+    ",10,2,,,0,blue\n"
+)
+RUNS = [
+    Arrival(0, 0.25, "b", template("node")),
+    Arrival(0, 2, "3", template(tenant="blue")),
+    Arrival(2.5, 1500, "zoë", template(tenant="red", memory=500 << 20), 60),
+]
+HEADER, _, BODY = CLEAN.partition("\n")
+GERMAN = CLEAN.replace(",", ";").replace("12.5", "12,5").replace("0.25", "0,25")
+SAVED = {
+    "clean": CLEAN,
+    "tabs": CLEAN.replace(",", "\t"),
+    "bars": CLEAN.replace(",", "|"),
+    "semicolons": CLEAN.replace(",", ";"),
+    "decimal commas": GERMAN,
+    "quoted decimal commas": CLEAN.replace("12.5", '"12,5"').replace("0.25", '"0,25"'),
+    "grouped by points": GERMAN.replace("1500", "1.500"),
+    "grouped by commas": CLEAN.replace("1500", '"1,500"'),
+    "grouped by spaces": GERMAN.replace("1500", "1\N{NARROW NO-BREAK SPACE}500,0"),
+    "durations": CLEAN.replace("1500", "25m").replace("0.25", "250 ms").replace("60", "0:01:00"),
+    "exponents": GERMAN.replace("1500", "1,5E+03"),
+    "sep line": "sep=:\n" + CLEAN.replace(",", ":"),
+    "spaces": CLEAN.replace(",", " , "),
+    "CRLF": CLEAN.replace("\n", "\r\n"),
+    "CR": CLEAN.replace("\n", "\r"),
+    "no last line end": CLEAN.rstrip(),
+    "empty rows": CLEAN.replace("\n", "\n\n,,,,,,\n  \n"),
+    "empty columns": "".join(f",{line},,\n" for line in CLEAN.splitlines()),
+    "upper case": f"{HEADER.upper()}\n{BODY}",
+    "commented header": "# " + CLEAN,
+    **{name: CLEAN.encode(name) for name in ("utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32")},
+    "gzip": gzip.compress(CLEAN.encode("utf-16")),
+}
+
+
+@pytest.mark.parametrize("way", SAVED)
+def test_a_saved_file_gives_the_same_runs(read, way):
+    trace = read(SAVED[way])
+    assert (trace.arrivals(None), trace.notes) == (RUNS, [])
+    assert trace.pools == [("default", "node"), ("default", "py")]
+
+
+@pytest.mark.parametrize(
+    ("content", "note"),
+    [
+        (CLEAN.encode("cp1252"), "line 2 is not UTF-8, so the file is read as Windows-1252"),
+        ("Runs, by arrival\n\n" + CLEAN, "skipped 1 line above the header (first on line 1)"),
+        (f"# {HEADER},namespace\n{CLEAN}", "skipped 1 line above the header (first on line 1)"),
+        (CLEAN + "# a, b\n#\n", "skipped 2 lines with a comment (first on line 5)"),
+        (
+            CLEAN.replace("\nb,", f"\n\ufeff{HEADER}\nb,"),
+            "skipped 1 line with the header again (first on line 3)",
+        ),
+        (CLEAN.replace("node,,", "node"), "read the missing cells of 1 line as empty (first on line 3)"),
+        (f"{HEADER},cost,owner\n{BODY}", "ignored the columns 'cost', 'owner'"),
+        (
+            CLEAN.replace("timeout", "Timeout (ms)").replace("60", "60000"),
+            "a bare 1 in the column 'Timeout (ms)' is 0.001 seconds",
+        ),
+    ],
+)
+def test_what_is_skipped_or_assumed_is_said(read, content, note):
+    trace = read(content)
+    assert (trace.arrivals(None), trace.notes) == (RUNS, [f"t.csv: {note}"])
+
+
+def test_quotes_that_swallow_a_row_are_pointed_out(read):
+    trace = read('arrival,name\n1,"a\n2,b"\n')
+    assert trace.notes == ["t.csv: read 1 line with an open quote as going on below (first on line 2)"]
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "seconds"),
+    [
+        ("2026-01-31 23:59:59.9799600", "2026-02-01 00:00:00.0319600", 0.052),
+        ("2026-01-31T23:00:00Z", "2026-02-01T01:00:01+02:00", 1),
+        ("2026-01-31 23:00:00 +0000 UTC", "2026-01-31 17:30:01,5 -0530", 1.5),
+        ("2026-01-31", "2026/02/01 0:01", 86_460),
+        ("01.02.2026 10:00", "02.02.2026 10:00", 86_400),
+        ("31/01/2026 10:00", "01/02/2026 10:00", 86_400),
+        ("1/31/26 12:00 AM", "2/1/26 12:30 PM", 131_400),
+        ("01/02/2026 10:00", "01/02/2026 11:00", 3600),
+        ("Sat, 31 Jan 2026 10:00:00 GMT", "February 1, 2026, 10:00 UTC", 86_400),
+        ("1767225600.1", "1767225600.3", 0.2),
+        ("-1", "1m", 61),
+    ],
+)
+def test_time_starts_at_the_first_arrival(read, first, second, seconds):
+    runs = read(f'arrival\n"{second}"\n"{first}"\n').arrivals(lambda: 1)
+    assert [(run.at, run.name) for run in runs] == [(0, "2"), (seconds, "1")]
+
+
+def test_headers_are_mapped_and_missing_durations_are_drawn(read):
+    trace = read(
+        "When,arrival,took_ms,Team\n2,x,,a\n1,x,500,a\n0,x,,a\n",
+        arrival="when",
+        duration="took_ms",
+        **{"label.tenant": "Team"},
+    )
+    runs = trace.arrivals(count(7).__next__)
+    assert (trace.has_durations, [run.duration for run in runs]) == (False, [7, 0.5, 8])
+    assert runs[0].template is runs[2].template
+    assert runs[0].template == template(tenant="a")
+    with pytest.raises(InputError, match=r"t.csv:2: column 'took_ms': the cell is empty: .* --duration"):
+        trace.arrivals(None)
+    with pytest.raises(InputError, match=r"no column 'arival'.*did you mean arrival"):
+        read(CLEAN, arival="name")
+    with pytest.raises(InputError, match=r"t.csv:1: no column 'took' for duration: the header has 'name', "):
+        read(CLEAN, duration="took")
+
+
+def test_keys_of_labels_keep_their_case(read):
+    (run,) = read("arrival,label.myKey,request.CPU,request.runs\n0,x,2,3\n").arrivals(lambda: 1)
+    assert (dict(run.template.labels), dict(run.template.request)) == ({"myKey": "x"}, {"cpu": 2, "runs": 3})
+
+
+REFUSED = {
+    "": " is empty",
+    "arrival\n": " has no row below its header",
+    "0,1\n": ":1: no column arrival among '0', '1': add a header row, or name the column with --column",
+    '{"items": []}': " is JSON or YAML: kruntimes trace -f",
+    "arrival,Arrival\n1,2\n": ":1: columns 1 and 2 are both arrival",
+    "arrival,name\n1,a\n\n,b\n": ":4: column 'arrival': the cell is empty",
+    "arrival\n1\nnan\n": ":3: column 'arrival': 'nan' is not a time",
+    "arrival\n1\n1_0\n": ":3: column 'arrival': '1_0' is not a time",
+    "arrival\n1767225600000\n": ":2: column 'arrival': '1767225600000' is beyond 100 years",
+    "arrival,duration\n1,1e999\n": ":2: column 'duration': '1e999' is beyond 100 years",
+    "arrival,duration\n1,-1\n": ":2: column 'duration': '-1' is negative",
+    "arrival,duration\n1,1:30\n": ":2: column 'duration': '1:30' is not a duration",
+    "arrival,timeout\n1,0\n": ":2: column 'timeout': a timeout is more than 0",
+    "arrival,request.cpu\n1,1\n1,500m\n": ":3: column 'request.cpu': '500m' is not a whole number",
+    "arrival,duration\n1,1,5\n": ":2: the row has 3 cells and the header 2",
+    'arrival,duration\n1,"1,500"\n': ":2: column 'duration': '1,500' is ambiguous",
+    "arrival;duration\n1;1.500\n": ":2: column 'duration': '1.500' is ambiguous",
+    'arrival,name\n1,"a\n2,b\n': ":2: cannot read the row",
+    "arrival,duration,name\n1,2,a\n2,3,b\n3,5,Total\n": ":4: this row is the total of the others",
+    "arrival\n01/02/2026\n02/02/2026\n": ":2: column 'arrival': '01/02/2026' may begin with the day",
+    "arrival\n13/02/2026\n02/14/2026\n": ":2: column 'arrival': '13/02/2026' has day and month",
+    "arrival\n26-01-30\n": ":2: column 'arrival': '26-01-30' is not a timestamp",
+    "arrival\n2026-02-30T00:00:00Z\n": ":2: column 'arrival': '2026-02-30T00:00:00Z' is not a timestamp",
+    "arrival\n2026-01-01 00:00Z\n2026-01-01 00:01\n": ":3: column 'arrival': '2026-01-01 00:01' has no time",
+    "arrival\n1\0\n": ":2: this is not text",
+    b"arrival,name\n1,\x81\n": ":2: this is not valid UTF-8",
+    b"PK\x03\x04\0": " is a workbook or a zip archive",
+    gzip.compress(b"arrival\n1\n", mtime=0)[:-6]: " is a damaged or incomplete gzip file",
+}
+
+
+@pytest.mark.parametrize(("content", "problem"), REFUSED.items(), ids=range(len(REFUSED)))
+def test_an_error_names_the_place_and_the_cause(read, content, problem):
+    with pytest.raises(InputError) as refused:
+        read(content)
+    assert str(refused.value).startswith(f"t.csv{problem}")
+
+
+def test_a_file_that_cannot_be_used_is_named(tmp_path):
+    with pytest.raises(InputError, match=r"cannot read .*absent.*: no such file"):
+        read_trace(str(tmp_path / "absent"), columns={}, pool=("a", "b"))
+    with pytest.raises(InputError, match=r"cannot write .*: is a directory"):
+        write_runs(tmp_path, [])
+
+
+class Endless(io.RawIOBase):
+    def __init__(self):
+        self.given = 0
+
+    def read(self, size):
+        self.given += size
+        return b"1\n" * (size // 2)
+
+
+def test_endless_input_is_refused_at_the_limit_of_rows(monkeypatch):
+    stream = Endless()
+    monkeypatch.setattr(sys, "stdin", type("Input", (), {"buffer": stream}))
+    with pytest.raises(InputError, match=r"<stdin> has more than 10,000,000 rows"):
+        read_trace("-", columns={}, pool=("a", "b"))
+    assert stream.given < 22_000_000
+
+
+@pytest.mark.parametrize(
+    ("piece", "problem"),
+    [
+        (b"1\n", "more than 10,000,000 rows"),
+        (b"1", "longer than 1 MiB"),
+        (b"\0", "not text"),
+        (b"1" * 1023 + b"\n", "holds more than"),
+    ],
+    ids=["rows", "line", "nulls", "bytes"],
+)
+def test_a_gzip_bomb_is_refused_before_its_end(read, monkeypatch, piece, problem):
+    monkeypatch.setattr(trace_file, "MOST_BYTES", 32 << 20)
+    member = gzip.compress(piece * ((1 << 20) // len(piece)))
+    with pytest.raises(InputError, match=problem):
+        read(member * 100 + b"damage that is never reached")
+
+
+def test_the_limits_on_rows_and_cells_are_exact(read, monkeypatch):
+    monkeypatch.setattr(trace_file, "MOST_RUNS", 3)
+    monkeypatch.setattr(delimited, "MOST_CELLS", 28)
+    assert read(CLEAN).arrivals(None) == RUNS
+    with pytest.raises(InputError, match=r"more than 3 rows"):
+        read("arrival\n1\n2\n3\n4\n")
+    with pytest.raises(InputError, match=r"more than 28 cells"):
+        read(CLEAN + "d,1\n")
+
+
+def job(number, submit, run=10, allocated=4, requested=8, time=60, user=7):
+    return f" {number} {submit} 99 {run} {allocated} -1 -1 {requested} {time} -1 1 {user} 1 -1 -1 -1 -1 -1\n"
+
+
+@pytest.mark.parametrize("name", ["log.swf", "log"])
+def test_swf_gives_the_jobs_that_are_known_and_counts_the_others(read, name):
+    unknown = job(1, 0, run=-1) + job(2, 0, allocated=0, requested=-1) + job(3, 0, time=-1) + job(4, -1)
+    trace = read(
+        "; Version: 2.2\n" + unknown + job(5, 100, run=70) + job(6, 103, requested=-1, user=-1), name
+    )
+    runs = trace.arrivals(None)
+    assert runs == [
+        Arrival(0, 70, "5", template(tenant="7", cpu=8), 60),
+        Arrival(3, 10, "6", template(cpu=4), 60),
+    ]
+    (note,) = trace.notes
+    assert note.startswith(f"{name}: left out 4 jobs")
+    assert note.endswith("(first on line 2)")
+
+
+@pytest.mark.parametrize(
+    ("content", "problem"),
+    [
+        (job(1, 0) + "2 0 1\n", ":2: a job has 18 fields, not 3"),
+        (job(1, 0, run="nan"), ":1: field 4: 'nan' is not a number"),
+        (job(1, 0, time=-1), " has no job to simulate"),
+    ],
+)
+def test_a_bad_job_is_an_error(read, content, problem):
+    with pytest.raises(InputError, match=f"t.swf{problem}"):
+        read(content, "t.swf")
+
+
+def test_written_runs_hold_no_formula_and_are_read_back(read, tmp_path):
+    texts = ["=1+1", "+x", "-x", "@x", "'=x", "''@x", "'x", "\t=x", " =x", 'a,"b"', "a\rb", "#x", "total"]
+    arrivals = [Arrival(at, 0.5, text, template(text, text, cpu=2), 9) for at, text in enumerate(texts)]
+    runs = [SimulatedRun(one, one.at, one.at, one.at + 1, one.at + 1.5, "=pod") for one in arrivals[:-1]]
+    runs.append(SimulatedRun(arrivals[-1], 12, unplaced=Unplaced("p", "PodTooSmall", "")))
+    write_runs("out.csv", runs)
+    with (tmp_path / "out.csv").open(newline="") as file:
+        rows = list(csv.DictReader(file))
+    assert not [cell for row in rows for cell in row.values() if cell.lstrip().startswith(tuple("=+-@"))]
+    shown = ("arrival", "start", "end", "pod", "wait", "reason")
+    assert [rows[1][key] for key in shown] == ["1", "2", "2.5", "'=pod", "1", ""]
+    assert [rows[-1][key] for key in shown] == ["12", "", "", "", "", "PodTooSmall"]
+    assert read((tmp_path / "out.csv").read_bytes()).arrivals(None) == arrivals
