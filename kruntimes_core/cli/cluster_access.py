@@ -28,7 +28,7 @@ from kruntimes_core.cluster.leader_election.leader_lookup import (
     SchedulerUnreachableError,
 )
 from kruntimes_core.cluster.observability.endpoints import NO_SUCH_PAGE, PageError
-from kruntimes_core.lab.offline_plan.live_objects import read_live
+from kruntimes_core.lab.offline_plan.live_objects import list_runs, read_live
 from kruntimes_core.lab.offline_plan.manifest_reader import Reading
 from kruntimes_core.model.messages import InputError
 
@@ -71,8 +71,15 @@ class ClusterAccess:
 
     def read(self, namespace: str | None) -> Reading:
         """The live objects of a namespace (None: of all), as input of a plan. Raises `InputError`."""
+        return self._listed(lambda transport: read_live(transport, namespace, self._clock))
+
+    def list_runs(self, namespace: str | None, decode: Callable[[Mapping[str, Any]], T]) -> list[T]:
+        """What `decode` makes of each Run of a namespace (None: of all). Raises `InputError`."""
+        return self._listed(lambda transport: list_runs(transport, namespace, self._clock, decode))
+
+    def _listed(self, read: Callable[[Transport], Awaitable[T]]) -> T:
         try:
-            return self._with_api(lambda transport: read_live(transport, namespace, self._clock))
+            return self._with_api(read)
         except ApiFailure as failure:
             raise InputError(f"{failure} ({self._connection.origin})") from failure
 

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable
+from dataclasses import replace
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
-from typing import Any
+from typing import Any, TypeVar
 
 from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind
 from kruntimes_core.cluster.client.resources import PODS, RUNS, WORKSPACES, ApiResource
 from kruntimes_core.cluster.client.transport import Call, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock
-from kruntimes_core.cluster.informers.event_handler import resource_event_handlers
+from kruntimes_core.cluster.informers.event_handler import Object, resource_event_handlers
 from kruntimes_core.cluster.informers.lister_watcher import ListerWatcher
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime
 from kruntimes_core.lab.offline_plan.manifest_reader import Reading, Unreadable
@@ -19,6 +21,7 @@ from kruntimes_core.lab.offline_plan.planner import PlanInput
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.run import Phase, RunObservation
 
+T = TypeVar("T")
 _CALL_SECONDS = 10.0
 
 
@@ -52,6 +55,15 @@ async def read_live(transport: Transport, namespace: str | None, clock: Clock) -
         skipped=Counter(),
         namespaces=frozenset({seen.run.namespace for seen in runs} | {seen.pod.namespace for seen in pods}),
     )
+
+
+async def list_runs(
+    transport: Transport, namespace: str | None, clock: Clock, decode: Callable[[Object], T]
+) -> list[T]:
+    """What `decode` makes of each Run of a namespace (None: of all). Raises `ApiFailure`."""
+    handlers = resource_event_handlers(Decoder(), [namespace] if namespace else None, lambda _: None)
+    handler = replace(next(one for one in handlers if one.resource == RUNS), decode=decode)
+    return list((await ListerWatcher(transport, handler, clock).list()).observations)
 
 
 async def _server_time(transport: Transport) -> datetime | None:

@@ -1,0 +1,150 @@
+"""From the Runs of a cluster to a trace: by their creation, start and completion times."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
+from functools import cache
+from statistics import median
+from typing import NamedTuple, TextIO
+
+from kruntimes_core.lab.offline_plan.field_lines import Place
+from kruntimes_core.lab.offline_plan.manifests import RUN, identify, manifests_in
+from kruntimes_core.lab.offline_plan.sources import Source
+from kruntimes_core.lab.simulation.traces.writer import write_trace
+from kruntimes_core.lab.simulation.workload import DEFAULT_NAMESPACE, Arrival, Pool, RunTemplate
+from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.fields import members
+from kruntimes_core.model.messages import InputError, counted
+from kruntimes_core.model.run import TERMINAL_PHASES, RunObservation
+from kruntimes_core.model.selectors import Affinity
+from kruntimes_core.model.times import parse_duration, parse_time
+from kruntimes_core.model.yaml_files import load_documents
+
+_LAST_RESORT_SECONDS = 1.0
+_ALWAYS = "the times of a cluster are whole seconds, and Runs that were deleted are missing"
+_LEFT_OUT = "left out {runs} "
+
+
+class RecordedRun(NamedTuple):
+    """What the scheduler sees of a Run, and its times. Source, environment and outputs are not kept."""
+
+    seen: RunObservation
+    started: datetime | None
+    completed: datetime | None
+    timeout: float | None
+
+    @classmethod
+    def of(cls, obj: Mapping[str, object], decoder: Decoder) -> RecordedRun:
+        """The record of a Run object."""
+        seen, status = decoder.run(obj), members(obj.get("status"))
+        ended = seen.phase in TERMINAL_PHASES
+        timeout = parse_duration(members(obj.get("spec")).get("timeout"))
+        return cls(
+            seen,
+            # A Run that waits for a retry may still have the times of an earlier attempt.
+            parse_time(status.get("startTime")) if ended or seen.active else None,
+            parse_time(status.get("completionTime")) if ended else None,
+            timeout if timeout is not None and timeout > 0 else None,
+        )
+
+    @property
+    def duration(self) -> float | None:
+        """From start to completion, which the clocks of different machines may have noted."""
+        if self.started is None or self.completed is None:
+            return None
+        return max(0.0, (self.completed - self.started).total_seconds())
+
+    @property
+    def never_ran(self) -> bool:
+        """Whether it ended without a start. The cancellation of a waiting Run sets both times."""
+        if self.seen.phase not in TERMINAL_PHASES:
+            return False
+        return self.started is None or (self.seen.assigned_pod is None and self.duration == 0)
+
+
+def recorded_in(sources: Iterable[Source], namespace: str | None) -> list[RecordedRun]:
+    """The Runs of manifests that are in `namespace` (None: in any). Raises `InputError`.
+
+    Lists that were saved at different times may overlap: of each Run, the version that got furthest counts.
+    """
+    decoder = Decoder()
+    found: dict[tuple[str, str, str], RecordedRun] = {}
+    manifests = (
+        manifest
+        for source in sources
+        for number, (line, content) in enumerate(load_documents(source.content, source.name))
+        if content is not None
+        for manifest in manifests_in(content, Place(source, number, line))
+        if manifest.kind == RUN and manifest.other is None
+    )
+    for manifest in manifests:
+        who = identify(manifest, namespace or DEFAULT_NAMESPACE)
+        if namespace in (None, who.namespace):
+            run, key = RecordedRun.of(manifest.content, decoder), (who.namespace, who.name, who.uid)
+            found[key] = max(run, found.get(key, run), key=_progress)
+    return list(found.values())
+
+
+def _progress(run: RecordedRun) -> tuple[bool, int, bool]:
+    return run.seen.phase in TERMINAL_PHASES, run.seen.run.attempt, run.started is not None
+
+
+def write_history(file: TextIO, recorded: Sequence[RecordedRun]) -> list[str]:
+    """Write Runs as a trace. Returns what the trace lacks. Raises `InputError` if it is empty."""
+    remarks: defaultdict[str, list[RecordedRun]] = defaultdict(list)
+    kept: list[tuple[datetime, RecordedRun]] = []
+    for run in recorded:
+        if run.seen.run.created is None:
+            remarks[_LEFT_OUT + "without a creation time"].append(run)
+        elif run.seen.invalid is not None:
+            remarks[_LEFT_OUT + "with an invalid spec"].append(run)
+        elif run.never_ran:
+            remarks[_LEFT_OUT + "that ended without a start"].append(run)
+        else:
+            kept.append((run.seen.run.created, run))
+    if not kept:
+        raise InputError(f"no Run is left for a trace: {'; '.join(_notes(remarks))}")
+    kept.sort(key=lambda one: (one[0], one[1].seen.run.namespace, one[1].seen.run.name))
+    for _, run in kept:
+        if run.duration is None:
+            remarks["estimated the duration of {runs} without an end"].append(run)
+        if run.seen.run.workspace or run.seen.run.affinity != Affinity():
+            remarks["a trace cannot hold the affinity or workspace of {runs}"].append(run)
+    marks = (["true" if run.duration is None else "false"] for _, run in kept)
+    write_trace(file, _arrivals(kept), ["estimated"], marks)
+    return [_ALWAYS, *_notes(remarks)]
+
+
+def _notes(remarks: Mapping[str, Sequence[RecordedRun]]) -> list[str]:
+    return [
+        f"{text.format(runs=counted(len(runs), 'Run'))} (first: {first.namespace}/{first.name})"
+        for text, runs in remarks.items()
+        for first in [runs[0].seen.run]
+    ]
+
+
+def _arrivals(kept: Sequence[tuple[datetime, RecordedRun]]) -> list[Arrival]:
+    """A Run without an end gets the median duration of its Runtime, or its time so far if that is more."""
+    known: defaultdict[Pool, list[float]] = defaultdict(list)
+    for _, run in kept:
+        if run.duration is not None:
+            known[run.seen.run.namespace, run.seen.run.runtime].append(run.duration)
+    usual = {pool: median(durations) for pool, durations in known.items()}
+    overall = median([one for durations in known.values() for one in durations] or [_LAST_RESORT_SECONDS])
+    # Not the clock: a saved list gives the same trace on any day.
+    latest = max(time for created, run in kept for time in (created, run.started, run.completed) if time)
+    template = cache(RunTemplate)
+    arrivals = []
+    for created, one in kept:
+        asked, duration = one.seen.run, one.duration
+        if duration is None:
+            so_far = (latest - one.started).total_seconds() if one.started and one.seen.active else 0.0
+            duration = max(usual.get((asked.namespace, asked.runtime), overall), so_far)
+        shared = template(
+            namespace=asked.namespace, runtime=asked.runtime, request=asked.request, labels=asked.labels
+        )
+        at = (created - kept[0][0]).total_seconds()
+        arrivals.append(Arrival(at, duration, asked.name, shared, one.timeout))
+    return arrivals
