@@ -33,7 +33,7 @@ from kruntimes_core.framework.plugin_registry import PluginFile
 from kruntimes_core.lab.dev.cluster import DevCluster, DevScheduling, DevSettings, dev_cluster
 from kruntimes_core.lab.dev.kubeconfig import default_path, kubeconfig
 from kruntimes_core.lab.dev.overview import ClusterObserver, RunCounts
-from kruntimes_core.lab.dev.workload import DEMO_RUNTIMES, Arrival, demo, first_runs, plain_runs
+from kruntimes_core.lab.dev.workload import DEMO_RUNTIMES, Submission, demo, first_runs, plain_runs
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import capacity_amount
@@ -208,7 +208,7 @@ def _settings(options: DevOptions) -> DevSettings:
     )
 
 
-def _arrivals(options: DevOptions, settings: DevSettings) -> Iterable[Arrival]:
+def _arrivals(options: DevOptions, settings: DevSettings) -> Iterable[Submission]:
     """The demo, a number of Runs, or nothing."""
     if options.demo:
         whole = {resource: int(capacity_amount(text) or 0) for resource, text in settings.capacity.items()}

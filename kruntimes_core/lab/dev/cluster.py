@@ -22,7 +22,7 @@ from kruntimes_core.engine.engine import Settings
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.lab.apiserver.http.embedded import EmbeddedServer
 from kruntimes_core.lab.dev.overview import RunCounts
-from kruntimes_core.lab.dev.workload import NAMESPACE, Arrival, feed, runtime
+from kruntimes_core.lab.dev.workload import NAMESPACE, Submission, feed, runtime
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.lab.runtimes.simulated_runtimes import SimulatedRuntimes
 from kruntimes_core.model.messages import InputError
@@ -102,7 +102,7 @@ class DevCluster:
 
     async def run(
         self,
-        arrivals: Iterable[Arrival],
+        arrivals: Iterable[Submission],
         *more: Callable[[], Coroutine[None, None, None]],
         exit_when_done: bool,
     ) -> None:
@@ -120,7 +120,7 @@ class DevCluster:
             for task in beside:
                 task.cancel()
 
-    async def _feed(self, arrivals: Iterable[Arrival]) -> None:
+    async def _feed(self, arrivals: Iterable[Submission]) -> None:
         await feed(self.server.api, arrivals)
         self.all_arrived = True
 

@@ -76,20 +76,20 @@ def _term(labels: Mapping[str, str]) -> Object:
 
 
 @dataclass(frozen=True, slots=True)
-class Arrival:
+class Submission:
     """Objects that are created together, some seconds after the arrival before."""
 
     after_seconds: float
     objects: tuple[Object, ...]
 
 
-def plain_runs(runtimes: Sequence[str]) -> Iterator[Arrival]:
+def plain_runs(runtimes: Sequence[str]) -> Iterator[Submission]:
     """Runs without constraints, all at once, for each Runtime in turn. Endless."""
     for number in count():
-        yield Arrival(0.0, (run(f"run-{number + 1:04}", runtimes[number % len(runtimes)]),))
+        yield Submission(0.0, (run(f"run-{number + 1:04}", runtimes[number % len(runtimes)]),))
 
 
-def first_runs(arrivals: Iterable[Arrival], number: int) -> Iterator[Arrival]:
+def first_runs(arrivals: Iterable[Submission], number: int) -> Iterator[Submission]:
     """The arrivals, cut off after `number` Runs."""
     left = number
     for arrival in arrivals:
@@ -100,12 +100,12 @@ def first_runs(arrivals: Iterable[Arrival], number: int) -> Iterator[Arrival]:
                 continue
             left -= is_run
             objects.append(obj)
-        yield Arrival(arrival.after_seconds, tuple(objects))
+        yield Submission(arrival.after_seconds, tuple(objects))
         if not left:
             return
 
 
-async def feed(api: ApiServer, arrivals: Iterable[Arrival]) -> None:
+async def feed(api: ApiServer, arrivals: Iterable[Submission]) -> None:
     """Create the objects of each arrival. A workspace that already exists is used again."""
     for arrival in arrivals:
         await asyncio.sleep(arrival.after_seconds)
@@ -120,7 +120,7 @@ async def feed(api: ApiServer, arrivals: Iterable[Arrival]) -> None:
 # The demo
 
 
-def demo(seed: int, runtimes: Sequence[str], pods: int, capacity: Mapping[str, int]) -> Iterator[Arrival]:
+def demo(seed: int, runtimes: Sequence[str], pods: int, capacity: Mapping[str, int]) -> Iterator[Submission]:
     """Scenes without end, at a gentle rate; the same for the same arguments.
 
     pods: of each Runtime. capacity: of each Pod, in whole units.
@@ -130,7 +130,7 @@ def demo(seed: int, runtimes: Sequence[str], pods: int, capacity: Mapping[str, i
         # Scenes and Runtimes both take turns, whatever the numbers of both.
         scene = _SCENES[(number - 1) % len(_SCENES)]
         stage = _Stage(number, runtimes[(number - 1) % len(runtimes)], max(pods, 1), capacity, random)
-        yield Arrival(random.uniform(*_PAUSE_SECONDS) if number > 1 else 0.0, tuple(scene(stage)))
+        yield Submission(random.uniform(*_PAUSE_SECONDS) if number > 1 else 0.0, tuple(scene(stage)))
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,7 @@ from kruntimes_core.lab.apiserver.errors import ApiError
 from kruntimes_core.lab.apiserver.requests import AcceptedWrite
 from kruntimes_core.lab.dev import workload
 from kruntimes_core.lab.dev.overview import RunCounts
-from kruntimes_core.lab.dev.workload import DEMO_RUNTIMES, Arrival, demo, feed, first_runs, plain_runs
+from kruntimes_core.lab.dev.workload import DEMO_RUNTIMES, Submission, demo, feed, first_runs, plain_runs
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.model.run import ACTIVE_PHASES
 from kruntimes_core.testing.plugins import installed_profiles
@@ -152,7 +152,7 @@ def test_a_demo_asks_for_nothing_that_pods_do_not_have(capacity: dict[str, int])
             assert all(int(amount) <= capacity.get(resource, 0) for resource, amount in requests.items())
 
 
-def runs(arrivals: list[Arrival]) -> list[str]:
+def runs(arrivals: list[Submission]) -> list[str]:
     return [obj["metadata"]["name"] for one in arrivals for obj in one.objects if obj["kind"] == "Run"]
 
 
@@ -175,7 +175,7 @@ def test_names_are_never_used_twice() -> None:
 def test_what_is_there_already_is_used_again() -> None:
     async def main() -> list[str]:
         site = Site()
-        arrival = Arrival(1.0, (workload.workspace("data", "py"),))
+        arrival = Submission(1.0, (workload.workspace("data", "py"),))
         await feed(site.api, [arrival, arrival])
         return site.names("persistentworkspaces")
 
@@ -184,7 +184,7 @@ def test_what_is_there_already_is_used_again() -> None:
 
 def test_what_the_server_refuses_is_an_error() -> None:
     async def main() -> None:
-        await feed(Site().api, [Arrival(0.0, (workload.run("no_such_name", "py"),))])
+        await feed(Site().api, [Submission(0.0, (workload.run("no_such_name", "py"),))])
 
     with pytest.raises(ApiError):
         run_virtual(main())
