@@ -48,6 +48,7 @@ from kruntimes_core.framework.profile import Profile
 
 _TEXT_DELAY = SECOND
 """Most Runs are placed within a second, and need no text that explains why they wait."""
+_ALL_PRIORITIES = tuple(CallPriority)
 _LISTS = {events.RunsListed, events.PodsListed, events.WorkspacesListed}
 
 
@@ -185,7 +186,7 @@ class Engine:
 
     # API calls
 
-    def next_request(self, now: Now, priorities: Iterable[CallPriority] = CallPriority) -> Request | None:
+    def next_request(self, now: Now, priorities: Iterable[CallPriority] = _ALL_PRIORITIES) -> Request | None:
         """The next API call, after a check that it is still wanted. From then on it counts as sent.
 
         priorities: the priorities that have a turn, the most urgent first.
@@ -299,8 +300,8 @@ class Engine:
     @property
     def wake_at(self) -> int | None:
         """When `tick` is due, in ticks of the monotonic clock."""
-        moments = (self._timers.next, self.cache.pods.next_expiry)
-        return min((at for at in moments if at is not None), default=None)
+        timer, expiry = self._timers.next, self.cache.pods.next_expiry
+        return expiry if timer is None or (expiry is not None and expiry < timer) else timer
 
     def find(self, namespace: str, name: str) -> RunEntry | None:
         """The Run that has this name now, with its last decision."""

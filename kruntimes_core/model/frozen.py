@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import marshal
 import sys
-from collections.abc import Callable, Hashable, ItemsView, Iterator, Mapping
+from collections.abc import Callable, Hashable, ItemsView, Iterator, Mapping, ValuesView
 from functools import lru_cache
 from typing import Generic, Self, TypeVar, overload
 from weakref import WeakValueDictionary
@@ -59,7 +59,7 @@ class FrozenMap(Mapping[K, V_co], Generic[K, V_co]):
     def __contains__(self, key: object) -> bool:
         return key in self._items
 
-    # The next two take three times as long in `Mapping`; filters and scorers call them for each Pod.
+    # The next three take three times as long in `Mapping`; filters and scorers call them for each Pod.
 
     @overload
     def get(self, key: K, /) -> V_co | None: ...
@@ -72,6 +72,10 @@ class FrozenMap(Mapping[K, V_co], Generic[K, V_co]):
     def items(self) -> ItemsView[K, V_co]:
         """A view of the items; like the map, it cannot be changed."""
         return self._items.items()
+
+    def values(self) -> ValuesView[V_co]:
+        """A view of the values."""
+        return self._items.values()
 
     def __eq__(self, other: object) -> bool:
         if self is other:

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from enum import StrEnum
 from math import ceil
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from weakref import WeakValueDictionary
 
 from kruntimes_core.model.fields import (
@@ -139,9 +139,18 @@ def run_size(run: Run) -> int:
     return _RUN_BYTES + entries + affinity_size(run.affinity)
 
 
+# The defaults of a Run, shared: to make them takes longer than to make the Run.
+_NOTHING_ASKED: dict[str, Any] = {
+    "labels": LabelSet(),
+    "annotations": FrozenMap(),
+    "request": Request({"runs": 1}),
+    "affinity": Affinity(),
+}
+
+
 def run_identity(run: Run) -> Run:
     """A Run with the identity alone, for a Run that was deleted: it takes little memory."""
-    return Run(namespace=run.namespace, name=run.name, uid=run.uid, runtime=run.runtime)
+    return Run(namespace=run.namespace, name=run.name, uid=run.uid, runtime=run.runtime, **_NOTHING_ASKED)
 
 
 class InvalidReason(StrEnum):

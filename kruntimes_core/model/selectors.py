@@ -317,6 +317,8 @@ _TERM_BYTES = 128
 def affinity_size(affinity: Affinity) -> int:
     """About how many bytes an affinity takes."""
     terms = [*affinity.required, *affinity.required_anti]
+    if not (terms or affinity.preferred or affinity.preferred_anti):
+        return 0
     terms += [weighted.term for weighted in (*affinity.preferred, *affinity.preferred_anti)]
     return sum([selector_size(term.selector) + _TERM_BYTES for term in terms])
 

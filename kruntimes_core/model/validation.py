@@ -106,7 +106,7 @@ def mapping(what: str, value: object) -> Mapping[Any, Any]:
     """A mapping as it is, None as an empty one. Raises `TypeError` for anything else."""
     if value is None:
         return {}
-    if not isinstance(value, Mapping):
+    if type(value) is not dict and not isinstance(value, Mapping):  # the first check is much faster
         refuse(what, value, "a mapping")
     return value
 
