@@ -35,6 +35,7 @@ _TLS_KEYS = "SSLKEYLOGFILE"
     cls=LazyGroup,
     lazy={
         "bench": "kruntimes_core.cli.bench.command:bench",
+        "compare": "kruntimes_core.cli.simulate.compare:compare",
         "completion": "kruntimes_core.cli.completion:completion",
         "config": "kruntimes_core.cli.config:config",
         "dev": "kruntimes_core.cli.dev.command:dev",

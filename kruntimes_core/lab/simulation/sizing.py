@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from itertools import accumulate, count, cycle, islice
 from math import ceil
 
-from kruntimes_core.lab.simulation.conditions import Condition, check_groups
+from kruntimes_core.lab.simulation.conditions import Condition, check_groups, parse_condition
 from kruntimes_core.lab.simulation.figures import (
     UNPLACED,
     UTILIZATION,
@@ -31,13 +31,15 @@ _SPARE_PODS = 16
 """A plugin may keep some Pods free."""
 
 
-def check_target(condition: Condition) -> None:
+def parse_target(written: str) -> Condition:
     """Raises `InputError` unless more Pods bring the condition nearer, which the search relies on."""
+    condition = parse_condition(written)
     text = quoted(condition.text)
     if condition.of_change:
         raise InputError(f"{text} is a change, but there is nothing to compare with: leave out the sign")
     if condition.relation.startswith(">") or condition.figure.path in ("runs.total", "runs.placed"):
         raise InputError(f"{text} is not an upper limit that Pods help with: write, say, waitSeconds.p99<=2")
+    return condition
 
 
 def size_runtimes(

@@ -8,10 +8,9 @@ import pytest
 
 from kruntimes_core.framework.configuration import Configuration, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
-from kruntimes_core.lab.simulation.conditions import parse_condition
 from kruntimes_core.lab.simulation.results import waits_of
 from kruntimes_core.lab.simulation.simulator import Simulator
-from kruntimes_core.lab.simulation.sizing import check_target, size_runtimes
+from kruntimes_core.lab.simulation.sizing import parse_target, size_runtimes
 from kruntimes_core.lab.simulation.workload import Arrival, FleetPod, RunTemplate, Workload, equal_pods
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.run import Request
@@ -34,7 +33,7 @@ def burst(number, runtime="py", **request):
 
 
 def sized(workload, *conditions):
-    return size_runtimes(workload, [parse_condition(text) for text in conditions], simulate)
+    return size_runtimes(workload, [parse_target(text) for text in conditions], simulate)
 
 
 def test_the_answer_is_that_of_trying_every_number():
@@ -103,4 +102,4 @@ def test_an_unknown_runtime_and_one_without_pods_are_refused():
 @pytest.mark.parametrize("condition", ["waitSeconds.p99>2", "waitSeconds.p99<=+10%", "runs.total<5"])
 def test_a_condition_that_pods_do_not_help_with_is_refused(condition):
     with pytest.raises(InputError):
-        check_target(parse_condition(condition))
+        parse_target(condition)

@@ -1,0 +1,140 @@
+"""`kruntimes compare`: two configurations on one workload, or two results of `simulate`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
+
+import click
+
+from kruntimes_core.cli.commands import Exit
+from kruntimes_core.cli.options import PLUGIN, Count, examples, number_option, output_option
+from kruntimes_core.cli.plugin_command import PluginCommand
+from kruntimes_core.cli.simulate.workload_options import WorkloadOptions, workload_options
+from kruntimes_core.model.messages import InputError
+from kruntimes_core.output.screen import follow, print_lines, print_note, print_notes, standard_output
+
+if TYPE_CHECKING:
+    from kruntimes_core.framework.configuration import Configuration
+    from kruntimes_core.framework.plugin_registry import PluginFile
+    from kruntimes_core.lab.simulation.conditions import Condition
+    from kruntimes_core.lab.simulation.results import Document
+    from kruntimes_core.lab.simulation.workloads import Workloads
+
+_SEEDS = 10
+_MOST_SEEDS = 1_000
+
+
+@click.command(
+    cls=PluginCommand,
+    epilog=examples(
+        "kruntimes compare old.yaml new.yaml scenario.yaml",
+        "kruntimes compare old.yaml new.yaml --trace runs.csv --fail-if 'waitSeconds.p99>+10%'",
+        "kruntimes compare before.json after.json",
+    ),
+)
+@click.argument("files", nargs=2, metavar="A B")
+@click.argument("scenario", required=False, metavar="[SCENARIO]")
+@workload_options
+@number_option(
+    "--seeds",
+    kind=Count(1, _MOST_SEEDS),
+    about=f"With how many seeds, counted from --seed, to simulate a random workload. Default: {_SEEDS}.",
+)
+@click.option(
+    "--fail-if",
+    metavar="CONDITION",
+    multiple=True,
+    help="Exit with 1 if this is true of B: 'waitSeconds.p99>+10%' and '...>+0.5' are changes from A,"
+    " '...>2' is B's own figure. May be given many times.",
+)
+@PLUGIN
+@output_option(("table", "json", "yaml"), "How to show the comparison.")
+def compare(
+    *,
+    files: tuple[str, str],
+    scenario: str | None,
+    workload: WorkloadOptions,
+    seeds: int | None,
+    fail_if: tuple[str, ...],
+    plugin_files: tuple[PluginFile, ...],
+    form: str,
+) -> Exit:
+    """Show how two configurations differ on one workload.
+
+    A and B are configuration files, which are simulated with the same seeds on a SCENARIO, on --trace, or on
+    an example. Or both are results that `simulate -o json` has written, as for two versions of a plugin.
+
+    Exit codes: 0 compared, 1 a condition of --fail-if is true, 2 bad input or a broken plugin.
+    """
+    # Imported late: help needs neither YAML nor the engine.
+    from kruntimes_core.lab.simulation.compared_files import read_compared
+    from kruntimes_core.lab.simulation.comparison import Side, comparison_document
+    from kruntimes_core.lab.simulation.conditions import parse_condition
+
+    conditions = [parse_condition(text) for text in fail_if]
+    a, b = map(read_compared, files)
+    drawn: Sequence[int] = ()
+    if isinstance(a, dict) and isinstance(b, dict):
+        if scenario or seeds or plugin_files or workload.seed is not None or any(workload):
+            raise click.UsageError("two results are not simulated again: leave out the workload and --plugin")
+        results = [[a], [b]]
+    elif isinstance(a, dict) or isinstance(b, dict):
+        result, configuration = files if isinstance(a, dict) else reversed(files)
+        raise InputError(f"{result} is a result and {configuration} a configuration: give two of one kind")
+    else:
+        workloads = workload.read(scenario)
+        if workloads.random:
+            drawn = range(workloads.seed, workloads.seed + (seeds or _SEEDS))
+        elif seeds:
+            print_note("--seeds has no effect: the workload has no randomness")
+        results = _simulated((a, b), workloads, drawn or [workloads.seed], conditions, plugin_files)
+    document = comparison_document(Side(files[0], results[0]), Side(files[1], results[1]), conditions, drawn)
+    _show(document, form, saved=isinstance(a, dict))
+    return Exit.ANSWER_IS_NO if any(check["failed"] for check in document["failIf"]) else Exit.DONE
+
+
+def _simulated(
+    configurations: Sequence[Configuration],
+    workloads: Workloads,
+    seeds: Sequence[int],
+    conditions: Sequence[Condition],
+    plugin_files: Sequence[PluginFile],
+) -> list[list[Document]]:
+    """For each configuration, its result with each seed."""
+    from kruntimes_core.cli.simulate.running import started
+    from kruntimes_core.lab.simulation.conditions import check_groups
+    from kruntimes_core.lab.simulation.figures import figures_to_expect
+    from kruntimes_core.lab.simulation.results import simulation_document
+
+    results: list[list[Document]] = [[], []]
+
+    def runs_done() -> Iterator[int]:
+        done = 0
+        for seed in seeds:
+            workload = first if seed == seeds[0] else workloads.of(seed)
+            for configuration, documents in zip(configurations, results, strict=True):
+                with started(workload, configuration, plugin_files) as (simulator, steps):
+                    yield from (done + placed for placed in steps)
+                documents.append(simulation_document(simulator.runs, simulator.capacity_changes))
+                done += len(workload.arrivals)
+                yield done
+
+    first = workloads.of(seeds[0])
+    # Find a mistyped group before a long simulation. With more seeds, a later one may have it.
+    if len(seeds) == 1 and any(one.figure.grouping for one in conditions):
+        check_groups(conditions, figures_to_expect(first))
+    follow(runs_done(), "comparing", len(configurations) * len(seeds) * len(first.arrivals))
+    return results
+
+
+def _show(document: Document, form: str, *, saved: bool) -> None:
+    from kruntimes_core.cli.simulate.comparison_output import comparison_lines
+    from kruntimes_core.output.documents import write_json, write_yaml
+
+    if form == "table":
+        screen = standard_output()
+        print_lines(comparison_lines(document, screen, saved=saved), screen)
+    else:
+        {"json": write_json, "yaml": write_yaml}[form](document)
+    print_notes(f"warning: {warning}" for warning in document["warnings"])

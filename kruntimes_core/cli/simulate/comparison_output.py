@@ -1,0 +1,109 @@
+"""A comparison as tables: all Runs, the groups that differ, and the checks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from kruntimes_core.lab.simulation.figures import GROUPINGS, OF_PLACED_RUNS, SECONDS, UNPLACED, UTILIZATION
+from kruntimes_core.lab.simulation.results import Document
+from kruntimes_core.model.messages import counted
+from kruntimes_core.output.screen import Screen
+from kruntimes_core.output.table import table
+from kruntimes_core.output.text import printable
+
+_OF_GROUPS = (UNPLACED, "waitSeconds.mean", "waitSeconds.p99")
+_MOST_GROUP_ROWS = 12
+_COLOURS = {"RESULT": {"Failed": "red", "Passed": "green"}}
+
+
+def comparison_lines(document: Document, screen: Screen, *, saved: bool) -> Iterator[str]:
+    """saved: the sides are results from files. Each row has the name by which `--fail-if` takes it."""
+    figures = document["figures"]
+    yield from (printable(f"{side.upper()}: {document[side]['file']}") for side in "ab")
+    yield _method(document["seeds"], saved=saved)
+    uses = [name for name in figures if name.startswith(f"{UTILIZATION}[")]
+    overall = [name for name in ("runs.total", UNPLACED, *OF_PLACED_RUNS, SECONDS) if name in figures]
+    yield from _table("FIGURE", [*overall, *uses], document, screen)
+    for grouping, key in GROUPINGS.items():
+        differing = _differing(figures, grouping)
+        largest = set(sorted(differing, key=lambda name: _rank(name, figures[name]))[:_MOST_GROUP_ROWS])
+        shown = [name for name in differing if name in largest]
+        if shown:
+            yield from _table(f"DIFFERENT BY {key.upper()}", shown, document, screen)
+        if more := len(differing) - len(shown):
+            yield f"... and {counted(more, 'smaller difference')}: see -o json"
+    if checks := document["failIf"]:
+        rows = [(one["condition"], "Failed" if one["failed"] else "Passed", one["message"]) for one in checks]
+        yield ""
+        yield from table(("FAIL IF", "RESULT", "MESSAGE"), rows, screen, colours=_COLOURS)
+
+
+def _method(seeds: Sequence[int], *, saved: bool) -> str:
+    if saved:
+        return "One saved simulation on each side, so there is no interval."
+    if not seeds:
+        return (
+            "The workload has no randomness, so each ran once: the differences are exact for this workload."
+        )
+    if len(seeds) == 1:
+        return f"One seed ({seeds[0]}), so there is no interval: a difference may be chance."
+    return (
+        f"Means over seeds {seeds[0]} to {seeds[-1]}. If its interval includes 0, a difference may be chance."
+    )
+
+
+def _differing(figures: Document, grouping: str) -> list[str]:
+    """The figures of groups that differ beyond chance. A single group would only repeat the total."""
+    names = [name for name in figures if name.startswith(f"{grouping}[") and name.endswith(_OF_GROUPS)]
+    if len(names) == len(_OF_GROUPS):
+        return []
+    return [
+        name
+        for name in names
+        if figures[name]["a"] != figures[name]["b"]
+        and (name.endswith(UNPLACED) or not _includes_zero(figures[name]["interval"]))
+    ]
+
+
+def _includes_zero(interval: Sequence[float] | None) -> bool:
+    return interval is not None and interval[0] <= 0 <= interval[1]
+
+
+def _rank(name: str, figure: Document) -> tuple[bool, float]:
+    return not name.endswith(UNPLACED), -abs(figure["difference"] or 0)
+
+
+def _table(title: str, names: Sequence[str], document: Document, screen: Screen) -> Iterator[str]:
+    headings = [title, "A", "B", "B - A", "CHANGE"]
+    if len(document["seeds"]) > 1:
+        headings.append(f"{document['confidence']:.0%} INTERVAL")
+    yield ""
+    yield from table(
+        headings, (_row(name, document["figures"][name])[: len(headings)] for name in names), screen
+    )
+
+
+def _row(name: str, figure: Document) -> list[str | None]:
+    difference, relative, interval = figure["difference"], figure["relative"], figure["interval"]
+    if difference is None:
+        change = None
+    elif not difference:
+        change = "0%"
+    else:
+        change = "from 0" if relative is None else f"{relative:+.1%}"
+    ends = interval and " to ".join(str(shown_figure(end, "+")) for end in interval)
+    return [
+        name,
+        shown_figure(figure["a"]),
+        shown_figure(figure["b"]),
+        shown_figure(difference, "+"),
+        change,
+        ends,
+    ]
+
+
+def shown_figure(value: float | None, sign: str = "-") -> str | None:
+    """Four digits, or all those before the point."""
+    if not value:
+        return None if value is None else "0"
+    return f"{value:{sign}.0f}" if abs(value) >= 10**3 else f"{value:{sign}.4g}"
