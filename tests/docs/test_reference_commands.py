@@ -101,6 +101,19 @@ def test_the_plan_document_has_these_keys(printed: Any) -> None:
     assert keys("score") == list(next(iter(candidate["scores"].values())))
 
 
+def test_the_documents_of_simulations_have_these_keys(capsys, tmp_path) -> None:
+    trace, result = tmp_path / "t.csv", tmp_path / "r.json"
+    trace.write_text("arrival,duration\n0,1\n")
+    main(["simulate", "--trace", str(trace), "--pods-for", "waitSeconds.max<=1", "-o", "json"])
+    result.write_text(capsys.readouterr().out)
+    main(["compare", str(result), str(result), "-o", "json"])
+    simulation, comparison = json.loads(result.read_text()), json.loads(capsys.readouterr().out)
+    assert keys("Simulation") == list(simulation)
+    assert keys("An answer of --pods-for") == list(simulation["podsFor"][0])
+    assert keys("Comparison") == list(comparison)
+    assert keys("A compared figure") == list(comparison["figures"]["seconds"])
+
+
 def test_the_plugins_document_has_these_keys(capsys: pytest.CaptureFixture[str]) -> None:
     main(["plugins", "list", "-o", "json"])
     assert keys("Plugins") == list(json.loads(capsys.readouterr().out)["plugins"][0])

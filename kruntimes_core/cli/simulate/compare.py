@@ -28,8 +28,8 @@ _MOST_SEEDS = 1_000
 @click.command(
     cls=PluginCommand,
     epilog=examples(
-        "kruntimes compare old.yaml new.yaml scenario.yaml",
-        "kruntimes compare old.yaml new.yaml --trace runs.csv --fail-if 'waitSeconds.p99>+10%'",
+        "kruntimes compare a.yaml b.yaml --trace runs.csv",
+        "kruntimes compare a.yaml b.yaml --fail-if 'waitSeconds.p99>+10%'",
         "kruntimes compare before.json after.json",
     ),
 )

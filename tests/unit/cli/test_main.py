@@ -82,6 +82,7 @@ def test_help_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
     listed = capsys.readouterr().out.partition("Commands:")[2].partition("Examples:")[0]
     assert [line.split()[0] for line in listed.strip().splitlines()] == [
         "bench",
+        "compare",
         "completion",
         "config",
         "dev",
@@ -89,6 +90,7 @@ def test_help_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
         "plugins",
         "queue",
         "scheduler",
+        "simulate",
         "ui",
         "version",
         "why",
