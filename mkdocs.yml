@@ -63,6 +63,7 @@ nav:
       - reference/plugins.md
       - reference/plugin-api.md
       - reference/formats.md
+      - reference/traces.md
       - reference/metrics-and-events.md
   - Design:
       - design/scheduling.md

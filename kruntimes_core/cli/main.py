@@ -44,6 +44,7 @@ _TLS_KEYS = "SSLKEYLOGFILE"
         "queue": "kruntimes_core.cli.queue.command:queue",
         "scheduler": "kruntimes_core.cli.scheduler:scheduler",
         "simulate": "kruntimes_core.cli.simulate.command:simulate",
+        "trace": "kruntimes_core.cli.trace:trace",
         "ui": "kruntimes_core.cli.ui:ui",
         "why": "kruntimes_core.cli.why:why",
     },

@@ -91,6 +91,7 @@ def test_help_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
         "queue",
         "scheduler",
         "simulate",
+        "trace",
         "ui",
         "version",
         "why",

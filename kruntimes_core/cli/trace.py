@@ -1,0 +1,90 @@
+"""`kruntimes trace`: the Runs of a cluster, or of saved lists, as a trace for `kruntimes simulate`."""
+
+from __future__ import annotations
+
+import sys
+from typing import TYPE_CHECKING
+
+import click
+
+from kruntimes_core.cli.commands import Exit
+from kruntimes_core.cli.options import NAMESPACE, ClusterOptions, examples, kubeconfig_options
+from kruntimes_core.model.messages import InputError
+
+if TYPE_CHECKING:
+    from kruntimes_core.lab.simulation.traces.run_history import RecordedRun
+
+_EXAMPLES = examples(
+    "kruntimes trace -A > runs.csv",
+    "kubectl get runs -A -o json | kruntimes trace -f - > runs.csv",
+    "kruntimes trace -n team-a | kruntimes simulate --trace - --pods 4",
+)
+
+
+@click.command(epilog=_EXAMPLES)
+@click.option(
+    "-f",
+    "--filename",
+    "filenames",
+    metavar="FILE",
+    multiple=True,
+    help="Read the Runs from YAML or JSON instead of a cluster: a file, a folder, or - for standard input."
+    " May be given many times.",
+)
+@click.option(
+    "-n",
+    "--namespace",
+    type=NAMESPACE,
+    metavar="NAME",
+    help="Only the Runs of this namespace. Default: the context's; with -f all namespaces.",
+)
+@click.option(
+    "-A", "--all-namespaces", is_flag=True, help="The Runs of all namespaces. Not together with -n."
+)
+@kubeconfig_options
+def trace(
+    *, filenames: tuple[str, ...], namespace: str | None, all_namespaces: bool, cluster: ClusterOptions
+) -> Exit:
+    """Print the Runs of a cluster as a trace for simulate.
+
+    The trace is CSV with the arrival, duration, timeout, requests and labels of each Run; never its source,
+    environment or outputs. The command only lists Runs, and never writes to the cluster.
+
+    Exit codes: 0 the trace was printed, 2 bad input, no Runs, or the cluster cannot be read.
+    """
+    if all_namespaces and namespace is not None:
+        raise click.UsageError("-n and -A exclude each other: choose one")
+    if filenames and cluster != ClusterOptions():
+        raise click.UsageError("-f reads no cluster: remove -f, or --kubeconfig and --context")
+    # Imported late: help needs neither the API client nor YAML.
+    from kruntimes_core.lab.simulation.traces.run_history import write_history
+    from kruntimes_core.output.screen import print_notes
+
+    runs = _saved(filenames, namespace) if filenames else _live(cluster, namespace, all_namespaces)
+    print_notes(write_history(sys.stdout, runs))
+    return Exit.DONE
+
+
+def _saved(filenames: tuple[str, ...], namespace: str | None) -> list[RecordedRun]:
+    from kruntimes_core.lab.offline_plan.sources import read_sources
+    from kruntimes_core.lab.simulation.traces.run_history import recorded_in
+
+    if runs := recorded_in(read_sources(filenames, sys.stdin.buffer), namespace):
+        return runs
+    where = f" of the namespace {namespace}" if namespace else ""
+    raise InputError(f"the input has no Runs{where}: give what kubectl get runs -A -o json prints")
+
+
+def _live(cluster: ClusterOptions, namespace: str | None, all_namespaces: bool) -> list[RecordedRun]:
+    from kruntimes_core.cli.cluster_access import ClusterAccess
+    from kruntimes_core.lab.simulation.traces.run_history import RecordedRun
+    from kruntimes_core.model.decode import Decoder
+
+    decoder = Decoder()
+    with ClusterAccess(cluster) as access:
+        namespace = None if all_namespaces else namespace or access.namespace
+        if runs := access.list_runs(namespace, lambda obj: RecordedRun.of(obj, decoder)):
+            return runs
+    if namespace is None:
+        raise InputError("the cluster has no Runs: a trace needs Runs that are not deleted yet")
+    raise InputError(f"the namespace {namespace} has no Runs: name another one with -n, or all with -A")

@@ -1,0 +1,125 @@
+"""`kruntimes trace` turns the Runs of a saved list or of a cluster into a trace that can be read as it is."""
+
+import io
+import json
+import sys
+
+import pytest
+
+from embedded.api import Site, new_api
+from embedded.bodies import run_body
+from embedded.place import serving
+from kruntimes_core.cli.main import main
+from kruntimes_core.lab.simulation.traces import read_trace
+from kruntimes_core.testing import run_object
+from kruntimes_core.testing.access_rules import AccessRules, PolicyRule
+
+
+def at(second):
+    return f"2026-01-02T03:04:{second:02}Z"
+
+
+def run(name, created, started=None, completed=None, **more):
+    times = {"startTime": started, "completionTime": completed}
+    status = {key: at(second) for key, second in times.items() if second is not None}
+    usual = {"pod": "py-0"} if started is not None else {}
+    usual |= {"phase": "Succeeded"} if completed is not None else {}
+    metadata = {"creationTimestamp": None if created is None else at(created)}
+    return run_object(name, status=status, metadata=metadata, **{"namespace": "a"} | usual | more)
+
+
+@pytest.fixture
+def trace(monkeypatch, capsys):
+    def trace(runs, *arguments):
+        text = json.dumps({"apiVersion": "v1", "kind": "List", "items": runs})
+        monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(text.encode())))
+        return main(["trace", "-f", "-", *arguments]), *capsys.readouterr()
+
+    return trace
+
+
+def test_a_list_becomes_a_trace_with_estimates_for_runs_without_an_end(trace, tmp_path):
+    secret = {"timeout": "1m", "env": [{"name": "KEY", "value": "secret"}]}
+    code, out, errors = trace(
+        [
+            run("waits", 30, workspace="w"),
+            run("long", 12, 13),
+            run("done", 10, 11, 15, requests={"memory": "500Mi"}, labels={"tenant": "=x"}, spec=secret),
+            run("quick", 11, 11, 11),
+            run("cancelled", 1, 5, 5, pod=None, phase="Cancelled"),
+            run("invalid", 2, requests={"cpu": "500m"}),
+            run("unsent", None),
+        ]
+    )
+    assert (code, out.splitlines()) == (
+        0,
+        [
+            "name,arrival,estimated,duration,timeout,namespace,runtime,request.memory,label.tenant",
+            "done,0,false,4,60,a,py,500Mi,'=x",
+            "quick,1,false,0,,a,py,,",
+            "long,2,true,17,,a,py,,",
+            "waits,20,true,2,,a,py,,",
+        ],
+    )
+    assert errors.splitlines() == [
+        "the times of a cluster are whole seconds, and Runs that were deleted are missing",
+        "left out 1 Run that ended without a start (first: a/cancelled)",
+        "left out 1 Run with an invalid spec (first: a/invalid)",
+        "left out 1 Run without a creation time (first: a/unsent)",
+        "estimated the duration of 2 Runs without an end (first: a/long)",
+        "a trace cannot hold the affinity or workspace of 1 Run (first: a/waits)",
+    ]
+    (tmp_path / "t.csv").write_text(out)
+    read = read_trace(str(tmp_path / "t.csv"), columns={}, pool=("other", "other"))
+    assert (read.pools, [one.duration for one in read.arrivals(None)]) == ([("a", "py")], [4, 0, 17, 2])
+
+
+def test_the_trace_is_simulated_as_it_is(trace, tmp_path, capsys):
+    _, out, _ = trace([run("instant", 0, 0, 0), run("done", 0, 1, 5), run("runs", 1, 5), run("waits", 2)])
+    (tmp_path / "t.csv").write_text(out)
+    fleet = ["--pods", "1", "--capacity", "runs=1"]
+    assert main(["simulate", "--trace", str(tmp_path / "t.csv"), *fleet, "-o", "json"]) == 0
+    document = json.loads(capsys.readouterr().out)
+    assert (document["runs"]["placed"], document["waitSeconds"]["max"]) == (4, 4)
+
+
+def test_of_overlapping_lists_the_furthest_version_of_a_run_counts(trace):
+    _, out, _ = trace([run("x", 0), run("x", 0, 1, 4), run("x", 0, 1), run("y", 0, namespace="b")], "-n", "a")
+    assert out.splitlines()[1:] == ["x,0,false,3,,a,py"]
+
+
+@pytest.mark.parametrize(
+    ("runs", "arguments", "problem"),
+    [
+        ([], [], "the input has no Runs"),
+        ([run("x", None)], [], "no Run is left for a trace: left out 1 Run without a creation time"),
+        ([], ["-n", "a", "-A"], "-n and -A exclude each other"),
+        ([], ["--context", "c"], "-f reads no cluster"),
+    ],
+)
+def test_without_a_trace_nothing_is_printed(trace, runs, arguments, problem):
+    code, out, errors = trace(runs, *arguments)
+    assert (code, out) == (2, "")
+    assert errors.startswith(f"error: {problem}")
+
+
+def test_a_cluster_is_read_with_the_right_to_list_runs_alone(tmp_path, capsys):
+    api = new_api()
+    api.create(api.resources.named("runs"), "team-a", run_body("x"))
+    status = {"phase": "Succeeded", "assignedPod": "py-0", "startTime": at(1), "completionTime": at(8)}
+    Site(api, "runs").merge("x", {"status": status}, "status")
+    rule = PolicyRule(*(frozenset(words.split()) for words in ("list", "*", "runs", "", "team-a empty")))
+    with serving(api, authorizer=AccessRules({"token": "user"}, {"user": [rule]})) as server:
+        (tmp_path / "config").write_text(
+            "current-context: c\n"
+            "contexts: [{name: c, context: {cluster: c, user: u, namespace: team-a}}]\n"
+            f"clusters: [{{name: c, cluster: {{server: '{server.url}'}}}}]\n"
+            "users: [{name: u, user: {token: token}}]\n"
+        )
+        command = ["trace", "--kubeconfig", str(tmp_path / "config")]
+        assert main(command) == 0
+        assert capsys.readouterr().out.splitlines()[1].startswith("x,0,false,7,,team-a,py")
+        assert main([*command, "-n", "empty"]) == 2
+        assert "the namespace empty has no Runs" in capsys.readouterr().err
+        assert main([*command, "-A"]) == 2
+        assert "forbidden" in capsys.readouterr().err.lower()
