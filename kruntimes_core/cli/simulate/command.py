@@ -91,6 +91,9 @@ def simulate(
 
     targets = [parse_target(text) for text in pods_for]
     configuration = configuration_from(config)
+    if targets and workload.trace is not None and not (workload.pods or workload.filenames):
+        # Only a Pod to copy is needed; the note about a default number would mislead.
+        workload = workload._replace(pods=1)
     workloads = workload.read(scenario)
     rules = [file for file in (config, *(one.file for one in plugin_files)) if file]
     outputs = checked_outputs({"--runs-out": runs_out, "--html": html}, [*workloads.files, *rules])

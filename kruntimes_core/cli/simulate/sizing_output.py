@@ -34,7 +34,7 @@ def sizing_lines(answers: Sequence[Document], screen: Screen) -> Iterator[str]:
 def _sentence(answer: Document) -> str:
     runtime, wanted = f"{answer['namespace']}/{answer['runtime']}", " and ".join(answer["conditions"])
     if answer["pods"] is None:
-        return f"No number of Pods gives the Runtime {runtime} {wanted} with every Run placed."
+        return f"No number of Pods is enough for the Runtime {runtime} to place every Run with {wanted}."
     needs = f"The Runtime {runtime} needs {counted(answer['pods'], 'Pod')} for {wanted}"
     if answer["met"]:
         return f"{needs}."

@@ -24,7 +24,7 @@ class Side:
 
 
 @dataclass(frozen=True, slots=True)
-class Difference:
+class PairedFigure:
     """One figure on both sides, as means over the seeds. None: no Run was placed."""
 
     a: float | None
@@ -53,18 +53,18 @@ def comparison_document(
     }
 
 
-def _differences(a: Sequence[Figures], b: Sequence[Figures]) -> dict[Figure, Difference]:
+def _differences(a: Sequence[Figures], b: Sequence[Figures]) -> dict[Figure, PairedFigure]:
     figures = dict.fromkeys(figure for seed in (*a, *b) for figure in seed)
     return {one: _difference([seed.get(one) for seed in a], [seed.get(one) for seed in b]) for one in figures}
 
 
-def _difference(a: Sequence[float | None], b: Sequence[float | None]) -> Difference:
+def _difference(a: Sequence[float | None], b: Sequence[float | None]) -> PairedFigure:
     """Paired by seed, which takes the luck of the draw out of the difference."""
     pairs = [(one, other) for one, other in zip(a, b, strict=True) if one is not None and other is not None]
     if not pairs:
-        return Difference(_mean(a), _mean(b))
+        return PairedFigure(_mean(a), _mean(b))
     before, after = zip(*pairs, strict=True)
-    return Difference(fmean(before), fmean(after), interval_of_mean([other - one for one, other in pairs]))
+    return PairedFigure(fmean(before), fmean(after), interval_of_mean([other - one for one, other in pairs]))
 
 
 def _mean(values: Sequence[float | None]) -> float | None:
@@ -72,7 +72,7 @@ def _mean(values: Sequence[float | None]) -> float | None:
     return fmean(known) if known else None
 
 
-def _figure(difference: Difference) -> Document:
+def _figure(difference: PairedFigure) -> Document:
     a, b, interval = difference.a, difference.b, difference.interval
     change = None if a is None or b is None else b - a
     return {
@@ -121,12 +121,12 @@ def _unplaced_warnings(a: Side, b: Side) -> Iterator[str]:
 # Conditions
 
 
-def _verdict(condition: Condition, differences: Mapping[Figure, Difference]) -> Document:
+def _verdict(condition: Condition, differences: Mapping[Figure, PairedFigure]) -> Document:
     failed, why = _judged(condition, differences)
     return {"condition": condition.text, "failed": failed, "message": why}
 
 
-def _judged(condition: Condition, differences: Mapping[Figure, Difference]) -> tuple[bool, str]:
+def _judged(condition: Condition, differences: Mapping[Figure, PairedFigure]) -> tuple[bool, str]:
     """Whether the check fails, and why. B must not pass by leaving Runs out."""
     figure = condition.figure
     difference, unplaced = differences[figure], differences.get(figure._replace(path=UNPLACED))
