@@ -85,6 +85,9 @@ def read_compared(path: str) -> Configuration | Document:
         raise InputError("a file's name is empty: name a configuration, or the result of a simulation")
     text = read_file(path, SETTINGS_BYTES)
     documents = [document for _, document in load_documents(text, path)]
+    # Empty YAML means the default configuration; this is what a failed `simulate > FILE.json` leaves.
+    if not documents and path.lower().endswith(".json"):
+        raise InputError(f"{path} is empty: simulate again")
     version = members(documents[0] if documents else None).get("apiVersion")
     if later := other_format(version, SIMULATION_API_VERSION):
         raise InputError(f"{path}: {later}")

@@ -15,6 +15,7 @@ ON_TRACE = "--trace t.csv --pods 2 --capacity runs=4,cpu=2"
 FILES = {
     "t.csv": TRACE,
     "spread.yaml": "",
+    "empty.json": "",
     "pack.yaml": "plugins: {disabled: [LeastLoaded], enabled: [MostLoaded]}",
     "any.yaml": "plugins: {disabled: [Picky]}",
     "picky.py": """\
@@ -142,6 +143,7 @@ def test_results_of_different_workloads_get_a_warning(run, trace, more, said):
         ("", "", "r.json r.json --seed 0", "not simulated again"),
         ("", "", "pack.yaml random.yaml", "random.yaml is 'kruntimes.io/scenario/v1'"),
         ("", "", "pack.yaml none.yaml", "none.yaml: no such file"),
+        ("", "", "empty.json empty.json", "empty.json is empty"),
         ("simulation/v1", "simulation/v2", "r.json r.json", "upgrade kruntimes"),
         ('"p95"', '"p96"', "r.json r.json", "r.json: waitSeconds.p95 is missing"),
         ('"total": 3', '"total": "3"', "r.json r.json", "r.json: runs.total must be a valid number"),
