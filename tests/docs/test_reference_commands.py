@@ -109,7 +109,7 @@ def test_the_documents_of_simulations_have_these_keys(capsys, tmp_path) -> None:
     main(["compare", str(result), str(result), "-o", "json"])
     simulation, comparison = json.loads(result.read_text()), json.loads(capsys.readouterr().out)
     assert keys("Simulation") == list(simulation)
-    assert keys("An answer of --pods-for") == list(simulation["podsFor"][0])
+    assert keys("The Pods that a Runtime needs") == list(simulation["podsFor"][0])
     assert keys("Comparison") == list(comparison)
     assert keys("A compared figure") == list(comparison["figures"]["seconds"])
 

@@ -39,7 +39,15 @@ def refused(words: list[str], value: str, capsys: pytest.CaptureFixture[str]) ->
 
 
 def test_every_command_of_numbers_is_among_them() -> None:
-    assert {words[0] for words in WHOLE} == {"bench", "dev", "queue", "scheduler", "ui"}
+    assert {words[0] for words in WHOLE} == {
+        "bench",
+        "compare",
+        "dev",
+        "queue",
+        "scheduler",
+        "simulate",
+        "ui",
+    }
     assert ["bench", "engine"] in [words[:2] for words in WHOLE]
 
 
