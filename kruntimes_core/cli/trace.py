@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import sys
 from typing import TYPE_CHECKING
 
@@ -9,7 +10,7 @@ import click
 
 from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.options import NAMESPACE, ClusterOptions, examples, kubeconfig_options
-from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.messages import InputError, counted, quoted
 
 if TYPE_CHECKING:
     from kruntimes_core.lab.simulation.traces.run_history import RecordedRun
@@ -58,18 +59,27 @@ def trace(
         raise click.UsageError("-f reads no cluster: remove -f, or --kubeconfig and --context")
     # Imported late: help needs neither the API client nor YAML.
     from kruntimes_core.lab.simulation.traces.run_history import write_history
-    from kruntimes_core.output.screen import print_notes
+    from kruntimes_core.output.screen import print_notes, write_output
 
     runs = _saved(filenames, namespace) if filenames else _live(cluster, namespace, all_namespaces)
-    print_notes(write_history(sys.stdout, runs))
+    text = io.StringIO()
+    notes = write_history(text, runs)
+    # As bytes: a trace is UTF-8 in any locale.
+    write_output(text.getvalue().encode(), end=False)
+    print_notes(notes)
     return Exit.DONE
 
 
 def _saved(filenames: tuple[str, ...], namespace: str | None) -> list[RecordedRun]:
     from kruntimes_core.lab.offline_plan.sources import read_sources
     from kruntimes_core.lab.simulation.traces.run_history import recorded_in
+    from kruntimes_core.output.screen import print_notes
 
-    if runs := recorded_in(read_sources(filenames, sys.stdin.buffer), namespace):
+    runs, others = recorded_in(read_sources(filenames, sys.stdin.buffer), namespace)
+    if runs:
+        print_notes(
+            f"ignored {counted(n, 'object')} of the kind {quoted(kind)}" for kind, n in others.items()
+        )
         return runs
     where = f" of the namespace {namespace}" if namespace else ""
     raise InputError(f"the input has no Runs{where}: give what kubectl get runs -A -o json prints")

@@ -49,6 +49,7 @@ def test_a_list_becomes_a_trace_with_estimates_for_runs_without_an_end(trace, tm
             run("cancelled", 1, 5, 5, pod=None, phase="Cancelled"),
             run("invalid", 2, requests={"cpu": "500m"}),
             run("unsent", None),
+            run("typo", 3) | {"kind": "Rnu"},
         ]
     )
     assert (code, out.splitlines()) == (
@@ -62,10 +63,11 @@ def test_a_list_becomes_a_trace_with_estimates_for_runs_without_an_end(trace, tm
         ],
     )
     assert errors.splitlines() == [
+        "ignored 1 object of the kind 'Rnu'",
         "the times of a cluster are whole seconds, and Runs that were deleted are missing",
         "left out 1 Run that ended without a start (first: a/cancelled)",
         "left out 1 Run with an invalid spec (first: a/invalid)",
-        "left out 1 Run without a creation time (first: a/unsent)",
+        "left out 1 Run without a creation time in RFC 3339 (first: a/unsent)",
         "estimated the duration of 2 Runs without an end (first: a/long)",
         "a trace cannot hold the affinity or workspace of 1 Run (first: a/waits)",
     ]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from functools import cache
@@ -64,8 +64,8 @@ class RecordedRun(NamedTuple):
         return self.started is None or (self.seen.assigned_pod is None and self.duration == 0)
 
 
-def recorded_in(sources: Iterable[Source], namespace: str | None) -> list[RecordedRun]:
-    """The Runs of manifests that are in `namespace` (None: in any). Raises `InputError`.
+def recorded_in(sources: Iterable[Source], namespace: str | None) -> tuple[list[RecordedRun], Counter[str]]:
+    """The Runs in `namespace` (None: in any), and how many objects are of other kinds. Raises `InputError`.
 
     Lists that were saved at different times may overlap: of each Run, the version that got furthest counts.
     """
@@ -77,14 +77,17 @@ def recorded_in(sources: Iterable[Source], namespace: str | None) -> list[Record
         for number, (line, content) in enumerate(load_documents(source.content, source.name))
         if content is not None
         for manifest in manifests_in(content, Place(source, number, line))
-        if manifest.kind == RUN and manifest.other is None
     )
+    others: Counter[str] = Counter()
     for manifest in manifests:
+        if manifest.kind != RUN or manifest.other is not None:
+            others[manifest.other or manifest.kind] += 1
+            continue
         who = identify(manifest, namespace or DEFAULT_NAMESPACE)
         if namespace in (None, who.namespace):
             run, key = RecordedRun.of(manifest.content, decoder), (who.namespace, who.name, who.uid)
             found[key] = max(run, found.get(key, run), key=_progress)
-    return list(found.values())
+    return list(found.values()), others
 
 
 def _progress(run: RecordedRun) -> tuple[bool, int, bool]:
@@ -97,7 +100,7 @@ def write_history(file: TextIO, recorded: Sequence[RecordedRun]) -> list[str]:
     kept: list[tuple[datetime, RecordedRun]] = []
     for run in recorded:
         if run.seen.run.created is None:
-            remarks[_LEFT_OUT + "without a creation time"].append(run)
+            remarks[_LEFT_OUT + "without a creation time in RFC 3339"].append(run)
         elif run.seen.invalid is not None:
             remarks[_LEFT_OUT + "with an invalid spec"].append(run)
         elif run.never_ran:
