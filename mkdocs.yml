@@ -36,6 +36,7 @@ nav:
       - operate/monitor.md
       - operate/sizing.md
       - operate/upgrade.md
+      - operate/security.md
   - Runbooks:
       - runbooks/nobody-decides.md
       - runbooks/two-decide.md
