@@ -1,0 +1,114 @@
+"""Deliberate mistakes, which show that the simulation can fail.
+
+This scheduler once had the first five, and the Go scheduler has the other four. Each is a patch that a test
+applies; `MonkeyPatch.setattr` raises if its target does not exist any more.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+import pytest
+
+from kruntimes_core.cluster import api_answers
+from kruntimes_core.cluster.informers.reflector import Informers
+from kruntimes_core.engine import run_event_handlers
+from kruntimes_core.engine.api_calls import Applied, OutcomeUnknown, Refused
+from kruntimes_core.engine.binding_cycle import BindingCycle
+from kruntimes_core.engine.cache import Cache, cache, pods
+from kruntimes_core.engine.current_profiles import CurrentProfiles, ProfileDependencies
+from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
+from kruntimes_core.engine.stranded_runs import StrandedRuns
+from kruntimes_core.framework.runtime import prefilter
+
+Mistake = Callable[[pytest.MonkeyPatch], None]
+
+
+def dependencies_kept_by_profile_name(patch: pytest.MonkeyPatch) -> None:
+    """Work that is in flight across a reload decides whether the new profile's `reserve` is called."""
+    replace_profiles = CurrentProfiles.replace
+
+    def replace_and_forget(self, profiles):
+        replace_profiles(self, profiles)
+        self.by_name = {}
+
+    def dependencies(self, profile):
+        if profile.name not in self.by_name:
+            self.by_name[profile.name] = ProfileDependencies.of(profile)
+        return self.by_name[profile.name]
+
+    patch.setattr(CurrentProfiles, "replace", replace_and_forget)
+    patch.setattr(CurrentProfiles, "dependencies", dependencies)
+
+
+def kept_targets_go_unnoticed(patch: pytest.MonkeyPatch) -> None:
+    """A prefilter keeps `targets` for its filter, and the host takes the state to depend on none of them."""
+    patch.setattr(prefilter, "ref", lambda targets: lambda: None)
+
+
+def status_200_counts_as_applied(patch: pytest.MonkeyPatch) -> None:
+    """A bind that a webhook undid holds its room, and its Run is not tried again."""
+
+    def stored(write, run, decoder):
+        return Applied(run["metadata"]["resourceVersion"])
+
+    patch.setattr(api_answers, "_stored", stored)
+
+
+def list_does_not_overrule_the_cache(patch: pytest.MonkeyPatch) -> None:
+    """After a restore from a backup, objects with older versions are ignored."""
+    for module in (run_event_handlers, cache, pods):
+        patch.setattr(module, "within_list", lambda version, listed: False)
+
+
+def stranded_runs_stay_scheduled(patch: pytest.MonkeyPatch) -> None:
+    """Nobody takes back a Run whose Pod went away before it started."""
+    patch.setattr(StrandedRuns, "run_changed", lambda self, entry: None)
+
+
+def usage_keyed_by_pod_name(patch: pytest.MonkeyPatch) -> None:
+    """The Runs of a deleted Pod fill a new Pod of the same name."""
+    allocate = Cache.allocate
+
+    def by_name(self, run, allocation, cause):
+        allocate(self, run, allocation and replace(allocation, pod_uid=None), cause)
+
+    patch.setattr(Cache, "allocate", by_name)
+
+
+def room_freed_at_a_timeout(patch: pytest.MonkeyPatch) -> None:
+    """A bind with an unknown outcome counts as refused."""
+    bind_failed = BindingCycle._bind_failed
+
+    def as_refused(self, entry, write, assumption, answer):
+        unknown = isinstance(answer, OutcomeUnknown)
+        bind_failed(self, entry, write, assumption, Refused(408) if unknown else answer)
+
+    patch.setattr(BindingCycle, "_bind_failed", as_refused)
+
+
+def no_list_after_winning_the_lease(patch: pytest.MonkeyPatch) -> None:
+    """A new leader decides from a cache that lacks the former leader's last binds."""
+    patch.setattr(Informers, "relist", lambda self: None)
+
+
+def targets_wake_nobody(patch: pytest.MonkeyPatch) -> None:
+    """A Run that waits for another to start or end is tried again only when a Pod of its Runtime changes."""
+    patch.setattr(UnschedulableRuns, "targets_changed", lambda self, *change: None)
+
+
+MISTAKES: dict[str, Mistake] = {
+    mistake.__name__: mistake
+    for mistake in (
+        dependencies_kept_by_profile_name,
+        kept_targets_go_unnoticed,
+        status_200_counts_as_applied,
+        list_does_not_overrule_the_cache,
+        stranded_runs_stay_scheduled,
+        usage_keyed_by_pod_name,
+        room_freed_at_a_timeout,
+        no_list_after_winning_the_lease,
+        targets_wake_nobody,
+    )
+}
