@@ -11,7 +11,7 @@ from kruntimes_core import InvalidRun, Reject
 from kruntimes_core.engine.counters import SyncResult
 from kruntimes_core.engine.decisions import Outcome
 from kruntimes_core.framework.configuration import Profiles
-from kruntimes_core.framework.profile import ActivePlugin, Profile
+from kruntimes_core.framework.profile import ActivePlugin, InterruptedCallError, Profile
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import Host
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
@@ -210,3 +210,26 @@ def test_an_interrupt_is_the_operators() -> None:
     host.run("r")
     with pytest.raises(KeyboardInterrupt):
         host.settle()
+
+
+@pytest.mark.parametrize("keyed", [False, True])
+def test_runs_on_which_a_plugin_timed_out_are_tried_again_behind_the_others(keyed: bool) -> None:
+    asked: list[str] = []
+
+    def prefilter(run: Any) -> None:
+        asked.append(run.name)
+        if run.name.startswith("slow"):
+            raise InterruptedCallError
+
+    hooks: dict[str, Any] = {"queue_key": lambda run: 0} if keyed else {}
+    host = Host(profiles_of(fake_plugin(prefilter=prefilter, filter=lambda pod: None, **hooks)))
+    host.pod("py-0", runs=9)
+    host.run("slow-1")
+    host.run("slow-2")
+    host.settle()
+    host.run("fine")
+    host.observe()
+    # The backoffs end while the profile's thread is busy.
+    host.pass_time(5)
+    host.settle()
+    assert asked == ["slow-1", "slow-2", "fine", "slow-1", "slow-2"]

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from kruntimes_core.engine.current_profiles import CurrentProfiles, ProfileDependencies
 from kruntimes_core.engine.profile_queue import NO_PROFILES
 from kruntimes_core.engine.runs import Order, RunEntry, Stage
+from kruntimes_core.engine.scheduling_queue.queue_sort import turn_of
 from kruntimes_core.framework.runtime import WaitingMessage
 
 _CLEANED_EVERY = 1024
@@ -164,7 +165,7 @@ class ActiveQueue:
         """Queue a Run, unless it is queued."""
         if entry.stage is not Stage.QUEUED:
             entry.enter(Stage.QUEUED)
-            self._push(self._profiles.of(entry.run).name, entry.order, entry, entry.token)
+            self._push(self._profiles.of(entry.run).name, turn_of(entry), entry, entry.token)
 
     def push_class(self, waiting: EquivalenceClass) -> None:
         """Queue a class at the place of its first Run."""

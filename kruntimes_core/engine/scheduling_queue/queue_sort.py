@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from kruntimes_core.engine.runs import Order
+from kruntimes_core.engine.runs import Order, RunEntry
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.framework.runtime.plugin_calls import can_be_ordered, describe, safe_repr
 
@@ -17,6 +17,15 @@ def by_arrival(arrival: int) -> Order:
 def by_key(key: Any, arrival: int) -> Order:
     """The place of a Run with a plugin's key; equal keys leave in order of arrival."""
     return (1, _PluginKey(key), arrival)
+
+
+def turn_of(entry: RunEntry) -> Order:
+    """The place of a Run for its next try: its own, or behind all others if a plugin just timed out on it.
+
+    The backoff of one such Run ends during the call for another, so a few would keep the profile for good.
+    """
+    error = entry.decision.error if entry.decision is not None else None
+    return (2, entry.order) if error is not None and error.overtime else entry.order
 
 
 def key_of(order: Order) -> Any:
