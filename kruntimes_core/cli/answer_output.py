@@ -94,7 +94,8 @@ def _pods(answer: _Document, screen: Screen, all_pods: bool) -> Iterator[str]:
     groups = [group_of([one]) for one in answer["candidates"]] if all_pods else answer["groups"]
     if not groups:
         return
-    yield "Candidates:"
+    unasked = ", ".join(step["plugin"] for step in answer["funnel"] if step["alone"] is None)
+    yield from _prose(f"Candidates, without asking {unasked}:" if unasked else "Candidates:", screen)
     yield from candidate_table(groups, answer["pods"], screen)
     if more := answer["pods"] - sum(one["count"] for one in groups):
         yield f"{_INDENT}and {more} more: --all-pods lists them"

@@ -181,3 +181,10 @@ def test_named_runs_and_bad_input(command: Command, line: str, code: int, said: 
     ended, printed = command(line)
     assert said in printed
     assert ended == code
+
+
+def test_candidates_name_a_filter_that_fails_and_was_left_out(command: Command) -> None:
+    answer = document(command, "why small")
+    assert "Candidates:" in answer_lines(answer, Screen(), QuestionOptions())
+    answer["funnel"][-1] |= {"plugin": "Broken", "alone": None}
+    assert "Candidates, without asking Broken:" in answer_lines(answer, Screen(), QuestionOptions())
