@@ -6,7 +6,6 @@ from collections.abc import Iterator
 
 from kruntimes_core.lab.simulation.results import Document
 from kruntimes_core.model.messages import counted
-from kruntimes_core.model.times import format_duration
 from kruntimes_core.output.screen import Screen
 from kruntimes_core.output.table import NONE, table
 
@@ -14,6 +13,7 @@ _WAITS = ("mean", "p50", "p95", "p99", "max")
 _GROUPS = (("byRuntime", "runtime"), ("byTenant", "tenant"), ("bySize", "request"))
 _SHOWN_ROWS = 20
 _EXACT_SECONDS = 120
+_HOUR = 3600
 
 
 def result_lines(document: Document, screen: Screen) -> Iterator[str]:
@@ -59,10 +59,21 @@ def _row(title: str, group: Document) -> tuple[object, ...]:
 
 
 def seconds_text(seconds: float | None) -> str | None:
-    """Three digits of a short span; a long one as kubectl shows an age."""
+    """Three digits of a short span; a long one rounded to two units, as in `19d23h`."""
     if seconds is None:
         return None
-    return f"{round(seconds, 3):.3g}s" if seconds < _EXACT_SECONDS else format_duration(seconds)
+    if seconds < _EXACT_SECONDS:
+        return f"{round(seconds, 3):.3g}s"
+    # Not as kubectl shows an age: that rounds down, and often to one unit.
+    if (whole := round(seconds)) < _HOUR:
+        return _two_units(*divmod(whole, 60), "m", "s")
+    if (minutes := round(seconds / 60)) < 48 * 60:
+        return _two_units(*divmod(minutes, 60), "h", "m")
+    return _two_units(*divmod(round(seconds / _HOUR), 24), "d", "h")
+
+
+def _two_units(large: int, small: int, large_unit: str, small_unit: str) -> str:
+    return f"{large}{large_unit}" + (f"{small}{small_unit}" if small else "")
 
 
 def _share(share: float | None) -> str | None:

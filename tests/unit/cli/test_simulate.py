@@ -58,6 +58,33 @@ def test_a_trace_waits_for_the_given_pods(simulate):
     assert waits.split() == ["all", "3", "3", "9.67s", "10s", "19s", "19s", "19s"]
 
 
+@pytest.mark.parametrize(
+    ("wait", "shown"),
+    [
+        ("119.4", "119s"),
+        ("155.6", "2m36s"),
+        ("10m59s", "10m59s"),
+        ("3599.7", "1h"),
+        ("8h59m10s", "8h59m"),
+        ("47h59m50s", "2d"),
+        ("478h41m", "19d23h"),
+        ("26280h", "1095d"),
+    ],
+)
+def test_a_long_wait_is_rounded_to_two_units(simulate, wait, shown):
+    Path("t.csv").write_text(f"arrival,duration\n0,{wait}\n0,1\n")
+    waits = simulate("--trace", "t.csv", "--pods", "1", "--capacity", "runs=1")[1].splitlines()[3]
+    assert waits.split()[-1] == shown
+
+
+def test_an_ignored_column_that_looks_like_a_request_gets_a_hint_that_works(simulate):
+    Path("t.csv").write_text("arrival,duration,CPU,tenant,memory,request.memory\n0,1,8,a,,\n0,1,8,b,,\n")
+    one_pod = ("--trace", "t.csv", "--pods", "1")
+    options = "--column request.cpu=CPU --column label.tenant=tenant"
+    assert f"'memory': did you mean {options}?\n" in simulate(*one_pod)[2]
+    assert lives(simulate, *one_pod, *options.split()) == [(0, 1, "py-0"), (1, 2, "py-0")]
+
+
 def test_each_namespace_and_runtime_of_a_trace_gets_its_pods(simulate):
     Path("t.csv").write_text("arrival,duration,namespace,runtime\n0,1,a,py\n0,1,b,py\n0,1,b,go\n0,1,b,go\n")
     found = lives(simulate, "--trace", "t.csv", "--pods", "1", "--capacity", "runs=1")
@@ -155,6 +182,7 @@ def test_a_seed_gives_the_same_bytes_in_every_process(simulate):
         ("s.yaml --duration 1s", "--duration is for --trace"),
         ("--trace t.csv --column arrival", "NAME=HEADER"),
         ("--trace t.csv --pods 100001", "at most 100,000 Pods"),
+        ("s.yaml --pods 2000000", "at most 100,000 Pods"),
         ("--trace t.csv -f s.yaml --pods 1", "leave out --pods"),
     ],
 )

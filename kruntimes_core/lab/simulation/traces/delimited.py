@@ -152,7 +152,9 @@ class _Table:
         for note, lines in self._odd.items():
             self._file.note(f"{note.format(counted(len(lines), 'line'))} (first on line {lines[0]})")
         if ignored := [title for place, title in enumerate(header.titles) if title and place not in used]:
-            self._file.note(f"ignored the {plural(len(ignored), 'column')} {listed(ignored)}")
+            self._file.note(
+                f"ignored the {plural(len(ignored), 'column')} {listed(ignored)}{header.hint(ignored)}"
+            )
 
     # Columns
 

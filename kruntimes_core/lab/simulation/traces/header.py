@@ -19,6 +19,9 @@ INVISIBLE = "\N{ZERO WIDTH NO-BREAK SPACE}\N{ZERO WIDTH SPACE}"
 _DELIMITERS = "\t,;|"
 _DECLARED = re.compile(r'"?sep=(.)"?[,;\t]*\s*', re.IGNORECASE)
 _LOWER_CASE_KEYS = frozenset({"runs", "cpu", "memory", TENANT_LABEL})
+_PROBABLY_MEANT = {key: REQUEST + key for key in ("cpu", "memory", "gpu")} | {
+    TENANT_LABEL: LABEL + TENANT_LABEL
+}
 _UNITS = {
     **dict.fromkeys(("s", "sec", "secs", "seconds"), 1.0),
     **dict.fromkeys(("ms", "millis", "milliseconds"), 1e-3),
@@ -51,6 +54,14 @@ class Header:
         """The seconds that the number 1 stands for: `duration (ms)` holds milliseconds."""
         match = _WITH_UNIT.fullmatch(self.title(column))
         return _UNITS[match[2].lower()] if match else 1.0
+
+    def hint(self, ignored: Sequence[str]) -> str:
+        """The end of a note on ignored titles: how to read those that look like a request or the tenant."""
+        meant = {_PROBABLY_MEANT.get(title.lower()): title for title in ignored}
+        options = [
+            f"--column {name}={title}" for name, title in meant.items() if name and name not in self.places
+        ]
+        return f": did you mean {' '.join(options)}?" if options else ""
 
 
 def find_header(file: TraceFile, columns: Mapping[str, str]) -> Header:
