@@ -1,0 +1,1 @@
+"""Deterministic simulation testing: the whole scheduler under seeded faults. Begin at `simulation.run`."""

@@ -1,0 +1,163 @@
+"""The API server, and all that writes to it except schedulers: users, Runtime Pods and their controllers."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from itertools import count
+
+from virtual.site import Backup, VirtualCluster
+
+from kruntimes_core.testing.builders import NAMESPACE
+from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES
+from kruntimes_core.testing.objects import Object, affinity_object, condition_object, term_object, time_text
+from tests.faults.loop import now
+from tests.faults.record import Record
+from tests.faults.scenario import PodSpec, RunSpec
+
+_BEAT_SECONDS = 5.0
+_MOST_ATTEMPTS = 2
+
+
+class _OrderedSet(dict):
+    """Watches must be woken in the same order in every process."""
+
+    def add(self, member: object) -> None:
+        self[member] = None
+
+    def discard(self, member: object) -> None:
+        self.pop(member, None)
+
+
+class Cluster(VirtualCluster):
+    def __init__(self, record: Record) -> None:
+        super().__init__()
+        self.specs: dict[str, RunSpec] = {}
+        """Of every Run that ever was, by UID."""
+        self.down_until = 0.0
+        self.epoch = 0
+        """How often the server was restored."""
+        self.restored_at = float("-inf")
+        self.rewound_in = 0
+        """The last epoch that began with versions going back."""
+        self.silent_until: dict[str, float] = {}
+        self.absent_until: dict[str, float] = {}
+        """These two by the name of a Pod."""
+        self._scenario = record.scenario
+        self._random = record.random("cluster")
+        self._uids = count(1)
+        self.server.invariants.pods_may_go = True
+        for plural in ("runs", "pods", "persistentworkspaces"):
+            self.server.api.table(self.server.api.resources.named(plural)).history.listeners = _OrderedSet()
+
+    @property
+    def up(self) -> bool:
+        return now() >= self.down_until
+
+    def objects(self, kind: str) -> list[Object]:
+        return list(self.server.all(kind))
+
+    def pending(self) -> Iterator[Object]:
+        return (run for run in self.server.all(RUNS) if run["status"]["phase"] == "Pending")
+
+    def add_pod(self, spec: PodSpec) -> None:
+        self.pod(
+            spec.name,
+            uid=f"{spec.name}.{next(self._uids)}",
+            runtime=spec.runtime,
+            runs=spec.slots,
+            capacity={"cpu": spec.cpu},
+            labels={"zone": spec.zone},
+            beating=False,
+        )
+
+    def add_run(self, spec: RunSpec) -> None:
+        uid = f"{spec.name}.{next(self._uids)}"
+        self.specs[uid] = spec
+        near, away = ([term_object({"app": app})] if app else [] for app in (spec.near, spec.away))
+        self.run(
+            spec.name,
+            uid=uid,
+            runtime=spec.runtime,
+            labels=spec.labels,
+            requests={"cpu": spec.cpu} if spec.cpu else None,
+            affinity=affinity_object(required=near, required_anti=away) or None,
+            workspace="ws" if spec.workspace else None,
+            metadata={"creationTimestamp": time_text(self._wall())},
+            status={"conditions": [condition_object("Audited")]},
+        )
+
+    def change_pod(self, name: str, **patch: object) -> None:
+        self.server.change(PODS, NAMESPACE, name, patch)
+
+    def bound_pod(self) -> str:
+        return self.server.get(WORKSPACES, NAMESPACE, "ws")["status"]["boundPod"]
+
+    def go_back(self, backup: Backup, *, bump: bool) -> None:
+        self.restore(backup, bump=bump)
+        self.epoch += 1
+        self.restored_at = now()
+        if not bump:
+            self.rewound_in = self.epoch
+
+    def begin(self) -> None:
+        for pod in self._scenario.pods:
+            self.add_pod(pod)
+        self.workspace("ws", runtime=self._scenario.pods[0].runtime, bound_pod=self._scenario.pods[0].name)
+
+    async def submit_runs(self) -> None:
+        for spec in sorted(self._scenario.runs, key=lambda spec: spec.at):
+            await asyncio.sleep(spec.at - now())
+            while not self.up:
+                await asyncio.sleep(self.down_until - now())
+            self.add_run(spec)
+
+    async def operate(self) -> None:
+        """The platform. It keeps no state of its own, so it goes on from whatever a restore leaves."""
+        beat_at = _BEAT_SECONDS
+        while True:
+            await asyncio.sleep(self._random.uniform(0.05, 0.6))
+            if not self.up:
+                continue
+            pods = {pod["metadata"]["name"]: pod for pod in self.server.all(PODS)}
+            living = {pod["metadata"]["uid"] for pod in pods.values() if pod["status"]["phase"] == "Running"}
+            for run in self.objects(RUNS):
+                self._advance(run, run["status"].get("assignedPodUID") in living)
+            beat = now() >= beat_at
+            beat_at = now() + _BEAT_SECONDS if beat else beat_at
+            for spec in self._scenario.pods:
+                self._keep(spec, pods.get(spec.name), beat=beat)
+
+    def _keep(self, spec: PodSpec, pod: Object | None, *, beat: bool) -> None:
+        if now() < self.absent_until.get(spec.name, 0.0):
+            return
+        if pod is None or pod["status"]["phase"] != "Running":
+            self.add_pod(spec)
+        elif "runtime" not in pod["metadata"]["labels"]:
+            self.change_pod(spec.name, metadata={"labels": {"runtime": spec.runtime}})
+        elif beat and now() >= self.silent_until.get(spec.name, 0.0):
+            self.beat(spec.name)
+
+    def _advance(self, run: Object, pod_lives: bool) -> None:
+        name, status = run["metadata"]["name"], run["status"]
+        if status["phase"] == "Scheduled":
+            if pod_lives and self._random.random() < 0.5:
+                self.change(name, status={"phase": "Running", "startTime": time_text(self._wall())})
+        elif status["phase"] == "Running" and self._random.random() < 0.25:
+            if run["spec"].get("cancelRequested"):
+                self.end(name, phase="Cancelled")
+            elif not pod_lives:
+                self._fail(name, status.get("attempt", 1))
+            elif self.specs[run["metadata"]["uid"]].stays:
+                return
+            elif self._random.random() < 0.15:
+                self._fail(name, status.get("attempt", 1))
+            else:
+                self.end(name)
+
+    def _fail(self, name: str, attempt: int) -> None:
+        if attempt >= _MOST_ATTEMPTS:
+            self.end(name, phase="Failed")
+            return
+        again = {"phase": "Pending", "attempt": attempt + 1, "assignedPod": None, "assignedPodUID": None}
+        self.change(name, status=again)

@@ -1,0 +1,236 @@
+"""Makes the faults of a scenario happen."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from contextvars import Context
+from dataclasses import replace
+from functools import partial
+from random import Random
+
+from virtual.calls import line, status
+from virtual.site import Backup
+from virtual.transport import Stream
+
+from kruntimes_core.testing.harness import PODS, RUNS
+from kruntimes_core.testing.objects import CAPACITY_PREFIX, Object
+from tests.faults.cluster import Cluster
+from tests.faults.deployment import Deployment
+from tests.faults.loop import now
+from tests.faults.record import Record, Window
+from tests.faults.replica import STALENESS_SECONDS, Replica
+from tests.faults.scenario import FAMILIES, FAULTS_END, ZONES, Fault, draw_labels, draw_rules
+
+_RESOURCES = ("runs", "runs", "pods", "persistentworkspaces")
+_PATCH = ("patch", "runs")
+_REQUESTS = ((_PATCH,), (_PATCH,), (_PATCH, ("get", "runs")), (_PATCH, ("put", "leases")), None)
+_PERMISSIONS = (
+    *((("list", plural), ("watch", plural), ("version", plural)) for plural in _RESOURCES[1:]),
+    (_PATCH,),
+    (("get", "runs"),),
+    (("put", "leases"),),
+    (("post", "events"), ("patch", "events")),
+)
+_HOOKS = (None, ("filter",), ("score",), ("reserve", "unreserve"), ("prefilter", "queue_key"))
+_LASTING = {
+    **dict.fromkeys(FAMILIES["writes"], _REQUESTS),
+    "watch late": (None,),
+    "watch torn": (None, ("runs",)),
+    "watch behind": tuple((plural,) for plural in _RESOURCES),
+    "permission withdrawn": _PERMISSIONS,
+    "plugin raises": _HOOKS,
+    "plugin junk": _HOOKS[:-1],
+    "plugin slow": (None,),
+}
+"""The faults that others look for while they last, and the subjects from which each picks."""
+
+
+class Injector:
+    """Each fault that does not last is the method of its name. It returns False if it found no victim."""
+
+    def __init__(self, record: Record, cluster: Cluster, deployment: Deployment) -> None:
+        self.over_at = FAULTS_END
+        """When the last fault that has begun ends."""
+        self._record, self._cluster, self._deployment = record, cluster, deployment
+        self._armed: list[Fault] = []
+        self._backups: dict[Fault, Backup] = {}
+        self._loop = asyncio.get_running_loop()
+        record.reached = self._reached
+        for fault in record.scenario.faults:
+            if fault.kind in ("server restored", "server rewound"):
+                self._loop.call_at(max(fault.at - fault.seconds, 0.1), self._back_up, fault)
+            self._loop.call_at(fault.at, self._armed.append if fault.moment else self._inject, fault)
+
+    def _back_up(self, fault: Fault) -> None:
+        self._backups[fault] = self._cluster.backup()
+
+    def _reached(self, moment: str) -> None:
+        for fault in [one for one in self._armed if one.moment == moment and now() < FAULTS_END]:
+            self._armed.remove(fault)
+            self._loop.call_soon(self._inject, fault, context=Context())
+
+    def _inject(self, fault: Fault) -> None:
+        random = Random(fault.pick)
+        self._record.note(f"FAULT {fault}")
+        self._lasts(fault.seconds)
+        if fault.kind in _LASTING:
+            victim = self._replica(random) if random.random() < 0.5 else None
+            subjects, chance = random.choice(_LASTING[fault.kind]), random.choice((0.3, 0.7, 1.0))
+            window = Window(fault, now() + fault.seconds, victim and victim.name, subjects, chance)
+            self._record.windows.setdefault(fault.kind, []).append(window)
+        elif fault.kind in FAMILIES["objects"] and not self._cluster.up:
+            return
+        elif getattr(self, "_" + fault.kind.replace(" ", "_"))(fault, random) is not False:
+            self._record.count(fault.kind)
+
+    def _lasts(self, seconds: float) -> None:
+        self.over_at = max(self.over_at, now() + seconds)
+
+    # Watches
+
+    def _streams(self, plural: str | None = None) -> list[Stream]:
+        streams = (stream for one in self._deployment.living for stream in one.network.streams)
+        return [stream for stream in streams if plural in (None, stream.plural)]
+
+    def _watch_dropped(self, fault: Fault, random: Random) -> bool:
+        streams = self._streams(random.choice((None, *_RESOURCES)))
+        for stream in streams:
+            stream.cut()
+        return bool(streams)
+
+    def _watch_silent(self, fault: Fault, random: Random) -> bool:
+        streams, for_ever = self._streams(random.choice(_RESOURCES)), random.random() < 0.25
+        for stream in streams:
+            stream.silence()
+            if not for_ever:
+                self._loop.call_later(fault.seconds, stream.silence, False)
+        return bool(streams)
+
+    def _watch_expired(self, fault: Fault, random: Random) -> bool:
+        self._cluster.server.api.store.forget()
+        streams = self._streams(random.choice((None, *_RESOURCES)))
+        for stream in streams:
+            stream.inject(line("ERROR", json.loads(status(410, "Expired", "too old resource version").body)))
+        return bool(streams)
+
+    # Objects
+
+    def _run(self, random: Random) -> Object | None:
+        """One that a scheduler is working on, if there is one."""
+        runs = [run for run in self._cluster.objects(RUNS) if "completionTime" not in run["status"]]
+        leader = self._deployment.leader
+        at_work = {entry.run.uid for entry in leader.engine._runs.passing} if leader else set()
+        runs = [run for run in runs if run["metadata"]["uid"] in at_work and random.random() < 0.7] or runs
+        return random.choice(runs)["metadata"] if runs else None
+
+    def _pod(self, random: Random) -> str | None:
+        pods = self._cluster.objects(PODS)
+        return random.choice(pods)["metadata"]["name"] if pods else None
+
+    def _run_replaced(self, fault: Fault, random: Random) -> bool:
+        if run := self._run(random):
+            self._cluster.add_run(replace(self._cluster.specs[run["uid"]], cpu=random.randrange(3)))
+        return bool(run)
+
+    def _run_relabelled(self, fault: Fault, random: Random) -> bool:
+        if run := self._run(random):
+            labels = {"zone": None, "after": None} | draw_labels(random)
+            self._cluster.change(run["name"], metadata={"labels": labels})
+        return bool(run)
+
+    def _run_cancelled(self, fault: Fault, random: Random) -> bool:
+        if run := self._run(random):
+            self._cluster.change(run["name"], spec={"cancelRequested": True})
+        return bool(run)
+
+    def _pod_replaced(self, fault: Fault, random: Random) -> bool:
+        if name := self._pod(random):
+            self._cluster.delete(name, kind=PODS)
+            self._cluster.absent_until[name] = now() + random.choice((0.0, fault.seconds))
+        return bool(name)
+
+    def _pod_failed(self, fault: Fault, random: Random) -> bool:
+        if name := self._pod(random):
+            self._cluster.change_pod(name, status={"phase": "Failed"})
+            self._cluster.absent_until[name] = now() + fault.seconds
+        return bool(name)
+
+    def _pod_disowned(self, fault: Fault, random: Random) -> bool:
+        if name := self._pod(random):
+            self._cluster.change_pod(name, metadata={"labels": {"runtime": None}})
+            self._cluster.absent_until[name] = now() + fault.seconds
+        return bool(name)
+
+    def _pod_relabelled(self, fault: Fault, random: Random) -> bool:
+        if name := self._pod(random):
+            self._cluster.change_pod(name, metadata={"labels": {"zone": random.choice(ZONES)}})
+        return bool(name)
+
+    def _capacity_shrunk(self, fault: Fault, random: Random) -> bool:
+        if name := self._pod(random):
+            smaller = {CAPACITY_PREFIX + random.choice(("runs", "cpu")): "1"}
+            self._cluster.change_pod(name, metadata={"annotations": smaller})
+        return bool(name)
+
+    def _heartbeats_stale(self, fault: Fault, random: Random) -> bool:
+        if name := self._pod(random):
+            self._cluster.silent_until[name] = now() + STALENESS_SECONDS + fault.seconds / 2
+            self._lasts(STALENESS_SECONDS + fault.seconds / 2)
+        return bool(name)
+
+    def _workspace_moved(self, fault: Fault, random: Random) -> None:
+        self._cluster.workspace("ws", bound_pod=random.choice(self._record.scenario.pods[:2]).name)
+
+    # The server
+
+    def _server_restarted(self, fault: Fault, random: Random) -> None:
+        self._cluster.down_until = max(self._cluster.down_until, now() + fault.seconds * random.random())
+        if random.random() < 0.5:
+            self._cluster.server.api.store.forget()
+        for stream in self._streams():
+            stream.cut()
+
+    def _server_restored(self, fault: Fault, random: Random) -> None:
+        self._cluster.go_back(self._backups[fault], bump=True)
+        self._server_restarted(fault, random)
+
+    def _server_rewound(self, fault: Fault, random: Random) -> None:
+        self._cluster.go_back(self._backups[fault], bump=False)
+        self._server_restarted(fault, random)
+
+    # The process
+
+    def _replica(self, random: Random) -> Replica | None:
+        """Most often the leader."""
+        living, leader = self._deployment.living, self._deployment.leader
+        return leader if leader and random.random() < 0.8 else random.choice(living) if living else None
+
+    def _killed(self, fault: Fault, random: Random) -> bool:
+        if replica := self._replica(random):
+            replica.kill()
+            self._deployment.start_at = now() + fault.seconds / 2
+        return bool(replica)
+
+    def _stopped(self, fault: Fault, random: Random) -> bool:
+        if replica := self._replica(random):
+            replica.stop()
+        return bool(replica)
+
+    def _paused(self, fault: Fault, random: Random) -> bool:
+        if replica := self._replica(random):
+            replica.process.paused = True
+            self._loop.call_later(fault.seconds, lambda: replica.network.dead or replica.process.resume())
+        return bool(replica)
+
+    def _reloaded(self, fault: Fault, random: Random) -> None:
+        self._deployment.rules = rules = draw_rules(random)
+        for replica in self._deployment.living:
+            replica.signal(partial(replica.reload, rules))
+
+    def _clock_jump(self, fault: Fault, random: Random) -> bool:
+        if replica := self._replica(random):
+            seconds = random.choice((-3600, -20, -3, 3, 20, 3600))
+            replica.clock.jump(seconds)
+            self._loop.call_later(fault.seconds, replica.clock.jump, -seconds)
+        return bool(replica)

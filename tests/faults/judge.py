@@ -1,0 +1,141 @@
+"""Judges each write that the server accepted: by `InvariantChecker`, and by whose fields it changed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from kruntimes_core.lab.apiserver.requests import AcceptedWrite
+from kruntimes_core.lab.invariants import READERS, Invariant, PodVersion, RunVersion
+from kruntimes_core.testing.harness import RUNS
+from kruntimes_core.testing.objects import Object
+from tests.faults.cluster import Cluster
+from tests.faults.loop import now
+from tests.faults.network import Sent
+from tests.faults.oracle import ACTIVE
+from tests.faults.record import Record
+from tests.faults.replica import DURATIONS, Replica
+
+_OUR_FIELDS = {"phase", "assignedPod", "assignedPodUID", "conditions", "message", "completionTime"}
+_OUR_CONDITIONS = {"Scheduled", "Running", "Completed"}
+
+
+class Judge:
+    def __init__(self, record: Record, cluster: Cluster, replicas: dict[str, Replica]) -> None:
+        self._record, self._cluster, self._replicas = record, cluster, replicas
+        self._sent: Sent | None = None
+        self._holder, self._held_since = "", 0.0
+        self._excused: dict[str, str] = {}
+        """The Runs whose last bind no scheduler could take into account, and why."""
+        self._largest: dict[str, dict[str, int]] = {}
+        self._disowned: set[str] = set()
+        cluster.server.api.observers[:] = [self._accepted]
+
+    def arrives(self, sent: Sent | None) -> None:
+        self._sent = sent
+
+    def _accepted(self, write: AcceptedWrite) -> None:
+        obj, sent = write.after or write.before, self._sent
+        if write.plural == "leases":
+            self._lease(obj["spec"].get("holderIdentity", ""))
+            return
+        if sent is not None and write.plural != "events" and write.subresource != "status":
+            self._record.broken("foreign write", f"{sent.replica} wrote {write.plural}")
+        if write.plural not in READERS:
+            return
+        version = READERS[write.plural](obj, gone=write.after is None)
+        self._record.note(f"{sent.replica if sent else 'cluster'} writes {_described(version, obj)}")
+        violations = self._cluster.server.invariants.take(version, judged=sent is not None)
+        if isinstance(version, PodVersion):
+            self._pod(version)
+        elif sent is not None:
+            broken = [(one.invariant, one.text) for one in violations]
+            self._judge(sent, write.before, version, [*broken, *_foreign(write.before, obj)])
+
+    def _lease(self, holder: str) -> None:
+        if holder in ("", self._holder):
+            return
+        self._record.note(f"{holder} holds the Lease")
+        if former := self._replicas.get(self._holder):
+            self._record.count("change of leader")
+            if former.in_doubt:
+                self._record.count("unknown outcome across a change of leader")
+        self._holder, self._held_since = holder, now()
+
+    def _pod(self, pod: PodVersion) -> None:
+        largest = self._largest.setdefault(pod.uid, {})
+        largest |= {name: max(amount, largest.get(name, 0)) for name, amount in pod.capacity.items()}
+        if not pod.runtime:
+            self._disowned.add(pod.uid)
+
+    def _judge(self, sent: Sent, before: Object, run: RunVersion, broken: list[tuple[str, str]]) -> None:
+        replica, cluster = self._replicas[sent.replica], self._cluster
+        epoch = replica.epoch
+        if run.active:
+            self._record.count("bind")
+            epoch = replica.decided.get((run.uid, run.pod_uid))
+            if epoch is None:
+                self._record.broken("undecided", f"{sent.replica} bound {run.uid} without a decision")
+                return
+        elif before["status"]["phase"] == "Scheduled":
+            self._record.count("take-back")
+        # A restore also sets the Lease back, so that two may lead until it would have expired.
+        outdated = epoch < cluster.epoch or sent.at < cluster.restored_at + DURATIONS.lease
+        unfenced = now() - sent.at > sent.limit_seconds + 1 and sent.at < self._held_since
+        self._excused[run.uid] = "restore" if outdated else "unfenced write" if unfenced else ""
+        for rule, text in broken:
+            if rule is Invariant.RUN_LOST and run.phase == "Cancelled" and _wants_to_end(before):
+                continue
+            if why := self._excuse(rule, run, outdated=outdated, rewound=epoch < cluster.rewound_in):
+                self._record.count(f"apart: {why}")
+            else:
+                self._record.broken(str(rule), f"{sent.replica}: {text}")
+
+    def _excuse(self, rule: str, run: RunVersion, *, outdated: bool, rewound: bool) -> str:
+        """Why no scheduler could have kept the rule; empty if it could."""
+        # After a rewind a version may name another state, so that a guard guards nothing.
+        if rewound or (outdated and rule is Invariant.RUN_LOST and run.unassigned):
+            return "restore"
+        if rule is Invariant.OTHER_RUNTIME and run.pod_uid in self._disowned:
+            return "pod disowned"
+        if rule is not Invariant.OVERCOMMITTED:
+            return ""
+        usage = self._cluster.server.invariants.usage(run.pod_uid)
+        if all(used <= self._largest[run.pod_uid][name] for name, used in usage.items()):
+            return "capacity shrunk"
+        neighbours = (
+            self._excused.get(one["metadata"]["uid"], "")
+            for one in self._cluster.objects(RUNS)
+            if one["status"]["phase"] in ACTIVE and one["status"]["assignedPodUID"] == run.pod_uid
+        )
+        return max(neighbours)
+
+
+def _wants_to_end(run: Object) -> bool:
+    return run["status"]["phase"] == "Pending" and run["spec"].get("cancelRequested", False)
+
+
+def _foreign(before: Object, after: Object) -> Iterator[tuple[str, str]]:
+    old, new = _of_others(before), _of_others(after)
+    if changed := sorted(key for key in old.keys() | new.keys() if old.get(key) != new.get(key)):
+        yield "foreign write", f"it changed {changed} of {after['metadata']['uid']}"
+
+
+def _of_others(run: Object) -> dict[str, object]:
+    status = run["status"]
+    return {
+        "labels": run["metadata"].get("labels"),
+        "annotations": run["metadata"].get("annotations"),
+        "conditions": [one for one in status["conditions"] if one["type"] not in _OUR_CONDITIONS],
+        **{key: value for key, value in status.items() if key not in _OUR_FIELDS},
+    }
+
+
+def _described(version: RunVersion | PodVersion, obj: Object) -> str:
+    head = f"{version.uid} v{version.version}"
+    if version.gone:
+        return f"{head} deleted"
+    if isinstance(version, PodVersion):
+        return f"{head} {obj['status']['phase']} {obj['metadata']['labels']} {version.capacity}"
+    cancel = "to be cancelled" if obj["spec"].get("cancelRequested") else ""
+    facts = (version.phase, version.pod_uid, str(version.labels), cancel, obj["status"].get("message"))
+    return " ".join((head, *filter(None, facts)))

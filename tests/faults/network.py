@@ -1,0 +1,186 @@
+"""One replica's way to the API server: a delay on every step, and the faults of watches and writes."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import AsyncGenerator, Callable
+from contextlib import aclosing
+from contextvars import Context
+from dataclasses import dataclass, replace
+
+from virtual.calls import Target, status, target
+from virtual.transport import FaultyTransport, Stream
+
+from kruntimes_core.cluster.client.transport import Call, Gate, MaybeSentError, NotSentError, Response
+from kruntimes_core.model.times import parse_duration
+from tests.faults.cluster import Cluster
+from tests.faults.loop import now
+from tests.faults.record import Record
+
+_LONGEST_DELAY = 0.3
+"""Without a fault. The election allows a write 1 s on the network."""
+
+
+@dataclass(frozen=True)
+class Sent:
+    """A request whose bytes were handed over."""
+
+    replica: str
+    at: float
+    limit_seconds: float
+
+
+class Network(FaultyTransport):
+    """A `Transport`. A request that was handed over goes on, whatever becomes of its client."""
+
+    def __init__(
+        self, name: str, record: Record, cluster: Cluster, gate: Gate, arrives: Callable[[Sent | None], None]
+    ) -> None:
+        """gate: of all writes but the Lease's. arrives: told whose request the server is looking at."""
+        super().__init__(cluster.server.api)
+        self.page_size = record.scenario.page_size
+        self.dead = False
+        self.requests = 0
+        """But those for the Lease and for Events, which have a pace of their own."""
+        self.held = 0
+        """How many requests the network is keeping back."""
+        self._under_way: set[asyncio.Task] = set()
+        self.listed_in: dict[str, int] = {}
+        """The epoch in which the last list of each resource began."""
+        self._name = name
+        self._record = record
+        self._cluster = cluster
+        self._gate = gate
+        self._arrives = arrives
+        self._random = record.random(f"network {name}")
+
+    def _delay(self) -> float:
+        return min(self._random.expovariate(1 / self._record.scenario.network_seconds), _LONGEST_DELAY)
+
+    def _strikes(self, kind: str, subject: object) -> float:
+        """The seconds of a fault that strikes; else 0."""
+        fault = self._record.strikes(kind, self._name, subject)
+        return fault.seconds if fault is not None else 0.0
+
+    # Requests
+
+    async def request(self, call: Call) -> Response:
+        what = target(call)
+        self.requests += what.plural not in ("leases", "events")
+        if self.dead or not self._cluster.up:
+            await asyncio.sleep(self._delay())
+            raise NotSentError("connection refused")
+        if call.body is not None:
+            await self._hand_over(call, what)
+        sent = Sent(self._name, now(), call.timeout_seconds)
+        arriving = asyncio.create_task(self._arrive(call, what, sent), context=Context())
+        self._under_way.add(arriving)
+        arriving.add_done_callback(self._under_way.remove, context=Context())
+        try:
+            async with asyncio.timeout(call.timeout_seconds):
+                answer = await asyncio.shield(arriving)
+        except TimeoutError as error:
+            raise MaybeSentError(f"no answer within {call.timeout_seconds:g} s") from error
+        if answer is None:
+            raise MaybeSentError("the connection broke")
+        return answer
+
+    async def _hand_over(self, call: Call, what: Target) -> None:
+        if what.plural != "leases":
+            await asyncio.sleep(self._delay() / 4)  # for a connection
+        gates = (call.gate, None if what.plural == "leases" else self._gate)
+        if self.dead or not all(gate() for gate in gates if gate is not None):
+            raise NotSentError("the gate is closed")
+        if what.plural == "runs" and b'"assignedPod":' in call.body:
+            self._record.reached("bind")
+
+    async def _arrive(self, call: Call, what: Target, sent: Sent) -> Response | None:
+        """The answer; None for a broken connection."""
+        kind = what.kind
+        await asyncio.sleep(self._delay())
+        if held := self._strikes("write held", kind):
+            self.held += 1
+            await asyncio.sleep(held * self._random.uniform(0.5, 2))
+            self.held -= 1
+        if self._strikes("write lost", kind) or not self._cluster.up:
+            return await self._lost(call)
+        if slow := self._strikes("write slow", kind) * self._random.random():
+            limit = parse_duration(dict(call.query).get("timeout")) or call.timeout_seconds
+            await asyncio.sleep(min(slow, limit))
+            if not self._cluster.up:
+                return None
+            if slow > limit:
+                return self._failure(call, sent, 504)
+        answer = self._refused(call, what, sent) or self._serve(call, sent)
+        if self._strikes("answer lost", kind):
+            return await self._lost(call)
+        await asyncio.sleep(self._delay())
+        return answer
+
+    async def _lost(self, call: Call) -> None:
+        await asyncio.sleep(self._random.choice((self._delay(), min(call.timeout_seconds, 5.0))))
+
+    def _serve(self, call: Call, sent: Sent) -> Response:
+        what, query = target(call), dict(call.query)
+        if what.verb == "list" and not {"continue", "fieldSelector"} & query.keys():
+            self.listed_in[what.plural] = self._cluster.epoch
+        self._arrives(sent)
+        try:
+            return self.serve(call)
+        finally:
+            self._arrives(None)
+
+    def _failure(self, call: Call, sent: Sent, code: int) -> Response:
+        """A 5xx says nothing about whether the write was applied."""
+        if self._random.random() < 0.5:
+            self._serve(call, sent)
+        return status(code, "InternalError", "etcdserver: request timed out")
+
+    def _refused(self, call: Call, what: Target, sent: Sent) -> Response | None:
+        if self._strikes("permission withdrawn", what.kind):
+            return _forbidden(what)
+        if self._strikes("write 429", what.kind):
+            return status(429, "TooManyRequests", retry_after="1")
+        if self._strikes("write 5xx", what.kind):
+            return self._failure(call, sent, self._random.choice((500, 503)))
+        if what.kind != ("patch", "runs"):
+            return None
+        if self._strikes("write denied", what.kind):
+            return status(self._random.choice((400, 403)), message='admission webhook "a" denied the request')
+        if self._strikes("write 409", what.kind) and self._as_it_is(call):
+            self._cluster.change(what.name, metadata={"annotations": {"touched": f"{now():.6f}"}})
+        return self._as_it_is(call) if self._strikes("write undone", what.kind) else None
+
+    def _as_it_is(self, patch: Call) -> Response | None:
+        """The Run, if the patch would be applied to it."""
+        found = self.serve(replace(patch, method="GET", query=(), body=None))
+        guard = json.loads(patch.body)["metadata"]["resourceVersion"]
+        return found if json.loads(found.body)["metadata"].get("resourceVersion") == guard else None
+
+    # Watches
+
+    async def _disturbed(self, call: Call) -> Response | None:
+        await asyncio.sleep(self._delay())
+        if self.dead or not self._cluster.up:
+            raise NotSentError("connection refused")
+        what = target(call)
+        return _forbidden(what) if self._strikes("permission withdrawn", what.kind) else None
+
+    async def _pass_on(self, inner: AsyncGenerator[bytes, None], stream: Stream) -> None:
+        plural = stream.plural
+        async with aclosing(inner):
+            async for chunk in inner:
+                lag = self._strikes("watch late", plural) / 4 + self._strikes("watch behind", plural)
+                self.lag_seconds[plural] = lag = lag + self._delay()
+                if self._strikes("watch torn", plural):
+                    stream.put(chunk[: self._random.randrange(1, len(chunk))])
+                    await asyncio.sleep(lag + self._delay())
+                    self._random.choice((stream.cut, stream.end))()
+                    return
+                stream.put(chunk)
+        stream.end()
+
+
+def _forbidden(what: Target) -> Response:
+    return status(403, "Forbidden", f'{what.plural} is forbidden: User "scheduler" cannot {what.verb}')

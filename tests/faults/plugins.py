@@ -1,0 +1,152 @@
+"""Plugins of every sort that the host treats differently, and a plugin worker whose work takes time."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from dataclasses import dataclass
+from functools import cache
+
+from virtual.time import InlinePlanner
+
+from kruntimes_core import LabelSelector, Reject, Targets
+from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork, PluginWork, ReserveWork, profile_of
+from kruntimes_core.framework.profile import ActivePlugin, Profile, Profiles
+from kruntimes_core.plugin_execution.worker_and_watchdog import Done
+from kruntimes_core.testing.plugins import fake_plugin, supplied_plugins
+from tests.faults.record import Record
+from tests.faults.scenario import RUNTIMES, Rules
+
+BUDGET = 2
+"""How many Runs of the app `a` the plugin Budget lets be active."""
+_NO = Reject("No")
+_JUNK = {"filter": "no", "score": None, "reserve": 1}
+_MOMENTS = {PlanWork: "plan", BatchRetryWork: "batch", ReserveWork: "reserve"}
+_LONGEST_CALL = 4.9
+
+_supplied = cache(supplied_plugins)
+
+
+@cache
+def _app(name: str) -> LabelSelector:
+    return LabelSelector.parse(f"app={name}")
+
+
+@dataclass(frozen=True)
+class _Kept:
+    targets: Targets
+    app: str
+
+
+class Plugins:
+    """The instances of one profile. `oracle.py` says again what they accept."""
+
+    def __init__(self, rules: Rules, replica: str, record: Record) -> None:
+        self.reserved: Counter[tuple[str, str]] = Counter()
+        """Calls of Ledger's `reserve` without their `unreserve`, by the UIDs of Run and Pod."""
+        self._rules = rules
+        self._replica = replica
+        self._record = record
+        self._last_pod = ""
+
+    def build(self) -> tuple[ActivePlugin, ...]:
+        hooks = {
+            "Zone": {"prefilter": self._zone_of, "filter": self._in_zone, "score": self._zone_score},
+            "LateTargets": {"prefilter": self._keep_targets, "filter": self._read_targets},
+            "Ledger": {"reserve": self._reserve, "unreserve": self._unreserve},
+            "Sticky": {"stateful": True, "score": self._sticky_score, "reserve": self._stick},
+            "Budget": {"filter": self._within_budget},
+            "Order": {"queue_key": self._queue_key},
+        }
+        active = [name for name in hooks if name == "Zone" or name in self._rules.plugins]
+        return (*_supplied(), *(fake_plugin(name, reasons=["No"], **hooks[name]) for name in active))
+
+    def _answer(self, hook: str, answer: object) -> object:
+        if self._record.strikes("plugin raises", self._replica, hook):
+            raise RuntimeError("a fault")
+        if hook in _JUNK and self._record.strikes("plugin junk", self._replica, hook):
+            return _JUNK[hook]
+        return answer
+
+    def _zone_of(self, labels):
+        return self._answer("prefilter", labels.get("zone"))
+
+    def _in_zone(self, pod, state):
+        return self._answer("filter", None if state in (None, pod.labels["zone"]) else _NO)
+
+    def _zone_score(self, pod):
+        return self._answer("score", 10 * (pod.labels["zone"] == "east"))
+
+    def _keep_targets(self, labels, targets):
+        return _Kept(targets, labels["after"]) if "after" in labels else None
+
+    def _read_targets(self, state):
+        return None if state is None or state.targets.any(_app(state.app)) else _NO
+
+    def _reserve(self, pod, run):
+        self.reserved[run.uid, pod.uid] += 1
+        return self._answer("reserve", _NO if pod.labels["zone"] == self._rules.closed_zone else None)
+
+    def _unreserve(self, pod, run):
+        self.reserved[run.uid, pod.uid] -= 1
+        if self.reserved[run.uid, pod.uid] < 0:
+            self._record.broken("unreserve", f"{self._replica}: no reserve of {run.uid} on {pod.uid}")
+        self._answer("unreserve", None)
+
+    def _sticky_score(self, pod):
+        return 100 * (pod.name == self._last_pod)
+
+    def _stick(self, pod):
+        self._last_pod = pod.name
+
+    def _within_budget(self, run, snapshot):
+        return _NO if run.labels["app"] == "a" and snapshot.targets.count(_app("a")) >= BUDGET else None
+
+    def _queue_key(self, run):
+        return self._answer("queue_key", run.labels["app"])
+
+
+def build_profiles(rules: Rules, replica: str, record: Record) -> tuple[Profiles, dict[str, Plugins]]:
+    """The profiles, and the instances that serve each Runtime."""
+    first, second = Plugins(rules, replica, record), Plugins(rules, replica, record)
+    default = Profile(plugins=first.build())
+    if not rules.two_profiles:
+        return Profiles((default,)), dict.fromkeys(RUNTIMES, first)
+    other = Profile(name="other", plugins=second.build(), runtimes=frozenset(RUNTIMES[1:]))
+    return Profiles((default, other)), dict(zip(RUNTIMES, (first, second), strict=True))
+
+
+class DelayedWorker(InlinePlanner):
+    """As on a thread, the engine goes on between the start of work, its plugin calls, and its result."""
+
+    def __init__(self, replica: str, record: Record) -> None:
+        super().__init__()
+        self.under_way: dict[str, PluginWork] = {}
+        self.works = 0
+        self._replica = replica
+        self._record = record
+        self._random = record.random(f"worker {replica}")
+
+    @property
+    def busy(self) -> frozenset[str]:
+        return frozenset(self.under_way)
+
+    def submit(self, work: PluginWork, done: Done) -> None:
+        name, loop = profile_of(work).name, asyncio.get_running_loop()
+        assert name not in self.under_way, "two pieces of work for one thread"
+        self.under_way[name] = work
+        self.works += 1
+        if type(work) in _MOMENTS:
+            self._record.reached(_MOMENTS[type(work)])
+        seconds = self._random.expovariate(1 / self._record.plugin_seconds)
+        if slow := self._record.strikes("plugin slow", self._replica):
+            seconds = min(slow.seconds * self._random.random(), _LONGEST_CALL)
+
+        def tell(result: object) -> None:
+            del self.under_way[name]
+            done(result)
+
+        if self._random.random() < 0.5:
+            loop.call_later(seconds, tell, work.execute(self._runners))
+        else:
+            loop.call_later(seconds, lambda: tell(work.execute(self._runners)))

@@ -1,0 +1,163 @@
+"""What must hold once the faults have stopped."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable, Iterator
+
+from kruntimes_core.cluster.informers.event_handler import resource_event_handlers
+from kruntimes_core.engine.engine import Engine
+from kruntimes_core.model.decode import Decoder
+from kruntimes_core.testing.builders import NAMESPACE
+from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES
+from tests.faults.cluster import Cluster
+from tests.faults.deployment import Deployment
+from tests.faults.loop import now
+from tests.faults.oracle import ACTIVE, duties
+from tests.faults.record import Record
+from tests.faults.replica import BACKOFF_SECONDS, Replica
+from tests.faults.scenario import RUNTIMES
+
+RECOVERY_SECONDS = 90.0
+"""The longest that anything may be due. A silent watch is noticed after 50 s, a rewound server after 60 s."""
+INFORMED_SECONDS = 15.0
+"""The longest that anything may be due while a leader knows all: a slow call, a backoff and a write."""
+_LONGEST_SECONDS = 300.0
+_PLUGIN_SECONDS = 0.01
+"""Slower plugins could not keep up with the retries of Runs that come first and are always turned down."""
+_WORKS_OF_A_TRY = 20
+"""A Run that `reserve` turns down is tried after each backoff, on every Pod."""
+
+
+class Recovery:
+    def __init__(self, record: Record, cluster: Cluster, deployment: Deployment) -> None:
+        self._record, self._cluster, self._deployment = record, cluster, deployment
+
+    async def check(self) -> None:
+        self._record.plugin_seconds = min(self._record.plugin_seconds, _PLUGIN_SECONDS)
+        self._restart_the_unaware()
+        for step in (self._catch_up, self._rest, self._shrink):
+            if not self._record.result.violations:
+                await step()
+        for replica in self._deployment.all.values():
+            counters = replica.engine.counters
+            if counters.rescues:
+                self._record.broken("rescued", f"{replica.name}: only the sweep placed a Run")
+            if counters.recoveries:
+                self._record.broken("stuck", f"{replica.name}: {dict(counters.recoveries)}")
+
+    def _restart_the_unaware(self) -> None:
+        """No client can notice a rewind once the versions have caught up: the operator must restart it."""
+        for replica in self._deployment.living:
+            if replica.epoch < self._cluster.rewound_in and all(one.holds for one in replica.host.ready()):
+                self._record.count("apart: rewind unnoticed")
+                replica.kill()
+
+    async def _catch_up(self) -> None:
+        """Every Run that can be placed is placed in time, and every cache equals one built anew."""
+        began, due_since, informed_since = now(), {}, now()
+        while not self._record.result.violations:
+            leader = self._deployment.leader
+            differences = {one: self._differences(one) for one in self._deployment.living}
+            if leader is None or not leader.host.deciding or differences[leader] - {"allocations"}:
+                informed_since = now()
+            due = [("late", duty) for duty in duties(self._cluster, self._deployment.rules)]
+            due += [
+                ("cache", f"{one.name}: {kind}") for one in differences for kind in sorted(differences[one])
+            ]
+            due += [("late", "lead")] * (leader is None or not leader.host.deciding)
+            if not due and not self._moving():
+                return
+            due_since = {one: due_since.get(one, now()) for one in due}
+            for (rule, what), since in due_since.items():
+                result = self._record.result
+                result.recovery_seconds = max(result.recovery_seconds, now() - since)
+                informed = now() - max(since, informed_since) if rule == "late" else 0.0
+                if now() - since > RECOVERY_SECONDS or informed > INFORMED_SECONDS:
+                    self._record.broken(rule, f"{what}, since {since:.0f} s")
+            if now() - began > _LONGEST_SECONDS:
+                self._record.broken("spin", f"no rest after {_LONGEST_SECONDS:g} s: {due}")
+            await asyncio.sleep(1.0)
+
+    def _moving(self) -> bool:
+        """Whether a write is still on the network, or the platform will change a Run."""
+        if any(one.network.held for one in self._deployment.all.values()):
+            return True
+        pods = {pod["metadata"]["uid"] for pod in self._cluster.objects(PODS)}
+        for run in self._cluster.objects(RUNS):
+            status = run["status"]
+            stays = self._cluster.specs[run["metadata"]["uid"]].stays and "cancelRequested" not in run["spec"]
+            rests = stays and status["phase"] == "Running" and status["assignedPodUID"] in pods
+            if status["phase"] in ACTIVE and not rests:
+                return True
+        return False
+
+    def _differences(self, replica: Replica) -> set[str]:
+        """The parts of its cache that differ from those of an engine that has just listed all."""
+        moment = replica.clock.now()
+        stored = {(run["metadata"]["uid"], run["metadata"]["resourceVersion"]) for run in self._runs()}
+        if stored != {(entry.run.uid, entry.observation.version) for entry in replica.engine._runs}:
+            return {"runs"}
+        anew = Engine(replica.engine.profiles, replica.settings, moment)
+        handlers = resource_event_handlers(Decoder(), None, lambda event: anew.handle(event, moment))
+        for handler, kind in zip(handlers, (PODS, WORKSPACES, RUNS), strict=True):
+            listing = self._cluster.server.list(kind)
+            handler.on_replace(tuple(filter(None, map(handler.decode, listing.objects))), listing.version)
+        theirs, ours = (dict(_state(engine, replica)) for engine in (anew, replica.engine))
+        differing = {part for part in ours if ours[part] != theirs[part]}
+        # A standby cannot withdraw a bind, so its room is kept until the Run changes.
+        return differing - {"allocations"} if replica.in_doubt and not replica.host.deciding else differing
+
+    def _runs(self) -> list:
+        return self._cluster.objects(RUNS)
+
+    async def _rest(self) -> None:
+        """Nothing spins, and the sweep has its turn."""
+        living, seconds = self._deployment.living, self._record.scenario.sweep_seconds + 1
+        before = [(one.worker.works, one.network.requests) for one in living]
+        waiting = len(list(self._cluster.pending())) + 1
+        await asyncio.sleep(seconds)
+        tries = waiting * (2 + seconds / BACKOFF_SECONDS[0])
+        turned_down = "Ledger" in self._deployment.rules.plugins and self._deployment.rules.closed_zone
+        most_works = _WORKS_OF_A_TRY * (tries if turned_down else waiting)
+        for replica, (works, requests) in zip(living, before, strict=True):
+            works, requests = replica.worker.works - works, replica.network.requests - requests
+            if works > most_works or requests > 3 * waiting + 10:
+                self._record.broken("spin", f"{replica.name}: {works} works, {requests} requests at rest")
+
+    async def _shrink(self) -> None:
+        """Nothing remains of Runs that are gone."""
+        for run in self._runs():
+            self._cluster.delete(run["metadata"]["name"])
+        await self._until_none("leak", self._remains)
+
+    def _remains(self) -> Iterator[str]:
+        for replica in self._deployment.living:
+            # A standby never looks at its queue, and drops the stale entries only in batches.
+            replica.engine._queue.active.peek()
+            sizes = replica.engine.sizes
+            sizes["timers"] -= 1  # the sweep
+            sizes["reservations of plugins"] = sum(one.reserved.total() for one in replica.all_plugins)
+            sizes["requests"] = replica.host.dispatcher.in_flight
+            yield from (f"{replica.name}: {size} in {table}" for table, size in sizes.items() if size)
+
+    async def _until_none(self, rule: str, problems: Callable[[], Iterable[str]]) -> None:
+        end = now() + RECOVERY_SECONDS
+        while found := list(problems()):
+            if now() > end:
+                self._record.broken(rule, ", ".join(found))
+                return
+            await asyncio.sleep(0.5)
+
+
+def _state(engine: Engine, replica: Replica) -> Iterator[tuple[str, object]]:
+    dump = engine.dump(replica.clock.now())
+    snapshots = [engine.cache.snapshot(NAMESPACE, runtime, dump.now.wall) for runtime in RUNTIMES]
+    yield (
+        "pods",
+        {name: engine.cache.pods.without_load(NAMESPACE, name) for s in snapshots for name in s.pods},
+    )
+    yield "workspaces", (dict(snapshots[0].workspaces), snapshots[0].workspaces_forbidden)
+    yield "runs", {entry.run.uid: (entry.run, entry.observation.phase) for entry in engine._runs}
+    loads = {pod.uid: (pod.usage, pod.targets) for one in snapshots for pod in one.pods.values()}
+    yield "allocations", (loads, snapshots[0].targets)

@@ -1,0 +1,159 @@
+"""One scheduler process, whole but for its threads and sockets, and a watch on each of its decisions."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+from collections.abc import Callable
+
+from kruntimes_core.cluster.event_recorder.recorder import EventSink
+from kruntimes_core.cluster.leader_election.elector import LeaderElector, LeaseDurations, LeaseTerm
+from kruntimes_core.cluster.observability.log import Log
+from kruntimes_core.cluster.scheduler.scheduler import Scheduler
+from kruntimes_core.engine import events
+from kruntimes_core.engine.clock import ticks
+from kruntimes_core.engine.decisions import Decision, Outcome
+from kruntimes_core.engine.engine import Settings
+from kruntimes_core.engine.plugin_work import BatchRetryWork, ReserveWork
+from kruntimes_core.testing.builders import NAMESPACE
+from tests.faults.cluster import Cluster
+from tests.faults.loop import Process, WatchfulClock
+from tests.faults.network import Network, Sent
+from tests.faults.oracle import shown_to
+from tests.faults.plugins import DelayedWorker, build_profiles
+from tests.faults.record import Record
+from tests.faults.scenario import Rules
+
+DURATIONS = LeaseDurations(lease=5.0, deadline=3.0, retry=1.0)
+BACKOFF_SECONDS = (0.5, 2.0)
+STALENESS_SECONDS = 8.0
+_LISTS = {
+    events.RunsListed: "runs",
+    events.PodsListed: "pods",
+    events.WorkspacesListed: "persistentworkspaces",
+}
+
+
+class _LogLines(io.TextIOBase):
+    def __init__(self, name: str, record: Record) -> None:
+        self._name, self._record = name, record
+
+    def write(self, text: str) -> int:
+        self._record.note(f"{self._name} logs {text.partition(' ')[2].strip()}")
+        return len(text)
+
+
+class Replica:
+    def __init__(
+        self,
+        name: str,
+        rules: Rules,
+        record: Record,
+        cluster: Cluster,
+        arrives: Callable[[Sent | None], None],
+    ) -> None:
+        scenario = record.scenario
+        self.name, self.rules = name, rules
+        self.stopping = False
+        self.decided: dict[tuple[str, str], int] = {}
+        """The binds that it decided, by the UIDs of Run and Pod, each with the `epoch` of that moment."""
+        self._record, self._cluster = record, cluster
+        self._listed_in = dict.fromkeys(_LISTS.values(), cluster.epoch)
+        self.process, self.clock = Process(), WatchfulClock()
+        term, log = LeaseTerm(clock=self.clock, durations=DURATIONS), Log(_LogLines(name, record), self.clock)
+        self.network = Network(name, record, cluster, term.lasts, arrives)
+        self.worker = DelayedWorker(name, record)
+        self.elector = LeaderElector(
+            transport=self.network, clock=self.clock, log=log, term=term, namespace="default", identity=name
+        )
+        profiles, self._plugins = build_profiles(rules, name, record)
+        self.all_plugins = list(self._plugins.values())
+        self.settings = Settings(
+            heartbeat_staleness=ticks(STALENESS_SECONDS),
+            backoff_initial=ticks(BACKOFF_SECONDS[0]),
+            backoff_max=ticks(BACKOFF_SECONDS[1]),
+            sweep_interval=ticks(scenario.sweep_seconds),
+            text_delay=ticks(scenario.text_delay),
+        )
+        self.host = Scheduler(
+            profiles=profiles,
+            settings=self.settings,
+            transport=self.network,
+            clock=self.clock,
+            random=record.random(f"host {name}"),
+            plugin_worker=self.worker,
+            leadership=self.elector,
+            log=log,
+            namespaces=[NAMESPACE] if scenario.namespaced else None,
+            in_flight=scenario.in_flight,
+            events=EventSink(transport=self.network, instance=name) if scenario.events else None,
+        )
+        self.engine = self.host.engine
+        self._watch_engine()
+        self.running = asyncio.create_task(self.host.run(), context=self.process.context)
+
+    @property
+    def epoch(self) -> int:
+        """How many of the server's restores it has taken in, by lists of all resources."""
+        return min(self._listed_in.values())
+
+    @property
+    def in_doubt(self) -> bool:
+        """Whether it has sent a bind whose outcome it does not know."""
+        held = (entry.assumption for entry in self.engine._runs)
+        return any(one is not None and one.guard and not one.bound_version for one in held)
+
+    def signal(self, handler: Callable[[], None]) -> None:
+        """Let the process call this, as soon as it is not paused."""
+        asyncio.get_running_loop().call_soon(handler, context=self.process.context.copy())
+
+    def reload(self, rules: Rules) -> None:
+        for kind, name in ((BatchRetryWork, "batch"), (ReserveWork, "reserve")):
+            if any(isinstance(work, kind) for work in self.worker.under_way.values()):
+                self._record.count(f"reload during a {name}")
+        self.rules = rules
+        profiles, self._plugins = build_profiles(rules, self.name, self._record)
+        self.all_plugins += self._plugins.values()
+        self.host.reload(profiles)
+
+    def stop(self) -> None:
+        self.stopping = True
+        self.signal(self.host.stop)
+
+    def kill(self) -> None:
+        self.network.dead = self.process.paused = True
+
+    # What only the process itself can tell: what it knew when it decided
+
+    def _watch_engine(self) -> None:
+        handle, assume = self.engine.handle, self.engine._assumed.assume
+
+        def handled(event, now):
+            if (plural := _LISTS.get(type(event))) is not None:
+                self._listed_in[plural] = self.network.listed_in.get(plural, self._listed_in[plural])
+            handle(event, now)
+
+        def assumed(entry, chosen, profile):
+            view, run = shown_to(self.engine, self.clock.now(), self._cluster.specs), entry.run
+            assumption = assume(entry, chosen, profile)
+            if assumption is not None:
+                self._assumed_in[run.uid] = self.epoch
+                (pod,) = (pod for pod in view.pods if pod.uid == assumption.pod.uid)
+                if objections := view.objections(self._cluster.specs[run.uid], run.labels, pod, self.rules):
+                    self._record.broken("filters", f"{self.name} put {run.uid} on {pod.uid}: {objections}")
+            return assumption
+
+        self._assumed_in: dict[str, int] = {}
+        self.engine.handle, self.engine._assumed.assume = handled, assumed
+        self.engine.journal.listeners.append(self._decision)
+
+    def _decision(self, decision: Decision) -> None:
+        if decision.outcome is not Outcome.SCHEDULED:
+            return
+        run, pod = decision.run, decision.pod
+        self.decided[run.uid, pod.uid] = self._assumed_in[run.uid]
+        self._record.note(f"{self.name} decides {run.uid} on {pod.uid}")
+        if "Ledger" in self.rules.plugins:
+            asked = self._plugins[run.runtime].reserved[run.uid, pod.uid] > 0
+            if not asked or pod.labels["zone"] == self.rules.closed_zone:
+                self._record.broken("reserve", f"{self.name} binds {run.uid} without the consent of Ledger")
