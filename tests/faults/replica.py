@@ -152,7 +152,8 @@ class Replica:
             return
         run, pod = decision.run, decision.pod
         self.decided[run.uid, pod.uid] = self._assumed_in[run.uid]
-        self._record.note(f"{self.name} decides {run.uid} on {pod.uid}")
+        cause = self.engine.find(run.namespace, run.name).woken_by
+        self._record.note(f"{self.name} decides {run.uid} on {pod.uid}, woken by {cause}")
         if "Ledger" in self.rules.plugins:
             asked = self._plugins[run.runtime].reserved[run.uid, pod.uid] > 0
             if not asked or pod.labels["zone"] == self.rules.closed_zone:
