@@ -105,6 +105,8 @@ class Cycle:
     """The prefilter state from the last plan of a waiting Run."""
     turned_down: Mapping[str, PodRejection] = NONE_TURNED_DOWN
     """Pods that refused the reservation in this cycle, by name."""
+    overtaken: bool = False
+    """Whether a plan found no Pod, but was outdated when it ended: a Pod found later is due to a change."""
     steps: Generator[PlanWork | CheckWork | ReserveWork, Any, None] | None = None
     """The generator that receives the result of each piece of work; None until the cycle begins."""
 

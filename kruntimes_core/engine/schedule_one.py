@@ -92,6 +92,7 @@ class ScheduleOne:
 
     def _take_swept(self, without: Set[str]) -> PlanWork | BatchRetryWork | None:
         while (waiting := self._sweeping.pop(without)) is not None:
+            self._queue.unschedulable.flush_changes()  # a class that a change wakes needs no rescue
             if waiting.awake or waiting.in_cycle or not waiting.size:
                 continue
             waiting.begin_sweep()

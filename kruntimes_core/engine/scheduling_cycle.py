@@ -141,6 +141,7 @@ class SchedulingCycle:
                     return
                 if (yield from self._place(cycle, outcome)):
                     return
+            cycle.overtaken |= not isinstance(outcome, ScheduleResult)
             self._renew(cycle)
             self._enter(cycle)
             plan = self._plan(cycle)
@@ -233,7 +234,7 @@ class SchedulingCycle:
             scores=planned.scores,
         )
         entry.decide(decision, self._journal, self._clock.now.wall)
-        if waiting is not None and waiting.rescued():
+        if waiting is not None and waiting.rescued() and not cycle.overtaken:
             self._counters.rescued()
 
     # What changed since the snapshot

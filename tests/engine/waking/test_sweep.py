@@ -5,13 +5,14 @@ from __future__ import annotations
 from functools import partial
 
 import pytest
-from engine_scenes import TOO_LARGE_TEXT, full
+from engine_scenes import TOO_LARGE_TEXT, full, in_work
 
 from kruntimes_core.engine import events
 from kruntimes_core.engine.plugin_work import PlanWork
 from kruntimes_core.model.run import RunObservation
 from kruntimes_core.testing import make_run
 from kruntimes_core.testing.harness import RUNS, Host, arrive_late
+from kruntimes_core.testing.objects import affinity_object, term_object
 
 
 def test_the_sweep_looks_at_each_class_every_30_s_and_finds_nothing(host: Host) -> None:
@@ -130,3 +131,30 @@ def test_of_sixteen_pieces_of_work_one_belongs_to_the_sweep(host: Host) -> None:
         host.finish(work)
     first = swept[0][0]
     assert swept == [(first, "w0"), (first + 16, "w1"), (first + 32, "w2")]
+
+
+def test_a_change_during_the_sweeps_plan_is_no_rescue(host: Host) -> None:
+    host.pod("py-0", runs=2)
+    host.run("r", affinity=affinity_object(required=[term_object({"app": "db"})]))
+    host.settle()
+    host.advance(29.9)
+    host.pass_time(0.2)
+    with in_work(host):
+        host.run("db", labels={"app": "db"}, pod="py-0")
+    host.finish(host.take())
+    host.settle()
+    assert (host.pod_of("r"), host.engine.counters.rescues) == ("py-0", 0)
+
+
+@pytest.mark.parametrize("idle_turns", range(16))
+def test_a_change_just_before_the_sweeps_turn_is_no_rescue(host: Host, idle_turns: int) -> None:
+    full(host)
+    host.advance(29.9)
+    for _ in range(idle_turns):
+        host.engine.take(host.now)
+    host.pass_time(0.2)
+    host.end("x")
+    host.observe()
+    host.finish(host.take())
+    host.settle()
+    assert (host.pod_of("r"), host.engine.counters.rescues) == ("py-0", 0)
