@@ -143,7 +143,8 @@ class Cluster(VirtualCluster):
         if status["phase"] == "Scheduled":
             if pod_lives and self._random.random() < 0.5:
                 self.change(name, status={"phase": "Running", "startTime": time_text(self._wall())})
-        elif status["phase"] == "Running" and self._random.random() < 0.25:
+        # The reaper is slow, so that a Run outlives its Pod and meets the next one of that name.
+        elif status["phase"] == "Running" and self._random.random() < (0.25 if pod_lives else 0.08):
             if run["spec"].get("cancelRequested"):
                 self.end(name, phase="Cancelled")
             elif not pod_lives:

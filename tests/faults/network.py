@@ -172,6 +172,7 @@ class Network(FaultyTransport):
         async with aclosing(inner):
             async for chunk in inner:
                 lag = self._strikes("watch late", plural) / 4 + self._strikes("watch behind", plural)
+                lag += self._record.scenario.runs_lag_seconds * (plural == "runs")
                 self.lag_seconds[plural] = lag = lag + self._delay()
                 if self._strikes("watch torn", plural):
                     stream.put(chunk[: self._random.randrange(1, len(chunk))])

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from dataclasses import dataclass
 from functools import cache
 
 from virtual.time import InlinePlanner
 
-from kruntimes_core import LabelSelector, Reject, Targets
+from kruntimes_core import LabelSelector, Reject
 from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork, PluginWork, ReserveWork, profile_of
 from kruntimes_core.framework.profile import ActivePlugin, Profile, Profiles
 from kruntimes_core.plugin_execution.worker_and_watchdog import Done
@@ -30,12 +29,6 @@ _supplied = cache(supplied_plugins)
 @cache
 def _app(name: str) -> LabelSelector:
     return LabelSelector.parse(f"app={name}")
-
-
-@dataclass(frozen=True)
-class _Kept:
-    targets: Targets
-    app: str
 
 
 class Plugins:
@@ -78,10 +71,11 @@ class Plugins:
         return self._answer("score", 10 * (pod.labels["zone"] == "east"))
 
     def _keep_targets(self, labels, targets):
-        return _Kept(targets, labels["after"]) if "after" in labels else None
+        # A closure, because the host would read the targets when it hashes a tuple or a dataclass.
+        return (lambda: targets.any(_app(labels["after"]))) if "after" in labels else None
 
     def _read_targets(self, state):
-        return None if state is None or state.targets.any(_app(state.app)) else _NO
+        return None if state is None or state() else _NO
 
     def _reserve(self, pod, run):
         self.reserved[run.uid, pod.uid] += 1

@@ -134,7 +134,9 @@ class Recovery:
     def _remains(self) -> Iterator[str]:
         for replica in self._deployment.living:
             # A standby never looks at its queue, and drops the stale entries only in batches.
-            replica.engine._queue.active.peek()
+            queue = replica.engine._queue.active
+            queue._without = frozenset()  # a former leader remembers which profiles were busy
+            queue.peek()
             sizes = replica.engine.sizes
             sizes["timers"] -= 1  # the sweep
             sizes["reservations of plugins"] = sum(one.reserved.total() for one in replica.all_plugins)

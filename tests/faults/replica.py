@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import io
 from collections.abc import Callable
+from itertools import product
 
 from kruntimes_core.cluster.event_recorder.recorder import EventSink
 from kruntimes_core.cluster.leader_election.elector import LeaderElector, LeaseDurations, LeaseTerm
@@ -15,6 +16,7 @@ from kruntimes_core.engine.clock import ticks
 from kruntimes_core.engine.decisions import Decision, Outcome
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.plugin_work import BatchRetryWork, ReserveWork
+from kruntimes_core.engine.runs import Stage
 from kruntimes_core.testing.builders import NAMESPACE
 from tests.faults.cluster import Cluster
 from tests.faults.loop import Process, WatchfulClock
@@ -126,12 +128,18 @@ class Replica:
     # What only the process itself can tell: what it knew when it decided
 
     def _watch_engine(self) -> None:
-        handle, assume = self.engine.handle, self.engine._assumed.assume
+        handle, take, assume = self.engine.handle, self.engine.take, self.engine._assumed.assume
 
         def handled(event, now):
             if (plural := _LISTS.get(type(event))) is not None:
                 self._listed_in[plural] = self.network.listed_in.get(plural, self._listed_in[plural])
             handle(event, now)
+
+        def taken(now, busy=frozenset(), later=frozenset()):
+            work = take(now, busy, later)
+            if work is None and self.engine.deciding and not (busy or later):
+                self._idle()
+            return work
 
         def assumed(entry, chosen, profile):
             view, run = shown_to(self.engine, self.clock.now(), self._cluster.specs), entry.run
@@ -144,8 +152,21 @@ class Replica:
             return assumption
 
         self._assumed_in: dict[str, int] = {}
-        self.engine.handle, self.engine._assumed.assume = handled, assumed
+        self._idle_at_version = -1
+        self.engine.handle, self.engine.take, self.engine._assumed.assume = handled, taken, assumed
         self.engine.journal.listeners.append(self._decision)
+
+    def _idle(self) -> None:
+        """No wakeup was lost. The sweep alone would seldom tell: the next change of a Pod hides the loss."""
+        version, before = self.engine.cache.version(NAMESPACE), self._idle_at_version
+        self._idle_at_version = version
+        asleep = [entry.run for entry in self.engine._runs if entry.stage is Stage.UNSCHEDULABLE]
+        if version == before or not asleep:
+            return
+        view = shown_to(self.engine, self.clock.now(), self._cluster.specs)
+        for run, pod in product(asleep, view.pods):
+            if not view.objections(self._cluster.specs[run.uid], run.labels, pod, self.rules):
+                self._record.broken("asleep", f"{self.name} is idle, though {run.uid} fits on {pod.uid}")
 
     def _decision(self, decision: Decision) -> None:
         if decision.outcome is not Outcome.SCHEDULED:

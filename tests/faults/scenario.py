@@ -96,6 +96,8 @@ class Scenario:
     network_seconds: float
     plugin_seconds: float
     """These two are the means of the delays."""
+    runs_lag_seconds: float
+    """How far the watch of Runs is always behind."""
     pods: tuple[PodSpec, ...]
     runs: tuple[RunSpec, ...]
     faults: tuple[Fault, ...]
@@ -115,6 +117,7 @@ def draw(seed: int) -> Scenario:
         sweep_seconds=random.choice((3.0, 6.0)),
         network_seconds=random.choice((0.002, 0.02, 0.05)),
         plugin_seconds=random.choice((0.001, 0.02, 0.08)),
+        runs_lag_seconds=random.choice((0.0, 0.0, 0.7, 2.0)),
         pods=tuple(_pod(random, number) for number in range(random.randint(2, 4))),
         runs=tuple(_run(random, number) for number in range(random.randint(8, 16))),
         faults=_faults(Random(f"{seed} faults")),
