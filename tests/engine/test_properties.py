@@ -67,29 +67,6 @@ def test_they_place_runs_and_disturb_those_who_do(profiles: Profiles) -> None:
     assert min(noted[what] for what in ("offered", "abandoned", "interrupted")) >= 5
 
 
-# What is known after many changes is what a host finds that lists it now.
-
-
-@settings(max_examples=60)
-@given(histories())
-def test_the_state_kept_by_changes_equals_one_built_anew(profiles: Profiles, history: list[Step]) -> None:
-    played = History(Host(profiles))
-    for step in history:
-        played.play(step)
-        played.host.settle()
-    host = played.host
-    for pod in host.server.all(PODS):
-        host.beat(pod["metadata"]["name"])
-    host.settle()
-    anew = Host(profiles, server=host.server, leading=False)
-    anew.jump((host.now.wall - anew.now.wall).total_seconds())
-    anew.relist(PODS, WORKSPACES, RUNS)
-    for kept, built in zip(pictures(host), pictures(anew), strict=True):
-        assert dict(kept.pods) == dict(built.pods)
-        assert kept.targets == built.targets
-        assert dict(kept.workspaces) == dict(built.workspaces)
-
-
 # Answers that are kept decide as answers that are asked for each time.
 
 
@@ -254,14 +231,16 @@ def says_nothing(status: Any) -> bool:
     return status["phase"] == "Pending" and not status.get("message", "").startswith("waiting for")
 
 
-@pytest.mark.parametrize("text_delay", [0, SECOND], ids=["texts at once", "texts held back"])
 @settings(max_examples=120)
 @given(histories(disturbances))
 def test_no_history_oversells_a_pod_binds_twice_or_loses_a_run(
-    profiles: Profiles, text_delay: int, history: list[Step]
+    profiles: Profiles, history: list[Step]
 ) -> None:
-    """The server checks each accepted bind; in the end every Run has what a fresh host would give it."""
-    played = Disturbed(profiles, Settings(text_delay=text_delay))
+    """The server checks each accepted bind; in the end every Run has what a fresh host would give it.
+
+    Unlike `tests/faults`, these histories have calls of plugins that are interrupted or abandoned.
+    """
+    played = Disturbed(profiles, Settings(text_delay=SECOND))
     for step in history:
         played.play(step)
     played.calm()

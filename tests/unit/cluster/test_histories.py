@@ -6,14 +6,12 @@ The server checks every bind that it accepts, and ends the test when one breaks 
 from __future__ import annotations
 
 import asyncio
-from random import Random
 
 import pytest
-from virtual.calls import status, target
-from virtual.site import Site, play
+from virtual.calls import target
+from virtual.site import Site
 
-from kruntimes_core.cluster.client.transport import Call, MaybeSentError, Response
-from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.testing.harness import PODS, RUNS
 from tests.unit.cluster.played import scheduler_scene
 
@@ -49,42 +47,6 @@ async def ends_its_runs(site: Site, after_seconds: float) -> None:
 
 def ended(site: Site) -> int:
     return sum(run["status"]["phase"] == "Succeeded" for run in site.server.all(RUNS))
-
-
-@pytest.mark.parametrize("seed", range(10))
-def test_many_runs_on_few_slots_of_a_slow_server(profiles: Profiles, seed: int) -> None:
-    random = Random(seed)
-
-    async def scene(site: Site) -> None:
-        site.api.lag_seconds = {"runs": random.choice([0.0, 0.5, 3.0]), "pods": random.random()}
-
-        async def mostly_fine(call: Call) -> Response | None:
-            if target(call).verb != "patch":
-                return None
-            await asyncio.sleep(random.random() * 0.4)
-            fate = random.random()
-            if fate < 0.1:
-                raise MaybeSentError("the connection broke before the server")
-            if fate < 0.2:
-                site.api.serve(call)
-                raise MaybeSentError("the connection broke behind the server")
-            return status(429, retry_after="1") if fate < 0.25 else None
-
-        site.api.faults.append(mostly_fine)
-        site.pod("py-0", runs=4)
-        site.start()
-        for number in range(40):
-            site.run(f"r{number:02}")
-        pods = asyncio.create_task(ends_its_runs(site, 1.0))
-        for _ in range(300):
-            await site.passes(1)
-            if ended(site) == 40:
-                break
-        pods.cancel()
-        assert ended(site) == 40
-        assert [*site.server.invariants.binds.values()] == [1] * 40
-
-    play(profiles, scene, in_flight=8)
 
 
 @scheduler_scene()
