@@ -69,6 +69,7 @@ nav:
   - Design:
       - design/scheduling.md
       - design/leader-election.md
+      - design/faults.md
       - design/architecture.md
       - performance.md
       - benchmarking.md

@@ -60,6 +60,7 @@ def first_failure(name: str) -> Result:
 def test_a_mistake_is_found(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     MISTAKES[name](monkeypatch)
     seed = first_failure(name).scenario.seed
+    print(f"{name}: seed {seed}")  # noqa: T201 - for SEARCHES
     monkeypatch.undo()
     assert run(seed).violations == []
 
