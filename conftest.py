@@ -23,9 +23,9 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_auto_num_workers():
-    """`-n auto`: two more than there are cores, because many tests wait for a process or a Lease."""
+    """`-n auto`: one more than there are cores, because many tests wait for a process or a Lease."""
     cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
-    return cores + 2
+    return cores + 1
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -34,4 +34,4 @@ def pytest_collection_modifyitems(config, items):
     if config.getoption("loadgroup", False):
         for item in items:
             if item.get_closest_marker("xdist_group") is None:
-                item.add_marker(pytest.mark.xdist_group(f"{item.path.parent.name}-{item.path.stem}"))
+                item.add_marker(pytest.mark.xdist_group(item.path.stem))
