@@ -10,6 +10,7 @@ from kruntimes_core.lab.simulation.conditions import Condition, check_groups
 from kruntimes_core.lab.simulation.confidence import CONFIDENCE, interval_of_mean
 from kruntimes_core.lab.simulation.figures import OF_PLACED_RUNS, UNPLACED, Figure, Figures, figures_of
 from kruntimes_core.lab.simulation.results import Document
+from kruntimes_core.model.messages import counted
 
 COMPARISON_API_VERSION = "kruntimes.io/comparison/v1"
 _DIGITS = 6
@@ -113,7 +114,8 @@ def _unplaced_warnings(a: Side, b: Side) -> Iterator[str]:
             seeds = f" in {len(side.documents)} seeds" if len(side.documents) > 1 else ""
             reasons = "".join(f" ({one['plugin']}: {one['message']})" for one in _side(side)["unplaced"][:1])
             yield (
-                f"{name} never places {unplaced} of {total} Runs{seeds}{reasons}; its waits leave them out,"
+                f"{name} never places {unplaced} of {counted(total, 'Run')}{seeds}{reasons};"
+                " its waits leave them out,"
                 " and so look better than they are"
             )
 

@@ -19,7 +19,7 @@ from kruntimes_core.lab.simulation.workload import (
     equal_pods,
 )
 from kruntimes_core.model.decode import Decoder
-from kruntimes_core.model.messages import InputError, counted
+from kruntimes_core.model.messages import InputError, counted, plural
 from kruntimes_core.model.pod import DEFAULT_RUNS, RuntimePod
 from kruntimes_core.model.quantity import capacity_amount
 from kruntimes_core.model.workspace import Workspace
@@ -68,13 +68,14 @@ class Fleet:
         number, capacity: None for the number of the pool's Pods here, and the capacity of its first.
         """
         if len(pools) * (number or _USUAL_PODS) > MOST_PODS:
-            raise InputError(f"a simulation has at most {MOST_PODS:,} Pods in all: lower --pods")
+            most = f"{MOST_PODS:,} {plural(MOST_PODS, 'Pod')}"
+            raise InputError(f"a simulation has at most {most} in all: lower --pods")
         present: defaultdict[Pool, list[RuntimePod]] = defaultdict(list)
         for one in self.pods:
             present[one.pod.namespace, one.pod.runtime].append(one.pod)
         if any(pool not in present for pool in pools):
             if number is None:
-                note(f"simulating {_USUAL_PODS} Pods for each Runtime: choose with --pods or -f")
+                note(f"simulating {counted(_USUAL_PODS, 'Pod')} for each Runtime: choose with --pods or -f")
             if capacity is None:
                 note("each Pod offers runs=4,cpu=8: choose with --capacity")
         given: Mapping[str, int | Fraction] | None = None
@@ -82,7 +83,7 @@ class Fleet:
             amounts = {name: amount for name, text in capacity.items() if (amount := capacity_amount(text))}
             given = {"runs": DEFAULT_RUNS, **amounts}
             if "runs" not in capacity:
-                note(f"--capacity names no runs, so each Pod takes {DEFAULT_RUNS} Runs at a time")
+                note(f"--capacity names no runs, so each Pod takes {counted(DEFAULT_RUNS, 'Run')} at a time")
         pods: list[FleetPod] = []
         for pool in pools:
             known = present[pool]

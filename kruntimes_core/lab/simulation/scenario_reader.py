@@ -20,7 +20,7 @@ from kruntimes_core.lab.simulation.streams import Bursts, Poisson, Replay, Strea
 from kruntimes_core.lab.simulation.workload import MOST_PODS, MOST_RUNS, FleetPod, Pool, RunTemplate
 from kruntimes_core.lab.simulation.workloads import Workloads
 from kruntimes_core.model.fields import DecodeError
-from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.messages import InputError, plural
 from kruntimes_core.model.pod import DEFAULT_RUNS, RUNTIME_LABEL, Capacity, RuntimePod
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import Affinity, LabelSet, compile_affinity
@@ -62,7 +62,8 @@ class _Reader:
         if scenario.dump is not None:
             dump = read_dump([self._file(scenario.dump, ("dump",))], self._note)
         if len(dump.pods) + sum(group.pods for group in scenario.fleet) > MOST_PODS:
-            raise self._origin.error(("fleet",), f"has more than {MOST_PODS:,} Pods in all: give fewer")
+            problem = f"has more than {MOST_PODS:,} {plural(MOST_PODS, 'Pod')} in all: give fewer"
+            raise self._origin.error(("fleet",), problem)
         pods, usual = list(dump.pods), dump.pool
         taken = {(one.pod.namespace, one.pod.name) for one in pods}
         numbers: defaultdict[Pool, Iterator[int]] = defaultdict(count)
@@ -98,7 +99,8 @@ class _Reader:
             stream = streams[section.name] = self._stream(section, path, usual)
             runs += stream.expected
             if runs > MOST_RUNS:
-                problem = f"makes more than {MOST_RUNS:,} Runs in all: lower the rate, or end earlier"
+                most = f"{MOST_RUNS:,} {plural(MOST_RUNS, 'Run')}"
+                problem = f"makes more than {most} in all: lower the rate, or end earlier"
                 raise self._origin.error(path, problem)
         return list(streams.values())
 

@@ -187,11 +187,14 @@ def test_a_process_that_is_there_may_be_measured() -> None:
 
 
 def test_the_usage_of_a_process_is_that_which_it_knows_itself() -> None:
-    before = sum(os.times()[:4])
-    used = usage_of(os.getpid())
-    assert used is not None
+    # In a process of its own: the children that other tests keep alive would count too.
+    script = (
+        f"import os; from {usage_of.__module__} import usage_of; before = sum(os.times()[:4]);"
+        " print(before, usage_of(os.getpid()).processor_seconds, sum(os.times()[:4]))"
+    )
+    before, used, after = map(float, subprocess.check_output([sys.executable, "-c", script]).split())
     tick = 1 / os.sysconf("SC_CLK_TCK")
-    assert before - 4 * tick <= used.processor_seconds <= sum(os.times()[:4]) + 4 * tick
+    assert 0 < before - 4 * tick <= used <= after + 4 * tick
 
 
 @pytest.mark.usefixtures("in_a_folder_with_modules")
