@@ -40,6 +40,7 @@ class Cluster(VirtualCluster):
         self.restored_at = float("-inf")
         self.rewound_in = 0
         """The last epoch that began with versions going back."""
+        self._rewound_from = 0
         self.silent_until: dict[str, float] = {}
         self.absent_until: dict[str, float] = {}
         """These two by the name of a Pod."""
@@ -53,6 +54,11 @@ class Cluster(VirtualCluster):
     @property
     def up(self) -> bool:
         return now() >= self.down_until
+
+    @property
+    def caught_up(self) -> bool:
+        """Whether a list now replaces all that was known before a restore: only a later version does."""
+        return self.server.api.store.version >= self._rewound_from
 
     def objects(self, kind: str) -> list[Object]:
         return list(self.server.all(kind))
@@ -94,6 +100,7 @@ class Cluster(VirtualCluster):
         return self.server.get(WORKSPACES, NAMESPACE, "ws")["status"]["boundPod"]
 
     def go_back(self, backup: Backup, *, bump: bool) -> None:
+        self._rewound_from = max(self._rewound_from, self.server.api.store.version)
         self.restore(backup, bump=bump)
         self.epoch += 1
         self.restored_at = now()

@@ -123,7 +123,8 @@ class Network(FaultyTransport):
 
     def _serve(self, call: Call, sent: Sent) -> Response:
         what, query = target(call), dict(call.query)
-        if what.verb == "list" and not {"continue", "fieldSelector"} & query.keys():
+        whole = what.verb == "list" and not {"continue", "fieldSelector"} & query.keys()
+        if whole and self._cluster.caught_up:
             self.listed_in[what.plural] = self._cluster.epoch
         self._arrives(sent)
         try:

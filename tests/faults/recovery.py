@@ -35,7 +35,6 @@ class Recovery:
 
     async def check(self) -> None:
         self._record.plugin_seconds = min(self._record.plugin_seconds, _PLUGIN_SECONDS)
-        self._restart_the_unaware()
         for step in (self._catch_up, self._rest, self._shrink):
             if not self._record.result.violations:
                 await step()
@@ -46,10 +45,13 @@ class Recovery:
             if counters.recoveries:
                 self._record.broken("stuck", f"{replica.name}: {dict(counters.recoveries)}")
 
+    def _unaware(self, replica: Replica) -> bool:
+        return replica.epoch < self._cluster.rewound_in
+
     def _restart_the_unaware(self) -> None:
         """No client can notice a rewind once the versions have caught up: the operator must restart it."""
         for replica in self._deployment.living:
-            if replica.epoch < self._cluster.rewound_in and all(one.holds for one in replica.host.ready()):
+            if self._unaware(replica) and all(one.holds for one in replica.host.ready()):
                 self._record.count("apart: rewind unnoticed")
                 replica.kill()
 
@@ -57,6 +59,7 @@ class Recovery:
         """Every Run that can be placed is placed in time, and every cache equals one built anew."""
         began, due_since, informed_since = now(), {}, now()
         while not self._record.result.violations:
+            self._restart_the_unaware()
             leader = self._deployment.leader
             differences = {one: self._differences(one) for one in self._deployment.living}
             if leader is None or not leader.host.deciding or differences[leader] - {"allocations"}:
@@ -66,6 +69,7 @@ class Recovery:
                 ("cache", f"{one.name}: {kind}") for one in differences for kind in sorted(differences[one])
             ]
             due += [("late", "lead")] * (leader is None or not leader.host.deciding)
+            due += [("cache", f"{one.name}: rewind") for one in differences if self._unaware(one)]
             if not due and not self._moving():
                 return
             due_since = {one: due_since.get(one, now()) for one in due}

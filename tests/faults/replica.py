@@ -132,7 +132,7 @@ class Replica:
 
         def handled(event, now):
             if (plural := _LISTS.get(type(event))) is not None:
-                self._listed_in[plural] = self.network.listed_in.get(plural, self._listed_in[plural])
+                self._listed_in[plural] = max(self.network.listed_in.get(plural, 0), self._listed_in[plural])
             handle(event, now)
 
         def taken(now, busy=frozenset(), later=frozenset()):
