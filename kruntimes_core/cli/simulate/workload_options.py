@@ -93,7 +93,7 @@ def workload_options(command: Callable[..., Any]) -> Callable[..., Any]:
     )
     @number_option(
         "--pods",
-        kind=Count(1, most=None),  # The fleet has the limit, which is on all its Pods.
+        kind=Count(1, most=100_000),  # as `workload.MOST_PODS`, which help must not import
         about="Pods for each namespace and Runtime of the Runs. Default: the scenario's, or 3.",
     )
     @click.option(

@@ -104,7 +104,9 @@ def read_dump(filenames: Sequence[str], note: Note) -> Fleet:
     if not pods:
         raise InputError(f"{named} has no Runtime Pods: give what {DUMP_COMMAND} prints")
     if len(pods) > MOST_PODS:
-        raise InputError(f"{named} has more than {MOST_PODS:,} Runtime Pods: give fewer")
+        raise InputError(
+            f"{named} has more than {MOST_PODS:,} {plural(MOST_PODS, 'Runtime Pod')}: give fewer"
+        )
     left_out = f", without its {counted(len(world.runs), 'Run')}" if world.runs else ""
     unavailable = sum(not one.pod.available for one in pods)
     stay = f"; not available throughout: {unavailable}" if unavailable else ""

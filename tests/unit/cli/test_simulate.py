@@ -181,8 +181,8 @@ def test_a_seed_gives_the_same_bytes_in_every_process(simulate):
         ("none.yaml", "no such file"),
         ("s.yaml --duration 1s", "--duration is for --trace"),
         ("--trace t.csv --column arrival", "NAME=HEADER"),
-        ("--trace t.csv --pods 100001", "at most 100,000 Pods"),
-        ("s.yaml --pods 2000000", "at most 100,000 Pods"),
+        ("--trace t.csv --pods 100001", "not in the range 1<=x<=100000"),
+        ("s.yaml --pods 2000000", "not in the range 1<=x<=100000"),
         ("--trace t.csv -f s.yaml --pods 1", "leave out --pods"),
     ],
 )
