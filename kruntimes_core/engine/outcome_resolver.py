@@ -96,6 +96,11 @@ class OutcomeResolver:
             return
         self._timers.at(
             self._queue.backoff.until(repeats),
-            lambda: entry.assumption is assumption and self._calls.in_flight(entry) is None,
+            # Each read sets such a timer, and the repeat of an earlier one may have been applied by now.
+            lambda: (
+                entry.assumption is assumption
+                and assumption.outcome_unknown
+                and self._calls.in_flight(entry) is None
+            ),
             lambda: self._calls.put(entry, PendingBind(assumption)),
         )

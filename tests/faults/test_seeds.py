@@ -16,6 +16,7 @@ from tests.faults.simulation import report, run
 FIXED = range(150)
 FAILED_ONCE = {
     70: "a change during the sweep's plan counted as a rescue",
+    576662696: "an applied bind was repeated once more, and the 409 freed its capacity",
 }
 """A change to what is drawn gives a seed another history, so each also has a scripted test."""
 COINCIDENCES = (
