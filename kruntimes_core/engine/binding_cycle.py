@@ -191,7 +191,8 @@ class BindingCycle:
     def _bind_failed(
         self, entry: RunEntry, write: Write, assumption: Assumption, answer: Refused | OutcomeUnknown
     ) -> None:
-        if entry.assumption is not assumption:
+        # An applied bind keeps its reservation until the Run shows it, whatever becomes of a repeat.
+        if entry.assumption is not assumption or assumption.bound_version:
             return
         if isinstance(answer, OutcomeUnknown) or assumption.outcome_unknown:
             # A refused repeat proves nothing: the first bind may be why it was refused.

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from engine_scenes import NO_PODS_TEXT
 
-from kruntimes_core.engine.api_calls import OutcomeUnknown, Read
+from kruntimes_core.engine.api_calls import OutcomeUnknown, PendingBind, Read
 from kruntimes_core.engine.counters import SyncResult
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import (
@@ -80,6 +80,36 @@ def test_the_guarded_version_unchanged_repeats_the_same_guarded_patch_with_backo
     assert {write.guard for write in binds} == {binds[0].guard}
     assert {write.body["status"]["assignedPodUID"] for write in binds} == {"uid-py-0"}
     assert host.pod_of("r1") == "py-0"
+
+
+def test_a_bind_that_was_read_twice_is_not_repeated_once_it_is_applied(host: Host) -> None:
+    """A failed text leaves a read due, which finds the bind in doubt. Each read sets a timer for a repeat."""
+    host.run("r1")
+    host.run("r2")
+    host.disturb("r1", refuse(422), lose_request)
+    host.advance(0.5)
+    host.watches.hold(RUNS)
+    host.pod("py-0", runs=1)
+    host.advance(0.9)
+    assert (host.reads("r1"), host.pod_of("r1")) == (2, None)
+    host.advance(10)
+    assert (host.pod_of("r1"), host.pod_of("r2")) == ("py-0", None)
+    assert len([w for w in host.writes("r1") if "assignedPod" in w.body["status"]]) == 2
+
+
+@pytest.mark.parametrize("fault", [apply, refuse(403), lose_request], ids=["409", "403", "lost"])
+def test_a_failed_repeat_of_an_applied_bind_frees_nothing(contested: Host, fault: Any) -> None:
+    """No such repeat should be sent, so the test queues it."""
+    host = contested
+    host.watches.hold(RUNS)
+    host.settle()
+    entry = host.engine.find(NAMESPACE, "r1")
+    host.disturb("r1", fault)
+    host.engine._calls.put(entry, PendingBind(entry.assumption))
+    host.advance(10)
+    assert (len(host.writes("r1")), host.reads("r1")) == (2, 0)
+    assert (host.pod_of("r1"), host.pod_of("r2")) == ("py-0", None)
+    assert host.usage() == {"runs": 1}
 
 
 def test_a_request_that_lands_after_it_was_given_up_is_counted_once(contested: Host) -> None:
