@@ -59,17 +59,23 @@ def did_you_mean(word: str, known: Iterable[str]) -> str:
     `: write X` for another spelling of a known name, `: did you mean X?` for a similar one, else
     `: known are A, B`, or nothing when no name is known.
     """
+    names = sorted(known)
+    if (similar := _closest(word, names)) is not None:
+        return f": write {similar}" if _plain(similar) == _plain(word) else f": did you mean {similar}?"
+    return f": known are {', '.join(names)}" if names else ""
+
+
+def similar_object(name: str, known: Collection[str]) -> str | None:
+    """The name of an object that `name` may be a typo of; None also if there are too many to compare."""
+    return _closest(name, sorted(known)) if len(known) <= _COMPARED_NAMES else None
+
+
+def _closest(word: str, names: list[str]) -> str | None:
     # Only an error needs it, and a command starts faster without.
     from difflib import get_close_matches
 
-    names = sorted(known)
     plain = {_plain(name): name for name in reversed(names)}
-    if _plain(word) in plain:
-        return f": write {plain[_plain(word)]}"
-    similar = get_close_matches(_plain(word), plain, n=1)
-    if similar:
-        return f": did you mean {plain[similar[0]]}?"
-    return f": known are {', '.join(names)}" if names else ""
+    return next((plain[one] for one in get_close_matches(_plain(word), plain, n=1)), None)
 
 
 def object_hint(name: str, known: Collection[str]) -> str:

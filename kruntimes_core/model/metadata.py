@@ -8,6 +8,8 @@ from kruntimes_core.model.fields import texts
 from kruntimes_core.model.frozen import FrozenMap, InternedMaps, interned
 from kruntimes_core.model.selectors import LabelSet
 
+UNSCHEDULABLE = "kruntimes.io/unschedulable"
+"""The annotation that drains a Pod. A plugin keeps Runs away; the host only keeps and shows it."""
 _LONGEST_VERSION = 40
 """In digits, more than any store needs. Parsing a number with thousands of digits would be slow."""
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
@@ -68,12 +70,18 @@ class SharedMetadata:
         return self._annotations.of(kept_annotations(annotations))
 
 
+def is_drained(annotations: Mapping[str, str]) -> bool:
+    """Whether the annotations of a Pod ask for no new Runs."""
+    return annotations.get(UNSCHEDULABLE) == "true"
+
+
 def kept_annotations(annotations: Mapping[str, str]) -> Mapping[str, str]:
     """Limit the annotations of a `Run` or `RuntimePod`, so that no user can fill the host's memory.
 
     kubectl's copy of the whole object is left out. Of the rest, whole entries are kept in the order
     of their keys, as long as all keys and values together take no more than 4 KiB of UTF-8; the
-    first entry that does not fit is dropped, and so are all later ones.
+    first entry that does not fit is dropped, and so are all later ones. The annotation that drains a Pod
+    comes first, so that no other can push it out.
     """
     if _LAST_APPLIED in annotations:
         annotations = {key: value for key, value in annotations.items() if key != _LAST_APPLIED}
@@ -82,7 +90,8 @@ def kept_annotations(annotations: Mapping[str, str]) -> Mapping[str, str]:
         return annotations
     kept = {}
     room = _MAX_ANNOTATION_BYTES
-    for key in sorted(annotations):
+    drained = is_drained(annotations)
+    for key in sorted(annotations, key=lambda key: (not (drained and key == UNSCHEDULABLE), key)):
         room -= _size(key) + _size(annotations[key])
         if room < 0:
             break

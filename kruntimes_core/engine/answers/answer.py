@@ -8,7 +8,7 @@ from itertools import zip_longest
 from typing import Any
 
 from kruntimes_core.engine.answers.candidates import candidate_groups, surveyed_candidates
-from kruntimes_core.engine.answers.changes import AddPod, Change, Situation, WaitUntil, WithoutPlugin
+from kruntimes_core.engine.answers.changes import AddPod, Change, Job, Situation, WaitUntil, WithoutPlugin
 from kruntimes_core.engine.answers.question import QUEUED, BasisSource, Question
 from kruntimes_core.engine.answers.suggestions import HelpSearch, Suggestion
 from kruntimes_core.engine.answers.summary import help_notes, summary
@@ -31,7 +31,7 @@ from kruntimes_core.engine.queue_document import selector_text
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.framework.runtime import BASE_COMPLETION, waiting_text
-from kruntimes_core.model.messages import InputError, object_hint
+from kruntimes_core.model.messages import InputError, object_hint, similar_object
 from kruntimes_core.model.run import DISCARDED_AFFINITY, Phase
 from kruntimes_core.model.times import format_time
 
@@ -205,7 +205,8 @@ class Answer:
         first: list[Change] = [WithoutPlugin(error.plugin) for error in errors]
         if made.until is not None and made.error is None:
             first.append(WaitUntil(made.until))
-        search = HelpSearch(surveyor, found.situation.after(*first), found.survey, self._question.allocations)
+        question, situation = self._question, found.situation.after(*first)
+        search = HelpSearch(surveyor, situation, found.survey, question.allocations, question.ended)
         suggestions = yield from search.suggestions()
         whole = (replace(one, changes=(*first, *one.changes)) for one in suggestions)
         found.suggestions, found.complete = [one for one in whole if one.changes], search.complete
@@ -236,7 +237,7 @@ class Answer:
             "history": list(self._history()),
             "basis": self._basis(found),
         }
-        document["summary"] = summary(document)
+        document["summary"] = summary(document, self._doubt(found))
         document["help"]["notes"] = [*self._foreign_pods(), *self._missing(found), *help_notes(document)]
         return document
 
@@ -255,6 +256,17 @@ class Answer:
         """A whole plan may add Pods of any Runtime, so these are notes and no errors."""
         models = dict.fromkeys(change.like for change in self._assumed if isinstance(change, AddPod))
         return filter(None, map(self._question.runtime_mismatch, models))
+
+    def _doubt(self, found: _Findings) -> str | None:
+        """A sentence that matters more than any suggestion: a likely typo, or an outage."""
+        question, runtime, pods = self._question, found.situation.run.runtime, found.situation.snapshot.pods
+        if found.decision.outcome is not Outcome.WAITING:
+            return None
+        if not pods and (similar := similar_object(runtime, question.runtimes)):
+            return f"Did you mean the Runtime {similar}? Then create the Run again with that name ({Job.RUN})"
+        if pods and question.ended.issuperset(pods):
+            return f"This is an outage: all Pods of the Runtime {runtime} have ended, and none starts again"
+        return None
 
     def _missing(self, found: _Findings) -> Iterator[str]:
         """Notes about a Runtime or affinity target that does not exist: a typo, or not created yet."""

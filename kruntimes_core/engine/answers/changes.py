@@ -11,11 +11,14 @@ from itertools import count
 from typing import Any, ClassVar
 
 from kruntimes_core.engine.cache import Allocation, PodAllocations, carrying
+from kruntimes_core.model.frozen import FrozenMap
+from kruntimes_core.model.metadata import UNSCHEDULABLE
 from kruntimes_core.model.pod import RUNTIME_LABEL, Capacity, RuntimePod, Unavailability
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.run import Request, Run
-from kruntimes_core.model.selectors import LabelSet
+from kruntimes_core.model.selectors import LabelSelector, LabelSet, Operator
 from kruntimes_core.model.snapshot import Snapshot
+from kruntimes_core.model.targets import Targets
 from kruntimes_core.model.times import format_time
 from kruntimes_core.model.workspace import Workspace, WorkspacePhase
 
@@ -24,6 +27,7 @@ class Job(StrEnum):
     """Whose job a change is; the least effort comes first."""
 
     WAIT = "wait"
+    TARGET = "start a Run"
     RUN = "change the Run"
     FLEET = "the fleet"
     OPERATOR = "an operator"
@@ -48,8 +52,9 @@ class Situation:
     def with_pod(self, pod: RuntimePod) -> Situation:
         """The situation with a new or changed Pod. The targets of the namespace follow those of the Pod."""
         pods, targets = self.snapshot.pods, self.snapshot.targets
-        for labels, number in pods[pod.name].targets.items() if pod.name in pods else ():
-            targets = targets.changed_by(labels, pod.targets.get(labels, 0) - number)
+        before = pods[pod.name].targets if pod.name in pods else Targets()
+        for labels in {*before, *pod.targets}:
+            targets = targets.changed_by(labels, pod.targets.get(labels, 0) - before.get(labels, 0))
         pods = pods.detached().replacing(pod.name, pod)
         return replace(self, snapshot=replace(self.snapshot, pods=pods, targets=targets))
 
@@ -124,6 +129,52 @@ class WaitUntil(Change):
 
     def _fields(self) -> dict[str, Any]:
         return {"time": format_time(self.time)}
+
+
+# Other Runs
+
+
+@dataclass(frozen=True)
+class StartTargets(Change):
+    """Runs that the waiting Run's affinity needs start on a Pod; each takes one of `runs`.
+
+    labels: those of each of these Runs. selectors: what they match, for the text.
+    """
+
+    job = Job.TARGET
+    pod: str
+    labels: tuple[LabelSet, ...]
+    selectors: tuple[str, ...]
+
+    def apply(self, situation: Situation) -> Situation:
+        """See `Change`."""
+        pod = situation.snapshot.pods[self.pod]
+        held = PodAllocations(pod.usage, pod.targets)
+        for labels in self.labels:
+            target = Allocation(pod.namespace, pod.name, pod.uid, Request({"runs": 1}), labels)
+            held = held.changed_by(target, 1)
+        return situation.with_pod(carrying(pod, held))
+
+    @property
+    def text(self) -> str:
+        """See `Change`."""
+        runs = " and ".join(f"a Run with {selector}" for selector in self.selectors)
+        return f"{runs} {'starts' if len(self.selectors) == 1 else 'start'} on {self.pod}"
+
+    def _fields(self) -> dict[str, Any]:
+        return {"pod": self.pod, "labels": [dict(sorted(one.items())) for one in self.labels]}
+
+
+def labels_for(selector: LabelSelector) -> LabelSet:
+    """The fewest labels that match a selector, if any do."""
+    labels: dict[str, str] = {}
+    requirements = selector.requirements
+    for key in {one.key for one in requirements if one.operator in (Operator.IN, Operator.EXISTS)}:
+        of_key = [one for one in requirements if one.key == key]
+        allowed = [one.values for one in of_key if one.operator is Operator.IN] or [frozenset({"", "true"})]
+        refused = [one.values for one in of_key if one.operator is Operator.NOT_IN]
+        labels[key] = min(allowed[0].intersection(*allowed).difference(*refused), default="")
+    return LabelSet(labels)
 
 
 # The Run
@@ -244,7 +295,7 @@ class AddPod(Change):
         name = new_pod_name(model.runtime, taken)
         amounts = {**model.capacity, **self.capacity}
         capacity = Capacity({resource: amount for resource, amount in amounts.items() if amount})
-        idle = carrying(model, PodAllocations())
+        idle = carrying(_undrained(model), PodAllocations())
         return replace(idle, name=name, uid=name, capacity=capacity, unavailable=None)
 
     def apply(self, situation: Situation) -> Situation:
@@ -258,8 +309,22 @@ class AddPod(Change):
     def text(self) -> str:
         """See `Change`."""
         pod = f"one more Pod like {self.like}" if self.like else "a Pod of its Runtime"
+        return f"{pod} starts{self._with_capacity}"
+
+    @property
+    def _with_capacity(self) -> str:
         amounts = ", ".join(f"{name}={format_amount(amount)}" for name, amount in self.capacity.items())
-        return f"{pod} starts" + (f" with {amounts}" if amounts else "")
+        return f" with {amounts}" if amounts else ""
+
+
+@dataclass(frozen=True)
+class ReplacePod(AddPod):
+    """One more Pod like one that has Failed or Succeeded, whose containers never start again."""
+
+    @property
+    def text(self) -> str:
+        """See `Change`."""
+        return f"a new Pod{self._with_capacity} replaces the ended Pod {self.like}"
 
 
 def new_pod_name(runtime: str, taken: Container[str]) -> str:
@@ -288,6 +353,28 @@ class RepairPod(Change):
         if self.reason == Unavailability.HEARTBEAT_STALE:
             return f"the runtimed of {self.pod} sends heartbeats again"
         return f"{self.pod} becomes ready"
+
+
+@dataclass(frozen=True)
+class UndrainPod(Change):
+    """A drained Pod takes Runs again."""
+
+    job = Job.OPERATOR
+    pod: str
+
+    def apply(self, situation: Situation) -> Situation:
+        """See `Change`."""
+        return situation.with_pod(_undrained(situation.snapshot.pods[self.pod]))
+
+    @property
+    def text(self) -> str:
+        """See `Change`."""
+        return f"the annotation {UNSCHEDULABLE} is removed from {self.pod}"
+
+
+def _undrained(pod: RuntimePod) -> RuntimePod:
+    annotations = {key: value for key, value in pod.annotations.items() if key != UNSCHEDULABLE}
+    return replace(pod, annotations=FrozenMap(annotations))
 
 
 @dataclass(frozen=True)

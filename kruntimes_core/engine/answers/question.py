@@ -59,6 +59,8 @@ class Question:
     """What all Runs hold; only for a Run with required affinity."""
     runtimes: Mapping[str, Pods]
     """The Pods of the Run's namespace, by Runtime."""
+    ended: frozenset[str] = frozenset()
+    """The Pods of the Run's Runtime that have Failed or Succeeded."""
     write_failure: str = ""
     """Why the last write failed, if the Run has not changed since."""
 
@@ -119,6 +121,11 @@ class Questions:
             ahead=_ahead(entry),
             allocations=self._cache.all_allocations() if seen.run.affinity.required else (),
             runtimes={key[1]: pods for key, pods in self._cache.runtimes().items() if key[0] == namespace},
+            ended=frozenset(
+                pod
+                for pod in self._cache.pods_of(namespace, seen.run.runtime)
+                if self._cache.pods.living_uid(namespace, pod) is None
+            ),
             write_failure=failure.text if failure and failure.version == seen.version else "",
         )
 

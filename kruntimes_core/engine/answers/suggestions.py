@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import insort
 from collections import Counter, deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
 from itertools import chain, combinations
@@ -21,12 +21,16 @@ from kruntimes_core.engine.answers.changes import (
     IdlePod,
     Job,
     RepairPod,
+    ReplacePod,
     SetRequest,
     SetWorkspace,
     Situation,
+    StartTargets,
+    UndrainPod,
     WaitUntil,
     WithoutPlugin,
     WithoutTerm,
+    labels_for,
     least_amount,
     new_pod_name,
 )
@@ -37,7 +41,9 @@ from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import InvalidRunResult
+from kruntimes_core.model.metadata import is_drained
 from kruntimes_core.model.pod import RuntimePod, Unavailability
+from kruntimes_core.model.selectors import LabelSelector
 from kruntimes_core.model.workspace import WorkspacePhase
 
 MOST_PODS = 24
@@ -94,9 +100,17 @@ class HelpSearch:
     """One search. `complete` says afterwards that no limit of Pods or trials cut it short."""
 
     def __init__(
-        self, surveyor: Surveyor, situation: Situation, survey: Survey, allocations: Sequence[Allocation]
+        self,
+        surveyor: Surveyor,
+        situation: Situation,
+        survey: Survey,
+        allocations: Sequence[Allocation],
+        ended: Container[str],
     ) -> None:
-        """survey: of the situation as it is. allocations: what the Runs of the cluster hold."""
+        """survey: of the situation as it is. allocations: what the Runs of the cluster hold. ended: the Pods
+        that have Failed or Succeeded.
+        """
+        self._ended = ended
         self._surveyor = surveyor
         self._situation = situation
         self._survey = survey
@@ -126,6 +140,10 @@ class HelpSearch:
                 break
             if not any(_outdoes(one, chosen) for one in found) and (new := (yield from self._try(chosen))):
                 found.append(new)
+        # A target that is yet to start is no reason to disable a plugin for all Runs.
+        harmless = [one for one in found if WithoutPlugin not in map(type, one.changes)]
+        if any(StartTargets in map(type, one.changes) for one in harmless):
+            found = harmless
         # Of the two ways to make room on a Pod, the later one ends fewer Runs.
         distinct = {str([c.job if isinstance(c, IdlePod) else c for c in one.changes]): one for one in found}
         return sorted(distinct.values(), key=lambda one: one.rank)[:MOST_SUGGESTIONS]
@@ -179,9 +197,9 @@ class HelpSearch:
 
     def _takers(self, changed: Situation, name: str) -> list[RuntimePod]:
         """The Pods that may take the Run after a change; once no target is left, affinity allows any."""
-        fewer_targets = changed.snapshot.targets is not self._situation.snapshot.targets
-        names = self._nearest if fewer_targets and changed.run.affinity.required else [name]
-        return [changed.snapshot.pods[one] for one in names]
+        other_targets = changed.snapshot.targets is not self._situation.snapshot.targets
+        others = self._nearest if other_targets and changed.run.affinity.required else []
+        return [changed.snapshot.pods[one] for one in dict.fromkeys([name, *others])]
 
     def _with_largest_requests(self, changes: Changes, pod: str) -> Pausing[Changes]:
         """Raise each lowered request as far as a Pod still passes, by bisection from the free room."""
@@ -239,7 +257,9 @@ class HelpSearch:
         for move in (
             _Move(IdlePod, self._idle),
             _Move(IdlePod, cache(self._idle_but_for_targets)),
+            _Move(StartTargets, self._start_targets()),
             _Move(RepairPod, self._repair),
+            _Move(UndrainPod, self._undrain),
             _Move(BindWorkspace, self._bind),
             _Move(WaitUntil, self._wait),
         ):
@@ -265,7 +285,7 @@ class HelpSearch:
     def _add(self, like: str) -> Change:
         has = self._pods[like].capacity if like else {"runs": 1}
         more = {name: asked for name, asked in sorted(self._run.request.items()) if asked > has.get(name, 0)}
-        return AddPod(like or None, more)
+        return (ReplacePod if like in self._ended else AddPod)(like or None, more)
 
     def _idle(self, name: str) -> Change | None:
         return IdlePod(name) if name in self._pods and self._pods[name].usage else None
@@ -287,8 +307,23 @@ class HelpSearch:
                 keep += [one for one in held if one.labels.satisfies(term.selector)][:1]
         return IdlePod(name, tuple(keep)) if 0 < len(keep) < len(held) else None
 
+    def _start_targets(self) -> Callable[[str], Change | None]:
+        """Start a Run for each required term that no Pod of the Runtime meets."""
+        selectors = dict.fromkeys(term.selector for term in self._run.affinity.required)
+        missing = {one: labels_for(one) for one in selectors if self._is_unmet(one)}
+        labels, texts = tuple(missing.values()), tuple(map(selector_text, missing))
+        return lambda name: StartTargets(name, labels, texts) if name and missing else None
+
+    def _is_unmet(self, selector: LabelSelector) -> bool:
+        if not self._situation.snapshot.targets.any(selector):
+            return not self._run.labels.satisfies(selector)
+        return not any(pod.targets.any(selector) for pod in self._pods.values())
+
+    def _undrain(self, name: str) -> Change | None:
+        return UndrainPod(name) if name in self._pods and is_drained(self._pods[name].annotations) else None
+
     def _repair(self, name: str) -> Change | None:
-        why = self._pods[name].unavailable if name in self._pods else None
+        why = self._pods[name].unavailable if name in self._pods and name not in self._ended else None
         return RepairPod(name, why.value) if why and why is not Unavailability.TERMINATING else None
 
     def _bind(self, name: str) -> Change | None:

@@ -16,17 +16,22 @@ from kruntimes_core.model.times import format_duration
 _Document = Mapping[str, Any]
 
 
-def summary(answer: _Document) -> str:
-    """Where the Run is or what it waits for, since when, what would help, and whose job that is."""
+def summary(answer: _Document, doubt: str | None = None) -> str:
+    """Where the Run is or what it waits for, since when, what would help, and whose job that is.
+
+    doubt: a sentence to put before the help.
+    """
     assumed = " and ".join(change["text"] for change in answer["whatIf"])
     state = f"{answer['namespace']}/{answer['run']} {_state(answer)}".removesuffix(".")
-    sentences = [f"If {assumed}, {state}" if assumed else state, *_remedy(answer)]
-    return " ".join(f"{sentence}." for sentence in sentences)
+    sentences = [f"If {assumed}, {state}" if assumed else state, doubt, *_remedy(answer)]
+    return " ".join(f"{sentence}." for sentence in sentences if sentence)
 
 
 def help_notes(answer: _Document) -> Iterator[str]:
     """What limits the suggestions."""
     found = answer["help"]
+    if any(Job.RUN in one["jobs"] for one in found["suggestions"]):
+        yield "to change the Run, create it again: its spec is immutable"
     if ahead := answer["ahead"]:
         yield f"the queue has {counted(ahead, 'Run')} with the same needs before this one"
     if found["leftOut"] and answer["funnel"]:
@@ -85,6 +90,8 @@ def _remedy(answer: _Document) -> Iterator[str]:
     elif found["suggestions"]:
         best = found["suggestions"][0]
         yield f"It fits if {best['text']} ({', '.join(best['jobs'])})"
+        if Job.RUN in best["jobs"]:
+            yield "Create the Run again with that change"
     elif answer["outcome"] == Outcome.FAILED and answer["reason"] != Phase.FAILED:
         yield f"Correct that, and create the Run again ({Job.RUN})"
     elif answer["plugin"] in found["leftOut"]:

@@ -7,8 +7,9 @@ from typing import Any
 
 import pytest
 
-from kruntimes_core import InvalidRun, Reject
+from kruntimes_core import InvalidRun, LabelSelector, Reject
 from kruntimes_core.engine.answers.answer import MOST_CANDIDATES
+from kruntimes_core.engine.answers.changes import labels_for
 from kruntimes_core.engine.decisions import HISTORY_LENGTH
 from kruntimes_core.engine.events import WorkspacesListed
 from kruntimes_core.framework.configuration import Profiles
@@ -92,7 +93,47 @@ def test_what_the_run_names_in_vain_is_noted(host: Host, run: dict[str, Any], no
     host.pod()
     host.run("r", **run)
     host.settle()
-    assert ask(host)["help"]["notes"] == notes
+    assert [note for note in ask(host)["help"]["notes"] if note.startswith("no ")] == notes
+
+
+@pytest.mark.parametrize(("runtime", "asks"), [("pyhton", True), ("sql", False)])
+def test_a_typo_in_the_runtime_comes_before_the_help(host: Host, runtime: str, asks: bool) -> None:
+    host.pod(runtime="python")
+    host.run("r", runtime=runtime)
+    host.settle()
+    before_help = ask(host)["summary"].partition("It fits if")[0]
+    assert ("Did you mean the Runtime python? Then create the Run again" in before_help) is asks
+
+
+def test_a_pod_that_has_failed_is_replaced_and_not_waited_for(host: Host) -> None:
+    host.pod(phase="Failed", ready=False)
+    host.run("r")
+    host.settle()
+    answer = ask(host)
+    assert helps(answer) == ["the fleet: a new Pod replaces the ended Pod py-0"]
+    assert "This is an outage: all Pods of the Runtime py have ended" in answer["summary"]
+
+
+@pytest.mark.parametrize("elsewhere", [False, True])
+def test_a_missing_target_is_to_be_started(host: Host, elsewhere: bool) -> None:
+    host.pod(runs=2)
+    if elsewhere:
+        host.pod("sql-0", runtime="sql")
+        host.run("db", runtime="sql", pod="sql-0", labels={"app": "db"})
+    host.run("r", affinity=NEAR_DB)
+    host.settle()
+    answer = ask(host)
+    assert helps(answer) == [
+        "start a Run: a Run with app=db starts on py-0",
+        "change the Run: it drops the required runAffinity term app=db",
+    ]
+    assert "to change the Run, create it again: its spec is immutable" in answer["help"]["notes"]
+
+
+@pytest.mark.parametrize("text", ["a", "a=b,!c", "a in (b,c),a!=b", "a,a!=", "a in (b,c),a in (c,d),e!=f"])
+def test_a_target_gets_labels_that_match(text: str) -> None:
+    selector = LabelSelector.parse(text)
+    assert selector.matches(labels_for(selector))
 
 
 def test_a_run_that_never_fits_learns_by_how_much(host: Host) -> None:

@@ -56,6 +56,7 @@ class World:
         self.active = {
             f"{pod}-{n}": (pod, pick("ab")) for pod in self.pods for n in range(pick([0, 1, 2, 2]))
         }
+        self.started: list[tuple[str, dict[str, str]]] = []
         self.app, self.requests = pick("ab"), {"cpu": pick([1, 1, 3, 5]), "runs": pick([1, 1, 1, 2])}
         self.terms = {
             half: list(pick(["", "", "", "a", "b", "ab"])) for half in ("runAffinity", "runAntiAffinity")
@@ -72,6 +73,8 @@ class World:
             host.pod(name, **fields)
         for name, (pod, app) in world.active.items():
             host.run(name, pod=pod, labels={"app": app}, requests={"cpu": 1})
+        for number, (pod, labels) in enumerate(world.started):
+            host.run(f"target-{number}", pod=pod, labels=labels)
         if world.bound:
             host.workspace(bound_pod=world.bound)
         near, away = ([term_object({"app": app}) for app in apps if app] for apps in world.terms.values())
@@ -90,6 +93,8 @@ class World:
         match change:
             case {"kind": "IdlePod", "pod": pod, "keep": keep}:
                 self.active = {name: on for name, on in self.active.items() if on[0] != pod or name in keep}
+            case {"kind": "StartTargets", "pod": pod, "labels": labels}:
+                self.started = [(pod, one) for one in labels]
             case {"kind": "RepairPod", "pod": pod}:
                 self.pods[pod]["ready"] = True
             case {"kind": "AddPod", "like": like, "capacity": more}:
@@ -124,8 +129,9 @@ class World:
             yield from ({"kind": "BindWorkspace", "pod": pod} for pod in [*self.pods, "py-new-1"] if unbound)
         yield {"kind": "WithoutPlugin", "plugin": "RunAffinity"}
 
-    def brute_force(self, size: int) -> list[Sequence[Change]]:
-        return [some for some in combinations(self.every_change(), size) if self.after(*some).pod_of("r")]
+    def brute_force(self, size: int, disabling: bool) -> list[Sequence[Change]]:
+        changes = [one for one in self.every_change() if disabling or one["kind"] != "WithoutPlugin"]
+        return [some for some in combinations(changes, size) if self.after(*some).pod_of("r")]
 
 
 def waiting_worlds(profiles: Profiles, seeds: Iterable[int]) -> Iterator[tuple[World, list[dict[str, Any]]]]:
@@ -148,7 +154,7 @@ def test_each_suggestion_places_the_run_and_asks_for_no_more_than_needed(profile
                     assert not world.after(*changes, change | {"amount": change["amount"] + 1}).pod_of("r"), (
                         said
                     )
-    assert len(kinds) == 9, kinds
+    assert len(kinds) == 10, kinds
 
 
 def test_brute_force_finds_nothing_smaller_and_nothing_where_help_has_nothing(profiles: Profiles) -> None:
@@ -166,11 +172,12 @@ def test_brute_force_finds_nothing_smaller_and_nothing_where_help_has_nothing(pr
     ]
     for world, suggestions in waiting_worlds(profiles, [*range(WORLDS // 3), *cordoned]):
         singles = {kind(one["changes"][0]) for one in suggestions if len(one["changes"]) == 1}
-        assert {kind(change) for (change,) in world.brute_force(1)} <= singles, world.seed
+        disabling = not any("start a Run" in one["jobs"] for one in suggestions)
+        assert {kind(change) for (change,) in world.brute_force(1, disabling)} <= singles, world.seed
         fewest = min((len(one["changes"]) for one in suggestions), default=0)
         sizes[fewest] += 1
         for size in range(2, fewest or len(list(world.every_change())) + 1):
-            assert world.brute_force(size) == [], world.seed
+            assert world.brute_force(size, disabling) == [], world.seed
     assert sizes.keys() >= {0, 1, 2, 3}
 
 
