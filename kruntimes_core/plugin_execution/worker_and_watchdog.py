@@ -50,6 +50,8 @@ from kruntimes_core.plugin_execution.worker_log import WorkerLog
 
 Done = Callable[[WorkResult], None]
 """Takes the result of a piece of work, on the thread of the loop."""
+Ended = Callable[[PluginThread, BaseException | None], None]
+"""Called on a thread as it exits; see `PluginThread`."""
 
 GRACE_SECONDS = 1.0
 """How long an interrupted call may take to return."""
@@ -107,8 +109,11 @@ class PluginWorker(Protocol):
     def block_of(self, profile: Profile) -> Block | None:
         """The block that keeps Runs of a profile from being placed; None if there is none."""
 
-    def keep(self, profiles: Collection[Profile]) -> None:
-        """Call only the plugins of these profiles from now on."""
+    def keep(self, profiles: Collection[Profile]) -> bool:
+        """Call only the plugins of these profiles from now on.
+
+        False if others still have work to complete: call it again later, to end their threads.
+        """
 
     def submit(self, work: PluginWork, done: Done) -> None:
         """Execute work, and call `done` once, in this call or later. Not for a profile that is `busy`."""
@@ -130,12 +135,15 @@ class ThreadPluginWorker:
         limit_seconds: float = LIMIT_SECONDS,
         grace_seconds: float = GRACE_SECONDS,
         moment_seconds: float = MOMENT_SECONDS,
+        new_thread: Callable[[Ended], PluginThread] = PluginThread,
     ) -> None:
         """limit_seconds: until a call is interrupted. grace_seconds: from then until it is abandoned.
 
-        moment_seconds: how long `submit` waits at most for the result.
+        moment_seconds: how long `submit` waits at most for the result. new_thread: starts a thread; a test
+        in virtual time has threads of its own.
         """
         self._log = log
+        self._start_thread = new_thread
         self.hook_durations = HookDurations()
         self.slow_calls = SlowCalls(log)
         self._limit = limit_seconds
@@ -210,12 +218,13 @@ class ThreadPluginWorker:
         self._threads.update({_Place(profile): thread for profile, thread in threads})
         return profiles
 
-    def keep(self, profiles: Collection[Profile]) -> None:
+    def keep(self, profiles: Collection[Profile]) -> bool:
         """See `PluginWorker`. Calls under way and each `unreserve` that is due still complete."""
         kept = {*profiles, *self._deferred.profiles, *(call.place.profile for call in self._calls.values())}
         for place, thread in list(self._threads.items()):
             if place.profile not in kept:
                 self._lose(thread.thread)
+        return kept.issubset(profiles)
 
     def submit(self, work: PluginWork, done: Done) -> None:
         """Execute work on the profile's thread, unless the profile is blocked."""
@@ -284,9 +293,8 @@ class ThreadPluginWorker:
         return _Place(profile)
 
     def _new_thread(self, rebuild: bool) -> ProfileThread:
-        return ProfileThread(
-            lambda thread, error: self._tell(self._ended, thread, error), rebuild, self.hook_durations
-        )
+        thread = self._start_thread(partial(self._tell, self._ended))
+        return ProfileThread(thread, rebuild, self.hook_durations)
 
     def _execute(self, call: PluginCall) -> None:
         """Called on the profile's thread."""
@@ -490,15 +498,10 @@ class _Place:
 class ProfileThread:
     """The thread of one profile, with the instances that were built on it."""
 
-    def __init__(
-        self,
-        ended: Callable[[PluginThread, BaseException | None], None],
-        rebuild: bool,
-        durations: HookDurations,
-    ) -> None:
-        """ended: see `PluginThread`. rebuild: whether to build new instances of the profile's plugins."""
+    def __init__(self, thread: PluginThread, rebuild: bool, durations: HookDurations) -> None:
+        """rebuild: whether to build new instances of the profile's plugins."""
         self.current = CurrentCall()
-        self.thread = PluginThread(ended)
+        self.thread = thread
         self._runners = Runners(rebuild=rebuild, current=self.current, wrap=durations.sampled)
 
     def build(self, work: PluginWork) -> PluginError | None:

@@ -45,7 +45,7 @@ from kruntimes_core.model.run import RunObservation
 from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
 
 _FORMER_SECONDS = 60.0
-"""How often a scheduler looks, after a reload, whether former profiles still hold reservations."""
+"""How often a scheduler looks, after a reload, whether former profiles still have reservations or calls."""
 _SETTLE_SECONDS = 10.0
 """How long a clean stop may take: the limit of a request, and a plugin's last calls."""
 
@@ -277,8 +277,8 @@ class Scheduler:
     def _end_former_profiles(self) -> None:
         """Let go of the plugins of former profiles, as soon as no `unreserve` can be due for them."""
         in_use = self.engine.profiles_in_use
-        self._plugin_worker.keep(in_use)
-        if len(in_use) > len(self.engine.profiles.all):
+        others_ended = self._plugin_worker.keep(in_use)
+        if not others_ended or len(in_use) > len(self.engine.profiles.all):
             asyncio.get_running_loop().call_later(_FORMER_SECONDS, self._end_former_profiles)
 
     def stop(self) -> None:

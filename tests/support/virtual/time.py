@@ -121,8 +121,9 @@ class InlinePlanner:
         """None."""
         return None
 
-    def keep(self, profiles: Collection[Profile]) -> None:
+    def keep(self, profiles: Collection[Profile]) -> bool:
         """There is nothing to end."""
+        return True
 
     def submit(self, work: PluginWork, done: Done) -> None:
         """Execute work at once."""

@@ -53,8 +53,9 @@ class HangingWorker(InlinePlanner):
         self.hanging.clear()
         self.blocks.clear()
 
-    def keep(self, profiles: Collection[Profile]) -> None:
+    def keep(self, profiles: Collection[Profile]) -> bool:
         """A thread that hangs stays, whatever is loaded."""
+        return True
 
 
 def two_profiles(profiles: Profiles) -> Profiles:

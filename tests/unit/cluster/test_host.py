@@ -57,9 +57,11 @@ class Keeping(InlinePlanner):
     def __init__(self) -> None:
         super().__init__()
         self.kept: list[Collection[Profile]] = []
+        self.others_at_work = False
 
-    def keep(self, profiles: Collection[Profile]) -> None:
+    def keep(self, profiles: Collection[Profile]) -> bool:
         self.kept.append(profiles)
+        return not self.others_at_work
 
 
 def test_plugins_of_a_former_profile_stay_while_it_holds_a_reservation() -> None:
@@ -86,3 +88,18 @@ def test_plugins_of_a_former_profile_stay_while_it_holds_a_reservation() -> None
         assert len(worker.kept) == 2
 
     play(former, scene, plugin_worker=worker)
+
+
+def test_a_former_profile_with_a_call_under_way_is_ended_later() -> None:
+    worker, later = Keeping(), profiles_of(fake_plugin("Later", filter=lambda pod: None))
+
+    async def scene(site: Site) -> None:
+        site.start()
+        await site.passes(1)
+        worker.others_at_work = True
+        site.host.reload(later)
+        worker.others_at_work = False
+        await site.passes(200)
+        assert worker.kept == [[*later.all]] * 2
+
+    play(profiles_of(fake_plugin("Former", filter=lambda pod: None)), scene, plugin_worker=worker)

@@ -16,7 +16,7 @@ from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWork
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import Host
 from kruntimes_core.testing.plugins import fake_plugin
-from tests.unit.plugin_execution.scene import executed, planning, returned
+from tests.unit.plugin_execution.scene import executed, planning, returned, work_of
 
 HOOKS = ["prefilter", "filter", "score", "normalize", "reserve", "unreserve", "queue_key"]
 
@@ -297,3 +297,18 @@ def test_threads_of_a_former_configuration_end() -> None:
         assert threading.active_count() <= before + 1
 
     planning(scene)
+
+
+def test_keep_says_that_a_former_profile_still_has_a_call() -> None:
+    release = threading.Event()
+    work = work_of(fake_plugin("Slow", filter=lambda pod: release.wait() and None))
+
+    async def scene(worker: ThreadPluginWorker) -> None:
+        call = asyncio.create_task(executed(worker, work))
+        await asyncio.sleep(0)
+        assert not worker.keep([])
+        release.set()
+        await call
+        assert worker.keep([])
+
+    planning(scene, limit=30)
