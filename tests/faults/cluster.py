@@ -8,12 +8,11 @@ from itertools import count
 
 from virtual.site import Backup, VirtualCluster
 
-from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES
 from kruntimes_core.testing.objects import Object, affinity_object, condition_object, term_object, time_text
 from tests.faults.loop import now
 from tests.faults.record import Record
-from tests.faults.scenario import PodSpec, RunSpec
+from tests.faults.scenario import NAMESPACES, PodSpec, RunSpec
 
 _BEAT_SECONDS = 5.0
 _MOST_ATTEMPTS = 2
@@ -41,12 +40,12 @@ class Cluster(VirtualCluster):
         self.rewound_in = 0
         """The last epoch that began with versions going back."""
         self._rewound_from = 0
-        self.silent_until: dict[str, float] = {}
-        self.absent_until: dict[str, float] = {}
-        """These two by the name of a Pod."""
+        self.silent_until: dict[PodSpec, float] = {}
+        self.absent_until: dict[PodSpec, float] = {}
         self._scenario = record.scenario
         self._random = record.random("cluster")
         self._uids = count(1)
+        self.server.add_namespace(NAMESPACES[1])
         self.server.invariants.pods_may_go = True
         for plural in ("runs", "pods", "persistentworkspaces"):
             self.server.api.table(self.server.api.resources.named(plural)).history.listeners = _OrderedSet()
@@ -60,8 +59,8 @@ class Cluster(VirtualCluster):
         """Whether a list now replaces all that was known before a restore: only a later version does."""
         return self.server.api.store.version >= self._rewound_from
 
-    def objects(self, kind: str) -> list[Object]:
-        return list(self.server.all(kind))
+    def objects(self, kind: str, namespace: str | None = None) -> list[Object]:
+        return [one for one in self.server.all(kind) if namespace in (None, one["metadata"]["namespace"])]
 
     def pending(self) -> Iterator[Object]:
         return (run for run in self.server.all(RUNS) if run["status"]["phase"] == "Pending")
@@ -69,6 +68,7 @@ class Cluster(VirtualCluster):
     def add_pod(self, spec: PodSpec) -> None:
         self.pod(
             spec.name,
+            namespace=spec.namespace,
             uid=f"{spec.name}.{next(self._uids)}",
             runtime=spec.runtime,
             runs=spec.slots,
@@ -81,23 +81,33 @@ class Cluster(VirtualCluster):
         uid = f"{spec.name}.{next(self._uids)}"
         self.specs[uid] = spec
         near, away = ([term_object({"app": app})] if app else [] for app in (spec.near, spec.away))
+        finalizers = {"finalizers": ["example.com/audit"]} if spec.finalizer else {}
         self.run(
             spec.name,
+            namespace=spec.namespace,
             uid=uid,
             runtime=spec.runtime,
             labels=spec.labels,
             requests={"cpu": spec.cpu} if spec.cpu else None,
             affinity=affinity_object(required=near, required_anti=away) or None,
             workspace="ws" if spec.workspace else None,
-            metadata={"creationTimestamp": time_text(self._wall())},
+            metadata={"creationTimestamp": time_text(self._wall()), **finalizers},
+            spec={"retryPolicy": {"maxAttempts": _MOST_ATTEMPTS, "backoff": f"{spec.retry_seconds}s"}},
             status={"conditions": [condition_object("Audited")]},
         )
 
-    def change_pod(self, name: str, **patch: object) -> None:
-        self.server.change(PODS, NAMESPACE, name, patch)
+    def change_pod(self, pod: PodSpec, **patch: object) -> None:
+        self.server.change(PODS, pod.namespace, pod.name, patch)
 
-    def bound_pod(self) -> str:
-        return self.server.get(WORKSPACES, NAMESPACE, "ws")["status"]["boundPod"]
+    def delete_run(self, spec: RunSpec) -> None:
+        """As a user would: a finalizer keeps the Run."""
+        if spec.finalizer:
+            self.change(spec.name, spec.namespace, metadata={"deletionTimestamp": time_text(self._wall())})
+        else:
+            self.delete(spec.name, spec.namespace)
+
+    def bound_pod(self, namespace: str) -> str:
+        return self.server.get(WORKSPACES, namespace, "ws")["status"]["boundPod"]
 
     def go_back(self, backup: Backup, *, bump: bool) -> None:
         self._rewound_from = max(self._rewound_from, self.server.api.store.version)
@@ -110,7 +120,10 @@ class Cluster(VirtualCluster):
     def begin(self) -> None:
         for pod in self._scenario.pods:
             self.add_pod(pod)
-        self.workspace("ws", runtime=self._scenario.pods[0].runtime, bound_pod=self._scenario.pods[0].name)
+        first = self._scenario.pods[0]
+        for namespace in self._scenario.namespaces:
+            uid = f"ws.{next(self._uids)}"
+            self.workspace("ws", namespace=namespace, uid=uid, runtime=first.runtime, bound_pod=first.name)
 
     async def submit_runs(self) -> None:
         for spec in sorted(self._scenario.runs, key=lambda spec: spec.at):
@@ -126,46 +139,54 @@ class Cluster(VirtualCluster):
             await asyncio.sleep(self._random.uniform(0.05, 0.6))
             if not self.up:
                 continue
-            pods = {pod["metadata"]["name"]: pod for pod in self.server.all(PODS)}
+            pods = {
+                (pod["metadata"]["namespace"], pod["metadata"]["name"]): pod for pod in self.server.all(PODS)
+            }
             living = {pod["metadata"]["uid"] for pod in pods.values() if pod["status"]["phase"] == "Running"}
             for run in self.objects(RUNS):
                 self._advance(run, run["status"].get("assignedPodUID") in living)
             beat = now() >= beat_at
             beat_at = now() + _BEAT_SECONDS if beat else beat_at
             for spec in self._scenario.pods:
-                self._keep(spec, pods.get(spec.name), beat=beat)
+                self._keep(spec, pods.get((spec.namespace, spec.name)), beat=beat)
 
     def _keep(self, spec: PodSpec, pod: Object | None, *, beat: bool) -> None:
-        if now() < self.absent_until.get(spec.name, 0.0):
+        if now() < self.absent_until.get(spec, 0.0):
             return
         if pod is None or pod["status"]["phase"] != "Running":
             self.add_pod(spec)
         elif "runtime" not in pod["metadata"]["labels"]:
-            self.change_pod(spec.name, metadata={"labels": {"runtime": spec.runtime}})
-        elif beat and now() >= self.silent_until.get(spec.name, 0.0):
-            self.beat(spec.name)
+            self.change_pod(spec, metadata={"labels": {"runtime": spec.runtime}})
+        elif beat and now() >= self.silent_until.get(spec, 0.0):
+            self.beat(spec.name, spec.namespace)
 
     def _advance(self, run: Object, pod_lives: bool) -> None:
-        name, status = run["metadata"]["name"], run["status"]
-        if status["phase"] == "Scheduled":
+        spec, status = self.specs[run["metadata"]["uid"]], run["status"]
+        place = (spec.name, spec.namespace)
+        if "deletionTimestamp" in run["metadata"] and not spec.stays and self._random.random() < 0.1:
+            self.delete(*place)
+        elif status["phase"] == "Scheduled":
             if pod_lives and self._random.random() < 0.5:
-                self.change(name, status={"phase": "Running", "startTime": time_text(self._wall())})
+                self.change(*place, status={"phase": "Running", "startTime": time_text(self._wall())})
         # The reaper is slow, so that a Run outlives its Pod and meets the next one of that name.
         elif status["phase"] == "Running" and self._random.random() < (0.25 if pod_lives else 0.08):
             if run["spec"].get("cancelRequested"):
-                self.end(name, phase="Cancelled")
+                self.end(*place, phase="Cancelled")
             elif not pod_lives:
-                self._fail(name, status.get("attempt", 1))
-            elif self.specs[run["metadata"]["uid"]].stays:
+                self._fail(place, status)
+            elif spec.stays:
                 return
             elif self._random.random() < 0.15:
-                self._fail(name, status.get("attempt", 1))
+                self._fail(place, status)
             else:
-                self.end(name)
+                self.end(*place)
 
-    def _fail(self, name: str, attempt: int) -> None:
+    def _fail(self, place: tuple[str, str], status: Object) -> None:
+        attempt = status.get("attempt", 1)
         if attempt >= _MOST_ATTEMPTS:
-            self.end(name, phase="Failed")
+            self.end(*place, phase="Failed")
             return
+        conditions = [one for one in status["conditions"] if one["type"] != "Running"]
+        conditions.append(condition_object("Running", False, since=self._wall()))
         again = {"phase": "Pending", "attempt": attempt + 1, "assignedPod": None, "assignedPodUID": None}
-        self.change(name, status=again)
+        self.change(*place, status=again | {"conditions": conditions})

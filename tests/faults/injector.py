@@ -14,13 +14,24 @@ from virtual.site import Backup
 from virtual.transport import Stream
 
 from kruntimes_core.testing.harness import PODS, RUNS
-from kruntimes_core.testing.objects import CAPACITY_PREFIX, Object
+from kruntimes_core.testing.objects import CAPACITY_PREFIX
 from tests.faults.cluster import Cluster
 from tests.faults.deployment import Deployment
 from tests.faults.loop import now
 from tests.faults.record import Record, Window
 from tests.faults.replica import STALENESS_SECONDS, Replica
-from tests.faults.scenario import FAMILIES, FAULTS_END, ZONES, Fault, draw_labels, draw_rules
+from tests.faults.scenario import (
+    FAMILIES,
+    FAULTS_END,
+    RUNTIMES,
+    ZONES,
+    Choices,
+    Fault,
+    PodSpec,
+    RunSpec,
+    draw_labels,
+    draw_rules,
+)
 
 _RESOURCES = ("runs", "runs", "pods", "persistentworkspaces")
 _PATCH = ("patch", "runs")
@@ -39,9 +50,10 @@ _LASTING = {
     "watch torn": (None, ("runs",)),
     "watch behind": tuple((plural,) for plural in _RESOURCES),
     "permission withdrawn": _PERMISSIONS,
-    "plugin raises": _HOOKS,
+    "plugin raises": (*_HOOKS, ("constructor",)),
     "plugin junk": _HOOKS[:-1],
-    "plugin slow": (None,),
+    "plugin slow": (None, *_HOOKS),
+    "plugin hangs": (None, None, *_HOOKS),
 }
 """The faults that others look for while they last, and the subjects from which each picks."""
 
@@ -73,11 +85,13 @@ class Injector:
     def _inject(self, fault: Fault) -> None:
         random = Random(fault.pick)
         self._record.note(f"FAULT {fault}")
-        self._lasts(fault.seconds)
+        # Most answers of plugins are cached, so a short time often has no call that could hang.
+        seconds = max(fault.seconds, 4.0) if fault.kind == "plugin hangs" else fault.seconds
+        self._lasts(seconds)
         if fault.kind in _LASTING:
             victim = self._replica(random) if random.random() < 0.5 else None
             subjects, chance = random.choice(_LASTING[fault.kind]), random.choice((0.3, 0.7, 1.0))
-            window = Window(fault, now() + fault.seconds, victim and victim.name, subjects, chance)
+            window = Window(fault, now() + seconds, victim and victim.name, subjects, chance)
             self._record.windows.setdefault(fault.kind, []).append(window)
         elif fault.kind in FAMILIES["objects"] and not self._cluster.up:
             return
@@ -116,71 +130,82 @@ class Injector:
 
     # Objects
 
-    def _run(self, random: Random) -> Object | None:
+    def _run(self, random: Random) -> RunSpec | None:
         """One that a scheduler is working on, if there is one."""
-        runs = [run for run in self._cluster.objects(RUNS) if "completionTime" not in run["status"]]
+        runs = self._cluster.objects(RUNS)
+        uids = [run["metadata"]["uid"] for run in runs if "completionTime" not in run["status"]]
         leader = self._deployment.leader
         at_work = {entry.run.uid for entry in leader.engine._runs.passing} if leader else set()
-        runs = [run for run in runs if run["metadata"]["uid"] in at_work and random.random() < 0.7] or runs
-        return random.choice(runs)["metadata"] if runs else None
+        uids = [uid for uid in uids if uid in at_work and random.random() < 0.7] or uids
+        return self._cluster.specs[random.choice(uids)] if uids else None
 
-    def _pod(self, random: Random) -> str | None:
-        pods = self._cluster.objects(PODS)
-        return random.choice(pods)["metadata"]["name"] if pods else None
+    def _pod(self, random: Random) -> PodSpec | None:
+        exists = self._cluster.server.exists
+        pods = [pod for pod in self._record.scenario.pods if exists(PODS, pod.namespace, pod.name)]
+        return random.choice(pods) if pods else None
 
     def _run_replaced(self, fault: Fault, random: Random) -> bool:
         if run := self._run(random):
-            self._cluster.add_run(replace(self._cluster.specs[run["uid"]], cpu=random.randrange(3)))
+            self._cluster.add_run(replace(run, cpu=random.randrange(3)))
         return bool(run)
 
     def _run_relabelled(self, fault: Fault, random: Random) -> bool:
         if run := self._run(random):
-            labels = {"zone": None, "after": None} | draw_labels(random)
-            self._cluster.change(run["name"], metadata={"labels": labels})
+            self._cluster.change(
+                run.name, run.namespace, metadata={"labels": draw_labels(Choices(fault.pick))}
+            )
         return bool(run)
 
     def _run_cancelled(self, fault: Fault, random: Random) -> bool:
         if run := self._run(random):
-            self._cluster.change(run["name"], spec={"cancelRequested": True})
+            self._cluster.change(run.name, run.namespace, spec={"cancelRequested": True})
+        return bool(run)
+
+    def _run_deleted(self, fault: Fault, random: Random) -> bool:
+        if run := self._run(random):
+            self._cluster.delete_run(run)
+            if run.finalizer:
+                self._record.count("a finalizer keeps a deleted Run")
         return bool(run)
 
     def _pod_replaced(self, fault: Fault, random: Random) -> bool:
-        if name := self._pod(random):
-            self._cluster.delete(name, kind=PODS)
-            self._cluster.absent_until[name] = now() + random.choice((0.0, fault.seconds))
-        return bool(name)
+        if pod := self._pod(random):
+            self._cluster.delete(pod.name, pod.namespace, kind=PODS)
+            self._cluster.absent_until[pod] = now() + random.choice((0.0, fault.seconds))
+        return bool(pod)
 
     def _pod_failed(self, fault: Fault, random: Random) -> bool:
-        if name := self._pod(random):
-            self._cluster.change_pod(name, status={"phase": "Failed"})
-            self._cluster.absent_until[name] = now() + fault.seconds
-        return bool(name)
+        if pod := self._pod(random):
+            self._cluster.change_pod(pod, status={"phase": "Failed"})
+            self._cluster.absent_until[pod] = now() + fault.seconds
+        return bool(pod)
 
     def _pod_disowned(self, fault: Fault, random: Random) -> bool:
-        if name := self._pod(random):
-            self._cluster.change_pod(name, metadata={"labels": {"runtime": None}})
-            self._cluster.absent_until[name] = now() + fault.seconds
-        return bool(name)
+        if pod := self._pod(random):
+            self._cluster.change_pod(pod, metadata={"labels": {"runtime": None}})
+            self._cluster.absent_until[pod] = now() + fault.seconds
+        return bool(pod)
 
     def _pod_relabelled(self, fault: Fault, random: Random) -> bool:
-        if name := self._pod(random):
-            self._cluster.change_pod(name, metadata={"labels": {"zone": random.choice(ZONES)}})
-        return bool(name)
+        if pod := self._pod(random):
+            self._cluster.change_pod(pod, metadata={"labels": {"zone": random.choice(ZONES)}})
+        return bool(pod)
 
     def _capacity_shrunk(self, fault: Fault, random: Random) -> bool:
-        if name := self._pod(random):
+        if pod := self._pod(random):
             smaller = {CAPACITY_PREFIX + random.choice(("runs", "cpu")): "1"}
-            self._cluster.change_pod(name, metadata={"annotations": smaller})
-        return bool(name)
+            self._cluster.change_pod(pod, metadata={"annotations": smaller})
+        return bool(pod)
 
     def _heartbeats_stale(self, fault: Fault, random: Random) -> bool:
-        if name := self._pod(random):
-            self._cluster.silent_until[name] = now() + STALENESS_SECONDS + fault.seconds / 2
+        if pod := self._pod(random):
+            self._cluster.silent_until[pod] = now() + STALENESS_SECONDS + fault.seconds / 2
             self._lasts(STALENESS_SECONDS + fault.seconds / 2)
-        return bool(name)
+        return bool(pod)
 
     def _workspace_moved(self, fault: Fault, random: Random) -> None:
-        self._cluster.workspace("ws", bound_pod=random.choice(self._record.scenario.pods[:2]).name)
+        pod = random.choice([pod for pod in self._record.scenario.pods if pod.runtime == RUNTIMES[0]])
+        self._cluster.workspace("ws", namespace=pod.namespace, bound_pod=pod.name)
 
     # The server
 
@@ -224,7 +249,7 @@ class Injector:
         return bool(replica)
 
     def _reloaded(self, fault: Fault, random: Random) -> None:
-        self._deployment.rules = rules = draw_rules(random)
+        self._deployment.rules = rules = draw_rules(Choices(fault.pick))
         for replica in self._deployment.living:
             replica.signal(partial(replica.reload, rules))
 

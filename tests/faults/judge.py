@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from datetime import datetime
 
 from kruntimes_core.lab.apiserver.requests import AcceptedWrite
 from kruntimes_core.lab.invariants import READERS, Invariant, PodVersion, RunVersion
@@ -49,12 +50,30 @@ class Judge:
             self._pod(version)
         elif sent is not None:
             broken = [(one.invariant, one.text) for one in violations]
-            self._judge(sent, write.before, version, [*broken, *_foreign(write.before, obj)])
+            broken += _foreign(write.before, obj)
+            if version.active:
+                broken += self._barred(write.before)
+            self._judge(sent, write.before, version, broken)
+
+    def _barred(self, run: Object) -> Iterator[tuple[str, str]]:
+        """Why this version of a Run was not to be bound."""
+        uid = run["metadata"]["uid"]
+        if "deletionTimestamp" in run["metadata"] or _wants_to_end(run):
+            yield "barred", f"it bound {uid}, which was deleted or cancelled"
+        stopped = [one for one in run["status"]["conditions"] if one["type"] == "Running"]
+        if stopped and run["status"].get("attempt", 1) > 1 and not self._record.result.counters["clock jump"]:
+            self._record.count("bind after a retry delay")
+            waited = self._cluster.clock.now().wall - datetime.fromisoformat(stopped[0]["lastTransitionTime"])
+            if waited.total_seconds() < self._cluster.specs[uid].retry_seconds:
+                yield "barred", f"it bound {uid} after {waited}, within its retry delay"
 
     def _lease(self, holder: str) -> None:
         if holder in ("", self._holder):
             return
         self._record.note(f"{holder} holds the Lease")
+        active = (run for run in self._cluster.objects(RUNS) if run["status"]["phase"] in ACTIVE)
+        versions = {run["metadata"]["uid"]: int(run["metadata"]["resourceVersion"]) for run in active}
+        self._replicas[holder].inherited = versions
         if former := self._replicas.get(self._holder):
             self._record.count("change of leader")
             if former.in_doubt:
@@ -123,8 +142,7 @@ def _foreign(before: Object, after: Object) -> Iterator[tuple[str, str]]:
 def _of_others(run: Object) -> dict[str, object]:
     status = run["status"]
     return {
-        "labels": run["metadata"].get("labels"),
-        "annotations": run["metadata"].get("annotations"),
+        **{key: run["metadata"].get(key) for key in ("labels", "annotations", "finalizers")},
         "conditions": [one for one in status["conditions"] if one["type"] not in _OUR_CONDITIONS],
         **{key: value for key, value in status.items() if key not in _OUR_FIELDS},
     }

@@ -58,6 +58,9 @@ class SharedLoop(VirtualLoop):
         self._turns = 0
         self._jumping.select = self._jump
 
+    def _write_to_self(self) -> None:
+        """`call_soon_threadsafe` has no other thread to wake."""
+
     def _jump(self, timeout: float | None) -> list:
         """No socket is asked: there is none, and the system call would be a large part of the cost."""
         self._turns += 1

@@ -46,8 +46,8 @@ class Network(FaultyTransport):
         self.held = 0
         """How many requests the network is keeping back."""
         self._under_way: set[asyncio.Task] = set()
-        self.listed_in: dict[str, int] = {}
-        """The epoch in which the last list of each resource began."""
+        self.listed_in: dict[tuple[str, str | None], int] = {}
+        """The epoch in which the last list began, by resource and namespace."""
         self._name = name
         self._record = record
         self._cluster = cluster
@@ -125,7 +125,7 @@ class Network(FaultyTransport):
         what, query = target(call), dict(call.query)
         whole = what.verb == "list" and not {"continue", "fieldSelector"} & query.keys()
         if whole and self._cluster.caught_up:
-            self.listed_in[what.plural] = self._cluster.epoch
+            self.listed_in[what.plural, what.namespace] = self._cluster.epoch
         self._arrives(sent)
         try:
             return self.serve(call)
@@ -150,7 +150,8 @@ class Network(FaultyTransport):
         if self._strikes("write denied", what.kind):
             return status(self._random.choice((400, 403)), message='admission webhook "a" denied the request')
         if self._strikes("write 409", what.kind) and self._as_it_is(call):
-            self._cluster.change(what.name, metadata={"annotations": {"touched": f"{now():.6f}"}})
+            touched = {"annotations": {"touched": f"{now():.6f}"}}
+            self._cluster.change(what.name, what.namespace, metadata=touched)
         return self._as_it_is(call) if self._strikes("write undone", what.kind) else None
 
     def _as_it_is(self, patch: Call) -> Response | None:

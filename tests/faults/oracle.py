@@ -36,7 +36,7 @@ class Placed:
 
 @dataclass(frozen=True)
 class View:
-    """The cluster, as the server has it or as one scheduler was shown it."""
+    """One namespace, as the server has it or as one scheduler was shown it."""
 
     pods: list[Pod]
     placed: list[Placed]
@@ -62,46 +62,49 @@ class View:
         return [name for name, passed in passes.items() if not passed]
 
 
-def shown_to(engine: Engine, now: Now, specs: Mapping[str, RunSpec]) -> View:
+def shown_to(engine: Engine, namespace: str, now: Now, specs: Mapping[str, RunSpec]) -> View:
     """From the last observations and the reservations, not from the usage that the engine has counted."""
     dump, placed = engine.dump(now), []
     for one in dump.runs:
         seen, assumed = (one.observation, one.assumed_on) if isinstance(one, RunProgress) else (one, None)
+        if seen.run.namespace != namespace:
+            continue
         if seen.phase.value in ACTIVE:
             placed.append(Placed(seen.assigned_pod_uid, specs[seen.run.uid].cpu, seen.run.labels["app"]))
         elif assumed is not None:
             labels = engine.find(seen.run.namespace, seen.run.name).assumption.run.labels
             placed.append(Placed(assumed.uid, specs[seen.run.uid].cpu, labels["app"]))
-    values = (cached.value for cached in dump.pods)
+    values = (cached.value for cached in dump.pods if cached.value.namespace == namespace)
     pods = [Pod(p.name, p.uid, p.runtime, p.labels["zone"], p.capacity, p.available) for p in values]
-    return View(pods, placed, next((one.workspace.bound_pod for one in dump.workspaces), None))
+    workspaces = {one.workspace.namespace: one.workspace.bound_pod for one in dump.workspaces}
+    return View(pods, placed, workspaces.get(namespace))
 
 
-def _stored(cluster: Cluster) -> View:
+def _stored(cluster: Cluster, namespace: str) -> View:
     pods = []
-    for obj in cluster.objects(PODS):
+    for obj in cluster.objects(PODS, namespace):
         pod = pod_version(obj)
         zone = obj["metadata"]["labels"]["zone"]
         pods.append(Pod(pod.name, pod.uid, pod.runtime, zone, pod.capacity, pod.ready))
     placed = [
         Placed(run["status"]["assignedPodUID"], cluster.specs[meta["uid"]].cpu, meta["labels"]["app"])
-        for run in cluster.objects(RUNS)
+        for run in cluster.objects(RUNS, namespace)
         for meta in [run["metadata"]]
         if run["status"]["phase"] in ACTIVE
     ]
-    return View(pods, placed, cluster.bound_pod())
+    return View(pods, placed, cluster.bound_pod(namespace))
 
 
-def duties(cluster: Cluster, rules: Rules) -> Iterator[str]:
+def duties(cluster: Cluster, namespace: str, rules: Rules) -> Iterator[str]:
     """What a scheduler has yet to do, given that all Pods send heartbeats."""
-    view = _stored(cluster)
+    view = _stored(cluster, namespace)
     closed = rules.closed_zone if "Ledger" in rules.plugins else None
     open_pods = [pod for pod in view.pods if pod.zone != closed]
-    for run in cluster.objects(RUNS):
+    for run in cluster.objects(RUNS, namespace):
         uid, labels, status = run["metadata"]["uid"], run["metadata"]["labels"], run["status"]
         if status["phase"] == "Scheduled" and all(pod.uid != status["assignedPodUID"] for pod in view.pods):
             yield f"take back {uid}"
-        elif status["phase"] != "Pending":
+        elif status["phase"] != "Pending" or "deletionTimestamp" in run["metadata"]:
             continue
         elif run["spec"].get("cancelRequested"):
             yield f"cancel {uid}"

@@ -1,27 +1,28 @@
-"""Plugins of every sort that the host treats differently, and a plugin worker whose work takes time."""
+"""Plugins of every sort that the host treats differently."""
 
 from __future__ import annotations
 
-import asyncio
 from collections import Counter
 from functools import cache
 
-from virtual.time import InlinePlanner
-
 from kruntimes_core import LabelSelector, Reject
-from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork, PluginWork, ReserveWork, profile_of
-from kruntimes_core.framework.profile import ActivePlugin, Profile, Profiles
-from kruntimes_core.plugin_execution.worker_and_watchdog import Done
+from kruntimes_core.framework.profile import (
+    ActivePlugin,
+    CurrentCall,
+    InterruptedCallError,
+    PluginError,
+    Profile,
+    Profiles,
+)
 from kruntimes_core.testing.plugins import fake_plugin, supplied_plugins
 from tests.faults.record import Record
 from tests.faults.scenario import RUNTIMES, Rules
+from tests.faults.threads import in_plugin
 
 BUDGET = 2
 """How many Runs of the app `a` the plugin Budget lets be active."""
 _NO = Reject("No")
 _JUNK = {"filter": "no", "score": None, "reserve": 1}
-_MOMENTS = {PlanWork: "plan", BatchRetryWork: "batch", ReserveWork: "reserve"}
-_LONGEST_CALL = 4.9
 
 _supplied = cache(supplied_plugins)
 
@@ -54,7 +55,19 @@ class Plugins:
         active = [name for name in hooks if name == "Zone" or name in self._rules.plugins]
         return (*_supplied(), *(fake_plugin(name, reasons=["No"], **hooks[name]) for name in active))
 
+    def rebuild(self, current: CurrentCall) -> tuple[ActivePlugin, ...]:
+        """After a timeout. Ledger keeps its accounts outside of its instance, and Sticky forgets."""
+        self._record.count("plugins built again")
+        with current.load("Zone", "fake-zone 1.0", "constructor"):
+            try:
+                self._answer("constructor", None)
+            except (RuntimeError, InterruptedCallError) as error:
+                raise PluginError("Zone", "fake-zone 1.0", "constructor", str(error)) from None
+        self._last_pod = ""
+        return self.build()
+
     def _answer(self, hook: str, answer: object) -> object:
+        in_plugin(hook)
         if self._record.strikes("plugin raises", self._replica, hook):
             raise RuntimeError("a fault")
         if hook in _JUNK and self._record.strikes("plugin junk", self._replica, hook):
@@ -103,44 +116,10 @@ class Plugins:
 def build_profiles(rules: Rules, replica: str, record: Record) -> tuple[Profiles, dict[str, Plugins]]:
     """The profiles, and the instances that serve each Runtime."""
     first, second = Plugins(rules, replica, record), Plugins(rules, replica, record)
-    default = Profile(plugins=first.build())
+    default = Profile(plugins=first.build(), build=first.rebuild)
     if not rules.two_profiles:
         return Profiles((default,)), dict.fromkeys(RUNTIMES, first)
-    other = Profile(name="other", plugins=second.build(), runtimes=frozenset(RUNTIMES[1:]))
+    other = Profile(
+        name="other", plugins=second.build(), build=second.rebuild, runtimes=frozenset(RUNTIMES[1:])
+    )
     return Profiles((default, other)), dict(zip(RUNTIMES, (first, second), strict=True))
-
-
-class DelayedWorker(InlinePlanner):
-    """As on a thread, the engine goes on between the start of work, its plugin calls, and its result."""
-
-    def __init__(self, replica: str, record: Record) -> None:
-        super().__init__()
-        self.under_way: dict[str, PluginWork] = {}
-        self.works = 0
-        self._replica = replica
-        self._record = record
-        self._random = record.random(f"worker {replica}")
-
-    @property
-    def busy(self) -> frozenset[str]:
-        return frozenset(self.under_way)
-
-    def submit(self, work: PluginWork, done: Done) -> None:
-        name, loop = profile_of(work).name, asyncio.get_running_loop()
-        assert name not in self.under_way, "two pieces of work for one thread"
-        self.under_way[name] = work
-        self.works += 1
-        if type(work) in _MOMENTS:
-            self._record.reached(_MOMENTS[type(work)])
-        seconds = self._random.expovariate(1 / self._record.plugin_seconds)
-        if slow := self._record.strikes("plugin slow", self._replica):
-            seconds = min(slow.seconds * self._random.random(), _LONGEST_CALL)
-
-        def tell(result: object) -> None:
-            del self.under_way[name]
-            done(result)
-
-        if self._random.random() < 0.5:
-            loop.call_later(seconds, tell, work.execute(self._runners))
-        else:
-            loop.call_later(seconds, lambda: tell(work.execute(self._runners)))

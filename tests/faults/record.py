@@ -55,6 +55,8 @@ class Record:
         self.scenario = scenario
         self.result = Result(scenario)
         self.plugin_seconds = scenario.plugin_seconds
+        self.hung_until = 0.0
+        """When the last call of a plugin that hangs will return."""
         self.windows: dict[str, list[Window]] = {}
         self.reached: Callable[[str], None] = lambda moment: None
         """Called with each of `MOMENTS`."""

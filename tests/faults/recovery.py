@@ -6,9 +6,9 @@ import asyncio
 from collections.abc import Callable, Iterable, Iterator
 
 from kruntimes_core.cluster.informers.event_handler import resource_event_handlers
+from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.model.decode import Decoder
-from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES
 from tests.faults.cluster import Cluster
 from tests.faults.deployment import Deployment
@@ -35,7 +35,7 @@ class Recovery:
 
     async def check(self) -> None:
         self._record.plugin_seconds = min(self._record.plugin_seconds, _PLUGIN_SECONDS)
-        for step in (self._catch_up, self._rest, self._shrink):
+        for step in (self._catch_up, self._rest, self._list_pending, self._shrink):
             if not self._record.result.violations:
                 await step()
         for replica in self._deployment.all.values():
@@ -64,7 +64,11 @@ class Recovery:
             differences = {one: self._differences(one) for one in self._deployment.living}
             if leader is None or not leader.host.deciding or differences[leader] - {"allocations"}:
                 informed_since = now()
-            due = [("late", duty) for duty in duties(self._cluster, self._deployment.rules)]
+            due = [
+                ("late", duty)
+                for namespace in self._record.scenario.namespaces
+                for duty in duties(self._cluster, namespace, self._deployment.rules)
+            ]
             due += [
                 ("cache", f"{one.name}: {kind}") for one in differences for kind in sorted(differences[one])
             ]
@@ -89,10 +93,11 @@ class Recovery:
             return True
         pods = {pod["metadata"]["uid"] for pod in self._cluster.objects(PODS)}
         for run in self._cluster.objects(RUNS):
-            status = run["status"]
-            stays = self._cluster.specs[run["metadata"]["uid"]].stays and "cancelRequested" not in run["spec"]
+            status, spec = run["status"], self._cluster.specs[run["metadata"]["uid"]]
+            stays = spec.stays and "cancelRequested" not in run["spec"]
             rests = stays and status["phase"] == "Running" and status["assignedPodUID"] in pods
-            if status["phase"] in ACTIVE and not rests:
+            goes = "deletionTimestamp" in run["metadata"] and not spec.stays
+            if goes or (status["phase"] in ACTIVE and not rests):
                 return True
         return False
 
@@ -107,8 +112,10 @@ class Recovery:
         for handler, kind in zip(handlers, (PODS, WORKSPACES, RUNS), strict=True):
             listing = self._cluster.server.list(kind)
             handler.on_replace(tuple(filter(None, map(handler.decode, listing.objects))), listing.version)
-        theirs, ours = (dict(_state(engine, replica)) for engine in (anew, replica.engine))
-        differing = {part for part in ours if ours[part] != theirs[part]}
+        differing = set()
+        for namespace in self._record.scenario.namespaces:
+            theirs, ours = (dict(_state(engine, namespace, moment)) for engine in (anew, replica.engine))
+            differing |= {part for part in ours if ours[part] != theirs[part]}
         # A standby cannot withdraw a bind, so its room is kept until the Run changes.
         return differing - {"allocations"} if replica.in_doubt and not replica.host.deciding else differing
 
@@ -129,10 +136,27 @@ class Recovery:
             if works > most_works or requests > 3 * waiting + 10:
                 self._record.broken("spin", f"{replica.name}: {works} works, {requests} requests at rest")
 
+    async def _list_pending(self) -> None:
+        """What the leader shows of its queue has each Pending Run once."""
+        await self._until_none("listing", self._miscounted)
+
+    def _miscounted(self) -> Iterator[str]:
+        leader = self._deployment.leader
+        if leader is None:
+            yield "nobody leads"
+            return
+        listing = leader.engine.pending.listing(leader.clock.now())
+        list(listing.find_first(1_000))
+        listed = sorted(run.name for run in listing.runs)
+        stored = (run["metadata"] for run in self._cluster.pending())
+        pending = sorted(meta["name"] for meta in stored if "deletionTimestamp" not in meta)
+        if listed != pending:
+            yield f"{leader.name} lists {listed}, not {pending}"
+
     async def _shrink(self) -> None:
         """Nothing remains of Runs that are gone."""
         for run in self._runs():
-            self._cluster.delete(run["metadata"]["name"])
+            self._cluster.delete(run["metadata"]["name"], run["metadata"]["namespace"])
         await self._until_none("leak", self._remains)
 
     def _remains(self) -> Iterator[str]:
@@ -144,6 +168,9 @@ class Recovery:
             sizes = replica.engine.sizes
             sizes["timers"] -= 1  # the sweep
             sizes["reservations of plugins"] = sum(one.reserved.total() for one in replica.all_plugins)
+            worker, current = replica.worker, replica.engine.profiles.all
+            sizes["calls of plugins"] = len(worker.under_way) + sum(worker.stuck.values())
+            sizes["threads of former profiles"] = sum(one.profile not in current for one in worker._threads)
             sizes["requests"] = replica.host.dispatcher.in_flight
             yield from (f"{replica.name}: {size} in {table}" for table, size in sizes.items() if size)
 
@@ -156,12 +183,11 @@ class Recovery:
             await asyncio.sleep(0.5)
 
 
-def _state(engine: Engine, replica: Replica) -> Iterator[tuple[str, object]]:
-    dump = engine.dump(replica.clock.now())
-    snapshots = [engine.cache.snapshot(NAMESPACE, runtime, dump.now.wall) for runtime in RUNTIMES]
+def _state(engine: Engine, namespace: str, moment: Now) -> Iterator[tuple[str, object]]:
+    snapshots = [engine.cache.snapshot(namespace, runtime, moment.wall) for runtime in RUNTIMES]
     yield (
         "pods",
-        {name: engine.cache.pods.without_load(NAMESPACE, name) for s in snapshots for name in s.pods},
+        {name: engine.cache.pods.without_load(namespace, name) for s in snapshots for name in s.pods},
     )
     yield "workspaces", (dict(snapshots[0].workspaces), snapshots[0].workspaces_forbidden)
     yield "runs", {entry.run.uid: (entry.run, entry.observation.phase) for entry in engine._runs}

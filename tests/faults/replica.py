@@ -17,14 +17,14 @@ from kruntimes_core.engine.decisions import Decision, Outcome
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.plugin_work import BatchRetryWork, ReserveWork
 from kruntimes_core.engine.runs import Stage
-from kruntimes_core.testing.builders import NAMESPACE
 from tests.faults.cluster import Cluster
 from tests.faults.loop import Process, WatchfulClock
 from tests.faults.network import Network, Sent
 from tests.faults.oracle import shown_to
-from tests.faults.plugins import DelayedWorker, build_profiles
+from tests.faults.plugins import build_profiles
 from tests.faults.record import Record
 from tests.faults.scenario import Rules
+from tests.faults.threads import Worker
 
 DURATIONS = LeaseDurations(lease=5.0, deadline=3.0, retry=1.0)
 BACKOFF_SECONDS = (0.5, 2.0)
@@ -59,12 +59,15 @@ class Replica:
         self.stopping = False
         self.decided: dict[tuple[str, str], int] = {}
         """The binds that it decided, by the UIDs of Run and Pod, each with the `epoch` of that moment."""
+        self.inherited: dict[str, int] = {}
+        """The Runs that were active when it won the Lease: the version of each UID."""
         self._record, self._cluster = record, cluster
-        self._listed_in = dict.fromkeys(_LISTS.values(), cluster.epoch)
+        namespaces = scenario.namespaces if scenario.namespaced else None
+        self._listed_in = dict.fromkeys(product(_LISTS.values(), namespaces or [None]), cluster.epoch)
         self.process, self.clock = Process(), WatchfulClock()
         term, log = LeaseTerm(clock=self.clock, durations=DURATIONS), Log(_LogLines(name, record), self.clock)
         self.network = Network(name, record, cluster, term.lasts, arrives)
-        self.worker = DelayedWorker(name, record)
+        self.worker = Worker(name, record, log)
         self.elector = LeaderElector(
             transport=self.network, clock=self.clock, log=log, term=term, namespace="default", identity=name
         )
@@ -86,7 +89,7 @@ class Replica:
             plugin_worker=self.worker,
             leadership=self.elector,
             log=log,
-            namespaces=[NAMESPACE] if scenario.namespaced else None,
+            namespaces=namespaces,
             in_flight=scenario.in_flight,
             events=EventSink(transport=self.network, instance=name) if scenario.events else None,
         )
@@ -111,7 +114,7 @@ class Replica:
 
     def reload(self, rules: Rules) -> None:
         for kind, name in ((BatchRetryWork, "batch"), (ReserveWork, "reserve")):
-            if any(isinstance(work, kind) for work in self.worker.under_way.values()):
+            if any(isinstance(work, kind) for work in self.worker.under_way):
                 self._record.count(f"reload during a {name}")
         self.rules = rules
         profiles, self._plugins = build_profiles(rules, self.name, self._record)
@@ -132,38 +135,51 @@ class Replica:
 
         def handled(event, now):
             if (plural := _LISTS.get(type(event))) is not None:
-                self._listed_in[plural] = max(self.network.listed_in.get(plural, 0), self._listed_in[plural])
+                key = (plural, event.namespace)
+                self._listed_in[key] = max(self.network.listed_in.get(key, 0), self._listed_in[key])
             handle(event, now)
 
         def taken(now, busy=frozenset(), later=frozenset()):
             work = take(now, busy, later)
             if work is None and self.engine.deciding and not (busy or later):
-                self._idle()
+                for namespace in self._record.scenario.namespaces:
+                    self._idle(namespace)
             return work
 
         def assumed(entry, chosen, profile):
-            view, run = shown_to(self.engine, self.clock.now(), self._cluster.specs), entry.run
+            run = entry.run
+            view = shown_to(self.engine, run.namespace, self.clock.now(), self._cluster.specs)
             assumption = assume(entry, chosen, profile)
             if assumption is not None:
                 self._assumed_in[run.uid] = self.epoch
+                self._knows_its_inheritance()
                 (pod,) = (pod for pod in view.pods if pod.uid == assumption.pod.uid)
                 if objections := view.objections(self._cluster.specs[run.uid], run.labels, pod, self.rules):
                     self._record.broken("filters", f"{self.name} put {run.uid} on {pod.uid}: {objections}")
             return assumption
 
         self._assumed_in: dict[str, int] = {}
-        self._idle_at_version = -1
+        self._idle_at_version: dict[str, int] = {}
         self.engine.handle, self.engine.take, self.engine._assumed.assume = handled, taken, assumed
         self.engine.journal.listeners.append(self._decision)
 
-    def _idle(self) -> None:
+    def _knows_its_inheritance(self) -> None:
+        """Overselling alone would seldom tell: a new leader tends to repeat the former one's decisions."""
+        if self._cluster.epoch:
+            return  # versions may have gone back
+        for entry in self.engine._runs:
+            if int(entry.observation.version) < self.inherited.get(entry.run.uid, 0):
+                self._record.broken("outdated", f"{self.name} decides with an old {entry.run.uid}")
+
+    def _idle(self, namespace: str) -> None:
         """No wakeup was lost. The sweep alone would seldom tell: the next change of a Pod hides the loss."""
-        version, before = self.engine.cache.version(NAMESPACE), self._idle_at_version
-        self._idle_at_version = version
-        asleep = [entry.run for entry in self.engine._runs if entry.stage is Stage.UNSCHEDULABLE]
+        version, before = self.engine.cache.version(namespace), self._idle_at_version.get(namespace)
+        self._idle_at_version[namespace] = version
+        entries = (entry for entry in self.engine._runs if entry.run.namespace == namespace)
+        asleep = [entry.run for entry in entries if entry.stage is Stage.UNSCHEDULABLE]
         if version == before or not asleep:
             return
-        view = shown_to(self.engine, self.clock.now(), self._cluster.specs)
+        view = shown_to(self.engine, namespace, self.clock.now(), self._cluster.specs)
         for run, pod in product(asleep, view.pods):
             if not view.objections(self._cluster.specs[run.uid], run.labels, pod, self.rules):
                 self._record.broken("asleep", f"{self.name} is idle, though {run.uid} fits on {pod.uid}")

@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from random import Random
+from typing import TypeVar
+
+from kruntimes_core.testing.builders import NAMESPACE
+
+T = TypeVar("T")
 
 FAULTS_END = 18.0
 """Seconds. Runs come and faults begin until then."""
+NAMESPACES = (NAMESPACE, "team-b")
 RUNTIMES = ("python", "sql")
 APPS = ("a", "b", "c")
 ZONES = ("east", "west")
@@ -21,15 +28,39 @@ FAMILIES = {
         *("write slow", "write held", "write denied", "write undone"),
     ),
     "objects": (
-        *("run replaced", "run relabelled", "run cancelled", "pod replaced", "pod relabelled", "pod failed"),
-        *("pod disowned", "capacity shrunk", "heartbeats stale", "workspace moved"),
+        *("run replaced", "run relabelled", "run cancelled", "run deleted"),
+        *("pod replaced", "pod relabelled", "pod failed", "pod disowned"),
+        *("capacity shrunk", "heartbeats stale", "workspace moved"),
     ),
     "server": ("server restarted", "server restored", "server rewound"),
     "process": ("killed", "stopped", "paused", "reloaded", "reloaded", "clock jump", "permission withdrawn"),
-    "plugins": ("plugin raises", "plugin slow", "plugin junk"),
+    "plugins": ("plugin raises", "plugin slow", "plugin hangs", "plugin junk"),
 }
 """`restored` is with `--bump-revision --mark-compacted`, `rewound` without. A `held` write is kept by the
-network past its time limit. A `disowned` Pod loses the label of its Runtime."""
+network past its time limit. A `disowned` Pod loses the label of its Runtime. A `slow` plugin can be
+interrupted, and one that `hangs` cannot."""
+
+
+class Choices:
+    """Each choice has a random stream of its own name, so that a new choice changes none of the others."""
+
+    def __init__(self, name: object) -> None:
+        self._name = name
+
+    def of(self, part: str) -> Choices:
+        return Choices(f"{self._name}/{part}")
+
+    def random(self, name: str) -> Random:
+        return Random(f"{self._name}/{name}")
+
+    def one(self, name: str, options: Sequence[T]) -> T:
+        return self.random(name).choice(options)
+
+    def chance(self, name: str, probability: float) -> bool:
+        return self.random(name).random() < probability
+
+    def sometimes(self, name: str, probability: float, options: Sequence[T]) -> T | None:
+        return self.one(f"which {name}", options) if self.chance(name, probability) else None
 
 
 @dataclass(frozen=True)
@@ -50,6 +81,7 @@ class Fault:
 
 @dataclass(frozen=True)
 class PodSpec:
+    namespace: str
     name: str
     runtime: str
     slots: int
@@ -59,6 +91,7 @@ class PodSpec:
 
 @dataclass(frozen=True)
 class RunSpec:
+    namespace: str
     name: str
     at: float
     runtime: str
@@ -69,7 +102,10 @@ class RunSpec:
     away: str | None
     workspace: bool
     stays: bool
-    """It never ends."""
+    """It never ends, and nobody removes its finalizer."""
+    finalizer: bool
+    retry_seconds: int
+    """The delay before its second attempt."""
 
 
 @dataclass(frozen=True)
@@ -88,7 +124,10 @@ class Scenario:
     replicas: int
     rules: Rules
     events: bool
+    namespaces: tuple[str, ...]
+    """Their Pods, Runs and workspaces have the same names."""
     namespaced: bool
+    """Whether each namespace has watches of its own."""
     in_flight: int
     page_size: int | None
     text_delay: float
@@ -104,70 +143,90 @@ class Scenario:
 
 
 def draw(seed: int) -> Scenario:
-    random = Random(seed)
+    choices = Choices(seed)
+    namespaces = NAMESPACES[: 1 + choices.chance("second namespace", 0.3)]
     return Scenario(
         seed=seed,
-        replicas=random.choice((1, 1, 2, 2, 3)),
-        rules=draw_rules(random),
-        events=random.random() < 0.25,
-        namespaced=random.random() < 0.3,
-        in_flight=random.choice((1, 2, 32)),
-        page_size=random.choice((None, None, 5)),
-        text_delay=random.choice((0.0, 1.0, 1.0)),
-        sweep_seconds=random.choice((3.0, 6.0)),
-        network_seconds=random.choice((0.002, 0.02, 0.05)),
-        plugin_seconds=random.choice((0.001, 0.02, 0.08)),
-        runs_lag_seconds=random.choice((0.0, 0.0, 0.7, 2.0)),
-        pods=tuple(_pod(random, number) for number in range(random.randint(2, 4))),
-        runs=tuple(_run(random, number) for number in range(random.randint(8, 16))),
-        faults=_faults(Random(f"{seed} faults")),
+        replicas=choices.one("replicas", (1, 1, 2, 2, 3)),
+        rules=draw_rules(choices.of("rules")),
+        events=choices.chance("events", 0.25),
+        namespaces=namespaces,
+        namespaced=choices.chance("namespaced", 0.3),
+        in_flight=choices.one("in flight", (1, 2, 32)),
+        page_size=choices.one("page size", (None, None, 5)),
+        text_delay=choices.one("text delay", (0.0, 1.0, 1.0)),
+        sweep_seconds=choices.one("sweep", (3.0, 6.0)),
+        network_seconds=choices.one("network", (0.002, 0.02, 0.05)),
+        plugin_seconds=choices.one("plugin seconds", (0.001, 0.02, 0.08)),
+        runs_lag_seconds=choices.one("lag", (0.0, 0.0, 0.7, 2.0)),
+        pods=tuple(
+            _pod(choices.of(f"{namespace}/pod {number}"), namespace, number)
+            for namespace, numbers in zip(namespaces, ((2, 3, 4), (1, 2)), strict=False)
+            for number in range(choices.one(f"{namespace}/pods", numbers))
+        ),
+        runs=tuple(
+            _run(choices.of(f"{namespace}/run {number}"), namespace, number)
+            for namespace, numbers in zip(namespaces, (range(8, 17), range(3, 6)), strict=False)
+            for number in range(choices.one(f"{namespace}/runs", numbers))
+        ),
+        faults=tuple(sorted(_faults(choices.of("faults")), key=lambda fault: fault.at)),
     )
 
 
-def draw_rules(random: Random) -> Rules:
-    plugins = frozenset(name for name in PLUGINS if random.random() < (0.25 if name == "Budget" else 0.5))
-    return Rules(plugins, random.choice(ZONES) if random.random() < 0.3 else None, random.random() < 0.4)
+def draw_rules(choices: Choices) -> Rules:
+    plugins = frozenset(name for name in PLUGINS if choices.chance(name, 0.25 if name == "Budget" else 0.5))
+    return Rules(plugins, choices.sometimes("closed zone", 0.3, ZONES), choices.chance("two profiles", 0.4))
 
 
-def draw_labels(random: Random) -> dict[str, str]:
-    labels = {"app": random.choice(APPS)}
-    if random.random() < 0.2:
-        labels["zone"] = random.choice(ZONES)
-    if random.random() < 0.25:
-        labels["after"] = random.choice(APPS)
-    return labels
+def draw_labels(choices: Choices) -> dict[str, str | None]:
+    """None for a label that the Run does not have."""
+    return {
+        "app": choices.one("app", APPS),
+        "zone": choices.sometimes("zone", 0.2, ZONES),
+        "after": choices.sometimes("after", 0.25, APPS),
+    }
 
 
-def _pod(random: Random, number: int) -> PodSpec:
-    runtime = RUNTIMES[number == 2]
-    return PodSpec(f"pod-{number}", runtime, random.randint(1, 3), random.randint(2, 4), random.choice(ZONES))
+def _pod(choices: Choices, namespace: str, number: int) -> PodSpec:
+    return PodSpec(
+        namespace=namespace,
+        name=f"pod-{number}",
+        runtime=RUNTIMES[number == 2],
+        slots=choices.one("slots", (1, 2, 3)),
+        cpu=choices.one("cpu", (2, 3, 4)),
+        zone=choices.one("zone", ZONES),
+    )
 
 
-def _run(random: Random, number: int) -> RunSpec:
-    runtime = RUNTIMES[random.random() < 0.2]
+def _run(choices: Choices, namespace: str, number: int) -> RunSpec:
+    runtime = RUNTIMES[choices.chance("runtime", 0.2)]
     # Bursts, so that Runs compete.
-    at = random.choice((0.0, 5.0, 9.0, 13.0)) + random.random() * random.choice((0.1, 4.0))
+    late = choices.random("late").uniform(0, choices.one("spread", (0.1, 4.0)))
     return RunSpec(
+        namespace=namespace,
         name=f"run-{number}",
-        at=at,
+        at=choices.one("burst", (0.0, 5.0, 9.0, 13.0)) + late,
         runtime=runtime,
-        cpu=random.choice((0, 0, 1, 1, 2, 3)),
-        labels=draw_labels(random),
-        near=random.choice(APPS) if random.random() < 0.2 else None,
-        away=random.choice(APPS) if random.random() < 0.15 else None,
-        workspace=runtime == RUNTIMES[0] and random.random() < 0.1,
-        stays=random.random() < 0.12,
+        cpu=choices.one("cpu", (0, 0, 1, 1, 2, 3)),
+        labels={key: value for key, value in draw_labels(choices.of("labels")).items() if value},
+        near=choices.sometimes("near", 0.2, APPS),
+        away=choices.sometimes("away", 0.15, APPS),
+        workspace=runtime == RUNTIMES[0] and choices.chance("workspace", 0.1),
+        stays=choices.chance("stays", 0.12),
+        finalizer=choices.chance("finalizer", 0.6),
+        retry_seconds=choices.one("retry", (1, 3)),
     )
 
 
-def _faults(random: Random) -> tuple[Fault, ...]:
-    faults = []
+def _faults(choices: Choices) -> Iterator[Fault]:
     for family, kinds in FAMILIES.items():
-        if random.random() < 0.5:
-            continue
-        for _ in range(random.randint(1, 2 if family == "server" else 5)):
-            at = round(random.uniform(2, FAULTS_END - 1), 2)
-            moment = random.choice(MOMENTS) if random.random() < 0.5 else ""
-            seconds = random.choice((0.5, 2.0, 4.0, 8.0))
-            faults.append(Fault(at, random.choice(kinds), seconds, random.randrange(10**6), moment))
-    return tuple(sorted(faults, key=lambda fault: fault.at))
+        count = choices.sometimes(family, 0.5, range(1, 3 if family == "server" else 6))
+        for number in range(count or 0):
+            fault = choices.of(f"{family} {number}")
+            yield Fault(
+                at=round(fault.random("at").uniform(2, FAULTS_END - 1), 2),
+                kind=fault.one("kind", kinds),
+                seconds=fault.one("seconds", (0.5, 2.0, 4.0, 8.0)),
+                pick=fault.one("pick", range(10**6)),
+                moment=fault.sometimes("moment", 0.5, MOMENTS) or "",
+            )

@@ -47,8 +47,8 @@ async def _simulate(record: Record) -> None:
         async with asyncio.TaskGroup() as group:
             endless = [group.create_task(cluster.operate()), group.create_task(deployment.keep())]
             await cluster.submit_runs()
-            while now() <= injector.over_at:
-                await asyncio.sleep(injector.over_at - now() + 1)
+            while now() <= (over_at := max(injector.over_at, record.hung_until)):
+                await asyncio.sleep(over_at - now() + 1)
             record.note("the faults have stopped")
             await Recovery(record, cluster, deployment).check()
             for task in endless:
@@ -58,6 +58,8 @@ async def _simulate(record: Record) -> None:
             replica.network.dead = True
             replica.running.cancel()
             replica.process.resume()
+            for thread in replica.worker.threads:
+                thread.unwind()
 
 
 def shrink(seed: int, rules: set[str]) -> list[int]:

@@ -35,15 +35,15 @@ def hands_over_to_a_lagging_standby(scenario: Scenario) -> bool:
 # The rule that finds a mistake, which seeds are worth simulating, and a seed that once found it. After a
 # change to the workload that seed may pass; the search then goes on from there.
 SEARCHES = {
-    "dependencies_kept_by_profile_name": ("reserve", reloads_during_a_batch, 638),
-    "kept_targets_go_unnoticed": ("filters", reads_targets_late, 2),
-    "status_200_counts_as_applied": ("late", has("write undone"), 3),
-    "list_does_not_overrule_the_cache": ("cache", has("server restored"), 20),
-    "stranded_runs_stay_scheduled": ("late", has("pod replaced", "pod failed"), 1),
-    "usage_keyed_by_pod_name": ("asleep", has("pod replaced", "pod failed"), 102),
-    "room_freed_at_a_timeout": ("overcommitted", has("answer lost", "write 5xx"), 8),
-    "no_list_after_winning_the_lease": ("overcommitted", hands_over_to_a_lagging_standby, 1489),
-    "targets_wake_nobody": ("asleep", reads_targets_late, 13),
+    "dependencies_kept_by_profile_name": ("reserve", reloads_during_a_batch, 262),
+    "kept_targets_go_unnoticed": ("filters", reads_targets_late, 13),
+    "status_200_counts_as_applied": ("late", has("write undone"), 29),
+    "list_does_not_overrule_the_cache": ("cache", has("server restored"), 1),
+    "stranded_runs_stay_scheduled": ("late", has("pod replaced", "pod failed"), 4),
+    "usage_keyed_by_pod_name": ("asleep", has("pod replaced", "pod failed"), 35),
+    "room_freed_at_a_timeout": ("overcommitted", has("answer lost", "write 5xx"), 202),
+    "no_list_after_winning_the_lease": ("outdated", hands_over_to_a_lagging_standby, 171),
+    "targets_wake_nobody": ("asleep", reads_targets_late, 81),
 }
 
 
@@ -59,8 +59,9 @@ def first_failure(name: str) -> Result:
 @pytest.mark.parametrize("name", MISTAKES)
 def test_a_mistake_is_found(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     MISTAKES[name](monkeypatch)
-    seed = first_failure(name).scenario.seed
-    print(f"{name}: seed {seed}")  # noqa: T201 - for SEARCHES
+    seed, (_, promising, known) = first_failure(name).scenario.seed, SEARCHES[name]
+    simulated = sum(promising(draw(one)) for one in range(known, seed + 1))
+    print(f"{name}: seed {seed}, found by simulation {simulated}")  # noqa: T201 - for SEARCHES
     monkeypatch.undo()
     assert run(seed).violations == []
 

@@ -10,20 +10,28 @@ from pathlib import Path
 
 import pytest
 
-from tests.faults.scenario import FAMILIES
+from tests.faults.scenario import FAMILIES, draw
 from tests.faults.simulation import report, run
 
 FIXED = range(150)
 FAILED_ONCE = {
-    70: "a change during the sweep's plan counted as a rescue",
-    576662696: "an applied bind was repeated once more, and the 409 freed its capacity",
+    70: "engine/waking/test_sweep.py::test_a_change_during_the_sweeps_plan_is_no_rescue",
+    576662696: "engine/test_doubt.py::test_a_bind_that_was_read_twice_is_not_repeated_once_it_is_applied",
+    21: "unit/cluster/test_host.py::test_a_former_profile_with_a_call_under_way_is_ended_later",
 }
-"""A change to what is drawn gives a seed another history, so each also has a scripted test."""
+"""Each with the scripted test of its fault: any change to a delay gives a seed another history."""
 COINCIDENCES = (
     "unknown outcome across a change of leader",
     "reload during a batch",
     "reload during a reserve",
     "take-back",
+    "call interrupted",
+    "call abandoned",
+    "result of a call that was interrupted",
+    "unreserve deferred",
+    "plugins built again",
+    "a finalizer keeps a deleted Run",
+    "bind after a retry delay",
 )
 
 
@@ -38,13 +46,15 @@ def test_the_fixed_seeds_break_no_rule_and_reach_every_fault_and_coincidence() -
 
 
 @pytest.mark.parametrize("seed", FAILED_ONCE)
-def test_a_seed_that_failed_once_passes(seed: int) -> None:
+def test_a_seed_that_failed_once_passes_and_has_a_scripted_test(seed: int) -> None:
+    file, name = FAILED_ONCE[seed].split("::")
+    assert f"def {name}(" in (Path(__file__).parents[1] / file).read_text()
     result = run(seed)
     assert not result.violations, report(result)
 
 
 def test_a_seed_has_the_same_history_in_another_process() -> None:
-    seed = 5  # three replicas, and faults of most families
+    seed = max(FIXED, key=lambda seed: (draw(seed).replicas, len({one.kind for one in draw(seed).faults})))
     replayed = subprocess.run(
         [sys.executable, "-m", "tests.faults", "--replay", str(seed)],
         cwd=Path(__file__).parents[2],
