@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Any
 
-from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.testing import condition_object
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS, RUNS, Host
@@ -92,8 +90,3 @@ def placements(host: Host) -> dict[str, tuple[str, str | None]]:
         status = run["status"]
         found[run["metadata"]["name"]] = (status["phase"], status.get("assignedPod"))
     return found
-
-
-def pictures(host: Host) -> Iterator[Snapshot]:
-    for runtime in ("py", "js"):
-        yield host.engine.cache.snapshot(NAMESPACE, runtime, host.now.wall)

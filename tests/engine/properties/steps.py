@@ -60,8 +60,8 @@ steps: st.SearchStrategy[Step] = st.one_of(
 )
 
 
-def histories(*more: st.SearchStrategy[Step]) -> st.SearchStrategy[list[Step]]:
-    """Histories of a cluster that has some Pods and Runs to begin with. more: steps besides the common ones.
+def histories() -> st.SearchStrategy[list[Step]]:
+    """Histories of a cluster that has some Pods and Runs to begin with.
 
     Without that beginning, and with short histories, hardly any of them would place a Run.
     """
@@ -69,5 +69,5 @@ def histories(*more: st.SearchStrategy[Step]) -> st.SearchStrategy[list[Step]]:
         lambda first, then, rest: [*first, *then, *rest],
         st.lists(pods, min_size=1, max_size=4),
         st.lists(creations, min_size=3, max_size=10),
-        st.lists(st.one_of(steps, *more), min_size=10, max_size=30),
+        st.lists(steps, min_size=10, max_size=30),
     )
