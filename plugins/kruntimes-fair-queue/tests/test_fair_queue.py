@@ -49,6 +49,37 @@ def test_a_newcomer_waits_for_one_run_of_a_burst_of_ten_thousand() -> None:
         assert sum(other <= key for other in keys[placed:]) == 1
 
 
+@pytest.mark.parametrize(
+    ("labels", "arguments", "said"),
+    [
+        ({"priority": "high"}, {}, True),
+        ({"priority": "1.5"}, {}, True),
+        ({"priority": ""}, {}, True),
+        ({"priority": "007"}, {}, False),
+        ({}, {}, False),
+        ({"priority": "high"}, {"maxPriority": 0}, False),
+    ],
+)
+def test_a_priority_that_is_no_number_is_said(
+    labels: dict[str, str], arguments: dict[str, Any], said: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    full(**arguments).place("r", labels=labels)
+    line = "the label priority of the Run team-a/r is no whole number, and counts as priority 0"
+    assert caplog.messages == [line] * said
+
+
+def test_warnings_are_limited_and_begin_again_after_a_minute(
+    caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    queue, now = FairQueue(FairQueue.Arguments()), Cluster().now
+    for seconds, lines in ((0, 11), (59, 11), (60, 22)):
+        monkeypatch.setattr("kruntimes_fair_queue.perf_counter", lambda seconds=seconds: seconds)
+        for _ in range(100):
+            queue.queue_key(make_run(labels={"priority": "high"}), now, None)
+        assert len(caplog.messages) == lines
+    assert caplog.messages[-1].startswith("more Runs have a label priority")
+
+
 def test_an_idle_tenant_saves_up_nothing_and_a_busy_one_owes_nothing() -> None:
     cluster = full()
     burst(cluster, "a", 30)

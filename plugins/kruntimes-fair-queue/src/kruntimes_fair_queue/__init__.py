@@ -5,12 +5,14 @@ of its flow (a tenant's Runs of one priority) or after the virtual time, whichev
 is the greatest key that was placed or has aged.
 """
 
+import logging
 import re
 from collections import deque
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import lru_cache
 from math import lcm
+from time import perf_counter
 from typing import ClassVar
 
 from pydantic import BaseModel, ConfigDict, Field, PositiveInt
@@ -21,6 +23,9 @@ from kruntimes_core import Run, hookimpl
 # Users write labels, so memory needs a bound. A flow that was forgotten begins again as a newcomer.
 _FLOWS, _RUNTIMES = 65_536, 8_192
 _LABEL = r"^([a-z0-9.-]+/)?[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$"
+_WARNINGS_A_MINUTE = 10
+
+_log = logging.getLogger(__name__)
 
 
 @dataclass(slots=True)
@@ -83,6 +88,7 @@ class FairQueue:
         self._round: int = lcm(*arguments.shares.values()) * arguments.priority_factor**arguments.max_priority
         self._flow = lru_cache(_FLOWS)(lambda *_: Flow())
         self._time = lru_cache(_RUNTIMES)(lambda *_: VirtualTime())
+        self._warnings, self._minute_ends = 0, float("-inf")
 
     @hookimpl
     def queue_key(self, run: Run, now: datetime, last_of_runtime: int | None) -> int:
@@ -100,5 +106,22 @@ class FairQueue:
         return flow.finish
 
     def _priority(self, run: Run) -> int:
-        text = run.labels.get(self._arguments.priority_label, "")
-        return min(int(text), self._arguments.max_priority) if re.fullmatch("[0-9]{1,63}", text) else 0
+        text = run.labels.get(self._arguments.priority_label, "0")
+        if re.fullmatch("[0-9]{1,63}", text):
+            return min(int(text), self._arguments.max_priority)
+        if self._arguments.max_priority:
+            self._warn(run)
+        return 0
+
+    def _warn(self, run: Run) -> None:
+        """Name the Run, and not the label's value: not all who read the log may read Runs."""
+        # Real time, because a simulation passes a year in seconds.
+        if (now := perf_counter()) >= self._minute_ends:
+            self._warnings, self._minute_ends = 0, now + 60
+        self._warnings += 1
+        label = self._arguments.priority_label
+        if self._warnings <= _WARNINGS_A_MINUTE:
+            problem = "the label %s of the Run %s/%s is no whole number, and counts as priority 0"
+            _log.warning(problem, label, run.namespace, run.name)
+        elif self._warnings == _WARNINGS_A_MINUTE + 1:
+            _log.warning("more Runs have a label %s that is no whole number: not named for a minute", label)
