@@ -32,7 +32,7 @@ _COLUMNS = ("run", "runtime", "outcome", "pod", "reason")
 _WIDE_COLUMNS = ("until", "never", "uid")
 _CAUSE_HEADINGS = ("NAMESPACE", "RUNTIME", "REASON", "NEVER", "RUNS")
 _SHOWN_CAUSES = 20
-_AVAILABLE = "Available"
+_AVAILABLE, _DRAINED = "Available", "PodDrained"
 _INDENT = "  "
 _INVALID_RESOURCES = "InvalidResources"
 
@@ -244,6 +244,7 @@ def what_waits(decisions: Sequence[DecisionDocument], states: PodStates | None) 
 def _by_state(states: PodStates) -> str:
     """As in `5 Runtime Pods: 4 Available, 1 HeartbeatStale`."""
     named = {state.value if state is not None else _AVAILABLE: n for state, n in states.counts.items()}
-    order = [_AVAILABLE, *(state.value for state in reversed(Unavailability))]
-    listed = ", ".join(f"{named[state]} {state}" for state in order if state in named)
+    named |= {_AVAILABLE: states.counts[None] - states.drained, _DRAINED: states.drained}
+    order = [_AVAILABLE, _DRAINED, *(state.value for state in reversed(Unavailability))]
+    listed = ", ".join(f"{named[state]} {state}" for state in order if named.get(state))
     return f"{counted(states.counts.total(), 'Runtime Pod')}" + (f": {listed}" if listed else "")

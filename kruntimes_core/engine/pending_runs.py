@@ -7,7 +7,7 @@ A Run's text changes only in its own cycles. A group has the latest answer for t
 from __future__ import annotations
 
 import heapq
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cache
@@ -21,9 +21,9 @@ from kruntimes_core.engine.scheduling_queue import Bucket, BucketMember, Pending
 from kruntimes_core.model.pod import Capacity, Unavailability
 from kruntimes_core.model.run import Run
 
-__all__ = ["ListedRun", "PendingGroup", "PendingRuns", "PendingState", "QueueListing"]
+__all__ = ["URGENCY", "ListedRun", "PendingGroup", "PendingRuns", "PendingState", "QueueListing"]
 
-_URGENCY = {Tier.ERROR: 0, Tier.NEVER: 1, Tier.NOW: 2, None: 3}
+URGENCY: Mapping[str | None, int] = {Tier.ERROR: 0, Tier.NEVER: 1, Tier.NOW: 2, None: 3}
 MANY_CLASSES = 1000
 _REUSE_TICKS_A_CLASS = SECOND // 2000
 """How long groups are reused, per class: about thirty times what it takes to compute them."""
@@ -44,7 +44,9 @@ class PendingGroup:
     message: str
     """For the tiers `now` and `never`, the text that a Run of the group would get if it were tried now."""
     outage: bool
-    """The Runs wait for a Pod, their Runtime has ready Pods, and none of these has a fresh heartbeat."""
+    """The Runs wait for a Pod, and either no ready Pod has a fresh heartbeat, or `pods_ended`."""
+    pods_ended: bool
+    """Their Runtime has Pods, and all have Failed or Succeeded."""
     count: int
     oldest: Run
     since: datetime
@@ -108,6 +110,7 @@ class QueueListing:
 class _RuntimePods:
     capacities: frozenset[Capacity]
     outage: bool
+    ended: bool
 
 
 class PendingRuns:
@@ -160,6 +163,10 @@ class PendingRuns:
         [(group, _)] = self._groups((one for one in self._index.buckets() if _group_key(one) == key), now)
         return group
 
+    def members(self, namespace: str, runtime: str) -> list[BucketMember]:
+        """The Pending Runs of one Runtime, in no particular order."""
+        return [one for one in self._index.members() if one.bucket.key[:2] == (namespace, runtime)]
+
     def _buckets(self, namespace: str | None) -> Iterator[Bucket]:
         return (one for one in self._index.buckets() if namespace in (None, one.key.namespace))
 
@@ -174,8 +181,9 @@ class PendingRuns:
     def _pods(self, namespace: str, runtime: str) -> _RuntimePods:
         pods = list(self._cache.pods_of(namespace, runtime).values())
         states = {pod.unavailable for pod in pods}
-        outage = Unavailability.HEARTBEAT_STALE in states and None not in states
-        return _RuntimePods(frozenset([pod.capacity for pod in pods]), outage)
+        stale = Unavailability.HEARTBEAT_STALE in states and None not in states
+        ended = bool(pods) and all(self._cache.pods.living_uid(namespace, pod.name) is None for pod in pods)
+        return _RuntimePods(frozenset([pod.capacity for pod in pods]), stale or ended, ended)
 
     def _group(self, buckets: Sequence[Bucket], pods: _RuntimePods, now: Now) -> PendingGroup:
         oldest = min([bucket.heap[0] for bucket in buckets])
@@ -190,6 +198,7 @@ class PendingRuns:
             reason=cause.reason,
             message=cause.message,
             outage=pods.outage and cause.tier is Tier.NOW and not never,
+            pods_ended=pods.ended,
             count=sum([bucket.size for bucket in buckets]),
             oldest=run,
             since=oldest.since,
@@ -210,4 +219,4 @@ def _group_key(bucket: Bucket) -> Hashable:
 
 
 def _urgency(group: PendingGroup) -> tuple[bool, int, int, datetime, int]:
-    return (not group.outage, _URGENCY[group.tier], -group.count, group.since, group.arrival)
+    return (not group.outage, URGENCY[group.tier], -group.count, group.since, group.arrival)

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
-from typing import Any
+from typing import Any, TypeVar
 
 from kruntimes_core.engine.decisions import Tier
-from kruntimes_core.engine.pending_runs import ListedRun, PendingGroup, PendingState
+from kruntimes_core.engine.pending_runs import URGENCY, ListedRun, PendingGroup, PendingState
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.run import Run
@@ -17,6 +17,7 @@ from kruntimes_core.model.times import format_time
 
 QUEUE_API_VERSION = "kruntimes.io/queue/v1"
 QueueDocument = dict[str, Any]
+G = TypeVar("G")
 TIER_LABELS: Mapping[str, str] = {Tier.ERROR: "error", Tier.NEVER: "never fits", Tier.NOW: "not now"}
 """The tiers as tables and pages show them: a bare `now` reads as "is placed now"."""
 _NAMED_OUTAGES = 3
@@ -66,12 +67,41 @@ def group_document(group: PendingGroup, now: datetime) -> dict[str, Any]:
 
 
 def outage_text(groups: Sequence[PendingGroup]) -> str:
-    """Names the Runtimes whose Runs wait because all heartbeats are stale; empty if there is none."""
-    runtimes = list(dict.fromkeys(f"{one.namespace}/{one.runtime}" for one in groups if one.outage))
-    if not runtimes:
-        return ""
+    """Names the Runtimes whose Runs wait because all heartbeats are stale or all Pods have ended, if any."""
+    causes = []
+    if stale := _runtimes(one for one in groups if one.outage and not one.pods_ended):
+        causes.append(f"no Runtime Pod of {stale} has a fresh heartbeat")
+    if ended := _runtimes(one for one in groups if one.outage and one.pods_ended):
+        causes.append(f"all Runtime Pods of {ended} have ended: replace them")
+    return f"outage: {', and '.join(causes)}" if causes else ""
+
+
+def _runtimes(groups: Iterable[PendingGroup]) -> str:
+    runtimes = list(dict.fromkeys(f"{one.namespace}/{one.runtime}" for one in groups))
     more = f" and {len(runtimes) - _NAMED_OUTAGES} more" if len(runtimes) > _NAMED_OUTAGES else ""
-    return f"outage: no Runtime Pod of {', '.join(runtimes[:_NAMED_OUTAGES])}{more} has a fresh heartbeat"
+    return ", ".join(runtimes[:_NAMED_OUTAGES]) + more
+
+
+def by_reason(groups: Iterable[G], getter: Callable[[str], Callable[[G], Any]]) -> list[list[G]]:
+    """The groups of each Runtime and reason, which share a row; rows by urgency, their oldest group first.
+
+    getter: `attrgetter` for groups, `itemgetter` for their documents.
+    """
+    namespace, runtime, tier, reason, state = map(getter, ("namespace", "runtime", "tier", "reason", "state"))
+    outage, count, since = map(getter, ("outage", "count", "since"))
+    rows: dict[tuple[str, ...], list[G]] = {}
+    for one in groups:
+        rows.setdefault((namespace(one), runtime(one), tier(one), reason(one) or state(one)), []).append(one)
+    return sorted(
+        (sorted(row, key=since) for row in rows.values()),
+        key=lambda row: (not outage(row[0]), URGENCY[tier(row[0])], -sum(map(count, row)), since(row[0])),
+    )
+
+
+def row_document(oldest: Mapping[str, Any], counts: Sequence[int]) -> dict[str, Any]:
+    """A row for people, from the document of its oldest group and the sizes of all its groups."""
+    needs = oldest["needs"] if len(counts) == 1 else f"{len(counts)} groups, such as {oldest['needs']}"
+    return {**oldest, "count": sum(counts), "groups": len(counts), "needs": needs}
 
 
 def _counts_text(groups: Sequence[PendingGroup]) -> str:

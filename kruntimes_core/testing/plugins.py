@@ -19,6 +19,7 @@ from kruntimes_core.framework.configuration import (
 from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.framework.profile import ActivePlugin, Hook, Profile, wrap_hooks
+from kruntimes_core.model.metadata import is_drained
 from kruntimes_core.model.pod import RuntimePod, Unavailability
 from kruntimes_core.model.run import Request
 
@@ -74,11 +75,13 @@ def supplied_plugins() -> list[ActivePlugin]:
     built = [build_alone(registry, name) for name in SUPPLIED if name in registry.names]
     if SUPPLIED[0] in registry.names:
         return built
-    reasons = ["InsufficientCapacity", *Unavailability]
+    reasons = ["InsufficientCapacity", *Unavailability, "PodDrained"]
     return [fake_plugin(SUPPLIED[0], reasons=reasons, prefilter=lambda request: request, filter=_fit), *built]
 
 
 def _fit(pod: RuntimePod, state: Request) -> Reject | None:
+    if pod.available and is_drained(pod.annotations):
+        return Reject("PodDrained")
     return None if pod.available and pod.fits(state) else Reject(pod.unavailable or "InsufficientCapacity")
 
 

@@ -54,6 +54,17 @@ def test_a_group_follows_the_pods_while_its_runs_keep_their_texts(host: Host) ->
     assert rows(host) == [("waiting", "now", "NoRuntimePods", 2)]
 
 
+def test_it_is_an_outage_when_all_pods_have_ended(host: Host) -> None:
+    host.pod("py-0", phase="Failed")
+    host.run("r")
+    host.settle()
+    summary = queue_document(groups(host), NOW)["summary"]
+    assert summary.startswith("outage: all Runtime Pods of team-a/py have ended: replace them; 1 pending")
+    host.pod("py-1", phase="Pending")
+    host.settle()
+    assert not groups(host)[0].outage
+
+
 def test_a_large_pod_that_is_stale_beside_a_small_one_is_neither_never_nor_an_outage(host: Host) -> None:
     host.pod("small")
     host.run("r", requests={"runs": 2})

@@ -16,6 +16,7 @@ from rich.table import Table
 from rich.text import Text
 
 from kruntimes_core.lab.dev.overview import Overview, PastDecision, short_name
+from kruntimes_core.model.metadata import is_drained
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.output.screen import has_no_reader
 from kruntimes_core.output.text import printable, shortened
@@ -219,7 +220,7 @@ def _counts(overview: Overview) -> Text:
 def _pods(pods: Sequence[RuntimePod], width: int, room: int, *, unicode: bool) -> Table:
     """One line for each Pod for which there is room, with as many resources as fit."""
     shown = pods if len(pods) <= room else pods[: max(room - 1, 1)]
-    names = [printable(short_name(pod.namespace, pod.name)) for pod in shown]
+    names = list(map(_name, shown))
     # `runs` first: every Pod has it.
     resources = sorted(
         {resource for pod in pods for resource in pod.capacity}, key=lambda one: (one != "runs", one)
@@ -240,6 +241,11 @@ def _pods(pods: Sequence[RuntimePod], width: int, room: int, *, unicode: bool) -
     if len(shown) < len(pods):
         table.add_row(Text(f"and {len(pods) - len(shown)} more", "bright_black"))
     return table
+
+
+def _name(pod: RuntimePod) -> str:
+    name = printable(short_name(pod.namespace, pod.name))
+    return f"{name} (drained)" if is_drained(pod.annotations) else name
 
 
 def _cells(pod: RuntimePod, resources: Sequence[str], bar: int, *, unicode: bool) -> list[Text]:

@@ -60,9 +60,9 @@ def queue(
 ) -> Exit:
     """Show which Runs wait, and for what.
 
-    Each row groups Runs with the same needs and the same reason; rows that need an operator come first. The
-    command asks the leading scheduler through a port-forward. If it cannot, it plans on live objects. It
-    never writes to the cluster.
+    There is a row for each Runtime and reason, and -o wide splits it by what the Runs need; rows that need an
+    operator come first. The command asks the leading scheduler through a port-forward. If it cannot, it
+    plans on live objects. It never writes to the cluster.
 
     Exit codes: 0 the queue was shown, whether Runs wait or not, 2 bad input, or the cluster cannot be read.
     """

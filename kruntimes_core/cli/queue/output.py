@@ -1,12 +1,13 @@
-"""What `kruntimes queue` prints: a summary, a row for each group, and on request a row for each Run."""
+"""What `kruntimes queue` prints: a summary, a row for each Runtime and reason, and details on request."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
+from operator import itemgetter
 from typing import Any
 
-from kruntimes_core.engine.queue_document import TIER_LABELS, QueueDocument
+from kruntimes_core.engine.queue_document import TIER_LABELS, QueueDocument, by_reason, row_document
 from kruntimes_core.model.times import format_duration
 from kruntimes_core.output.documents import write_json, write_yaml
 from kruntimes_core.output.screen import Screen, print_lines, print_notes, standard_output, write_output
@@ -19,6 +20,8 @@ _RUN_HEADINGS = ("PLACE", "RUN", "RUNTIME", "REASON", "NEXT TRY", "NEEDS")
 _COLOURS = {
     "TIER": {TIER_LABELS["now"]: "yellow", TIER_LABELS["never"]: "red", TIER_LABELS["error"]: "magenta"}
 }
+_LINES_IN_SIGHT = 20
+"""So many lines fit even a small terminal, with the notes and the prompt after them."""
 _WITHOUT_TIMER = {"waiting": "on change", "queued": "now", "backoff": "now"}
 
 
@@ -35,15 +38,35 @@ def show_queue(document: QueueDocument, form: str, namespace: str | None, *, wat
         lines = queue_lines(document, screen, namespace, wide=form == "wide")
         print_lines([document["now"], *lines, ""] if watching else lines, screen)
     print_notes(document["basis"]["notes"])
-    held_back = next((group for group in document["groups"] if group["tier"]), None)
-    if held_back and form == "table" and not watching:
-        print_notes([f"see what would help: kruntimes why {held_back['namespace']}/{held_back['oldest']}"])
+    if form == "table" and not watching:
+        print_notes(_hints(_by_reason(document["groups"])))
+
+
+def _hints(rows: Sequence[_Group]) -> Iterator[str]:
+    if any(row["groups"] > 1 for row in rows):
+        yield "see each group: add -o wide"
+    if held_back := next((row for row in rows if row["tier"]), None):
+        yield f"see what would help: kruntimes why {held_back['namespace']}/{held_back['oldest']}"
+
+
+def _by_reason(groups: Sequence[_Group]) -> list[_Group]:
+    return [row_document(row[0], [one["count"] for one in row]) for row in by_reason(groups, itemgetter)]
 
 
 def queue_lines(
     document: QueueDocument, screen: Screen, namespace: str | None, *, wide: bool
 ) -> Iterator[str]:
-    """The summary and the table. wide: then the text of each group, and the Runs in order."""
+    """The summary and the table. wide: a row and the text for each group, and then the Runs in order.
+
+    An outage is said again at the end if the first line may have scrolled away.
+    """
+    lines = list(_lines(document, screen, namespace, wide=wide))
+    yield from lines
+    if len(lines) > _LINES_IN_SIGHT and any(group["outage"] for group in document["groups"]):
+        yield from ("", *_fitted(document["summary"].partition("; ")[0], screen))
+
+
+def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wide: bool) -> Iterator[str]:
     groups, now = document["groups"], datetime.fromisoformat(document["now"])
     where = f" in the namespace {namespace}: -A shows all" if namespace and not groups else ""
     for part in (document["summary"] + where).split("; "):
@@ -51,7 +74,7 @@ def queue_lines(
     if groups:
         yield from table(
             _HEADINGS,
-            [_row(group, namespace, now) for group in groups],
+            [_row(group, namespace, now) for group in (groups if wide else _by_reason(groups))],
             screen,
             colours=_COLOURS,
             keep=_HEADINGS[:-2],

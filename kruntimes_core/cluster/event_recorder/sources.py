@@ -183,7 +183,8 @@ class ConditionEvents:
         """The groups of Runs that wait for a Pod at this moment, each with what its Event says."""
         for group in self._engine.pending.groups(now):
             if group.tier in _OF_TIER:
-                reason = EventReason.HEARTBEAT_STALE if group.outage else _OF_TIER[group.tier]
+                stale = group.outage and not group.pods_ended
+                reason = EventReason.HEARTBEAT_STALE if stale else _OF_TIER[group.tier]
                 yield PendingCause(group.namespace, group.runtime, reason, group.message), group
 
 

@@ -14,6 +14,7 @@ from datetime import datetime
 from kruntimes_core.engine.cache.heartbeats import next_heartbeat
 from kruntimes_core.engine.clock import SECOND, Now, ticks
 from kruntimes_core.model.fields import members
+from kruntimes_core.model.metadata import is_drained
 from kruntimes_core.model.pod import PodObservation, Unavailability
 from kruntimes_core.model.times import parse_time
 
@@ -93,6 +94,8 @@ class PodStates:
     """The Runtime Pods of a plan, counted by why they are unavailable; None stands for available."""
 
     counts: Counter[Unavailability | None]
+    drained: int
+    """How many of the available Pods are drained."""
     at: datetime
     limit_seconds: float
     """The age up to which a heartbeat is fresh."""
@@ -115,8 +118,9 @@ class PodStates:
 
 def pod_states(pods: Iterable[PodObservation], now: Now, limit: int) -> PodStates:
     """Judge each Pod and its heartbeat as the engine does. limit: in ticks."""
-    counts = Counter(_state(seen, now, limit) for seen in pods)
-    return PodStates(counts=counts, at=now.wall, limit_seconds=limit / SECOND)
+    states = [(_state(seen, now, limit), is_drained(seen.pod.annotations)) for seen in pods]
+    counts, drained = Counter(state for state, _ in states), states.count((None, True))
+    return PodStates(counts=counts, drained=drained, at=now.wall, limit_seconds=limit / SECOND)
 
 
 def _state(seen: PodObservation, now: Now, limit: int) -> Unavailability | None:

@@ -8,15 +8,19 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 from functools import partial
+from operator import attrgetter
 from typing import Any, ClassVar, Generic, TypeVar
 
 from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 from kruntimes_core.engine.answers import AnswerOptions
-from kruntimes_core.engine.clock import Now
+from kruntimes_core.engine.cache import Allocation
+from kruntimes_core.engine.cache.pods import CachedPod
+from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.decisions import Decision, Outcome, Tier
 from kruntimes_core.engine.pending_runs import PendingGroup
-from kruntimes_core.engine.queue_document import group_document, outage_text
+from kruntimes_core.engine.queue_document import by_reason, group_document, outage_text, row_document
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.metadata import is_drained
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.snapshot import Pods
 
@@ -25,6 +29,7 @@ Values = dict[str, Any]
 ROWS = 50
 """On one page of a table."""
 _ANSWER_SECONDS, _ANSWER_SECONDS_A_POD = 5.0, 0.01
+_URGENCY: Mapping[str, float] = {"unavailable": 2, "drained": 1}
 
 
 class Rows(Generic[T]):
@@ -77,10 +82,10 @@ class View(ABC):
 
 
 class WaitingView(View):
-    """What holds Runs back: the groups of the queue document."""
+    """What holds Runs back: the groups of the queue document, by Runtime and reason or one by one."""
 
     name, path, title = "waiting", "/", "Waiting"
-    choices: ClassVar = {"tier": (*Tier, "none"), "sort": ("size", "age")}
+    choices: ClassVar = {"tier": (*Tier, "none"), "sort": ("size", "age"), "rows": ("groups",)}
 
     async def read(self, now: Now) -> Callable[[], Values]:
         """See `View`."""
@@ -88,6 +93,7 @@ class WaitingView(View):
         return partial(self._values, groups, now.wall)
 
     def _values(self, groups: list[PendingGroup], now: datetime) -> Values:
+        outage = outage_text(groups)
         groups = self._found(
             (group for group in groups if self._wants("runtime", group.runtime)),
             lambda group: (group.reason, group.plugin, group.message, group.oldest.name),
@@ -96,38 +102,63 @@ class WaitingView(View):
         for group in groups:
             counts[group.tier or "none"] += group.count
         wanted = [group for group in groups if self._wants("tier", group.tier or "none")]
-        if order := self.filters["sort"]:
-            wanted.sort(key=lambda group: -group.count if order == "size" else -group.age_seconds(now))
-        rows = Rows(wanted, self.page)
-        return {
-            "counts": counts,
-            "outage": outage_text(groups),
-            "rows": rows,
-            "groups": [group_document(group, now) for group in rows.shown],
-        }
+        alike = [[group] for group in wanted] if self.filters["rows"] else by_reason(wanted, attrgetter)
+        if self.filters["sort"] == "size":
+            alike.sort(key=lambda row: -sum([group.count for group in row]))
+        elif self.filters["sort"]:
+            alike.sort(key=lambda row: -row[0].age_seconds(now))
+        rows = Rows(alike, self.page)
+        shown = [row_document(group_document(row[0], now), [one.count for one in row]) for row in rows.shown]
+        return {"counts": counts, "outage": outage, "rows": rows, "groups": shown}
 
 
 class PodsView(View):
     """The Runtime Pods as the cache has them, assumed Runs included."""
 
     name, path, title = "pods", "/ui/pods", "Pods"
-    choices: ClassVar = {"state": ("unavailable", "full", "busy", "idle"), "sort": ("load",)}
+    choices: ClassVar = {"state": ("unavailable", "full", "busy", "idle", "drained"), "sort": ("load",)}
 
     async def read(self, now: Now) -> Callable[[], Values]:
         """See `View`."""
-        return partial(self._values, self._host.engine.cache.runtimes())
+        cache = self._host.engine.cache
+        return partial(self._values, cache.runtimes(), cache.pods.all(now), cache.all_allocations())
 
-    def _values(self, runtimes: Mapping[tuple[str, str], Pods]) -> Values:
+    def _values(
+        self,
+        runtimes: Mapping[tuple[str, str], Pods],
+        cached: Sequence[CachedPod],
+        held: Sequence[Allocation],
+    ) -> Values:
         pods = (pod for key in sorted(runtimes) if self._in_scope(*key) for pod in _by_name(runtimes[key]))
         found = self._found(pods, lambda pod: (pod.name, pod.node, pod.unavailable))
         # Lists of plain values: an object for each of 5,000 Pods would set off the garbage collector.
         loads = _loads(found)
         states = list(map(_state, found, loads))
         wanted = [place for place, state in enumerate(states) if self.filters["state"] in ("", state)]
-        urgency = loads if self.filters["sort"] else [state == "unavailable" for state in states]
+        urgency = loads if self.filters["sort"] else [_URGENCY.get(state, 0) for state in states]
         rows = Rows(sorted(wanted, key=urgency.__getitem__, reverse=True), self.page)
-        shown = [(found[place], states[place], _resources(found[place])) for place in rows.shown]
+        names = {found[place].name for place in rows.shown}
+        seen = {(one.value.namespace, one.value.name): one for one in cached if one.value.name in names}
+        runs = [one for one in held if one.pod_name in names]
+        shown = [
+            _pod_row(seen[found[place].namespace, found[place].name], states[place], runs)
+            for place in rows.shown
+        ]
         return {"counts": Counter(states), "rows": rows, "pods": shown}
+
+
+def _pod_row(cached: CachedPod, state: str, held: Iterable[Allocation]) -> Values:
+    pod, drained = cached.value, is_drained(cached.value.annotations)
+    return {
+        "pod": pod,
+        "state": state,
+        "drained": drained,
+        "ended": cached.observation.ended,
+        "heartbeat": cached.heartbeat_age / SECOND if cached.observation.probed_at else None,
+        "runs": pod.targets.total(),
+        "remaining": sorted(one.run_name for one in held if one.is_on(pod)) if drained else [],
+        "resources": _resources(pod),
+    }
 
 
 def _loads(pods: Iterable[RuntimePod]) -> list[float]:
@@ -145,7 +176,9 @@ def _loads(pods: Iterable[RuntimePod]) -> list[float]:
 
 
 def _state(pod: RuntimePod, load: float) -> str:
-    return "unavailable" if pod.unavailable else "full" if load >= 1 else "busy" if load else "idle"
+    if pod.unavailable or is_drained(pod.annotations):
+        return "unavailable" if pod.unavailable else "drained"
+    return "full" if load >= 1 else "busy" if load else "idle"
 
 
 def _resources(pod: RuntimePod) -> list[str]:

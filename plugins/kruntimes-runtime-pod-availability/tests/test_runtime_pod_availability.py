@@ -1,4 +1,5 @@
 from fractions import Fraction
+from typing import Any
 
 import pytest
 from hypothesis import given
@@ -25,6 +26,25 @@ def test_a_pod_that_is_not_available_is_rejected_with_its_own_reason(
     rejection = plugin.filter(make_pod(unavailable=why), Request({"runs": 1}))
     assert rejection is not None
     assert rejection.reason == why.value
+
+
+@pytest.mark.parametrize(
+    ("value", "fields", "reason"),
+    [
+        ("true", {}, "PodDrained"),
+        ("true", {"usage": {"runs": 2}}, "PodDrained"),
+        ("true", {"unavailable": Unavailability.HEARTBEAT_STALE}, "PodDrained"),
+        ("true", {"unavailable": Unavailability.TERMINATING}, "PodTerminating"),
+        ("false", {}, None),
+        ("", {}, None),
+    ],
+)
+def test_a_drained_pod_is_rejected(
+    plugin: RuntimePodAvailability, value: str, fields: dict[str, Any], reason: str | None
+) -> None:
+    pod = make_pod(annotations={"kruntimes.io/unschedulable": value}, **fields)
+    rejection = plugin.filter(pod, Request({"runs": 1}))
+    assert (rejection and rejection.reason) == reason
 
 
 def test_availability_is_told_before_capacity(plugin: RuntimePodAvailability) -> None:
@@ -121,9 +141,11 @@ def test_runs_with_equal_requests_share_one_state(plugin: RuntimePodAvailability
 
 def test_it_says_that_it_knows_capacity_and_declares_all_reasons(plugin: RuntimePodAvailability) -> None:
     assert plugin.provides == {"capacity"}
-    assert list(plugin.reasons) == ["InsufficientCapacity", *reversed(Unavailability), "PodTooSmall"]
+    stale, *not_ready = reversed(Unavailability)
+    assert list(plugin.reasons) == ["InsufficientCapacity", stale, "PodDrained", *not_ready, "PodTooSmall"]
     base = 'available runtime pods for runtime "{runtime}"'
-    endings = ["", ": no fresh heartbeat", *[": none is ready"] * 4, ": larger than any of them"]
+    endings = ["", ": no fresh heartbeat", ": the ready ones are drained", *[": none is ready"] * 4]
+    endings.append(": larger than any of them")
     assert list(plugin.reasons.values()) == [base + ending for ending in endings]
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import html
 import re
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from typing import Any
@@ -91,6 +92,40 @@ def test_what_a_view_says(address: str, text: str) -> None:
     in_cluster(scene)
 
 
+def test_groups_of_one_reason_share_a_row_until_they_are_asked_for() -> None:
+    async def scene(site: Site) -> None:
+        for cpu in (10, 11):
+            site.run(f"larger-{cpu}", requests={"cpu": cpu})
+        await site.passes(1)
+        page = await view(site, "/?tier=never")
+        assert page.count("PodTooSmall</strong>") == 1
+        assert "3 groups, such as cpu=9" in page
+        [details] = re.findall(r'href="([^"]*)">Show each group', page)
+        assert re.findall(r"<code>(.*)</code>", await view(site, html.unescape(details))) == [
+            f"cpu={cpu}" for cpu in (9, 10, 11)
+        ]
+
+    in_cluster(scene)
+
+
+def test_a_drained_pod_shows_its_heartbeat_and_the_runs_that_are_left() -> None:
+    async def scene(site: Site) -> None:
+        site.stop_beating()
+        site.pod("go-0", runtime="go", runs=4, annotations={"kruntimes.io/unschedulable": "true"})
+        for name in ("b", "a"):
+            site.run(name, runtime="go", pod="go-0")
+        await site.passes(7)
+        shown = text_of(await view(site, "/ui/pods?state=drained"))
+        assert "team-a/go drained heartbeat 7s ago 2 Runs left: a , b runs 2 / 4" in shown
+        assert "py-2" not in shown
+        site.end("a")
+        site.end("b")
+        await site.passes(20)
+        assert "HeartbeatStale drained heartbeat 27s ago 0 Runs left" in text_of(await view(site, "/ui/pods"))
+
+    in_cluster(scene)
+
+
 def test_a_long_table_has_pages_that_keep_the_filters() -> None:
     async def scene(site: Site) -> None:
         for number in range(60):
@@ -109,7 +144,8 @@ def test_an_outage_and_a_scheduler_that_does_not_decide_are_announced() -> None:
         assert "notice" not in await view(site, "/")
         site.stop_beating()
         await site.passes(60)
-        assert "Outage: no Runtime Pod of team-a/py" in await view(site, "/")
+        for address in ("/", "/?search=large"):
+            assert "Outage: no Runtime Pod of team-a/py" in await view(site, address)
         await site.end_host()
         assert "is not deciding" in await view(site, "/ui/pods")
         for address in ("/", "/ui/run?run=large"):

@@ -1,6 +1,6 @@
 """RuntimePodAvailability: a Run goes only to a Pod that is available and has room for all of it.
 
-The rule (docs/concepts.md): the Pod runs, is ready, its runtimed
+The rule (docs/concepts.md): the Pod runs, is ready, is not drained, its runtimed
 has a fresh heartbeat, and usage + request <= capacity for every requested resource, exactly.
 """
 
@@ -16,7 +16,10 @@ from kruntimes_core import Reject, Request, RuntimePod, Unavailability, hookimpl
 _TEXT = 'available runtime pods for runtime "{runtime}"'
 INSUFFICIENT_CAPACITY = "InsufficientCapacity"
 POD_TOO_SMALL = "PodTooSmall"
+POD_DRAINED = "PodDrained"
 
+_UNSCHEDULABLE = "kruntimes.io/unschedulable"
+_DRAINED = Reject(POD_DRAINED, f"it has the annotation {_UNSCHEDULABLE}")
 _UNAVAILABLE = MappingProxyType({why: Reject(why.value) for why in Unavailability})
 
 
@@ -59,6 +62,7 @@ class RuntimePodAvailability:
         {
             INSUFFICIENT_CAPACITY: _TEXT,
             Unavailability.HEARTBEAT_STALE.value: f"{_TEXT}: no fresh heartbeat",
+            POD_DRAINED: f"{_TEXT}: the ready ones are drained",
             Unavailability.RUNTIMED_NOT_READY.value: f"{_TEXT}: none is ready",
             Unavailability.NOT_READY.value: f"{_TEXT}: none is ready",
             Unavailability.NOT_RUNNING.value: f"{_TEXT}: none is ready",
@@ -74,9 +78,12 @@ class RuntimePodAvailability:
 
     @hookimpl
     def filter(self, pod: RuntimePod, state: Request) -> Reject | None:
-        """Reject a Pod that is too small, unavailable or full, with the first of these reasons."""
+        """Reject a Pod that is too small, not ready, drained, silent or full, with the first of these."""
         no_room = fit(pod, state)
         # Size comes first: a Pod that is too small does not help the Run by becoming available.
-        if pod.unavailable is None or (no_room is not None and no_room.reason == POD_TOO_SMALL):
+        if no_room is not None and no_room.reason == POD_TOO_SMALL:
             return no_room
-        return _UNAVAILABLE[pod.unavailable]
+        why = pod.unavailable
+        if pod.annotations.get(_UNSCHEDULABLE) == "true" and why in (None, Unavailability.HEARTBEAT_STALE):
+            return _DRAINED
+        return no_room if why is None else _UNAVAILABLE[why]

@@ -66,6 +66,30 @@ async def test_the_forms_of_a_namespace(site: Site, capsys: Capture) -> None:
     assert "REASON" in narrow[1]
 
 
+@scheduler_scene()
+async def test_a_row_for_each_runtime_and_reason_and_the_outage_in_sight(site: Site, capsys: Capture) -> None:
+    terminal = Terminal(site, capsys)
+    site.pod("sql-0", runtime="sql", phase="Failed")
+    site.start()
+    site.run("query", runtime="sql")
+    for size in range(1, 13):
+        await site.passes(1)
+        site.run(f"m{size}", requests={"memory": f"{size}Gi"})
+    for name in "abc":
+        site.run(name, runtime="go")
+    await site.passes(1)
+    _, shown, hints = await terminal.kruntimes("queue -n team-a")
+    outage, _, _, *rows = shown.splitlines()
+    assert outage == "outage: all Runtime Pods of team-a/sql have ended: replace them"
+    assert [row.split()[:2] for row in rows] == [["sql", "1"], ["py", "12"], ["go", "3"]]
+    assert rows[1].split(maxsplit=8)[-1] == "m1       12 groups, such as memory=1Gi"
+    assert "add -o wide" in hints
+    assert len((await terminal.document("queue -A"))["groups"]) == 14
+    wide = (await terminal.kruntimes("queue -n team-a -o wide"))[1].splitlines()
+    assert sum(line.startswith("py ") for line in wide) == 12
+    assert wide[0] == wide[-1] == outage
+
+
 async def status_of(terminal: Terminal, path: str) -> int:
     with pytest.raises(HTTPError) as refused:
         await terminal.page(path)
