@@ -17,7 +17,7 @@ from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_cycle import SchedulingCycle
 from kruntimes_core.engine.scheduling_queue import EquivalenceClass, SchedulingQueue
 from kruntimes_core.framework.profile import Profile
-from kruntimes_core.framework.runtime import PlanOutcome, PluginFailure, Unschedulable
+from kruntimes_core.framework.runtime import PlanOutcome, PluginFailure, ScheduleResult, Unschedulable
 
 # The most classes in one batch. New work waits for the batch, even if it sorts earlier in the queue.
 _BATCH_SIZE = 64
@@ -63,15 +63,14 @@ class BatchRetry:
         entry = waiting.first()
         if entry is None or waiting.swept or waiting.retry_alone or waiting.dependencies.any_change:
             return None
-        if not self._queue.eligible(entry):
+        if not self._to_plan(entry):
             return None
         waiting.begin_cycle(entry)
-        if like is None:
-            return self._cycle.cycle(entry, waiting)
-        before = entry.prefilter_state
-        return Cycle(
-            entry, entry.token, entry.run, like.profile, like.snapshot, like.version, waiting, before
-        )
+        return self._cycle.cycle(entry, waiting, like)
+
+    def _to_plan(self, entry: RunEntry) -> bool:
+        """Whether a Run is to be planned, and not to be cancelled, delayed or failed."""
+        return self._queue.eligible(entry) and self._queue.groups.error(entry.run) is None
 
     def _next_class(self, like: Cycle) -> Cycle | None:
         """The retry of the class that is next in the queue, if it is of the same Runtime and profile."""
@@ -88,7 +87,7 @@ class BatchRetry:
         entry = self._queue.active.peek()
         if not isinstance(entry, RunEntry) or self._profiles.of(entry.run) is not profile:
             return None
-        if not self._queue.eligible(entry):  # cancel or fail it only after the retries
+        if not self._to_plan(entry):  # cancel or fail it only after the retries
             return None
         self._queue.active.pop_peeked()
         return self._cycle.begin(self._cycle.cycle(entry))
@@ -100,8 +99,13 @@ class BatchRetry:
         outcomes = self._abandoned(work, result) if isinstance(result, PluginFailure) else result
         # Only the last retry can reserve a Pod, so one check of the snapshot covers all retries.
         current = bool(outcomes) and self._cycle.still_current(work.retries[0])
-        for retry, outcome in zip(work.retries, outcomes, strict=False):
+        skips = False
+        for place, (retry, outcome) in enumerate(zip(work.retries, outcomes, strict=False)):
+            if skips and isinstance(outcome, ScheduleResult):
+                outcomes = outcomes[:place]  # the Run that a class skips to may come before this one
+                break
             self._finish_retry(work, retry, outcome, current)
+            skips = skips or (retry.equivalence_class is not None and retry.equivalence_class.skips)
         for retry in work.retries[len(outcomes) :]:
             self._cycle.end(retry)
         next_plan = work.next_plan
@@ -109,7 +113,7 @@ class BatchRetry:
             return
         if next_plan.cycle.void:
             self._cycle.end(next_plan.cycle)
-        elif len(outcomes) > len(work.retries):
+        elif len(outcomes) > len(work.retries) and not skips:
             self._finish_plan(next_plan, outcomes[-1], first=False)
         else:
             self._cycle.end(next_plan.cycle)

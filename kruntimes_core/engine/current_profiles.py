@@ -27,15 +27,19 @@ class ProfileDependencies:
     """A prefilter or filter takes `snapshot`, so after any change it is called again before reserving."""
     reserves: bool
     """A plugin implements `reserve`: it is called between the reservation and the bind."""
+    holds: bool
+    """A plugin implements `postfilter`: Runs with equal states may then differ in which Pods they may use."""
+    group_label: str | None
+    """The label that puts Runs into groups, if a plugin implements `group_key`."""
 
     @classmethod
     def of(cls, profile: Profile) -> ProfileDependencies:
         """The dependencies, by the arguments that the plugins name."""
         names = {
             hook: [(plugin.stateful, plugin.hooks[hook].names) for plugin in profile.implementing(hook)]
-            for hook in ("prefilter", "filter", "reserve")
+            for hook in ("prefilter", "admit", "filter", "reserve")
         }
-        pods = [*names["filter"], *names["reserve"]]
+        pods = [*names["admit"], *names["filter"], *names["reserve"]]
         prefilter_again = any(stateful or "snapshot" in n for stateful, n in names["prefilter"])
         return cls(
             any_change=prefilter_again
@@ -43,7 +47,13 @@ class ProfileDependencies:
             prefilter_again=prefilter_again,
             snapshot_counts=any("snapshot" in n for _, n in [*names["prefilter"], *names["filter"]]),
             reserves=bool(names["reserve"]),
+            holds=bool(profile.implementing("postfilter")),
+            group_label=next((plugin.group_label for plugin in profile.implementing("group_key")), None),
         )
+
+    def group_of(self, run: Run) -> str | None:
+        """The group of a Run; None if there are no groups."""
+        return None if self.group_label is None else run.labels.get(self.group_label, "")
 
 
 class CurrentProfiles:
@@ -64,6 +74,10 @@ class CurrentProfiles:
         """Decide by these profiles from now on."""
         self.current = profiles
         self._dependencies = {profile: ProfileDependencies.of(profile) for profile in profiles.all}
+        hooks = {hook for profile in profiles.all for plugin in profile.plugins for hook in plugin.hooks}
+        self.holds = "postfilter" in hooks
+        self.groups = "group_key" in hooks
+        self.counts_usage = self.groups or "admit" in hooks
 
     @property
     def queue_plugin(self) -> ActivePlugin | None:

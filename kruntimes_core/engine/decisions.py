@@ -39,7 +39,7 @@ class Tier(StrEnum):
     NOW = "now"
     """No Pod can take the Run now; a change of Pods, Runs or workspaces may help."""
     NEVER = "never"
-    """The Runtime has Pods, and none advertises as much as the Run requests."""
+    """No Pod of the Runtime advertises as much as the Run requests, or `admit` rejects it for good."""
     ERROR = "error"
     """A plugin fails, or the API server does not take the write."""
 
@@ -52,7 +52,7 @@ INSUFFICIENT_CAPACITY = "InsufficientCapacity"
 
 
 class Cause(NamedTuple):
-    """What holds a Pending Run back. The tier `NEVER` is derived later, from the current Pods."""
+    """What holds a Pending Run back. Whether it is too large for all Pods is derived later."""
 
     tier: Tier | None
     plugin: str | None
@@ -62,7 +62,12 @@ class Cause(NamedTuple):
     @classmethod
     def of_message(cls, message: WaitingMessage) -> Cause:
         """No Pod takes the Run."""
-        return cls(Tier.NOW, message.plugin or HOST, message.reason, message.text)
+        return cls(
+            Tier.NEVER if message.permanent else Tier.NOW,
+            message.plugin or HOST,
+            message.reason,
+            message.text,
+        )
 
     @classmethod
     def of_error(cls, error: PluginError) -> Cause:
@@ -103,11 +108,13 @@ class Decision:
     pod: RuntimePod | None = None
     furthest: int = -1
     """Waiting only: how far in the order of filters the Pods got."""
+    permanent: bool = False
+    """Waiting only: see `Reject.permanent`."""
     until: datetime | None = None
     profile: Profile | None = None
     snapshot: Snapshot | None = None
     turned_down: Mapping[str, PodRejection] = NONE_TURNED_DOWN
-    """Pods that refused the reservation in this cycle, by name."""
+    """Pods that refused the reservation in this cycle, or were held for other Runs, by name."""
     verdicts: Mapping[str, Verdict] | None = None
     """The filters' answers, kept if a plugin is stateful, because they cannot be reproduced."""
     scores: Mapping[str, PodScores] | None = None
@@ -204,9 +211,11 @@ class NeverFits:
         self._capacities: frozenset[Capacity] = frozenset()
 
     def of(self, decision: Decision) -> bool:
-        """True if the Runtime has Pods, ready or not, and none advertises room for the request."""
+        """True if the Runtime has Pods, ready or not, and none advertises room; or if `admit` says so."""
         if decision.outcome is not Outcome.WAITING or decision.snapshot is None:
             return False
+        if decision.permanent:
+            return True
         if self._pods is not decision.snapshot.pods:
             self._pods = decision.snapshot.pods
             self._capacities = frozenset(pod.capacity for pod in self._pods.values())

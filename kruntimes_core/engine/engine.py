@@ -30,6 +30,7 @@ from kruntimes_core.engine.counters import Counters, WakeupSource
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import Journal
 from kruntimes_core.engine.failure_handling import FailureHandler
+from kruntimes_core.engine.holds import Holds
 from kruntimes_core.engine.outcome_resolver import OutcomeResolver
 from kruntimes_core.engine.pending_runs import PendingRuns
 from kruntimes_core.engine.plugin_work import BatchRetryWork, Work, WorkResult
@@ -83,7 +84,7 @@ class Settings:
 class Engine:
     """Places Pending Runs on Runtime Pods. Called by one thread at a time; most calls pass the time, `now`.
 
-    A driver may read `cache`, `pending`, `questions`, `journal` and `counters` between its calls.
+    A driver may read `cache`, `pending`, `holds`, `groups`, `questions`, `journal` and `counters`.
     """
 
     def __init__(self, profiles: Profiles, settings: Settings, now: Now) -> None:
@@ -98,9 +99,13 @@ class Engine:
         backoff = RunBackoff(clock, settings.backoff_initial, settings.backoff_max)
         self._queue = queue = SchedulingQueue(current, backoff, clock, timers, counters)
         self.cache = cache = Cache(queue.unschedulable, settings.heartbeat_staleness)
+        self.groups = queue.groups
+        self.holds = holds = Holds(clock, cache, queue)
+        queue.left = holds.end
+        self._count_usage()
         self.pending = PendingRuns(queue.index, cache)
         self.questions = Questions(runs, cache, journal, current, self.pending)
-        self._assumed = assumed = AssumedRuns(cache)
+        self._assumed = assumed = AssumedRuns(cache, current, clock)
         self._calls = calls = CallQueue(runs, timers)
         self.stranded = StrandedRuns(runs, cache, calls, timers, backoff)
         if settings.take_back:
@@ -112,8 +117,10 @@ class Engine:
         )
         self._resolver = OutcomeResolver(timers, runs, queue, calls, run_handlers, binding)
 
-        failures = FailureHandler(settings.text_delay, clock, current, queue, calls, journal, counters)
-        cycle = SchedulingCycle(clock, current, cache, queue, assumed, calls, failures, journal, counters)
+        failures = FailureHandler(settings.text_delay, clock, current, queue, holds, calls, journal, counters)
+        cycle = SchedulingCycle(
+            clock, current, cache, queue, assumed, holds, calls, failures, journal, counters
+        )
         batch = BatchRetry(current, queue, cycle, failures, counters)
         self._schedule_one = ScheduleOne(clock, current, queue, cycle, batch, failures, journal)
         self.stuck_runs = StuckRuns(
@@ -236,6 +243,7 @@ class Engine:
         """Begin to decide, as soon as all resources are listed."""
         self._clock.advance(now)
         self._leads = True
+        self.groups.forget_history()
 
     def stand_down(self, now: Now) -> None:
         """Stop deciding and sending. Answers to calls in flight are still handled."""
@@ -257,10 +265,13 @@ class Engine:
         self._clock.advance(now)
         former = self._profiles.queue_plugin
         self._profiles.replace(profiles)
+        self.holds.clear()
         self._queue.unschedulable.activate_all(WakeupSource.RELOAD)
+        self._count_usage()
         if self._profiles.queue_plugin is not former:
             self._queue.forget_keys(self._runs)
         for entry in sorted(self._runs, key=lambda entry: entry.arrival):
+            self._assumed.allocate(entry, WakeupSource.RELOAD)  # with its latest end, or without
             queued = entry.stage in (Stage.QUEUED, Stage.AWAITING_QUEUE_KEY)
             if queued or entry.stage is Stage.SCHEDULING or entry.held_by_plugins:
                 entry.enter(Stage.IDLE)
@@ -332,6 +343,7 @@ class Engine:
             "timers": len(self._timers),
             "allocations": self.cache.allocations,
             "unschedulable": len(self._queue.unschedulable),
+            "holds": len(self.holds),
             "pending": len(self._queue.index),
             "classes": len(self._queue.unschedulable.classes()),
         }
@@ -342,6 +354,10 @@ class Engine:
         """Advance the clock and mark stale heartbeats, so that decisions are right even if `tick` is late."""
         self._clock.advance(now)
         self.cache.pods.expire(now)
+
+    def _count_usage(self) -> None:
+        self.groups.clear()
+        self.cache.count_usage(self.groups if self._profiles.counts_usage else None)
 
     def _arm_sweep(self) -> None:
         def sweep() -> None:

@@ -10,6 +10,7 @@ from kruntimes_core.engine.clock import EngineClock, ticks
 from kruntimes_core.engine.counters import OTHER, Counters, SyncResult
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import PLUGIN_ERROR, Cause, Decision, Journal, Outcome
+from kruntimes_core.engine.holds import Holds
 from kruntimes_core.engine.plugin_work import Cycle, QueueKeyWork
 from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue import SMALLEST_PAUSE, EquivalenceClass, SchedulingQueue
@@ -29,6 +30,7 @@ class FailureHandler:
     _clock: EngineClock
     _profiles: CurrentProfiles
     _queue: SchedulingQueue
+    _holds: Holds
     _calls: CallQueue
     _journal: Journal
     _counters: Counters
@@ -47,7 +49,12 @@ class FailureHandler:
         if cycle.turned_down:
             self._queue.back_off(entry, Cause.of_message(message))
         else:
+            # If holds have changed meanwhile, the outcome is not current, and the plugin is asked again.
+            if cycle.changes_hold(outcome) and cycle.holds_version == self._holds.version:
+                self._holds.set(entry, outcome.hold)
             waiting = self._queue.add_unschedulable(entry, cycle.profile, outcome, current)
+            if outcome.held and not waiting.awake:
+                self._backfill(waiting, outcome)
             if outcome.retry_at is not None:
                 self._retry_at(cycle, outcome, outcome.retry_at, waiting)
         if is_news(entry.decision, cycle.equivalence_class, message):
@@ -58,9 +65,14 @@ class FailureHandler:
                 entry.decision,
                 snapshot=cycle.snapshot,
                 verdicts=outcome.verdicts,
-                turned_down=cycle.turned_down,
+                turned_down=cycle.excluded,
             )
             entry.decide(latest, self._journal, self._clock.now.wall)
+
+    def _backfill(self, waiting: EquivalenceClass, outcome: Unschedulable) -> None:
+        """A Run that only holds keep waiting does not block its class: a shorter Run may pass."""
+        if (passing := self._holds.first_passing(waiting, outcome.held)) is not None:
+            self._queue.unschedulable.skip_to(waiting, passing)
 
     def _retry_at(
         self, cycle: Cycle, outcome: Unschedulable, moment: datetime, waiting: EquivalenceClass
@@ -83,6 +95,7 @@ class FailureHandler:
             message=text,
             plugin=message.plugin,
             furthest=message.place,
+            permanent=message.permanent,
             verdicts=outcome.verdicts,
         )
         entry.decide(decision, self._journal, self._clock.now.wall)

@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 from kruntimes_core.engine.decisions import NONE_TURNED_DOWN, Decision, PodRejection
 from kruntimes_core.engine.runs import Assumption, RunEntry, Stage
-from kruntimes_core.engine.scheduling_queue import EquivalenceClass, check_key
+from kruntimes_core.engine.scheduling_queue import EquivalenceClass, Group, check_key
 from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.profile import (
     ActivePlugin,
@@ -26,6 +26,8 @@ from kruntimes_core.framework.profile import (
     wrap_hooks,
 )
 from kruntimes_core.framework.runtime import (
+    ROOM_HELD,
+    HoldsView,
     InvalidRunResult,
     PlanOutcome,
     PluginFailure,
@@ -38,6 +40,7 @@ from kruntimes_core.framework.runtime import (
     best_pod,
     plugin_calls,
 )
+from kruntimes_core.model.pod import Capacity
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
 
@@ -103,6 +106,9 @@ class Cycle:
     """The class whose first Run this is, if it was taken from one."""
     before: PreFilterState | None = None
     """The prefilter state from the last plan of a waiting Run."""
+    holds: HoldsView | None = None
+    """The holds when the snapshot was taken; None unless the profile has `postfilter`."""
+    holds_version: int = 0
     turned_down: Mapping[str, PodRejection] = NONE_TURNED_DOWN
     """Pods that refused the reservation in this cycle, by name."""
     overtaken: bool = False
@@ -134,6 +140,27 @@ class Cycle:
         self.snapshot = snapshot
         self.version = version
 
+    def see(self, holds: HoldsView | None, version: int) -> None:
+        """Go on with the holds as they are now."""
+        self.holds = holds
+        self.holds_version = version
+
+    def changes_hold(self, outcome: Unschedulable) -> bool:
+        """Whether a plan begins, moves or ends the Run's hold."""
+        return self.holds is not None and outcome.hold is not self.holds.own
+
+    @property
+    def excluded(self) -> Mapping[str, PodRejection]:
+        """For the record: the Pods that the Run may not use although the filters may let them pass."""
+        if self.holds is None or not self.holds.barred:
+            return self.turned_down
+        plugin = self.profile.implementing("postfilter")[0].name
+        held = {
+            pod: PodRejection(plugin, Reject(ROOM_HELD, f"held for {hold.run.name}"))
+            for pod, hold in self.holds.barred.items()
+        }
+        return {**held, **self.turned_down}
+
     def turn_down(self, plugin: str | None, rejects: Mapping[str, Reject]) -> None:
         """Exclude these Pods for the rest of the cycle. plugin: who rejected them; None for the host."""
         refused = {pod: PodRejection(plugin, reject) for pod, reject in rejects.items()}
@@ -145,7 +172,7 @@ class Cycle:
             run=self.run,
             profile=self.profile,
             snapshot=self.snapshot,
-            turned_down=self.turned_down,
+            turned_down=self.excluded,
             **what,
         )
 
@@ -188,6 +215,34 @@ class QueueKeyWork:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class GroupKeyWork:
+    """Call `group_key` for some groups of one profile."""
+
+    profile: Profile
+    groups: tuple[Group, ...]
+    arguments: tuple[tuple[str, Mapping[str, int], Capacity], ...]
+    """For each group."""
+
+    def execute(self, runners: Runners) -> list[float | PluginError] | PluginFailure:
+        """For each group its key, or why it has none."""
+
+        def group_keys() -> list[float | PluginError]:
+            plugin = runners.of(self.profile).profile.implementing("group_key")[0]
+            call = plugin_calls.positional(plugin.hooks["group_key"], plugin_calls.GROUP_KEY)
+            keys: list[float | PluginError] = []
+            for arguments in self.arguments:
+                try:
+                    keys.append(plugin_calls.check_group_key(plugin, call(*arguments)))
+                except BaseException as raised:  # noqa: BLE001 - whatever a plugin raises is its own error
+                    keys.append(error := plugin_calls.plugin_error(plugin, "group_key", raised))
+                    if error.overtime:
+                        raise error from None
+            return keys
+
+        return _or_failure(group_keys)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RunWork:
     """Work of a cycle, with the Run and the profile as they were when it was made."""
 
@@ -203,10 +258,13 @@ class PlanWork(RunWork):
     snapshot: Snapshot
     excluded: Set[str] = frozenset()
     """Pods that turned the reservation down in this cycle."""
+    holds: HoldsView | None = None
 
     def execute(self, runners: Runners) -> PlanOutcome:
         """The result of the plan."""
-        return _or_failure(lambda: runners.of(self.profile).plan(self.run, self.snapshot, self.excluded))
+        return _or_failure(
+            lambda: runners.of(self.profile).plan(self.run, self.snapshot, self.excluded, holds=self.holds)
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -223,7 +281,7 @@ class CheckWork(RunWork):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BatchRetryWork(RunWork):
-    """Plan the first Runs of some classes on one snapshot, until one of them finds a Pod.
+    """Plan the first Runs of some classes on one snapshot, until one finds a Pod or changes a hold.
 
     Most Pod changes help no waiting Run. A retry then costs a few lookups in the result cache instead of a
     full cycle. The field `cycle` is the cycle of `next_plan` if there is one, else the first retry.
@@ -241,10 +299,11 @@ class BatchRetryWork(RunWork):
         limit = runner.calls + _BATCH_CALLS
         for retry in self.retries:
             try:
-                outcomes.append(runner.plan(retry.run, retry.snapshot, before=retry.before))
+                outcome = runner.plan(retry.run, retry.snapshot, before=retry.before, holds=retry.holds)
             except PluginError as error:
-                outcomes.append(PluginFailure(error))
-            if not isinstance(outcomes[-1], Unschedulable) or runner.calls > limit:
+                return [*outcomes, PluginFailure(error)]
+            outcomes.append(outcome)
+            if not isinstance(outcome, Unschedulable) or runner.calls > limit or retry.changes_hold(outcome):
                 return outcomes
         return outcomes if self.next_plan is None else [*outcomes, self.next_plan.execute(runners)]
 
@@ -319,7 +378,7 @@ class UnreserveWork:
         return _or_failure(unreserve)
 
 
-Work = QueueKeyWork | PlanWork | BatchRetryWork | CheckWork | ReserveWork | UnreserveWork
+Work = QueueKeyWork | GroupKeyWork | PlanWork | BatchRetryWork | CheckWork | ReserveWork | UnreserveWork
 WorkResult = Any
 """Whatever the work's `execute` returned."""
 

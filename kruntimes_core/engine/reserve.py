@@ -7,21 +7,27 @@ ends (docs/design/scheduling.md).
 from __future__ import annotations
 
 from collections.abc import Set
+from dataclasses import replace
 
 from kruntimes_core.engine.cache import Allocation, Cache
+from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.counters import WakeupSource
+from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.plugin_work import UnreserveWork
 from kruntimes_core.engine.profile_queue import ProfileQueue
 from kruntimes_core.engine.runs import Assumption, RunEntry
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import ScheduleResult
+from kruntimes_core.model.times import after
 
 
 class AssumedRuns:
     """Makes and ends assumptions; what they hold is allocated in the cache."""
 
-    def __init__(self, cache: Cache) -> None:
+    def __init__(self, cache: Cache, profiles: CurrentProfiles, clock: EngineClock) -> None:
         self._cache = cache
+        self._profiles = profiles
+        self._clock = clock
         self._unreserves: ProfileQueue[UnreserveWork] = ProfileQueue()
 
     def assume(self, entry: RunEntry, chosen: ScheduleResult, profile: Profile) -> Assumption | None:
@@ -44,6 +50,12 @@ class AssumedRuns:
     def allocate(self, entry: RunEntry, cause: WakeupSource) -> None:
         """Update the Run's allocation in the cache: from its status, else from its assumption."""
         held = entry.allocation() or _assumed_allocation(entry.assumption)
+        if held is not None and self._profiles.holds and (stay := entry.run.longest_stay) is not None:
+            started, known = entry.observation.started_at, self._cache.allocation(entry.key)
+            if started is None and known is not None and known.latest_end is not None:
+                held = replace(held, latest_end=known.latest_end)
+            else:
+                held = replace(held, latest_end=after(started or self._clock.now.wall, stay))
         self._cache.allocate(entry.key, held, cause)
 
     def end(self, entry: RunEntry, bound: bool, cause: WakeupSource) -> None:
@@ -83,4 +95,4 @@ def _assumed_allocation(assumption: Assumption | None) -> Allocation | None:
     if assumption is None:
         return None
     run, pod = assumption.run, assumption.pod
-    return Allocation(run.namespace, pod.name, pod.uid, run.request, run.labels, run.name)
+    return Allocation(run.namespace, pod.name, pod.uid, run.request, run.labels, run.name, run.runtime)

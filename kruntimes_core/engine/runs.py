@@ -148,6 +148,8 @@ class RunEntry:
     """The prefilters' state of the last plan, which found no Pod."""
     equivalence_class: object | None = None
     """The class in which the Run waits; only the scheduling queue uses it."""
+    holder: bool = False
+    """Whether room is held for the Run, which then waits in a class of its own."""
     assumption: Assumption | None = None
     refused_in: str = ""
     """The version for which a write last failed. A second failure on it is not a race, and backs off.
@@ -193,7 +195,13 @@ class RunEntry:
             return None
         run = seen.run
         return Allocation(
-            run.namespace, seen.assigned_pod, seen.assigned_pod_uid, seen.held, run.labels, run.name
+            run.namespace,
+            seen.assigned_pod,
+            seen.assigned_pod_uid,
+            seen.held,
+            run.labels,
+            run.name,
+            run.runtime,
         )
 
     # Observations
@@ -270,6 +278,10 @@ class RunEntry:
     def answered_from(self, prefilter_state: PreFilterState) -> None:
         """Keep the prefilters' state of a plan that found no Pod."""
         self.prefilter_state = prefilter_state
+
+    def hold(self, holder: bool) -> None:
+        """Note whether room is held for the Run."""
+        self.holder = holder
 
     # Deciding
 

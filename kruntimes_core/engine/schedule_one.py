@@ -15,6 +15,7 @@ from kruntimes_core.engine.decisions import RETRY_DELAY, Decision, Journal, Outc
 from kruntimes_core.engine.failure_handling import FailureHandler
 from kruntimes_core.engine.plugin_work import (
     BatchRetryWork,
+    GroupKeyWork,
     PlanWork,
     QueueKeyWork,
     UnreserveWork,
@@ -26,10 +27,13 @@ from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_cycle import SchedulingCycle
 from kruntimes_core.engine.scheduling_queue import EquivalenceClass, SchedulingQueue
 from kruntimes_core.framework.runtime import PluginFailure
+from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.run import Phase
 
 # The sweep gets one in this many cycles, even if the queue is never empty.
 _SWEEP_SHARE = 16
+# Use may change faster than keys are computed. After so many tries, Runs go by the keys that there are.
+_KEY_TRIES = 3
 CANCELLED_MESSAGE = "cancelled before it was assigned to a runtime pod"
 
 
@@ -46,6 +50,7 @@ class ScheduleOne:
     _journal: Journal
     _sweeping: ProfileQueue[EquivalenceClass] = field(default_factory=ProfileQueue)
     _taken: int = 0
+    _key_tries: int = 0
 
     # Take
 
@@ -53,7 +58,15 @@ class ScheduleOne:
         """The next piece of work, or None when nothing can be tried now. busy, later: see `Engine.take`."""
         self._taken += 1
         without = busy | later if later else busy
-        return self._cycle.next(without) or self._take_queue_key(busy, later) or self._take_run(without)
+        work: Work | None = self._cycle.next(without) or self._take_queue_key(busy, later)
+        if work is not None or not self._profiles.groups:
+            return work or self._take_run(without)
+        if self._key_tries >= _KEY_TRIES and (work := self._take_run(without)) is not None:
+            self._key_tries = 0
+            return work
+        keys = self._take_group_keys(without)
+        self._key_tries = self._key_tries + 1 if keys is not None else 0
+        return keys or self._take_run(without)
 
     def sweep(self) -> None:
         """Retry every sleeping class once, between other work, to recover from any lost wakeup."""
@@ -80,6 +93,17 @@ class ScheduleOne:
             last_of_runtime=self._queue.greatest_key_beside(entry),
             sample=self._queue.last_key,
         )
+
+    def _take_group_keys(self, without: Set[str]) -> GroupKeyWork | None:
+        self._queue.unschedulable.flush_changes()
+        groups = self._queue.groups
+        due = groups.take_due(without)
+        if not due:
+            return None
+        arguments = [
+            (one.name, FrozenMap(one.used), groups.capacity(one.namespace, one.runtime)) for one in due
+        ]
+        return GroupKeyWork(profile=due[0].profile, groups=tuple(due), arguments=tuple(arguments))
 
     def _take_run(self, without: Set[str]) -> PlanWork | BatchRetryWork | None:
         if self._sweeping and self._taken % _SWEEP_SHARE == 0 and (work := self._take_swept(without)):
@@ -126,6 +150,8 @@ class ScheduleOne:
             self._note(entry, Outcome.BACKOFF, RETRY_DELAY.reason, entry.retry_delay_until)
         elif seen.invalid is not None:
             self._failures.end(entry, Phase.FAILED, seen.invalid.reason, seen.invalid.message)
+        elif (error := self._queue.groups.error(entry.run)) is not None:
+            self._failures.plugin_failed(self._cycle.cycle(entry), error)
         else:
             return self._cycle.begin(self._cycle.cycle(entry, equivalence_class))
         return None
@@ -151,6 +177,11 @@ class ScheduleOne:
             self._batch_retry.finish(work, result)
         elif isinstance(work, QueueKeyWork):
             self._keyed(work, result)
+        elif isinstance(work, GroupKeyWork):
+            answers = [result.error] * len(work.groups) if isinstance(result, PluginFailure) else result
+            for group, answer in zip(work.groups, answers, strict=True):
+                self._queue.groups.keyed(group, answer)
+                self._queue.active.push_group(group)
         else:
             self._cycle.finish(work, result)
 

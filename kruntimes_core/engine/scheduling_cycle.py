@@ -18,6 +18,7 @@ from kruntimes_core.engine.counters import ConflictStage, Counters
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY, Journal, Outcome
 from kruntimes_core.engine.failure_handling import FailureHandler
+from kruntimes_core.engine.holds import Holds
 from kruntimes_core.engine.plugin_work import CheckWork, Cycle, PlanWork, ReserveAnswer, ReserveWork
 from kruntimes_core.engine.profile_queue import ProfileQueue
 from kruntimes_core.engine.reserve import AssumedRuns
@@ -52,6 +53,7 @@ class SchedulingCycle:
     _cache: Cache
     _queue: SchedulingQueue
     _assumed: AssumedRuns
+    _holds: Holds
     _calls: CallQueue
     _failures: FailureHandler
     _journal: Journal
@@ -59,19 +61,23 @@ class SchedulingCycle:
     _due: ProfileQueue[CycleWork] = field(default_factory=ProfileQueue)
     """The next work of cycles that have begun; it comes before new cycles."""
 
-    def cycle(self, entry: RunEntry, equivalence_class: EquivalenceClass | None = None) -> Cycle:
-        """A cycle that has not begun, with a snapshot taken now. equivalence_class: where its Run waits."""
+    def cycle(
+        self, entry: RunEntry, waiting: EquivalenceClass | None = None, like: Cycle | None = None
+    ) -> Cycle:
+        """A cycle that has not begun, with a snapshot taken now.
+
+        waiting: the class of its Run. like: a cycle of the same Runtime and moment, whose snapshot it shares.
+        """
         run = entry.run
-        return Cycle(
-            entry,
-            entry.token,
-            run,
-            self._profiles.of(run),
-            self._cache.snapshot(run.namespace, run.runtime, self._clock.now.wall),
-            self._cache.version(run.namespace),
-            equivalence_class,
-            entry.prefilter_state,
-        )
+        if like is not None:
+            profile, snapshot, version = like.profile, like.snapshot, like.version
+        else:
+            profile, version = self._profiles.of(run), self._cache.version(run.namespace)
+            snapshot = self._cache.snapshot(run.namespace, run.runtime, self._clock.now.wall)
+        cycle = Cycle(entry, entry.token, run, profile, snapshot, version, waiting, entry.prefilter_state)
+        if self._profiles.holds:
+            self._see_holds(cycle)
+        return cycle
 
     def begin(self, cycle: Cycle) -> PlanWork:
         """Begin a cycle: its Run enters the stage SCHEDULING."""
@@ -87,6 +93,7 @@ class SchedulingCycle:
             profile=cycle.profile,
             snapshot=cycle.snapshot,
             excluded=frozenset(cycle.turned_down),
+            holds=cycle.holds,
         )
 
     def continues(self, entry: RunEntry) -> bool:
@@ -167,6 +174,8 @@ class SchedulingCycle:
             if checked is None:
                 return False
             chosen = checked
+        if cycle.holds is not None and chosen.pod.name in self._holds.view(cycle.entry).barred:
+            return False
         assumption = self._assumed.assume(cycle.entry, chosen, cycle.profile)
         if assumption is None:
             self._counters.conflicted(ConflictStage.RESERVE)
@@ -224,6 +233,8 @@ class SchedulingCycle:
         self._calls.put(entry, PendingBind(assumption))
         entry.attempt_ended()
         self._queue.placed(entry)
+        if cycle.holds is not None:
+            self._holds.placed(entry)
         standing = entry.observation.message
         decision = cycle.decision(
             outcome=Outcome.SCHEDULED,
@@ -240,11 +251,14 @@ class SchedulingCycle:
     # What changed since the snapshot
 
     def still_holds(self, cycle: Cycle, outcome: PlanResult | InvalidRunResult) -> bool:
-        """Whether all that the prefilters read from the snapshot is unchanged."""
+        """Whether all that `prefilter` and `admit` read from the snapshot is unchanged."""
         run = cycle.run
         if self._cache.version(run.namespace) == cycle.version:
             return True
         state = outcome.prefilter_state if isinstance(outcome, PlanResult) else outcome
+        used = outcome.usage_reads if isinstance(outcome, PlanResult) else None
+        if used is not None and not used.hold(self._cache.usage(run.namespace)):
+            return False
         targets = self._cache.targets(run.namespace)
         if targets is not cycle.snapshot.targets and not state.reads.hold(targets):
             return False
@@ -258,6 +272,8 @@ class SchedulingCycle:
         run = cycle.run
         pods = self._cache.pods_of(run.namespace, run.runtime)
         if pods.changed_since(cycle.snapshot.pods.mark) != []:
+            return False
+        if cycle.holds is not None and cycle.holds_version != self._holds.version:
             return False
         any_change = self._profiles.dependencies(cycle.profile).any_change
         return not (any_change and cycle.version != self._cache.version(run.namespace))
@@ -282,3 +298,8 @@ class SchedulingCycle:
         run = cycle.entry.run
         snapshot = self._cache.snapshot(run.namespace, run.runtime, self._clock.now.wall)
         cycle.renew(self._profiles.of(run), snapshot, self._cache.version(run.namespace))
+        self._see_holds(cycle)
+
+    def _see_holds(self, cycle: Cycle) -> None:
+        holds = self._profiles.dependencies(cycle.profile).holds
+        cycle.see(self._holds.view(cycle.entry) if holds else None, self._holds.version)

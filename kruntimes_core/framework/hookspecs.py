@@ -1,4 +1,4 @@
-"""The seven hooks. Their docstrings are the contract between this host and every plugin.
+"""The hooks. Their docstrings are the contract between this host and every plugin.
 
 An implementation names only the arguments that it needs, and **its answer holds until one of those
 changes**. It is a plain function: no defaults, no `*args`, no keyword-only arguments, no coroutine,
@@ -12,19 +12,21 @@ nothing, and it tries the Run again with backoff.
 from __future__ import annotations
 
 import inspect
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
 import pluggy
 
 from kruntimes_core.model.deprecated import renamed, warn
-from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.hold import Hold
+from kruntimes_core.model.pod import Capacity, RuntimePod
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.selectors import Affinity, LabelSet
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.model.targets import Targets
+from kruntimes_core.model.usage import Usage
 from kruntimes_core.model.workspace import Workspace
 
 PROJECT = "kruntimes"
@@ -36,19 +38,21 @@ hookimpl = pluggy.HookimplMarker(PROJECT)
 
 @dataclass(frozen=True, slots=True, init=False)
 class Reject:
-    """The answer of a plugin that one Pod cannot take the Run.
+    """The answer of a plugin that one Pod cannot take the Run or, from `admit`, that none may.
 
     reason: a CamelCase name from the plugin's own `reasons`.
     detail: free text for the record of the decision only, never in a status or a metric.
     retry_at: a time with a time zone, at which the Pod may become feasible even if nothing else changes.
     pinned_elsewhere: the Run is tied to a different Pod, so this rejection does not explain why the
     Run waits.
+    permanent: for `admit` only; waiting does not help this Run, which is then in the tier `never`.
     """
 
     reason: str
     detail: str | None = None
     retry_at: datetime | None = None
     pinned_elsewhere: bool = False
+    permanent: bool = field(default=False, repr=False)
 
     again_at = renamed("again_at", "retry_at")
     elsewhere = renamed("elsewhere", "pinned_elsewhere")
@@ -60,6 +64,7 @@ class Reject:
         retry_at: datetime | None = None,
         pinned_elsewhere: bool = False,
         *,
+        permanent: bool = False,
         again_at: datetime | None = None,
         elsewhere: bool | None = None,
     ) -> None:
@@ -74,6 +79,19 @@ class Reject:
         object.__setattr__(self, "detail", detail)
         object.__setattr__(self, "retry_at", retry_at)
         object.__setattr__(self, "pinned_elsewhere", pinned_elsewhere)
+        object.__setattr__(self, "permanent", permanent)
+
+
+@dataclass(frozen=True, slots=True)
+class Nomination:
+    """The answer of `postfilter`.
+
+    pod: the name of the Pod on which room is held for the Run from now on; None for no hold.
+    retry_at: a time with a time zone, at which the plugin wants to be asked again even if nothing changes.
+    """
+
+    pod: str | None = None
+    retry_at: datetime | None = None
 
 
 class InvalidRun(Exception):  # noqa: N818 - a public name
@@ -106,6 +124,20 @@ class SchedulerHooks:
         """
 
     @hookspec
+    def group_key(self, group: str, used: Mapping[str, int], capacity: Capacity) -> float:
+        """Give the place of a group of Runs in the queue of one Runtime: the smallest key gets room first.
+
+        The plugin's attribute `group_label` names the label whose value is a Run's group; Runs without it are
+        the group "". Called for a group with Runs to try, when an argument has changed. Equal keys go to the
+        group that has used less lately. Within a group, `queue_key` or the order of arrival holds. At most
+        one plugin of a host may implement this hook.
+
+        used: the sum of the requests of the group's active and assumed Runs of this namespace and Runtime.
+        capacity: the sum of the capacities of the Runtime's available Pods.
+        Returns: a real number.
+        """
+
+    @hookspec
     def prefilter(
         self,
         request: Request,
@@ -125,9 +157,20 @@ class SchedulerHooks:
         run, snapshot: all data. A `prefilter` that names `run` is called for each Run, and one that names
         `snapshot` each time.
 
-        Returns: None, or the state that `filter`, `score`, `normalize`, `reserve` and `unreserve` get. If
-        states are hashable and equal by value, Runs with equal states share the answers of these hooks.
+        Returns: None, or the state that the plugin's later hooks get. If states are hashable and equal by
+        value, Runs with equal states share the answers of these hooks.
         Raises: `InvalidRun(reason, message)` for a Run that can never be scheduled.
+        """
+
+    @hookspec
+    def admit(self, state: Any, usage: Usage) -> Reject | None:
+        """Say whether a Run may be placed now, on whichever Pod: the hook for quotas.
+
+        Called in each plan before the filters, in the configured order of plugins, until the first rejection.
+
+        usage: what the Runs of the namespace use now. The host notes what the plugin reads of it. It places
+        the Run only if that is still so, and tries a rejected Run again when it changes.
+        Returns: None if it may be, or `Reject(reason)` with a reason from the plugin's `reasons`.
         """
 
     @hookspec
@@ -138,6 +181,23 @@ class SchedulerHooks:
         the first rejection. state: what this plugin's `prefilter` returned.
 
         Returns: None if it may be, or `Reject(reason)` with a reason from the plugin's `reasons`.
+        """
+
+    @hookspec
+    def postfilter(
+        self, run: Run, hold: Hold | None, holds: Sequence[Hold], candidates: Iterable[Hold], now: datetime
+    ) -> Nomination | None:
+        """Say where room is to be held for a Run that was admitted, but found no Pod.
+
+        A later Run goes to a held Pod only if it cannot delay the holder. Called for each holder and for the
+        first of equal Runs, in the order of the queue, and again when a Pod of the Runtime changes or a hold
+        ends. At most one plugin of a host may implement this hook.
+
+        hold: the Run's own, if it has one that can still come true. holds: those of the Runtime's other Runs.
+        candidates: the holds that the Run could have, `hold` among them: one for each Pod that no other Run
+        holds, that lacks room now, and that would pass the filters if its Runs had ended. The earliest start
+        comes first, then the least lack of room. They are computed as they are read.
+        Returns: a `Nomination`, or None for no hold. A hold lasts only as long as each call names its Pod.
         """
 
     @hookspec
@@ -177,8 +237,14 @@ class SchedulerHooks:
         """
 
 
+SINGLE_HOOKS = {"queue_key": "order the queue", "group_key": "order groups", "postfilter": "hold room"}
+"""The hooks that only one plugin of a host may implement, and what it then does."""
+NEWER_HOOKS = frozenset({"group_key", "admit", "postfilter"})
+"""Since host API 1.1. An older plugin may use these names for functions of its own."""
+
+
 def hook_names() -> tuple[str, ...]:
-    """The seven hooks, in the order in which they are declared."""
+    """The hooks, in the order in which they are declared."""
     return tuple(name for name in vars(SchedulerHooks) if not name.startswith("_"))
 
 

@@ -69,6 +69,7 @@ class ActivePlugin:
     stateful: bool = False
     provides: frozenset[str] = frozenset()
     normalize_keeps_best: bool = False
+    group_label: str | None = None
 
     @property
     def origin(self) -> str:
@@ -149,7 +150,7 @@ class Profile:
     @property
     def repeatable(self) -> bool:
         """Whether a plan can be made again with the same answers: no stateful plugin takes part in it."""
-        planning = ("prefilter", "filter", "score")
+        planning = ("prefilter", "admit", "filter", "score")
         return not any(plugin.stateful for hook in planning for plugin in self.implementing(hook))
 
 

@@ -1,9 +1,11 @@
 """The names that a plugin may rely on. `kruntimes_core` hands them out; there is no other list of them."""
 
-from kruntimes_core.framework.hookspecs import InvalidRun, Reject, hookimpl
+from kruntimes_core.framework.hookspecs import InvalidRun, Nomination, Reject, hookimpl
 from kruntimes_core.model.frozen import FrozenMap
+from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
 from kruntimes_core.model.quantity import Ratio
+from kruntimes_core.model.quantity import request_amount as parse_amount
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.selectors import (
     Affinity,
@@ -16,6 +18,7 @@ from kruntimes_core.model.selectors import (
 )
 from kruntimes_core.model.snapshot import Pods, Snapshot
 from kruntimes_core.model.targets import Targets
+from kruntimes_core.model.usage import Usage
 from kruntimes_core.model.workspace import Workspace, WorkspacePhase
 
 __all__ = [
@@ -23,9 +26,11 @@ __all__ = [
     "AffinityTerm",
     "Capacity",
     "FrozenMap",
+    "Hold",
     "InvalidRun",
     "LabelSelector",
     "LabelSet",
+    "Nomination",
     "Operator",
     "Pods",
     "Ratio",
@@ -37,8 +42,10 @@ __all__ = [
     "Snapshot",
     "Targets",
     "Unavailability",
+    "Usage",
     "WeightedTerm",
     "Workspace",
     "WorkspacePhase",
     "hookimpl",
+    "parse_amount",
 ]

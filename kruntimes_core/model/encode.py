@@ -54,7 +54,11 @@ def encode_run(seen: RunObservation, now: datetime) -> Object:
             runAntiAffinity=_terms(affinity.required_anti, affinity.preferred_anti),
         ),
         workspace=omit_empty(name=run.workspace),
-        retryPolicy={"backoff": f"{seen.backoff_seconds:.9f}".rstrip("0").rstrip(".") + "s"},
+        mode=run.function and {"function": {}},
+        timeout=run.timeout and _duration(run.timeout.total_seconds()),
+        retryPolicy=omit_empty(
+            backoff=_duration(seen.backoff_seconds), maxAttempts=run.max_attempts > 1 and run.max_attempts
+        ),
         cancelRequested=seen.cancel_requested,
     )
     status = omit_empty(
@@ -62,6 +66,7 @@ def encode_run(seen: RunObservation, now: datetime) -> Object:
         assignedPod=seen.assigned_pod,
         assignedPodUID=seen.assigned_pod_uid,
         attempt=run.attempt,
+        startTime=encode_time(seen.started_at),
         message=seen.message,
         conditions=list(seen.conditions) or (seen.stopped_at and [stopped]),
     )
@@ -113,6 +118,10 @@ def encode_time(moment: datetime | None) -> str | None:
 def omit_empty(**fields: object) -> Object:
     """The fields that are not empty, zero, false or None, as Go's `omitempty` leaves them."""
     return {name: value for name, value in fields.items() if value}
+
+
+def _duration(seconds: float) -> str:
+    return f"{seconds:.9f}".rstrip("0").rstrip(".") + "s"
 
 
 def _metadata(value: Run | RuntimePod | Workspace, version: str, **more: object) -> Object:

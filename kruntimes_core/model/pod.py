@@ -61,6 +61,11 @@ class RuntimePod:
     targets: Targets = field(default_factory=Targets)
     unavailable: Unavailability | None = None
     """Why the Pod is not available, or None."""
+    latest_ends: tuple[tuple[datetime, Request], ...] = ()
+    """When its Runs end at the latest, each with its request, the earliest first.
+
+    Without the Runs that have no `longest_stay`. Empty unless a plugin with `postfilter` is active.
+    """
 
     def __post_init__(self) -> None:
         """Take plain mappings for all maps. Raises: `TypeError`, `ValueError`."""

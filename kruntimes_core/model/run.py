@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Mapping
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from enum import StrEnum
 from math import ceil
 from typing import Any, NamedTuple
@@ -96,6 +96,17 @@ class Run:
     """The name of the PersistentWorkspace that the Run is tied to."""
     attempt: int = 1
     """`status.attempt`; the first attempt is 1."""
+    timeout: timedelta | None = None
+    """`spec.timeout`, which limits each attempt; None unless it is positive."""
+    max_attempts: int = 1
+    """`spec.retryPolicy.maxAttempts`."""
+    function: bool = False
+    """Whether `spec.mode` is `function`, and not `task`."""
+
+    @property
+    def longest_stay(self) -> timedelta | None:
+        """How long the Run uses a Pod at most. None for a function, and for a Run that is retried there."""
+        return None if self.function or self.max_attempts > 1 else self.timeout
 
     def __post_init__(self) -> None:
         """Take plain mappings for labels, annotations and request. Raises: `TypeError`, `ValueError`."""
@@ -108,6 +119,8 @@ class Run:
             and (self.workspace is None or type(self.workspace) is str)
             and type(self.attempt) is int
             and self.attempt >= 1
+            and (self.timeout is None or type(self.timeout) is timedelta)
+            and (type(self.max_attempts), type(self.function)) == (int, bool)
         )
         if not decoded:
             self._convert()
@@ -124,6 +137,10 @@ class Run:
         check_instance("Run.affinity", self.affinity, Affinity)
         check_optional_text("Run.workspace", self.workspace)
         object.__setattr__(self, "attempt", whole("Run.attempt", self.attempt, 1))
+        if self.timeout is not None:
+            check_instance("Run.timeout", self.timeout, timedelta)
+        object.__setattr__(self, "max_attempts", whole("Run.max_attempts", self.max_attempts, 1))
+        check_instance("Run.function", self.function, bool)
 
 
 # The memory of a Run without labels, request and affinity, and the most that one label and one amount take,
@@ -194,6 +211,8 @@ class RunObservation:
     """`status.conditions`, unchanged, for Pending Runs only: a patch must repeat them."""
     stopped_at: datetime | None = None
     """lastTransitionTime of the condition `Running` = False; a retry delay counts from it."""
+    started_at: datetime | None = None
+    """`status.startTime`, else the time of the bind; only for an active Run with a timeout."""
     backoff_seconds: float = 1.0
     """`spec.retryPolicy.backoff`; 1 when missing, unreadable, zero or negative."""
     cancel_requested: bool = False
@@ -256,6 +275,7 @@ class RunDecoder:
         desired = before if before is not None and unchanged else self._desired(fields)
         metadata, status = members(fields.get("metadata")), members(fields.get("status"))
         phase, conditions = _phase(status.get("phase")), status.get("conditions")
+        timed = desired.run.timeout is not None and phase in ACTIVE_PHASES
         return RunObservation(
             run=desired.run,
             version=text(metadata.get("resourceVersion")),
@@ -266,6 +286,7 @@ class RunDecoder:
             message=interned(text(status.get("message"))),
             conditions=tuple(conditions) if phase is Phase.PENDING and isinstance(conditions, list) else (),
             stopped_at=_stopped_at(conditions),
+            started_at=_started_at(status) if timed else None,
             backoff_seconds=desired.backoff_seconds,
             cancel_requested=desired.cancel_requested,
             deleting=marked_for_deletion(metadata),
@@ -310,6 +331,7 @@ class RunDecoder:
         resources = self._resources.of(spec.get("resources"))
         affinity, bad_affinity = self._affinity.of(spec.get("affinity"))
         workspace, bad_workspace = _workspace(spec.get("workspace"))
+        retry_policy = members(spec.get("retryPolicy"))
         run = Run(
             namespace=interned(text(metadata.get("namespace"))),
             name=text(metadata.get("name")),
@@ -322,11 +344,14 @@ class RunDecoder:
             affinity=affinity,
             workspace=workspace,
             attempt=_attempt(members(fields.get("status"))),
+            timeout=_timeout(spec.get("timeout")),
+            max_attempts=_at_least_one(retry_policy.get("maxAttempts")),
+            function=members(spec.get("mode")).get("function") is not None,
         )
         return RunObservation(
             run=run,
             generation=_generation(metadata),
-            backoff_seconds=_backoff_seconds(members(spec.get("retryPolicy")).get("backoff")),
+            backoff_seconds=_backoff_seconds(retry_policy.get("backoff")),
             cancel_requested=spec.get("cancelRequested") is True,
             invalid=_invalid_object(fields, run) or resources.invalid or bad_affinity or bad_workspace,
             held=resources.held,
@@ -380,6 +405,16 @@ def _stopped_at(conditions: object) -> datetime | None:
     return parse_time(running.get("lastTransitionTime")) if running.get("status") == "False" else None
 
 
+def _started_at(status: Mapping[str, object]) -> datetime | None:
+    scheduled = condition(status.get("conditions"), "Scheduled")
+    return parse_time(status.get("startTime")) or parse_time(scheduled.get("lastTransitionTime"))
+
+
+def _timeout(value: object) -> timedelta | None:
+    seconds = parse_duration(value)
+    return (timedelta(seconds=seconds) or None) if seconds is not None and seconds > 0 else None
+
+
 def _backoff_seconds(value: object) -> float:
     seconds = parse_duration(value)
     return seconds if seconds is not None and seconds > 0 else _DEFAULT_BACKOFF_SECONDS
@@ -393,7 +428,10 @@ def _generation(metadata: Mapping[str, object]) -> int | None:
 
 def _attempt(status: Mapping[str, object]) -> int:
     """`status.attempt`, 1-based; 1 where it is not a positive integer."""
-    value = status.get("attempt")
+    return _at_least_one(status.get("attempt"))
+
+
+def _at_least_one(value: object) -> int:
     return value if type(value) is int and value >= 1 else 1
 
 

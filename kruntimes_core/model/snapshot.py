@@ -11,6 +11,7 @@ from immutables import Map
 
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.targets import Targets
+from kruntimes_core.model.usage import NO_USAGE, Usage
 from kruntimes_core.model.validation import check_instance, check_text, check_time, mapping
 from kruntimes_core.model.workspace import Workspace, WorkspacePhase
 
@@ -107,6 +108,8 @@ class Snapshot:
     workspaces_forbidden: bool = False
     """Whether the host may not read the namespace's workspaces; `workspaces` is empty then."""
     now: datetime = datetime(1970, 1, 1, tzinfo=UTC)
+    usage: Usage = field(default=NO_USAGE, compare=False, repr=False)
+    """Empty unless a plugin with `admit` or `group_key` is active."""
 
     def __post_init__(self) -> None:
         """Raises: `TypeError` for values of other types, `ValueError` for a time without a zone."""

@@ -7,7 +7,7 @@ separators, no zone), so the spelling is checked before it is called.
 from __future__ import annotations
 
 import re
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 _RFC3339 = re.compile(
     r"([0-9]{4}-[0-9]{2}-[0-9]{2})[Tt]([0-9]{2}:[0-9]{2}:[0-9]{2})(\.[0-9]{1,32})?"
@@ -85,6 +85,14 @@ def format_duration(exact_seconds: float) -> str:
             rest = seconds % unit // smaller if smaller else 0
             return f"{seconds // unit}{sign}" + (f"{rest}{smaller_sign}" if rest else "")
     return f"{seconds // _YEAR}y"
+
+
+def after(moment: datetime, duration: timedelta) -> datetime:
+    """`moment + duration`, but not past the last time that there is."""
+    try:
+        return moment + duration
+    except OverflowError:
+        return datetime.max.replace(tzinfo=UTC)
 
 
 def parse_duration(value: object) -> float | None:

@@ -33,6 +33,8 @@ class RunFields(TypedDict, total=False):
     request: Mapping[str, int | str]
     affinity: Affinity
     workspace: str | None
+    timeout: float
+    """Seconds."""
     runtime: str
     namespace: str
 
@@ -286,6 +288,7 @@ class Cluster:
             pod_uid=on and on.uid,
             requests=fields.pop("request", None),
             affinity=_affinity_object(fields.pop("affinity", Affinity())) or None,
+            spec={"timeout": f"{fields.pop('timeout'):f}s"} if "timeout" in fields else None,
             metadata={"creationTimestamp": time_text(self.now), "annotations": annotations},
             **dict(fields),
         )

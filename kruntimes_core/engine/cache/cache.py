@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Protocol
 
@@ -13,10 +13,11 @@ from immutables import Map
 from kruntimes_core.engine.cache.pods import Allocation, Allocations, PodCache, RunKey
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.model.metadata import newer_than_list, older, within_list
-from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.pod import Capacity, RuntimePod
 from kruntimes_core.model.selectors import LabelSet
 from kruntimes_core.model.snapshot import Pods, Snapshot
 from kruntimes_core.model.targets import Targets
+from kruntimes_core.model.usage import NO_USAGE, Usage
 from kruntimes_core.model.workspace import Workspace, WorkspaceObservation
 
 
@@ -31,11 +32,24 @@ class CacheEventHandler(Protocol):
     ) -> None:
         """The namespace has more or fewer targets with these labels."""
 
+    def usage_changed(self, namespace: str, usage: Usage, cause: WakeupSource) -> None:
+        """The Runs of the namespace use more or less; only while usage is counted."""
+
     def workspace_changed(self, namespace: str, name: str) -> None:
         """A workspace is new, changed or gone."""
 
     def activate_all(self, cause: WakeupSource) -> None:
         """Something changed that may concern any waiting Run."""
+
+
+class UsageHandler(Protocol):
+    """Notified of what Runs use and Pods offer, while usage is counted. sign: 1 for more, -1 for less."""
+
+    def allocated(self, allocation: Allocation, sign: int) -> None:
+        """An allocation began or ended."""
+
+    def offered(self, namespace: str, runtime: str, capacity: Capacity, sign: int) -> None:
+        """A Pod with this capacity became available, or is not any more."""
 
 
 @dataclass(slots=True)
@@ -46,6 +60,7 @@ class NamespaceInfo:
     workspaces: Map[str, Workspace] = field(default_factory=Map)
     pods: dict[str, Pods] = field(default_factory=dict)
     """By Runtime."""
+    usage: Usage = NO_USAGE
     version: int = 0
 
     @property
@@ -68,6 +83,7 @@ class Cache:
         self._no_pods = Pods()
         self._version = 0
         self._allocations = Allocations()
+        self._usage_handler: UsageHandler | None = None
         self.pods = PodCache(self._put_pod, self._allocations, heartbeat_staleness)
         self.workspaces = WorkspaceCache(self._put_workspace)
         self.workspaces_forbidden_in: frozenset[str | None] = frozenset()
@@ -86,6 +102,7 @@ class Cache:
             workspaces=info.workspaces,
             workspaces_forbidden=not self.workspaces_forbidden_in.isdisjoint((None, namespace)),
             now=wall,
+            usage=info.usage,
         )
 
     def pods_of(self, namespace: str, runtime: str) -> Pods:
@@ -103,6 +120,10 @@ class Cache:
     def targets(self, namespace: str) -> Targets:
         """The targets of a namespace, actual and assumed."""
         return self._of(namespace).targets
+
+    def usage(self, namespace: str) -> Usage:
+        """What the Runs of a namespace use; nothing unless usage is counted."""
+        return self._of(namespace).usage
 
     def version(self, namespace: str) -> int:
         """A number that grows with each change of anything in the namespace."""
@@ -130,9 +151,35 @@ class Cache:
 
     def allocate(self, run: RunKey, allocation: Allocation | None, cause: WakeupSource) -> None:
         """Set what a Run holds: as observed, as assumed, or nothing. cause: the source of any wakeups."""
-        for changed, sign in self._allocations.replace(run, allocation):
+        changes = self._allocations.replace(run, allocation)
+        if len(changes) > 1 and changes[0][0] == replace(changes[1][0], latest_end=changes[0][0].latest_end):
+            self.pods.allocation_changed(changes[1][0], cause)  # only the Pod knows of ends
+            return
+        for changed, sign in changes:
             self.pods.allocation_changed(changed, cause)
+            if self._usage_handler is not None:
+                self._count(self._usage_handler, changed, sign, cause)
             self._change_targets(changed.namespace, changed.labels, sign, cause)
+
+    def count_usage(self, handler: UsageHandler | None) -> None:
+        """Count usage anew, and tell `handler` of all of it; None stops counting, which saves its cost."""
+        self._usage_handler = handler
+        for info in self._infos.values():
+            info.usage = NO_USAGE
+        if handler is None:
+            return
+        for (namespace, runtime), pods in self.runtimes().items():
+            for pod in pods.values():
+                if pod.available:
+                    handler.offered(namespace, runtime, pod.capacity, 1)
+        for allocation in self._allocations.all():
+            self._count(handler, allocation, 1, WakeupSource.RELOAD)
+
+    def _count(self, handler: UsageHandler, allocation: Allocation, sign: int, cause: WakeupSource) -> None:
+        info = self._infos[allocation.namespace]
+        info.usage = info.usage.changed_by(allocation.labels, allocation.request, sign)
+        handler.allocated(allocation, sign)
+        self._handler.usage_changed(allocation.namespace, info.usage, cause)
 
     def forbid_workspaces(self, namespace: str | None, forbidden: bool) -> None:
         """Set whether the workspaces of a namespace (None: of all) may not be read."""
@@ -148,7 +195,12 @@ class Cache:
         self, namespace: str, runtime: str, name: str, pod: RuntimePod | None, cause: WakeupSource
     ) -> None:
         info = self._infos[namespace]
-        info.pods[runtime] = info.pods.get(runtime, self._no_pods).replacing(name, pod)
+        pods = info.pods.get(runtime, self._no_pods)
+        if self._usage_handler is not None and (before := _offer(pods.get(name))) != (after := _offer(pod)):
+            for capacity, sign in ((after, 1), (before, -1)):
+                if capacity is not None:
+                    self._usage_handler.offered(namespace, runtime, capacity, sign)
+        info.pods[runtime] = pods.replacing(name, pod)
         if pod is None and not info.pods[runtime]:
             del info.pods[runtime]
         self._changed(namespace, info)
@@ -179,6 +231,10 @@ class Cache:
         info.version = self._version
         if info.empty:
             del self._infos[namespace]
+
+
+def _offer(pod: RuntimePod | None) -> Capacity | None:
+    return pod.capacity if pod is not None and pod.available else None
 
 
 class WorkspaceCache:

@@ -7,8 +7,11 @@ more than one for a Run, which is what makes the handoff from assumed to actual 
 from __future__ import annotations
 
 import heapq
+from bisect import insort
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
+from datetime import datetime
+from operator import itemgetter
 from typing import NamedTuple
 
 from kruntimes_core.engine.cache.heartbeats import Heartbeat, LastHeartbeats, next_heartbeat
@@ -20,6 +23,7 @@ from kruntimes_core.model.pod import PodObservation, RuntimePod, Unavailability
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import LabelSet
 from kruntimes_core.model.targets import Targets
+from kruntimes_core.model.usage import added
 
 RunKey = tuple[str, str]
 """(namespace, Run UID)."""
@@ -41,6 +45,9 @@ class Allocation:
     request: Request
     labels: LabelSet
     run_name: str = field(default="", compare=False)
+    runtime: str = ""
+    latest_end: datetime | None = None
+    """Known only while holds need it: each change of it is a change of the Pod."""
 
     @property
     def place(self) -> Place:
@@ -60,26 +67,26 @@ class PodAllocations:
 
     usage: FrozenMap[str, int] = field(default_factory=FrozenMap)
     targets: Targets = field(default_factory=Targets)
+    latest_ends: tuple[tuple[datetime, Request], ...] = ()
 
     def changed_by(self, allocation: Allocation, sign: int) -> PodAllocations:
         """The sum after adding (`sign` 1) or removing (-1) an allocation."""
-        usage = dict(self.usage.items())
-        for resource, amount in allocation.request.items():
-            total = usage.get(resource, 0) + sign * amount
-            if total:
-                usage[resource] = total
-            else:
-                usage.pop(resource, None)
-        return PodAllocations(FrozenMap(usage), self.targets.changed_by(allocation.labels, sign))
+        usage, ends = FrozenMap(added(self.usage, allocation.request, sign)), self.latest_ends
+        if allocation.latest_end is not None:
+            end, changed = (allocation.latest_end, allocation.request), list(ends)
+            if sign > 0:
+                insort(changed, end, key=itemgetter(0))
+            elif end in changed:
+                changed.remove(end)
+            ends = tuple(changed)
+        return PodAllocations(usage, self.targets.changed_by(allocation.labels, sign), ends)
 
     def __add__(self, other: PodAllocations) -> PodAllocations:
-        usage = dict(self.usage.items())
-        for resource, amount in other.usage.items():
-            usage[resource] = usage.get(resource, 0) + amount
         targets = self.targets
         for labels, number in other.targets.items():
             targets = targets.changed_by(labels, number)
-        return PodAllocations(FrozenMap(usage), targets)
+        ends = tuple(sorted(self.latest_ends + other.latest_ends, key=itemgetter(0)))
+        return PodAllocations(FrozenMap(added(self.usage, other.usage)), targets, ends)
 
 
 class Allocations:
@@ -318,6 +325,7 @@ def carrying(pod: RuntimePod, carried: PodAllocations) -> RuntimePod:
         usage=carried.usage,
         targets=carried.targets,
         unavailable=pod.unavailable,
+        latest_ends=carried.latest_ends,
     )
 
 

@@ -1,7 +1,8 @@
 """The scheduling queue: which Run is tried next, which wait for what, and what wakes them."""
 
-from kruntimes_core.engine.scheduling_queue.active_queue import EquivalenceClass
 from kruntimes_core.engine.scheduling_queue.backoff import RunBackoff
+from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass
+from kruntimes_core.engine.scheduling_queue.groups import Group, Groups
 from kruntimes_core.engine.scheduling_queue.pending_index import (
     Bucket,
     BucketMember,
@@ -17,6 +18,8 @@ __all__ = [
     "Bucket",
     "BucketMember",
     "EquivalenceClass",
+    "Group",
+    "Groups",
     "PendingIndex",
     "PendingState",
     "RunBackoff",

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.decisions import Cause
 from kruntimes_core.engine.runs import RunEntry, pending_since
-from kruntimes_core.engine.scheduling_queue.active_queue import EquivalenceClass
+from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass
 
 _NO_CAUSE = Cause(None, None, "", "")
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Set
+from collections.abc import Callable, Iterable, Set
 from datetime import datetime
 
 from kruntimes_core.engine.clock import SECOND, EngineClock, Timers
@@ -11,8 +11,10 @@ from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import Cause
 from kruntimes_core.engine.profile_queue import ProfileQueue
 from kruntimes_core.engine.runs import RunEntry, Stage
-from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue, EquivalenceClass
+from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue
 from kruntimes_core.engine.scheduling_queue.backoff import RunBackoff
+from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass
+from kruntimes_core.engine.scheduling_queue.groups import Groups
 from kruntimes_core.engine.scheduling_queue.pending_index import PendingIndex, PendingState
 from kruntimes_core.engine.scheduling_queue.queue_sort import by_arrival, by_key, greatest, key_of
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
@@ -41,12 +43,16 @@ class SchedulingQueue:
         self._clock = clock
         self.backoff = backoff
         self._timers = timers
-        self.active = ActiveQueue(profiles)
+        self.groups = Groups(profiles, clock)
+        self.active = ActiveQueue(profiles, self.groups)
         self.unschedulable = UnschedulableRuns(self.active, counters)
         self.index = PendingIndex(clock)
         self._awaiting_key: ProfileQueue[RunEntry] = ProfileQueue()
         """In order of arrival."""
-        self._arrivals = 0
+        self.arrivals = 0
+        """The `arrival` of the Run that came last."""
+        self.left: Callable[[RunEntry], None] = lambda entry: None
+        """Called when a Run stops waiting for room: it ends, is gone, or waits for something else."""
         self.greatest_key: object = None
         """The greatest queue key of the Runs placed so far."""
         self._greatest_keys: BoundedCache[tuple[str, str], object] = BoundedCache(_KEYS_BYTES, KIB)
@@ -63,8 +69,8 @@ class SchedulingQueue:
 
     def arrive(self, entry: RunEntry) -> None:
         """A Run is Pending for the first time, or again: it queues behind those before it."""
-        self._arrivals += 1
-        entry.arrive(self._arrivals, self._clock.now.ticks, by_arrival(self._arrivals))
+        self.arrivals += 1
+        entry.arrive(self.arrivals, self._clock.now.ticks, by_arrival(self.arrivals))
         self.requeue(entry)
 
     def requeue(self, entry: RunEntry, cause: WakeupSource | None = None) -> None:
@@ -96,6 +102,7 @@ class SchedulingQueue:
         """Take a Run out of its class, if it waits, and move it to a stage."""
         self.unschedulable.remove(entry)
         entry.enter(stage)
+        self.left(entry)
         if stage is Stage.IDLE:
             self.index.remove(entry)
         elif stage is Stage.ENDING:

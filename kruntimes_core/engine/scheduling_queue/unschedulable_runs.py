@@ -12,10 +12,12 @@ from typing import Any
 from kruntimes_core.engine.counters import Counters, WakeupSource
 from kruntimes_core.engine.current_profiles import ProfileDependencies
 from kruntimes_core.engine.runs import RunEntry
-from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue, ClassKey, EquivalenceClass
+from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue
+from kruntimes_core.engine.scheduling_queue.equivalence_class import ClassKey, EquivalenceClass, class_key
 from kruntimes_core.framework.runtime import PreFilterState, Unschedulable, WaitingMessage
 from kruntimes_core.model.selectors import LabelSelector, LabelSet
 from kruntimes_core.model.targets import Targets
+from kruntimes_core.model.usage import Usage
 
 _Entries = dict[RunEntry, None]
 """An ordered set."""
@@ -33,6 +35,7 @@ class UnschedulableRuns:
         self._classes: dict[ClassKey, EquivalenceClass] = {}
         self._by_runtime: dict[tuple[str, str], dict[ClassKey, EquivalenceClass]] = {}
         self._any_change: dict[str, dict[ClassKey, EquivalenceClass]] = {}
+        self._reading_usage: dict[str, dict[ClassKey, EquivalenceClass]] = {}
         self._dependencies = DependencyIndex()
         self._changed_runtimes: dict[tuple[str, str], WakeupSource] = {}
         self._changed_namespaces: dict[str, WakeupSource] = {}
@@ -52,9 +55,9 @@ class UnschedulableRuns:
         The class goes to sleep when its answer is known to hold, else it stays in the queue.
         """
         waiting, state = entry.equivalence_class, outcome.prefilter_state
-        if not isinstance(waiting, EquivalenceClass):
-            run = entry.run
-            key: ClassKey = (run.namespace, run.runtime, profile, state.class_key)
+        if not isinstance(waiting, EquivalenceClass) or waiting.of_holder != entry.holder:
+            self.remove(entry)
+            key = class_key(entry, profile, state.class_key, dependencies)
             waiting = self._classes.get(key) or self._new_class(key, dependencies, outcome.waiting_message)
             waiting.add(entry)
             self._dependencies.add(entry, state)
@@ -65,10 +68,19 @@ class UnschedulableRuns:
             self._dependencies.add(entry, state)
         if entry.prefilter_state is not state:
             entry.answered_from(state)
-        waiting.answered(outcome.waiting_message)
-        if current:
+        waiting.answered(outcome.waiting_message, outcome.usage_reads)
+        if outcome.usage_reads is not None:
+            self._reading_usage.setdefault(waiting.key[0], {})[waiting.key] = waiting
+        # With holds, only the answer for the first Run says that the others need no try.
+        if current and (not dependencies.holds or (not waiting.skips and waiting.first() is entry)):
             waiting.sleep()
         return waiting
+
+    def skip_to(self, waiting: EquivalenceClass, entry: RunEntry) -> None:
+        """Go on with a later Run of a class, which holds let pass."""
+        waiting.skip_to(entry)
+        if not waiting.in_cycle:
+            self._active.push_class(waiting)
 
     def remove(self, entry: RunEntry) -> None:
         """Take a Run out of its class and of every index; nothing happens if it does not wait."""
@@ -99,6 +111,10 @@ class UnschedulableRuns:
         """All classes."""
         return list(self._classes.values())
 
+    def classes_of(self, namespace: str, runtime: str) -> list[EquivalenceClass]:
+        """The classes of one Runtime."""
+        return list(self._by_runtime.get((namespace, runtime), {}).values())
+
     def __len__(self) -> int:
         return sum(waiting.size for waiting in self._classes.values())
 
@@ -117,6 +133,12 @@ class UnschedulableRuns:
         self._namespace_changed(namespace, cause)
         for entry in self._dependencies.answered_otherwise(namespace, labels, before, after):
             self.activate(entry, WakeupSource.TARGET)
+
+    def usage_changed(self, namespace: str, usage: Usage, cause: WakeupSource) -> None:
+        """Wake the classes for which `admit` would now read something else."""
+        for waiting in self._reading_usage.get(namespace, {}).values():
+            if not waiting.awake and waiting.usage_reads is not None and not waiting.usage_reads.hold(usage):
+                self._wake(waiting, cause)
 
     def workspace_changed(self, namespace: str, name: str) -> None:
         """Requeue the Runs that name the workspace."""
@@ -148,6 +170,13 @@ class UnschedulableRuns:
         self.remove(entry)
         entry.wake(cause)
         self._active.push(entry)
+        self._counters.woken(cause)
+
+    def activate_first(self, entry: RunEntry, cause: WakeupSource) -> None:
+        """The same, ahead of all groups."""
+        self.remove(entry)
+        entry.wake(cause)
+        self._active.push_first(entry)
         self._counters.woken(cause)
 
     def activate_all(self, cause: WakeupSource) -> None:
@@ -185,9 +214,10 @@ class UnschedulableRuns:
         del self._classes[key]
         _discard(self._by_runtime, key[:2], key)
         _discard(self._any_change, key[0], key)
+        _discard(self._reading_usage, key[0], key)
 
     def _wake(self, waiting: EquivalenceClass, cause: WakeupSource | None) -> None:
-        if waiting.awake:
+        if waiting.awake and not waiting.skips:
             return
         waiting.wake(cause)
         if not waiting.in_cycle:

@@ -29,7 +29,7 @@ from kruntimes_core.framework.configuration.models import (
     configured_profiles,
     dotted,
 )
-from kruntimes_core.framework.hookspecs import hook_names
+from kruntimes_core.framework.hookspecs import SINGLE_HOOKS, hook_names
 from kruntimes_core.framework.plugin_registry import (
     CAPACITY,
     DiscoveredPlugin,
@@ -437,14 +437,12 @@ def _build_again(
 
 
 def _check_queue(profiles: Profiles, origin: Origin) -> None:
-    origins: dict[str, str] = {}
-    for profile in profiles.all:
-        origins |= {one.name: f"{one.name} ({one.origin})" for one in profile.implementing("queue_key")}
-    if len(origins) > 1:
-        owners = " and ".join(origins.values())
-        raise origin.complaint(
-            ("plugins",), f"{owners} each order the queue, but only one may: keep one enabled"
-        )
+    for hook, job in SINGLE_HOOKS.items():
+        plugins = [plugin for profile in profiles.all for plugin in profile.implementing(hook)]
+        origins = {one.name: f"{one.name} ({one.origin})" for one in plugins}
+        if len(origins) > 1:
+            owners = " and ".join(origins.values())
+            raise origin.complaint(("plugins",), f"{owners} each {job}, but only one may: keep one enabled")
 
 
 def _why_shadowed(claim: DiscoveredPlugin) -> str:

@@ -21,11 +21,18 @@ import pluggy
 from packaging.specifiers import InvalidSpecifier, SpecifierSet
 from pydantic import BaseModel
 
-from kruntimes_core.framework.hookspecs import PROJECT, SchedulerHooks, argument_names, hook_names
+from kruntimes_core.framework.hookspecs import (
+    NEWER_HOOKS,
+    PROJECT,
+    SchedulerHooks,
+    argument_names,
+    hook_names,
+)
 from kruntimes_core.framework.plugin_registry.errors import HOST_API, InvalidPlugin, plugin_code
 from kruntimes_core.framework.profile import Hook
 from kruntimes_core.framework.runtime.plugin_calls import safe_repr
 from kruntimes_core.model.deprecated import warn
+from kruntimes_core.model.fields import is_qualified_name
 from kruntimes_core.model.messages import did_you_mean
 
 CAPACITY = "capacity"
@@ -55,6 +62,7 @@ class Declaration:
     provides: frozenset[str] = frozenset()
     normalize_keeps_best: bool = False
     on_by_default: bool = True
+    group_label: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +101,7 @@ def check_plugin(plugin: object) -> tuple[Declaration, dict[str, Hook]]:
     """
     with plugin_code("inspecting it raises an error", advice="correct it"):
         hooks = _check_hooks(plugin)
-        declaration = _read_declaration(plugin)
+        declaration = _read_declaration(plugin, hooks)
         _check_declared(plugin, declaration, hooks)
         return declaration, hooks
 
@@ -164,10 +172,17 @@ def _check_marks(plugin: object, found: Sequence[HookImplementation]) -> None:
             )
     marked = {implementation.hook for implementation in found}
     for name in known:
-        if name not in marked:
+        if name not in marked and not (name in NEWER_HOOKS and found and _may_be_older(plugin)):
             _check_unmarked(name, inspect.getattr_static(plugin, name, None))
     if not found:
         raise InvalidPlugin(f"it has no hooks: mark at least one of {', '.join(known)} with hookimpl")
+
+
+def _may_be_older(plugin: object) -> bool:
+    """Whether a plugin may have been written for host API 1.0."""
+    declared = _attribute(plugin, "host_api", None)
+    _check_host_api(declared)
+    return SpecifierSet(declared or "").contains("1.0")
 
 
 def _check_unmarked(name: str, attribute: object) -> None:
@@ -270,6 +285,8 @@ def _check_annotations(hook: str, function: Callable[..., Any], *, normalized: b
     normalized: the plugin has a `normalize`, so that its `score` may be of any type.
     """
     expected = typing.get_type_hints(getattr(SchedulerHooks, hook))
+    if hook == "group_key":
+        del expected[_RETURN]  # any real number
     if hook == "score" and not normalized:
         expected[_RETURN] = int
     for name, annotation in _resolved_annotations(function).items():
@@ -322,7 +339,7 @@ def _type_name(annotation: Any) -> str:
     return str(annotation).replace("typing.", "")
 
 
-def _read_declaration(plugin: object) -> Declaration:
+def _read_declaration(plugin: object, hooks: Mapping[str, Hook]) -> Declaration:
     """The declaration of a class, a module or an object. Raises `InvalidPlugin` naming the attribute."""
     _check_host_api(_attribute(plugin, "host_api", None))
     return Declaration(
@@ -332,7 +349,18 @@ def _read_declaration(plugin: object) -> Declaration:
         provides=_provides(_attribute(plugin, "provides", ())),
         normalize_keeps_best=_flag(plugin, "normalize_keeps_best", default=_best_stays_best(plugin)),
         on_by_default=_flag(plugin, "on_by_default", default=True),
+        group_label=_group_label(plugin) if "group_key" in hooks else None,
     )
+
+
+def _group_label(plugin: object) -> str | None:
+    """Of a class it may be unknown yet: the constructor often takes it from the arguments."""
+    label = _attribute(plugin, "group_label", None)
+    if label is None and inspect.isclass(plugin):
+        return None
+    if not isinstance(label, str) or not is_qualified_name(label):
+        raise InvalidPlugin(f"it has group_key, but group_label is {_short(label)}: make it a label's key")
+    return str.__str__(label)
 
 
 def _best_stays_best(plugin: object) -> bool:
@@ -409,7 +437,8 @@ def _check_host_api(value: Any) -> None:
         raise InvalidPlugin(
             f'host_api is {_short(value)}: make it a version range, as in ">=1,<2"'
         ) from error
-    if not accepted.contains(HOST_API, prereleases=True):
+    # A minor version only adds, so a plugin that pins an earlier one works here too.
+    if not any(accepted.contains(version, prereleases=True) for version in ("1.0", HOST_API)):
         raise InvalidPlugin(
             f"it works with host API {value}, but this host has {HOST_API}: install a matching version"
         )

@@ -12,7 +12,7 @@ from kruntimes_core import __version__
 from kruntimes_core.framework.runtime.plugin_calls import describe
 from kruntimes_core.model.messages import InputError
 
-HOST_API = "1.0"
+HOST_API = "1.1"
 """The version of the hooks and value types. A plugin may restrict it: `host_api = ">=1,<2"`."""
 HOST_API_RANGE = ">=1,<2"
 """The range that a plugin written for this version declares."""

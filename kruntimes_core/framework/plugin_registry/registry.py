@@ -237,6 +237,7 @@ def build_plugin(
         stateful=declaration.stateful,
         provides=declaration.provides,
         normalize_keeps_best=declaration.normalize_keeps_best,
+        group_label=declaration.group_label,
     )
 
 

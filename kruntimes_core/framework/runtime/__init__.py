@@ -1,4 +1,4 @@
-"""Running a profile's plugins on a snapshot: prefilter, filter, score, normalize, choose.
+"""Running a profile's plugins on a snapshot: prefilter, admit, filter, postfilter, score, normalize, choose.
 
 Pure: nothing here knows of queues, binds or clocks. What makes it fast is the result cache, whose one rule is
 that an answer holds until an argument of its hook changes.
@@ -14,18 +14,23 @@ from kruntimes_core.framework.runtime.plan_results import (
     Verdict,
     best_pod,
 )
+from kruntimes_core.framework.runtime.postfilter import NO_HOLDS, HoldsView
 from kruntimes_core.framework.runtime.prefilter import InvalidRunResult, PreFilterState
 from kruntimes_core.framework.runtime.runner import Runner
 from kruntimes_core.framework.runtime.waiting_message import (
     BASE_COMPLETION,
     NO_RUNTIME_PODS,
+    ROOM_HELD,
     WaitingMessage,
     waiting_text,
 )
 
 __all__ = [
     "BASE_COMPLETION",
+    "NO_HOLDS",
     "NO_RUNTIME_PODS",
+    "ROOM_HELD",
+    "HoldsView",
     "InvalidRunResult",
     "PlanOutcome",
     "PlanResult",

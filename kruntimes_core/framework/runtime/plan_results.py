@@ -9,8 +9,10 @@ from typing import Any
 
 from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.profile import PluginError
+from kruntimes_core.framework.runtime.admission import UsageReads
 from kruntimes_core.framework.runtime.prefilter import InvalidRunResult, PreFilterState
 from kruntimes_core.framework.runtime.waiting_message import WaitingMessage
+from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.pod import RuntimePod
 
 Verdict = tuple[int, Reject] | None
@@ -42,6 +44,8 @@ class PlanResult:
     """Each Pod's rejection with the place of its plugin; kept only where a plugin is stateful."""
     scores: Mapping[str, PodScores] | None = None
     """The scores of the feasible Pods; kept only where a scorer is stateful."""
+    usage_reads: UsageReads | None = None
+    """What `admit` read: the result holds only as long as that does."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -60,6 +64,10 @@ class Unschedulable(PlanResult):
     """The earliest time at which a rejection may expire without any other change."""
     retry_by: str | None = None
     """The plugin that named this time."""
+    held: tuple[str, ...] = ()
+    """The Pods that passed the filters, but are held for other Runs."""
+    hold: Hold | None = None
+    """The hold that the Run is to have from now on."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,12 +13,13 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from itertools import chain
+from numbers import Real
 from pathlib import PurePath
 from typing import Any
 
 from pydantic import ValidationError
 
-from kruntimes_core.framework.hookspecs import InvalidRun, Reject
+from kruntimes_core.framework.hookspecs import InvalidRun, Nomination, Reject
 from kruntimes_core.framework.profile import ActivePlugin, Hook, InterruptedCallError, PluginError
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import Ratio
@@ -39,6 +40,9 @@ FILTER = ("pod", "state", "run", "snapshot")
 NORMALIZE = ("scores", "state", "run", "snapshot")
 RESERVE = ("pod", "state", "run")
 UNRESERVE = ("pod", "state", "run", "bound")
+ADMIT = ("state", "usage")
+POSTFILTER = ("run", "hold", "holds", "candidates", "now")
+GROUP_KEY = ("group", "used", "capacity")
 QUEUE_KEY = ("run", "now", "last", "last_of_runtime")
 
 
@@ -114,6 +118,8 @@ def check_rejection(plugin: ActivePlugin, answer: Any, hook: str = "filter") -> 
         raise plugin.error(
             hook, f"gave pinned_elsewhere {safe_repr(answer.pinned_elsewhere)}; use True or False"
         )
+    if answer.permanent is not False and (hook != "admit" or answer.permanent is not True):
+        raise plugin.error(hook, f"gave permanent {safe_repr(answer.permanent)}; only admit may give True")
     if retry_at is not None:
         retry_at = _plain_time(plugin, hook, retry_at)
     if type(answer) is Reject and type(reason) is str and type(detail) in (str, type(None)) and not retry_at:
@@ -123,7 +129,29 @@ def check_rejection(plugin: ActivePlugin, answer: Any, hook: str = "filter") -> 
         str.__str__(detail) if detail is not None else None,
         retry_at,
         answer.pinned_elsewhere,
+        permanent=answer.permanent,
     )
+
+
+def check_nomination(plugin: ActivePlugin, answer: Any) -> tuple[str | None, datetime | None]:
+    """The Pod and the time of a postfilter's answer, as plain values."""
+    if answer is None:
+        return None, None
+    if not isinstance(answer, Nomination) or not isinstance(answer.pod, str | None):
+        problem = f"returned {safe_repr(answer)}; return None, or a Nomination with the name of a Pod"
+        raise plugin.error("postfilter", problem)
+    pod, retry_at = answer.pod, answer.retry_at
+    return (
+        str.__str__(pod) if pod is not None else None,
+        _plain_time(plugin, "postfilter", retry_at) if retry_at is not None else None,
+    )
+
+
+def check_group_key(plugin: ActivePlugin, answer: Any) -> float:
+    """The key of a group as a float, so that the queue compares keys without running a plugin's code."""
+    if isinstance(answer, bool) or not isinstance(answer, Real) or answer != answer:
+        raise plugin.error("group_key", f"returned {safe_repr(answer)}; return an int, a float or a Fraction")
+    return float(answer)
 
 
 def check_scores(plugin: ActivePlugin, answers: list[Any]) -> list[Any]:

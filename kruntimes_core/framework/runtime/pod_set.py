@@ -49,6 +49,7 @@ class PodSet:
     """One Runtime's Pods by position. `turn` grows with each change of one of them."""
 
     __slots__ = (
+        "__weakref__",
         "_ascending",
         "_by_name",
         "_changed_at",

@@ -22,7 +22,7 @@ from kruntimes_core.model.targets import SelectorCounts, Targets
 from kruntimes_core.model.workspace import Workspace
 
 # The hooks whose answers decide whether a waiting Run may be placed.
-_DECIDING = ("prefilter", "filter", "reserve")
+_DECIDING = ("prefilter", "admit", "filter", "reserve")
 ANSWER_BYTES = 8 * MIB
 """The memory budget for the cached answers of one prefilter, including their inputs."""
 STATE_BYTES = 16 * MIB

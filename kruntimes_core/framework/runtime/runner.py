@@ -1,4 +1,4 @@
-"""One profile's plan for one Run: prefilter, filter, score, normalize, choose.
+"""One profile's plan for one Run: prefilter, admit, filter, and then postfilter, or score and choose.
 
 A `Runner` belongs to one worker thread, because no lock guards the answers that it keeps. When a call is
 abandoned, its `Runner` is discarded with the worker.
@@ -9,13 +9,22 @@ from __future__ import annotations
 from collections.abc import Mapping, Set
 from dataclasses import replace
 
-from kruntimes_core.framework.profile import Profile
+from kruntimes_core.framework.hookspecs import Reject
+from kruntimes_core.framework.profile import ActivePlugin, Profile
+from kruntimes_core.framework.runtime.admission import Admission, UsageReads
 from kruntimes_core.framework.runtime.filter import FilterAnswers, FilterResult, Filters
 from kruntimes_core.framework.runtime.plan_results import PodScores, ScheduleResult, Unschedulable, Verdict
-from kruntimes_core.framework.runtime.pod_set import PodSet
+from kruntimes_core.framework.runtime.pod_set import PodSet, members
+from kruntimes_core.framework.runtime.postfilter import HoldsView, PostFilter
 from kruntimes_core.framework.runtime.prefilter import InvalidRunResult, PreFilters, PreFilterState
 from kruntimes_core.framework.runtime.result_cache import CachedResults, PlanInputs, ResultCache
 from kruntimes_core.framework.runtime.score import ScoreAnswers, Scorers
+from kruntimes_core.framework.runtime.waiting_message import (
+    HELD_COMPLETION,
+    ROOM_HELD,
+    WaitingMessage,
+    waiting_text,
+)
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
 
@@ -41,7 +50,9 @@ class Runner:
         self._recorder: Runner | None = None
         self._scorer: Runner | None = None
         self._prefilters = PreFilters(profile, reuse)
+        self._admission = Admission(profile)
         self._filters = Filters(profile, reuse, self._records)
+        self._postfilter = PostFilter(profile, reuse) if profile.implementing("postfilter") else None
         self._scorers = Scorers(profile, reuse)
         self._cache = ResultCache(self._filters.caches, self._scorers.caches)
         self._pod_sets: dict[tuple[str, str], PodSet] = {}
@@ -54,21 +65,29 @@ class Runner:
         snapshot: Snapshot,
         excluded: Set[str] = frozenset(),
         before: PreFilterState | None = None,
+        holds: HoldsView | None = None,
     ) -> ScheduleResult | Unschedulable | InvalidRunResult:
         """Find the best Pod for `run`, without the Pods named in `excluded`, which were rejected before.
 
         before: the state that the prefilters returned for this Run last time, to be reused if it still holds.
+        holds: those of the Runtime; without them `postfilter` is not called.
         Raises `PluginError` if a plugin raised, or if its answer breaks the contract.
         """
         inputs = self._prefilter(run, snapshot, before)
         if isinstance(inputs, InvalidRunResult):
             return inputs
+        rejection, reads = self._admission.run(inputs.state, snapshot.usage)
+        if rejection is not None:
+            return self._not_admitted(inputs, *rejection, reads)
         pods, results = inputs.pods, self._cache.of(inputs)
         filtered = self._filters.run(inputs, results.filters, pods.present)
         self.calls += inputs.calls
         feasible = filtered.feasible & ~pods.named(excluded) if excluded else filtered.feasible
+        held = feasible & pods.named(holds.barred.keys()) if feasible and holds and holds.barred else 0
+        feasible ^= held
         if not feasible:
-            return self._unschedulable(inputs, results, filtered)
+            outcome = self._unschedulable(inputs, results, filtered, reads)
+            return outcome if holds is None or excluded else self._with_hold(inputs, outcome, holds, held)
         if self._scorers.stateful:
             table = self._scorers.table(inputs, results.scores, feasible)
             best = snapshot.pods[table.best]
@@ -79,24 +98,28 @@ class Runner:
             rejections=self._filters.counted(filtered),
             verdicts=filtered.verdicts(pods) if self._records else None,
             scores=table,
+            usage_reads=reads,
             pod=best,
         )
 
     def check(self, run: Run, snapshot: Snapshot, pod_name: str) -> ScheduleResult | None:
-        """Call prefilter and filter again for one Pod, before it is reserved.
+        """Call prefilter, admit and filter again for one Pod, before it is reserved.
 
-        None if the Pod does not exist any more, a filter rejects it now, or a prefilter now calls the Run
+        None if the Pod does not exist any more, a plugin rejects it now, or a prefilter now calls the Run
         invalid. Raises `PluginError`.
         """
         inputs = self._prefilter(run, snapshot)
         pod = snapshot.pods.get(pod_name)
         if isinstance(inputs, InvalidRunResult) or pod is None:
             return None
+        rejection, reads = self._admission.run(inputs.state, snapshot.usage)
+        if rejection is not None:
+            return None
         results = self._cache.of(inputs)
         filtered = self._filters.run(inputs, results.filters, inputs.pods.named({pod_name}))
         if not filtered.feasible:
             return None
-        return ScheduleResult(prefilter_state=inputs.state, pod=pod)
+        return ScheduleResult(prefilter_state=inputs.state, pod=pod, usage_reads=reads)
 
     def explain(
         self, run: Run, snapshot: Snapshot, excluded: Set[str] = frozenset()
@@ -144,12 +167,52 @@ class Runner:
             return state
         return PlanInputs(run, snapshot, state, self._pod_set(snapshot))
 
-    def _unschedulable(self, inputs: PlanInputs, results: Results, filtered: FilterResult) -> Unschedulable:
+    def _not_admitted(
+        self, inputs: PlanInputs, plugin: ActivePlugin, reject: Reject, reads: UsageReads | None
+    ) -> Unschedulable:
+        text = waiting_text(plugin.reasons[reject.reason], inputs.run.runtime)
+        retry_at = reject.retry_at if reject.retry_at and reject.retry_at > inputs.snapshot.now else None
+        return Unschedulable(
+            prefilter_state=inputs.state,
+            usage_reads=reads,
+            waiting_message=WaitingMessage(reject.reason, text, plugin.name, permanent=reject.permanent),
+            retry_at=retry_at,
+            retry_by=plugin.name if retry_at else None,
+        )
+
+    def _with_hold(
+        self, inputs: PlanInputs, outcome: Unschedulable, holds: HoldsView, held: int
+    ) -> Unschedulable:
+        """The outcome after `postfilter`. held: the Pods that only holds keep from the Run."""
+        if self._postfilter is None:
+            return outcome
+        name = self._postfilter.plugin.name
+        hold, retry_at = self._postfilter.run(inputs, holds)
+        if held:
+            text = waiting_text(HELD_COMPLETION, inputs.run.runtime)
+            outcome = replace(
+                outcome,
+                held=tuple([inputs.pods.pod(position).name for position in members(held)]),
+                waiting_message=WaitingMessage(ROOM_HELD, text, name, len(self._filters.caches)),
+            )
+        if retry_at and inputs.snapshot.now < retry_at <= (outcome.retry_at or retry_at):
+            # Without `retry_by`: a time that is near is no sign of polling here.
+            return replace(outcome, hold=hold, retry_at=retry_at, retry_by=None)
+        return outcome if hold is None else replace(outcome, hold=hold)
+
+    def _unschedulable(
+        self, inputs: PlanInputs, results: Results, filtered: FilterResult, reads: UsageReads | None
+    ) -> Unschedulable:
         """The outcome of a plan that found no Pod: the last plan's reasons, if no answer changed."""
         made_from = (inputs.pods.present, *filtered.made_from())
         if results.unschedulable is not None and results.unschedulable[0] == made_from:
             _, rejections, message = results.unschedulable
-            return Unschedulable(prefilter_state=inputs.state, rejections=rejections, waiting_message=message)
+            return Unschedulable(
+                prefilter_state=inputs.state,
+                rejections=rejections,
+                waiting_message=message,
+                usage_reads=reads,
+            )
         times = self._filters.retry_times(filtered)
         retry_at, retry_by = min([one for one in times if one[0] > inputs.snapshot.now], default=(None, None))
         outcome = Unschedulable(
@@ -159,6 +222,7 @@ class Runner:
             waiting_message=self._filters.waiting_message(filtered, inputs.run.runtime),
             retry_at=retry_at,
             retry_by=retry_by,
+            usage_reads=reads,
         )
         if outcome.verdicts is None and not times:
             results.unschedulable = (made_from, outcome.rejections, outcome.waiting_message)

@@ -14,6 +14,9 @@ BASE_COMPLETION = 'available runtime pods for runtime "{runtime}"'
 
 # The reason of a Run whose Runtime has no Pods at all: no plugin was there to give one.
 NO_RUNTIME_PODS = "NoRuntimePods"
+# The reason of a Run that only holds keep off the Pods with room.
+ROOM_HELD = "RoomHeld"
+HELD_COMPLETION = f"{BASE_COMPLETION}: the free room is held for another run"
 
 RejectionKind = tuple[str, bool, datetime | None]
 """Reason, whether the Run is pinned elsewhere, and when the rejection may expire."""
@@ -27,7 +30,9 @@ class WaitingMessage:
     text: str
     plugin: str | None = None
     place: int = -1
-    """How far in the order of filters the Pods got; -1 when there are no Pods."""
+    """How far in the order of filters the Pods got; -1 when there are no Pods, or `admit` rejects."""
+    permanent: bool = False
+    """See `Reject.permanent`."""
 
 
 def choose_waiting_message(

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from datetime import timedelta
 from functools import partial
 from itertools import count
 from typing import NamedTuple
@@ -190,6 +191,7 @@ class Simulator(VirtualTimeDriver):
             created=self.now.wall,
             request=template.request,
             affinity=template.affinity,
+            timeout=timedelta(seconds=arrival.timeout) if arrival.timeout else None,
         )
         self.tell(events.RunObserved(RunObservation(run=run, version=self._version(), held=run.request)))
         if number + 1 < len(arrivals):
@@ -225,6 +227,7 @@ class Simulator(VirtualTimeDriver):
             assigned_pod=pod.name,
             assigned_pod_uid=pod.uid,
             held=run.request,
+            started_at=self.now.wall + timedelta(microseconds=self._latency),
         )
         self._watch.append(events.RunObserved(running))
         self.at(end, partial(self._end, run, pod.uid))

@@ -6,6 +6,7 @@ from kruntimes_core.engine.clock import Timers
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue
+from kruntimes_core.engine.scheduling_queue.groups import Groups
 from kruntimes_core.model.run import RunObservation
 from kruntimes_core.testing import make_run
 from kruntimes_core.testing.plugins import profiles_of
@@ -15,7 +16,8 @@ def test_a_push_costs_the_same_in_a_long_queue():
     seen = RunObservation(run=make_run("r"))
 
     def lines_each(runs):
-        queue = ActiveQueue(CurrentProfiles(profiles_of()))
+        profiles = CurrentProfiles(profiles_of())
+        queue = ActiveQueue(profiles, Groups(profiles, clock=None))
         with counted_lines() as lines:
             for _ in range(runs):
                 queue.push(RunEntry(seen))

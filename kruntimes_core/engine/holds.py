@@ -1,0 +1,181 @@
+"""Holds: room on a Pod that is kept for a waiting Run, as a mask on the plans of later Runs.
+
+A plugin's `postfilter` decides who holds which Pod. Like an assumption, a hold is never written to the API
+(docs/design/scheduling.md).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass, replace
+
+from kruntimes_core.engine.cache import Cache
+from kruntimes_core.engine.clock import EngineClock
+from kruntimes_core.engine.counters import WakeupSource
+from kruntimes_core.engine.runs import Order, RunEntry, Stage
+from kruntimes_core.engine.scheduling_queue import EquivalenceClass, Group, SchedulingQueue
+from kruntimes_core.framework.runtime import NO_HOLDS, HoldsView
+from kruntimes_core.model.hold import Hold
+
+_Runtime = tuple[str, str]
+"""(namespace, name)."""
+
+
+@dataclass(slots=True, eq=False)
+class _Held:
+    """A hold, and who was before its Run in the queue when it was made."""
+
+    hold: Hold
+    last_arrival: int
+    order: Order
+    group: str | None
+    ahead: frozenset[int]
+    """Of other groups, by `arrival`: only the first Run of each class, as each placement reorders groups."""
+
+    def ignored_by(self, entry: RunEntry, group: str | None) -> bool:
+        """Whether a Run of this group was waiting, and before the holder, when the hold was made."""
+        if group != self.group:
+            return entry.arrival in self.ahead
+        return entry.arrival <= self.last_arrival and entry.order < self.order
+
+
+class Holds:
+    """The holds of all Runtimes."""
+
+    def __init__(self, clock: EngineClock, cache: Cache, queue: SchedulingQueue) -> None:
+        self._clock = clock
+        self._cache = cache
+        self._queue = queue
+        self._held: dict[_Runtime, dict[RunEntry, _Held]] = {}
+        self._passed: dict[_Runtime, dict[RunEntry, None]] = {}
+        """Runs whose group had its turn, which went to a later Run; in the order in which that happened."""
+        self.version = 0
+        """Grows when a hold begins, moves or ends."""
+
+    # Reading
+
+    def __len__(self) -> int:
+        return sum(map(len, self._held.values()))
+
+    def all(self) -> list[Hold]:
+        """Every hold, with its Pod and its start as they are now."""
+        return [self._current(held) for holds in self._held.values() for held in holds.values()]
+
+    def view(self, entry: RunEntry) -> HoldsView:
+        """The holds of a Run's Runtime, as they are for this Run now."""
+        holds = self._held.get((entry.run.namespace, entry.run.runtime))
+        if holds is None:
+            return NO_HOLDS
+        own, others, barred = None, [], {}
+        for holder, held in holds.items():
+            hold = self._current(held)
+            if holder is entry:
+                own = hold
+                continue
+            others.append(hold)
+            if self._bars(held, entry):
+                barred[hold.pod.name] = hold
+        return HoldsView(own, tuple(others), barred)
+
+    def first_passing(self, waiting: EquivalenceClass, pods: Collection[str]) -> RunEntry | None:
+        """The first Run of a class that may use one of these held Pods."""
+        holds = [held for held in self._held.get(waiting.key[:2], {}).values() if held.hold.pod.name in pods]
+        passing = [
+            entry for entry in waiting.first_of_each_stay() if not all(self._bars(h, entry) for h in holds)
+        ]
+        return min(passing, key=lambda entry: entry.order, default=None)
+
+    # Changing
+
+    def set(self, entry: RunEntry, hold: Hold | None) -> None:
+        """Give a Run a new hold, or none."""
+        runtime = (entry.run.namespace, entry.run.runtime)
+        self._drop(entry, runtime)
+        if hold is not None:
+            group = self._queue.groups.of(entry.run)
+            ahead = self._ahead_of(group) if group is not None else frozenset()
+            held = _Held(hold, self._queue.arrivals, entry.order, group.name if group else None, ahead)
+            self._held.setdefault(runtime, {})[entry] = held
+            entry.hold(True)
+            self.version += 1
+
+    def placed(self, entry: RunEntry) -> None:
+        """A Run got a Pod. Note the Runs of its group that it has passed, and end its hold."""
+        run = entry.run
+        if (group := self._queue.groups.of(run)) is not None:
+            for waiting in self._queue.unschedulable.classes_of(run.namespace, run.runtime):
+                first = waiting.first() if waiting.group == group.name else None
+                if first is not None and first.order < entry.order and not first.holder:
+                    self._passed.setdefault((run.namespace, run.runtime), {}).setdefault(first)
+        self.end(entry)
+
+    def end(self, entry: RunEntry) -> None:
+        """A Run does not wait for room any more."""
+        if not (entry.holder or self._passed):
+            return
+        runtime = (entry.run.namespace, entry.run.runtime)
+        self._forget_passed(entry, runtime)
+        if entry.holder:
+            self._drop(entry, runtime)
+            self._offer(runtime)
+
+    def clear(self) -> None:
+        """End all holds. The caller has all Runs tried again."""
+        for holds in self._held.values():
+            for holder in holds:
+                holder.hold(False)
+        self._held, self._passed = {}, {}
+        self.version += 1
+
+    # Inside
+
+    def _current(self, held: _Held) -> Hold:
+        """The hold on its Pod as that is now. If the Pod is gone, the holder's next plan ends the hold."""
+        was = held.hold.pod
+        pod = self._cache.pods.get(was.namespace, was.name)
+        if pod is not was and pod is not None and pod.uid == was.uid:
+            held.hold = replace(held.hold, pod=pod)
+        return held.hold
+
+    def _bars(self, held: _Held, entry: RunEntry) -> bool:
+        hold, group = self._current(held), self._queue.groups.of(entry.run)
+        if held.ignored_by(entry, group.name if group is not None else None):
+            return False
+        return not hold.allows(entry.run, self._clock.now.wall)
+
+    def _ahead_of(self, group: Group) -> frozenset[int]:
+        now, groups = self._clock.now.ticks, self._queue.groups.of_runtime(group.namespace, group.runtime)
+        rank = group.rank(now)
+        before = {name for name, other in groups.items() if other.key <= group.key and other.rank(now) < rank}
+        classes = self._queue.unschedulable.classes_of(group.namespace, group.runtime) if before else []
+        firsts = [waiting.first() for waiting in classes if waiting.group in before]
+        return frozenset([first.arrival for first in firsts if first is not None])
+
+    def _drop(self, entry: RunEntry, runtime: _Runtime) -> None:
+        if not entry.holder:
+            return
+        entry.hold(False)
+        del self._held[runtime][entry]
+        if not self._held[runtime]:
+            del self._held[runtime]
+        self.version += 1
+        self._queue.unschedulable.pod_changed(*runtime, WakeupSource.RESERVATION_RELEASED)
+
+    def _offer(self, runtime: _Runtime) -> None:
+        """Ask the Run that was passed longest ago first, whatever its group's key is.
+
+        Else the small Runs of a group could keep its key above that of a group that takes every free hold,
+        and its large Run would wait for ever.
+        """
+        entry = next(iter(self._passed.get(runtime, ())), None)
+        if entry is None:
+            return
+        self._forget_passed(entry, runtime)
+        if entry.stage is Stage.UNSCHEDULABLE and not entry.holder:
+            self._queue.unschedulable.activate_first(entry, WakeupSource.RESERVATION_RELEASED)
+
+    def _forget_passed(self, entry: RunEntry, runtime: _Runtime) -> None:
+        passed = self._passed.get(runtime, {})
+        passed.pop(entry, None)
+        if not passed:
+            self._passed.pop(runtime, None)

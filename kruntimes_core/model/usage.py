@@ -1,0 +1,54 @@
+"""Usage: what the active and assumed Runs of a namespace request in all, by each of their labels."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from types import MappingProxyType
+from typing import Any
+
+from immutables import Map
+
+Amounts = Mapping[str, int]
+NO_AMOUNTS: Amounts = MappingProxyType({})
+
+
+def added(totals: Mapping[str, Any], amounts: Mapping[str, Any], sign: int = 1) -> dict[str, Any]:
+    """The totals plus (`sign` 1) or minus (-1) the amounts, without resources that come to zero."""
+    result = dict(totals.items())
+    for resource, amount in amounts.items():
+        if total := result.get(resource, 0) + sign * amount:
+            result[resource] = total
+        else:
+            result.pop(resource, None)
+    return result
+
+
+class Usage:
+    """What the active and assumed Runs of a namespace use now, over all Runtimes. Immutable."""
+
+    __slots__ = ("_totals",)
+
+    def __init__(self) -> None:
+        self._totals: Map[tuple[str, ...], Amounts] = Map()
+        """By (label, value); by (label,) for any value that is not empty; by () for all Runs."""
+
+    def of(self, label: str, value: str) -> Mapping[str, int]:
+        """The sum of the requests of the Runs whose `label` has this value; "" includes Runs without it."""
+        totals = self._totals
+        if value:
+            return totals.get((label, value), NO_AMOUNTS)
+        return MappingProxyType(added(totals.get((), NO_AMOUNTS), totals.get((label,), NO_AMOUNTS), -1))
+
+    def changed_by(self, labels: Mapping[str, str], request: Mapping[str, int], sign: int) -> Usage:
+        """The usage with one more (`sign` 1) or one fewer (-1) Run that has these labels and this request."""
+        totals = self._totals
+        keys = [key for label, value in labels.items() if value for key in ((label,), (label, value))]
+        for key in [(), *keys]:
+            total = added(totals.get(key, NO_AMOUNTS), request, sign)
+            totals = totals.set(key, MappingProxyType(total)) if total else totals.delete(key)
+        changed = Usage()
+        changed._totals = totals
+        return changed
+
+
+NO_USAGE = Usage()
