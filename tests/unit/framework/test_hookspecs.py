@@ -5,8 +5,11 @@ from kruntimes_core.framework.hookspecs import argument_names, hook_names
 # The arguments that each hook may name (docs/reference/plugin-api.md).
 PROMISED = {
     "queue_key": ("run", "now", "last", "last_of_runtime"),
+    "group_key": ("group", "used", "capacity"),
     "prefilter": ("request", "labels", "affinity", "workspace", "targets", "run", "snapshot"),
+    "admit": ("state", "usage"),
     "filter": ("pod", "state", "run", "snapshot"),
+    "postfilter": ("run", "hold", "holds", "candidates", "now"),
     "score": ("pod", "state", "run", "snapshot"),
     "normalize": ("scores", "state", "run", "snapshot"),
     "reserve": ("pod", "state", "run"),
@@ -14,7 +17,7 @@ PROMISED = {
 }
 
 
-def test_the_hooks_are_these_seven_in_the_order_of_a_cycle() -> None:
+def test_the_hooks_are_these_in_the_order_of_a_cycle() -> None:
     assert hook_names() == tuple(PROMISED)
 
 
