@@ -28,7 +28,7 @@ RUNS = int(os.environ.get("KNOWN_RUNS", "12000"))
 PODS, RUNTIMES, RUNNING, WAITING = 5_000, 20, 10_000, RUNS // 10
 ANSWER = "/ui/run?run=team-a/run-0"
 """Here its plugins are called on the loop; a scheduler calls them on the plugin thread."""
-ADDRESSES = ("/", "/ui/pods", "/ui/pods?sort=load&search=pod", "/ui/decisions", ANSWER)
+ADDRESSES = ("/", "/?rows=groups", "/ui/pods", "/ui/pods?sort=load&search=pod", "/ui/decisions", ANSWER)
 
 
 def run_of(number: int) -> Object:
@@ -65,7 +65,9 @@ async def milliseconds(site: Site, address: str) -> tuple[float, float]:
     while not page.done():
         if not site.host.answers.submit_next(site.clock.now()):
             await asyncio.wait([page], timeout=0.02)
-    assert ("What would help" if address == ANSWER else "1 to 50 of") in page.result()
+    assert {ANSWER: "What would help", "/": f"{RUNTIMES * 2} rows"}.get(
+        address, "1 to 50 of"
+    ) in page.result()
     return (time.process_time() - total) * 1000, (time.thread_time() - loop) * 1000
 
 
@@ -93,7 +95,7 @@ def test_a_view_costs_less_than_decoding_the_pods_and_little_on_the_loop(
                 assert costs[0][0] < yardstick / 2
             else:
                 assert costs[0][0] < yardstick / 4
-                assert costs[0][1] < yardstick / (12 if address == "/" else 40)
+                assert costs[0][1] < yardstick / (40 if address.startswith("/ui") else 12)
 
     asyncio.run(measure())
 

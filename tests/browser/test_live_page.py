@@ -66,7 +66,7 @@ def test_a_change_arrives_by_itself_and_leaves_the_rest_alone(page: Page, served
     expect(page.get_by_label("Search")).to_be_focused()
     assert page.evaluate("link => link.isConnected", unchanged)
     served.on_loop(lambda site: site.pod("node-1", runtime="node"))
-    expect(page.locator("#view")).to_have_text(re.compile(r"No group matches the filters. Show all.\s*$"))
+    expect(page.locator("#view")).to_have_text(re.compile(r"No row matches the filters. Show all.\s*$"))
 
 
 def test_a_paused_hidden_or_closed_page_costs_nothing(page: Page, served: Served) -> None:

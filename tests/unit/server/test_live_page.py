@@ -76,7 +76,7 @@ def test_the_address_filters_and_sorts(address: str, names: str) -> None:
     [
         ("/", "0 error a plugin or a write fails 1 never fits larger than any Pod 3 not now"),
         ("/ui/pods", "runs 1 / 1 cpu 1 / 1.5"),
-        ("/?runtime=none", "No group matches the filters."),
+        ("/?runtime=none", "No row matches the filters."),
         ("/ui/run", "Enter the name of a Run"),
         ("/ui/run?run=old", "Several namespaces have a Run of this name: other , team-a"),
         ("/ui/run?run=other/old", "PodNotReady"),

@@ -88,6 +88,11 @@ TABLE = [
     Row("NoRuntimePods", "host", NO_PODS_TEXT, pod={"runtime": "go"}),
     availability("InsufficientCapacity", BASE_TEXT, before=database),
     availability("HeartbeatStale", STALE_TEXT, event="HeartbeatStale", pod={"beating": False}),
+    availability(
+        "PodDrained",
+        f"{BASE_TEXT}: the ready ones are drained",
+        pod={"annotations": {"kruntimes.io/unschedulable": "true"}},
+    ),
     availability("RuntimedNotReady", NOT_READY_TEXT, pod={"runtimed_ready": False, "beating": False}),
     availability("PodNotReady", NOT_READY_TEXT, pod={"ready": False}),
     availability("PodNotRunning", NOT_READY_TEXT, pod={"phase": "Pending"}),
