@@ -46,7 +46,7 @@ def answer_lines(answer: _Document, screen: Screen, asked: QuestionOptions) -> I
         if asked.pod
         else [_funnel(answer, screen), _pods(answer, screen, asked.all_pods)]
     )
-    for section in (_help(answer["help"], screen), *pods, _history(answer, screen), _basis(answer, screen)):
+    for section in (_help(answer, screen), *pods, _history(answer, screen), _basis(answer, screen)):
         if lines := list(section):
             yield from ("", *lines)
 
@@ -65,11 +65,14 @@ def candidate_table(groups: Iterable[_Document], pods: int, screen: Screen) -> I
     return _table(("POD", "VERDICT", "TOTAL", "WHY"), rows, screen)
 
 
-def _help(found: _Document, screen: Screen) -> Iterator[str]:
+def _help(answer: _Document, screen: Screen) -> Iterator[str]:
+    found = answer["help"]
     if found["suggestions"]:
         yield "What would help:"
         rows = [(", ".join(one["jobs"]), one["text"]) for one in found["suggestions"]]
         yield from _table(("WHOSE JOB", "THE RUN FITS IF"), rows, screen)
+    if missing := answer.get("missingPods"):  # an older scheduler does not count them
+        yield from _prose(f"Runtime {missing['runtime']}: {missing['text']}.", screen)
     yield from _notes(found["notes"], screen)
 
 

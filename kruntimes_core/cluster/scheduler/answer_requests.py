@@ -10,7 +10,14 @@ from functools import partial
 from weakref import WeakKeyDictionary
 
 from kruntimes_core.cluster.clock import Clock
-from kruntimes_core.engine.answers import Answer, AnswerDocument, AnswerOptions, BasisSource
+from kruntimes_core.engine.answers import (
+    Answer,
+    AnswerDocument,
+    AnswerOptions,
+    BasisSource,
+    MissingPodsDocument,
+    Sliced,
+)
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.plugin_work import AnswerWork, WorkResult
@@ -24,6 +31,8 @@ _PLANS_PER_SLICE = 9
 _AT_A_TIME = 4
 LIMIT_SECONDS = 30.0
 """After this long, the answer falls back to the engine's records."""
+_HURRY = 10 * SECOND
+"""After this long, replays of the queue are given up, so that the rest of the answer is in time."""
 
 
 @dataclass(slots=True)
@@ -62,29 +71,40 @@ class AnswerRequests:
             while question := self._engine.questions.about(
                 namespace, name, self._clock.now(), BasisSource.HOST
             ):
-                if document := await self._computed(Answer(question, options), question.profile):
-                    return document
+                answer = Answer(question, options)
+                if result := await self._computed(answer, question.profile):
+                    return answer.without_plugins(result) if isinstance(result, str) else result
         return None
 
-    async def _computed(self, answer: Answer, profile: Profile) -> AnswerDocument | None:
-        """None if a reload replaced the profile meanwhile."""
+    async def missing_pods(self, namespace: str, runtime: str) -> MissingPodsDocument | None:
+        """How many more Pods the Runtime needs; None if its plugins cannot be asked."""
+        while True:
+            count = self._engine.questions.missing_pods(namespace, runtime, self._clock.now())
+            if result := await self._computed(count, count.profile):
+                return None if isinstance(result, str) else result
+
+    async def _computed(self, answer: Sliced, profile: Profile) -> AnswerDocument | str | None:
+        """The document, or why the plugins could not be asked. None if a reload replaced the profile."""
         done: asyncio.Future[WorkResult] = asyncio.get_running_loop().create_future()
-        advance = partial(self._slice, answer, self._shares[profile.name])
+        advance = partial(self._slice, answer, self._shares[profile.name], self._clock.now().ticks + _HURRY)
         self._due.append((AnswerWork(profile=profile, advance=advance), done))
         self._wake()
         try:
             async with asyncio.timeout(LIMIT_SECONDS):
                 result: AnswerDocument | Exception | str | None = await done
         except TimeoutError:
-            return answer.without_plugins(f"they need more than {LIMIT_SECONDS:g} s for all Pods")
+            return f"they need more than {LIMIT_SECONDS:g} s for all Pods"
         if isinstance(result, Exception):
             raise result
-        return answer.without_plugins(result) if isinstance(result, str) else result
+        return result
 
-    def _slice(self, answer: Answer, share: _Share, instances: Profile) -> AnswerDocument | Exception | None:
+    def _slice(
+        self, answer: Sliced, share: _Share, hurry_at: int, instances: Profile
+    ) -> AnswerDocument | Exception | None:
         """Called on the profile's thread."""
         share.slice_began = True
         end = self._clock.now().ticks + _SLICE
+        answer.hurried = end > hurry_at
         try:
             return answer.advance(instances, lambda: self._clock.now().ticks >= end)
         except PluginError:

@@ -24,8 +24,10 @@ from kruntimes_core.cluster.scheduler.answer_requests import AnswerRequests
 from kruntimes_core.cluster.scheduler.cache_comparer import CacheComparer
 from kruntimes_core.cluster.scheduler.health_checks import HealthChecks
 from kruntimes_core.cluster.scheduler.leader_callbacks import SchedulerLeadership
+from kruntimes_core.cluster.scheduler.missing_pod_counts import MissingPodCounts
 from kruntimes_core.cluster.scheduler.oversold_pods import OversoldPods
 from kruntimes_core.cluster.scheduler.scheduler_metrics import (
+    register_missing_pods,
     register_pending_runs,
     register_scheduler_metrics,
 )
@@ -158,6 +160,7 @@ class Scheduler:
             wake=self._wakeup.set,
         )
         self.answers = AnswerRequests(self.engine, plugin_worker, clock, self._wakeup.set)
+        self.missing_pods = MissingPodCounts(self.engine, self.answers, clock, self.pending_groups, log)
         self._loop = SchedulingLoop(
             engine=self.engine,
             answers=self.answers,
@@ -174,6 +177,8 @@ class Scheduler:
         self.engine.stuck_runs.listeners.append(partial(log_stuck_run, log))
         report_take_backs(self.engine.stranded, log, self.metrics, self.event_recorder)
         self._register_metrics()
+        if runtime_label:
+            register_missing_pods(self.metrics, self.engine.counters, self.pending_groups, self.missing_pods)
 
     def _listen_to_decisions(self) -> None:
         """Subscribe the log and the Event recorder to decisions."""
@@ -256,6 +261,7 @@ class Scheduler:
             self._informers.start(group.create_task)
             beside = [group.create_task(self._election.campaign(self.leadership))]
             beside.append(group.create_task(log_waiting_runs(self.pending_groups, self._log, self._clock)))
+            beside.append(group.create_task(self.missing_pods.run()))
             if self.event_recorder is not None:
                 beside.append(group.create_task(self.event_recorder.run()))
             while not self.leadership.stopping:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from datetime import datetime
 
@@ -12,6 +13,7 @@ from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.observability.metrics import Labels, Metrics, Samples, counted
 from kruntimes_core.cluster.permissions import MissingPermissions
 from kruntimes_core.cluster.scheduler.leader_callbacks import SchedulerLeadership
+from kruntimes_core.cluster.scheduler.missing_pod_counts import MissingPodCounts
 from kruntimes_core.cluster.scheduler.oversold_pods import OversoldPods
 from kruntimes_core.engine.api_calls import (
     Applied,
@@ -22,7 +24,7 @@ from kruntimes_core.engine.api_calls import (
     WriteKind,
 )
 from kruntimes_core.engine.clock import SECOND
-from kruntimes_core.engine.counters import OTHER
+from kruntimes_core.engine.counters import OTHER, Counters
 from kruntimes_core.engine.decisions import HOST, INSUFFICIENT_CAPACITY, PLUGIN_ERROR, WRITE_FAILED, Tier
 from kruntimes_core.engine.pending_runs import PendingGroup, PendingState
 from kruntimes_core.framework.runtime import NO_RUNTIME_PODS
@@ -81,6 +83,27 @@ def register_pending_runs(
         ("oldest_waiting_seconds", "How long the oldest Run of a tier has been Pending.", ("tier",)),
     ]
     metrics.gauges(gauges, samples)
+
+
+def register_missing_pods(
+    metrics: Metrics,
+    counters: Counters,
+    read: Callable[[], Sequence[PendingGroup] | None],
+    counts: MissingPodCounts,
+) -> None:
+    """Add the gauge for autoscalers. read: as for `register_pending_runs`."""
+
+    def samples() -> list[Samples]:
+        groups = read()
+        if groups is None:
+            return []
+        pods: Counter[Labels] = Counter()
+        for count in counts.latest(groups):
+            pods[counters.runtime_label(count["runtime"]),] += count["pods"]
+        return [pods]
+
+    text = "How many more Pods of a Runtime would place the Runs that wait, in all namespaces."
+    metrics.gauges([("missing_pods", text, ("runtime",))], samples)
 
 
 def _by_state(groups: Sequence[PendingGroup]) -> Samples:

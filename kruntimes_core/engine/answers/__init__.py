@@ -6,7 +6,9 @@ the thread that calls plugins. Nothing here changes an engine.
 
 from kruntimes_core.engine.answers.answer import ANSWER_API_VERSION, Answer, AnswerDocument, AnswerOptions
 from kruntimes_core.engine.answers.candidates import alike, group_of
+from kruntimes_core.engine.answers.missing_pods import MissingPodsDocument, waiting_runtimes
 from kruntimes_core.engine.answers.question import BasisSource, NoSuchRunError, Question, Questions
+from kruntimes_core.engine.answers.slices import Sliced
 from kruntimes_core.engine.answers.what_if import WhatIf
 
 __all__ = [
@@ -15,10 +17,13 @@ __all__ = [
     "AnswerDocument",
     "AnswerOptions",
     "BasisSource",
+    "MissingPodsDocument",
     "NoSuchRunError",
     "Question",
     "Questions",
+    "Sliced",
     "WhatIf",
     "alike",
     "group_of",
+    "waiting_runtimes",
 ]

@@ -2,18 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import zip_longest
 from typing import Any
 
+from kruntimes_core.engine.answers.backlog import Backlog, Waiter, backlog_of
 from kruntimes_core.engine.answers.candidates import candidate_groups, surveyed_candidates
 from kruntimes_core.engine.answers.changes import AddPod, Change, Job, Situation, WaitUntil, WithoutPlugin
+from kruntimes_core.engine.answers.missing_pods import MissingPodsDocument, count_missing_pods
 from kruntimes_core.engine.answers.question import QUEUED, BasisSource, Question
+from kruntimes_core.engine.answers.replay import QueueTooLongError, Replay, Replays, runs_text
+from kruntimes_core.engine.answers.slices import Pausing, Sliced
 from kruntimes_core.engine.answers.suggestions import HelpSearch, Suggestion
 from kruntimes_core.engine.answers.summary import help_notes, summary
-from kruntimes_core.engine.answers.survey import Pausing, Survey, Surveyor, in_time
+from kruntimes_core.engine.answers.survey import (
+    Survey,
+    Surveyor,
+    holding_back_unasked,
+    in_time,
+    stateful_plugins,
+)
 from kruntimes_core.engine.answers.what_if import WhatIf, check_known
+from kruntimes_core.engine.cache import Allocation
 from kruntimes_core.engine.decisions import (
     HOST,
     INSUFFICIENT_CAPACITY,
@@ -59,9 +70,16 @@ class _Findings:
     groups: list[dict[str, Any]] = field(default_factory=list)
     suggestions: list[Suggestion] = field(default_factory=list)
     complete: bool = True
+    crowded: bool = False
+    """Whether a replay was given up, because too many Runs go first."""
+    waiters: Sequence[Waiter] = ()
+    backlog: Backlog = field(default_factory=Backlog)
+    first: list[Allocation] = field(default_factory=list)
+    """The Runs that take the room of a what-if first. They are in `situation`, and no longer wait."""
+    missing_pods: MissingPodsDocument | None = None
 
 
-class Answer:
+class Answer(Sliced):
     """The computation of one answer. It calls no stateful plugin, and none that failed for the Run."""
 
     def __init__(
@@ -82,38 +100,15 @@ class Answer:
         changed = question.situation.after(*self._changes)
         if options.pod is not None:
             check_known(options.pod, changed.snapshot.pods, f"the Runtime {changed.run.runtime} has no Pod")
-        self._stateful = [
-            plugin.name
-            for plugin in question.profile.plugins
-            if plugin.stateful and plugin.hooks.keys() - {"queue_key"} and plugin.name not in changed.without
-        ]
+        self._stateful = [name for name in stateful_plugins(question.profile) if name not in changed.without]
+        self._unasked = holding_back_unasked(question.profile, self._stateful)
         self._situation = changed.after(*map(WithoutPlugin, self._stateful))
-        self._begun: tuple[Profile, Pausing[AnswerDocument]] | None = None
         if self._changes and not self._asks_plugins:
             invalid = question.seen.invalid
             why = (
                 invalid.message if invalid else "an affinity this large is kept only while the Run is Pending"
             )
             raise InputError(f"cannot try changes on the Run {changed.run.name}: {why}")
-
-    def advance(self, instances: Profile, pause: Callable[[], bool]) -> AnswerDocument | None:
-        """Compute until `pause` returns True.
-
-        Returns the complete document, or None after a pause. Call it on the thread that runs plans.
-
-        instances: the question's profile as this thread built it. If the instances differ from those of the
-        last call, the computation starts over. Raises `PluginError` for a call that was interrupted.
-        """
-        if self._begun is None or self._begun[0] is not instances:
-            self._begun = instances, self._compute(Surveyor(instances))
-        try:
-            while True:
-                next(self._begun[1])
-                if pause():
-                    return None
-        except StopIteration as end:
-            document: AnswerDocument = end.value
-            return document
 
     def without_plugins(self, problem: str) -> AnswerDocument:
         """A document from the engine's records only. problem: why the plugins could not be called."""
@@ -124,13 +119,19 @@ class Answer:
 
     # Asking the plugins
 
-    def _compute(self, surveyor: Surveyor) -> Pausing[AnswerDocument]:
+    def _compute(self, instances: Profile) -> Pausing[AnswerDocument]:
         found = _Findings(self._question.decision, self._situation)
         if self._asks_plugins:
-            errors = yield from self._survey(surveyor, found)
-            found.decision = self._decide(found.survey, errors)
+            replays = Replays(Surveyor(instances), lambda: self.hurried)
+            yield from self._line_up(found, self._question.waiters)
+            if self._changes and found.backlog.lines:
+                yield from self._let_others_go_first(replays, found)
+            errors = yield from self._survey(replays.surveyor, found)
+            found.decision = self._decide(found, errors)
+            if found.decision.outcome is Outcome.WAITING and found.decision.reason != QUEUED:
+                yield from self._count_pods(replays, found)
             if found.decision.outcome in (Outcome.WAITING, Outcome.BACKOFF):
-                yield from self._search(surveyor, found, errors)
+                yield from self._search(replays, found, errors)
             chosen = found.decision.pod.name if found.decision.pod is not None else None
             found.candidates = yield from surveyed_candidates(found.survey, chosen)
             found.groups = yield from candidate_groups(found.candidates)
@@ -152,13 +153,38 @@ class Answer:
         """Whether the question is about a kept decision of the present plugins, as it was made."""
         return not self._changes and self._question.decision.profile is self._question.profile
 
+    def _line_up(self, found: _Findings, waiters: Sequence[Waiter]) -> Pausing[None]:
+        found.waiters = waiters
+        found.backlog = yield from backlog_of(waiters, self._unasked, found.situation.run.uid)
+
+    def _let_others_go_first(self, replays: Replays, found: _Findings) -> Pausing[None]:
+        """Replay the queue after the changes of a what-if, until the Run finds a Pod or no Run does."""
+        run, snapshot, without = found.situation.run, found.situation.snapshot, found.situation.without
+        replay = Replay(replays, snapshot, without, found.backlog.including(run), run)
+        try:
+            yield from replay.settle()
+        except QueueTooLongError:
+            found.complete, found.crowded = False, True
+        except PluginError as error:  # the survey meets it again
+            in_time(error)
+        found.situation = replace(found.situation, snapshot=replay.snapshot)
+        found.first, placed = [held for _, held in replay.placed], {one.uid for one, _ in replay.placed}
+        yield from self._line_up(found, [one for one in found.waiters if one.run.uid not in placed])
+
+    def _count_pods(self, replays: Replays, found: _Findings) -> Pausing[None]:
+        now, stays = found.situation, found.decision.plugin in self._unasked
+        backlog = found.backlog if stays else found.backlog.including(now.run)
+        found.missing_pods = yield from count_missing_pods(
+            replays, now.snapshot, now.without, backlog, found.waiters
+        )
+
     def _survey(self, surveyor: Surveyor, found: _Findings) -> Pausing[list[PluginError]]:
         """Survey the Pods, leaving out plugins that fail. Returns their errors."""
         error = found.decision.error
         errors = [error] if error and error.plugin not in self._options.what_if.without else []
-        recorded = {} if self._changes else self._question.recorded
+        recorded, start = {} if self._changes else self._question.recorded, found.situation
         for _ in range(len(surveyor.profile.plugins) + 1):
-            found.situation = self._situation.after(*(WithoutPlugin(one.plugin) for one in errors))
+            found.situation = start.after(*(WithoutPlugin(one.plugin) for one in errors))
             try:
                 found.survey = yield from surveyor.survey(found.situation, recorded)
                 break
@@ -168,9 +194,10 @@ class Answer:
             found.survey.complete_from(found.decision)
         return errors
 
-    def _decide(self, survey: Survey, errors: list[PluginError]) -> Decision:
+    def _decide(self, found: _Findings, errors: list[PluginError]) -> Decision:
         """The recorded decision; for a waiting Run or a what-if, the decision that a cycle would make now."""
-        made, run, snapshot = self._question.decision, self._situation.run, self._situation.snapshot
+        made, run, snapshot = self._question.decision, found.situation.run, found.situation.snapshot
+        survey = found.survey
         open_now = bool(self._changes) or made.outcome is Outcome.WAITING
         new = Decision(run=run, snapshot=snapshot, outcome=Outcome.WAITING, reason=QUEUED)
         if (no := survey.invalid) and (open_now or made.outcome is Outcome.FAILED):
@@ -192,13 +219,12 @@ class Answer:
             return replace(
                 new, reason=INSUFFICIENT_CAPACITY, message=waiting_text(BASE_COMPLETION, run.runtime)
             )
-        chosen = snapshot.pods[survey.best]
-        return (
-            replace(new, outcome=Outcome.SCHEDULED, reason="Assigned", pod=chosen) if self._changes else new
-        )
+        if not self._changes or found.crowded:
+            return new
+        return replace(new, outcome=Outcome.SCHEDULED, reason="Assigned", pod=snapshot.pods[survey.best])
 
-    def _search(self, surveyor: Surveyor, found: _Findings, errors: list[PluginError]) -> Pausing[None]:
-        made, plugins = found.decision, surveyor.profile.plugins
+    def _search(self, replays: Replays, found: _Findings, errors: list[PluginError]) -> Pausing[None]:
+        made, plugins = found.decision, replays.surveyor.profile.plugins
         dispensable = {plugin.name for plugin in plugins if CAPACITY not in plugin.provides}
         if made.reason == WRITE_FAILED.reason or any(error.plugin not in dispensable for error in errors):
             return
@@ -206,10 +232,13 @@ class Answer:
         if made.until is not None and made.error is None:
             first.append(WaitUntil(made.until))
         question, situation = self._question, found.situation.after(*first)
-        search = HelpSearch(surveyor, situation, found.survey, question.allocations, question.ended)
+        allocations = (*question.allocations, *found.first)
+        search = HelpSearch(replays, found.backlog, situation, found.survey, allocations, question.ended)
         suggestions = yield from search.suggestions()
         whole = (replace(one, changes=(*first, *one.changes)) for one in suggestions)
-        found.suggestions, found.complete = [one for one in whole if one.changes], search.complete
+        found.suggestions = [one for one in whole if one.changes]
+        found.complete &= search.complete
+        found.crowded |= search.crowded
 
     # The document
 
@@ -230,6 +259,7 @@ class Answer:
             "request": dict(sorted(found.situation.run.request.items())),
             "whatIf": [change.document() for change in self._assumed],
             "help": self._help(found),
+            "missingPods": found.missing_pods,
             "pods": len(found.situation.snapshot.pods),
             "funnel": list(found.survey.funnel()),
             "groups": found.groups,
@@ -238,7 +268,12 @@ class Answer:
             "basis": self._basis(found),
         }
         document["summary"] = summary(document, self._doubt(found))
-        document["help"]["notes"] = [*self._foreign_pods(), *self._missing(found), *help_notes(document)]
+        document["help"]["notes"] = [
+            *self._foreign_pods(),
+            *self._missing(found),
+            *self._first(found),
+            *help_notes(document),
+        ]
         return document
 
     def _help(self, found: _Findings) -> dict[str, Any]:
@@ -250,7 +285,12 @@ class Answer:
             "suggestions": [one.document() for one in found.suggestions],
             "leftOut": [] if all_shown else sorted(left_out),
             "complete": found.complete,
+            "queueTooLong": found.crowded,
         }
+
+    def _first(self, found: _Findings) -> Iterator[str]:
+        if found.first:
+            yield f"the room goes first to {runs_text([one.run_name for one in found.first])}"
 
     def _foreign_pods(self) -> Iterator[str]:
         """A whole plan may add Pods of any Runtime, so these are notes and no errors."""

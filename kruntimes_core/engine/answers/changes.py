@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Container, Mapping
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
 from enum import StrEnum
@@ -12,15 +12,17 @@ from typing import Any, ClassVar
 
 from kruntimes_core.engine.cache import Allocation, PodAllocations, carrying
 from kruntimes_core.model.frozen import FrozenMap
+from kruntimes_core.model.messages import counted
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 from kruntimes_core.model.pod import RUNTIME_LABEL, Capacity, RuntimePod, Unavailability
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.selectors import LabelSelector, LabelSet, Operator
 from kruntimes_core.model.snapshot import Snapshot
-from kruntimes_core.model.targets import Targets
 from kruntimes_core.model.times import format_time
 from kruntimes_core.model.workspace import Workspace, WorkspacePhase
+
+_ONE_RUN = Request({"runs": 1})
 
 
 class Job(StrEnum):
@@ -50,13 +52,25 @@ class Situation:
         return situation
 
     def with_pod(self, pod: RuntimePod) -> Situation:
-        """The situation with a new or changed Pod. The targets of the namespace follow those of the Pod."""
-        pods, targets = self.snapshot.pods, self.snapshot.targets
-        before = pods[pod.name].targets if pod.name in pods else Targets()
-        for labels in {*before, *pod.targets}:
-            targets = targets.changed_by(labels, pod.targets.get(labels, 0) - before.get(labels, 0))
-        pods = pods.detached().replacing(pod.name, pod)
-        return replace(self, snapshot=replace(self.snapshot, pods=pods, targets=targets))
+        """The situation with a new Pod that is idle, or a changed one that has the same Runs."""
+        pods = self.snapshot.pods.detached().replacing(pod.name, pod)
+        return replace(self, snapshot=replace(self.snapshot, pods=pods))
+
+    def carrying(self, allocations: Iterable[Allocation], sign: int) -> Situation:
+        """The situation after these Runs have started (`sign` 1) or ended (-1)."""
+        snapshot = replace(self.snapshot, pods=self.snapshot.pods.detached())
+        for allocation in allocations:
+            snapshot = carried(snapshot, allocation, sign)
+        return replace(self, snapshot=snapshot)
+
+
+def carried(snapshot: Snapshot, allocation: Allocation, sign: int) -> Snapshot:
+    """The snapshot after a Run has started (`sign` 1) or ended (-1). Its Pods must be `detached`."""
+    pods = snapshot.pods
+    if (pod := pods.get(allocation.pod_name)) is not None and allocation.is_on(pod):
+        held = PodAllocations(pod.usage, pod.targets).changed_by(allocation, sign)
+        pods = pods.replacing(pod.name, carrying(pod, held))
+    return replace(snapshot, pods=pods, targets=snapshot.targets.changed_by(allocation.labels, sign))
 
 
 @dataclass(frozen=True)
@@ -87,27 +101,32 @@ class Change(ABC):
 
 @dataclass(frozen=True)
 class IdlePod(Change):
-    """The Runs on a Pod end, except those to `keep`, which the waiting Run's affinity needs."""
+    """The Runs on a Pod end, one after another: those of `ending`, then `later` that take their room.
+
+    keep: Runs that stay, because the waiting Run's affinity needs them.
+    """
 
     job = Job.WAIT
     pod: str
+    ending: tuple[Allocation, ...]
     keep: tuple[Allocation, ...] = ()
+    later: int = 0
 
     def apply(self, situation: Situation) -> Situation:
         """See `Change`."""
-        kept = PodAllocations()
-        for allocation in self.keep:
-            kept = kept.changed_by(allocation, 1)
-        return situation.with_pod(carrying(situation.snapshot.pods[self.pod], kept))
+        return situation.carrying(self.ending, -1)
 
     @property
     def text(self) -> str:
         """See `Change`."""
         kept = ", ".join(one.run_name for one in self.keep)
-        return f"the Runs on {self.pod}{f' other than {kept}' if kept else ''} end"
+        later = f", and then {self.later} more" if self.later else ""
+        if not self.ending:
+            return f"{counted(self.later, 'Run')} {'ends' if self.later == 1 else 'end'} on {self.pod}"
+        return f"the Runs on {self.pod}{f' other than {kept}' if kept else ''} end{later}"
 
     def _fields(self) -> dict[str, Any]:
-        return {"pod": self.pod, "keep": [one.run_name for one in self.keep]}
+        return {"pod": self.pod, "keep": [one.run_name for one in self.keep], "later": self.later}
 
 
 @dataclass(frozen=True)
@@ -149,11 +168,8 @@ class StartTargets(Change):
     def apply(self, situation: Situation) -> Situation:
         """See `Change`."""
         pod = situation.snapshot.pods[self.pod]
-        held = PodAllocations(pod.usage, pod.targets)
-        for labels in self.labels:
-            target = Allocation(pod.namespace, pod.name, pod.uid, Request({"runs": 1}), labels)
-            held = held.changed_by(target, 1)
-        return situation.with_pod(carrying(pod, held))
+        targets = [Allocation(pod.namespace, pod.name, pod.uid, _ONE_RUN, labels) for labels in self.labels]
+        return situation.carrying(targets, 1)
 
     @property
     def text(self) -> str:
@@ -284,11 +300,15 @@ class WithoutTerm(RunChange):
 
 @dataclass(frozen=True)
 class AddPod(Change):
-    """One more Pod, idle and available. like: the Pod that it copies, if any. capacity: what differs."""
+    """One more Pod, idle and available. like: the Pod that it copies, if any. capacity: what differs.
+
+    count: how many start, one after another. Only a replay starts those after the first.
+    """
 
     job = Job.FLEET
     like: str | None
     capacity: Mapping[str, int] = field(default_factory=dict)
+    count: int = 1
 
     def copy_of(self, model: RuntimePod, taken: Container[str]) -> RuntimePod:
         """The new Pod, under a name that is not `taken`."""
@@ -298,16 +318,23 @@ class AddPod(Change):
         idle = carrying(_undrained(model), PodAllocations())
         return replace(idle, name=name, uid=name, capacity=capacity, unavailable=None)
 
+    def pod_for(self, snapshot: Snapshot) -> RuntimePod:
+        """The new Pod of the snapshot's Runtime."""
+        namespace, runtime, pods = snapshot.namespace, snapshot.runtime, snapshot.pods
+        labels = LabelSet({RUNTIME_LABEL: runtime})
+        bare = RuntimePod(namespace=namespace, name="", uid="", runtime=runtime, labels=labels)
+        return self.copy_of(pods[self.like] if self.like else bare, pods)
+
     def apply(self, situation: Situation) -> Situation:
         """See `Change`."""
-        pods, run = situation.snapshot.pods, situation.run
-        labels = LabelSet({RUNTIME_LABEL: run.runtime})
-        bare = RuntimePod(namespace=run.namespace, name="", uid="", runtime=run.runtime, labels=labels)
-        return situation.with_pod(self.copy_of(pods[self.like] if self.like else bare, pods))
+        return situation.with_pod(self.pod_for(situation.snapshot))
 
     @property
     def text(self) -> str:
         """See `Change`."""
+        if self.count > 1:
+            pods = f"more Pods like {self.like}" if self.like else "Pods of its Runtime"
+            return f"{self.count} {pods} start{self._with_capacity}, one after another"
         pod = f"one more Pod like {self.like}" if self.like else "a Pod of its Runtime"
         return f"{pod} starts{self._with_capacity}"
 
@@ -324,7 +351,10 @@ class ReplacePod(AddPod):
     @property
     def text(self) -> str:
         """See `Change`."""
-        return f"a new Pod{self._with_capacity} replaces the ended Pod {self.like}"
+        ended = f"the ended Pod {self.like}"
+        if self.count > 1:
+            return f"{self.count} new Pods{self._with_capacity} replace {ended}, one after another"
+        return f"a new Pod{self._with_capacity} replaces {ended}"
 
 
 def new_pod_name(runtime: str, taken: Container[str]) -> str:

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
 
+from kruntimes_core.engine.answers.backlog import Waiter, waiters_of
 from kruntimes_core.engine.answers.changes import Situation
-from kruntimes_core.engine.cache import Allocation, Cache, PodAllocations, carrying
+from kruntimes_core.engine.answers.missing_pods import MissingPods
+from kruntimes_core.engine.cache import Allocation, Cache
 from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import WRITE_FAILED, Decision, History, Journal, Outcome, PodRejection
@@ -19,7 +21,7 @@ from kruntimes_core.framework.profile import Profile
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import Phase, RunObservation
-from kruntimes_core.model.snapshot import Pods, Snapshot
+from kruntimes_core.model.snapshot import Pods
 
 QUEUED = "Queued"
 """The reason of a Run that only waits for its turn."""
@@ -56,7 +58,9 @@ class Question:
     ahead: int | None
     """How many Runs of its equivalence class are tried before a waiting Run."""
     allocations: tuple[Allocation, ...]
-    """What all Runs hold; only for a Run with required affinity."""
+    """What all other Runs hold."""
+    waiters: Sequence[Waiter] = ()
+    """The Runs that wait for the Runtime, if this one does."""
     runtimes: Mapping[str, Pods]
     """The Pods of the Run's namespace, by Runtime."""
     ended: frozenset[str] = frozenset()
@@ -108,6 +112,7 @@ class Questions:
         history = entry.history or kept
         decision = self._of_pending(entry, now) if pending else _of_others(seen, entry.decision or last)
         decided_at = history[-1][0] if history and history[-1][1] is decision.outcome else None
+        waits = decision.outcome in (Outcome.WAITING, Outcome.BACKOFF)
         return Question(
             source=source,
             now=now.wall,
@@ -119,7 +124,8 @@ class Questions:
             tried=entry.attempts > 0,
             since=pending_since(entry, now) if pending else decided_at,
             ahead=_ahead(entry),
-            allocations=self._cache.all_allocations() if seen.run.affinity.required else (),
+            allocations=self._allocations(entry, decision),
+            waiters=self._waiters(namespace, seen.run.runtime, now) if waits else (),
             runtimes={key[1]: pods for key, pods in self._cache.runtimes().items() if key[0] == namespace},
             ended=frozenset(
                 pod
@@ -128,6 +134,26 @@ class Questions:
             ),
             write_failure=failure.text if failure and failure.version == seen.version else "",
         )
+
+    def missing_pods(self, namespace: str, runtime: str, now: Now) -> MissingPods:
+        """The question how many more Pods would place the Runs that wait for a Runtime."""
+        snapshot, waiters = (
+            self._cache.snapshot(namespace, runtime, now.wall),
+            self._waiters(namespace, runtime, now),
+        )
+        return MissingPods(self._profiles.current.of(runtime), snapshot, waiters)
+
+    def _waiters(self, namespace: str, runtime: str, now: Now) -> list[Waiter]:
+        return waiters_of(
+            [one for one in self._pending._index.members() if one.bucket.key[:2] == (namespace, runtime)], now
+        )
+
+    def _allocations(self, entry: RunEntry, decision: Decision) -> tuple[Allocation, ...]:
+        """None for the snapshot of a past decision: the Runs of that time are not known."""
+        if decision.outcome is Outcome.SCHEDULED and decision.snapshot is not None:
+            return ()
+        every, own = self._cache.all_allocations(), self._cache.allocation(entry.key)
+        return every if own is None else tuple([one for one in every if one is not own])
 
     def _of_pending(self, entry: RunEntry, now: Now) -> Decision:
         made, run, invalid = entry.decision, entry.run, entry.observation.invalid
@@ -153,7 +179,7 @@ class Questions:
             return Situation(decision.run, decision.snapshot)
         snapshot = self._cache.snapshot(run.namespace, run.runtime, now.wall)
         own = self._cache.allocation(entry.key)
-        return Situation(run, snapshot if own is None else _without(snapshot, own))
+        return Situation(run, snapshot).carrying([own] if own else [], -1)  # no plugin sees a Run's own room
 
 
 def _stands(decision: Decision, entry: RunEntry) -> bool:
@@ -181,15 +207,6 @@ def _of_others(seen: RunObservation, last: Decision | None) -> Decision:
         return last
     reason = seen.invalid.reason if seen.invalid and outcome is Outcome.FAILED else seen.phase.name.title()
     return Decision(run=run, outcome=outcome, reason=reason, message=seen.message)
-
-
-def _without(snapshot: Snapshot, own: Allocation) -> Snapshot:
-    """A plugin never sees what the Run itself holds."""
-    pods = snapshot.pods
-    if (pod := pods.get(own.pod_name)) is not None and own.is_on(pod):
-        others = PodAllocations(pod.usage, pod.targets).changed_by(own, -1)
-        pods = pods.detached().replacing(pod.name, carrying(pod, others))
-    return replace(snapshot, pods=pods, targets=snapshot.targets.changed_by(own.labels, -1))
 
 
 def _ahead(entry: RunEntry) -> int | None:

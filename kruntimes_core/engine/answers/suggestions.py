@@ -1,7 +1,7 @@
 """What would help: the search for the smallest sets of changes after which the plugins place a Run.
 
 The search tries single changes, then pairs, and so on, each on the Pods that come nearest. It knows no rule
-of any plugin: a set of changes counts only if the plugins, asked about all Pods again, choose one.
+of any plugin: a set of changes counts only if the Run gets a Pod in a replay of the queue.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from functools import cache
 from itertools import chain, combinations
 from typing import Any
 
+from kruntimes_core.engine.answers.backlog import Backlog
 from kruntimes_core.engine.answers.changes import (
     AddPod,
     BindWorkspace,
@@ -22,6 +23,7 @@ from kruntimes_core.engine.answers.changes import (
     Job,
     RepairPod,
     ReplacePod,
+    RunChange,
     SetRequest,
     SetWorkspace,
     Situation,
@@ -34,7 +36,9 @@ from kruntimes_core.engine.answers.changes import (
     least_amount,
     new_pod_name,
 )
-from kruntimes_core.engine.answers.survey import Pausing, Survey, Surveyor, in_time
+from kruntimes_core.engine.answers.replay import QueueTooLongError, Replay, Replays, runs_text
+from kruntimes_core.engine.answers.slices import Pausing
+from kruntimes_core.engine.answers.survey import Survey, in_time
 from kruntimes_core.engine.cache import Allocation
 from kruntimes_core.engine.queue_document import selector_text
 from kruntimes_core.framework.hookspecs import Reject
@@ -51,6 +55,11 @@ MOST_PODS = 24
 MOST_TRIALS = 5_000
 """The search ends after this many trials. A trial tests one set of changes on one Pod."""
 MOST_SUGGESTIONS = 8
+_MOST_LONG_REPLAYS = 10
+"""The search ends after this many replays that were given up."""
+_NAMED_RUNS = 5
+_USUAL_SLOTS = 2
+"""Of a Pod that advertises none."""
 _FURTHER_CHANGES = 2
 """A suggestion may have this many more changes than the smallest one."""
 
@@ -63,6 +72,8 @@ class Suggestion:
 
     changes: Changes
     pod: str
+    first: tuple[str, ...] = ()
+    """The other Runs that get room before it, in order."""
 
     @property
     def rank(self) -> tuple[int, ...]:
@@ -76,10 +87,12 @@ class Suggestion:
 
     def document(self) -> dict[str, Any]:
         """The suggestion in an answer document."""
+        first = f", with room going first to {runs_text(self.first)}" if self.first else ""
         return {
             "jobs": list(dict.fromkeys(change.job.value for change in self.changes)),
-            "text": " and ".join(change.text for change in self.changes),
+            "text": " and ".join(change.text for change in self.changes) + first,
             "pod": self.pod,
+            "first": {"count": len(self.first), "runs": list(self.first[:_NAMED_RUNS])},
             "changes": [change.document() for change in self.changes],
         }
 
@@ -101,7 +114,8 @@ class HelpSearch:
 
     def __init__(
         self,
-        surveyor: Surveyor,
+        replays: Replays,
+        backlog: Backlog,
         situation: Situation,
         survey: Survey,
         allocations: Sequence[Allocation],
@@ -111,7 +125,7 @@ class HelpSearch:
         that have Failed or Succeeded.
         """
         self._ended = ended
-        self._surveyor = surveyor
+        self._replays, self._surveyor, self._backlog = replays, replays.surveyor, backlog
         self._situation = situation
         self._survey = survey
         self._run, self._pods = situation.run, situation.snapshot.pods
@@ -120,12 +134,15 @@ class HelpSearch:
         self._allocations = allocations
         self._trials = 0
         self.complete = len(self._pods) <= MOST_PODS
+        self.crowded = False
+        """Whether a replay was given up, because too many Runs go first."""
 
     def suggestions(self) -> Pausing[list[Suggestion]]:
         """What helps, best first; one suggestion without changes if the plugins place the Run as it is."""
         self._nearest = yield from self._nearest_pods()
         nearest = set(self._nearest)
-        self._allocations = [one for one in self._allocations if one.pod_name in nearest]
+        near = [one for one in self._allocations if one.pod_name in nearest]
+        self._allocations = sorted(near, key=lambda one: one.run_name)
         if unchanged := (yield from self._try(())):
             self.complete = True
             return [unchanged]
@@ -171,7 +188,9 @@ class HelpSearch:
         """The Pod that is to take the Run, and the changes. After `AddPod`, moves concern the new Pod."""
         changes = []
         for move in moves:
-            if (change := move.on(pod)) is not None:
+            # The two ways to make room on a Pod exclude each other.
+            twice = move.kind is IdlePod and IdlePod in map(type, changes)
+            if (change := None if twice else move.on(pod)) is not None:
                 changes.append(change)
             if isinstance(change, AddPod):
                 pod = self._new_pod
@@ -220,14 +239,40 @@ class HelpSearch:
         return changes
 
     def _confirmed(self, changes: Changes) -> Pausing[Suggestion | None]:
-        """Confirm the changes with a full survey: a plugin may still fail on another Pod, or in `score`."""
+        """Confirm the changes with a replay: other Runs may take the room, or a plugin may fail."""
         try:
-            pod = yield from self._surveyor.choose(self._situation.after(*changes))
+            return (yield from self._replayed(changes))
         except PluginError as error:
             in_time(error)
             self._trials += len(self._pods)
-            return None
-        return Suggestion(changes, pod) if pod else None
+        except QueueTooLongError:
+            self._trials += MOST_TRIALS // _MOST_LONG_REPLAYS
+            self.complete, self.crowded = False, True
+        return None
+
+    def _replayed(self, changes: Changes) -> Pausing[Suggestion | None]:
+        """Make the changes. While other Runs take the room, go on ending Runs, or else starting Pods."""
+        idle = next((one for one in changes if isinstance(one, IdlePod)), None)
+        changed = self._situation.after(*(one for one in changes if one is not idle))
+        backlog = self._backlog.including(changed.run, any(isinstance(one, RunChange) for one in changes))
+        replay = Replay(self._replays, changed.snapshot, changed.without, backlog, changed.run)
+        yield from replay.settle()
+        if idle is not None:
+            later = yield from _end_runs(replay, idle)
+            changes = tuple(replace(idle, later=later) if one is idle else one for one in changes)
+        # A workspace or a target ties the Run to the first new Pod.
+        elif (
+            changes
+            and isinstance(changes[0], AddPod)
+            and not {BindWorkspace, StartTargets} & {*map(type, changes)}
+        ):
+            pods, placed, model = 1, len(replay.placed), changes[0].pod_for(self._situation.snapshot)
+            while placed and replay.own_pod is None:
+                pods, placed = pods + 1, (yield from replay.start(model))
+            changes = (replace(changes[0], count=pods), *changes[1:])
+        first = tuple(run.name for run, _ in replay.placed)
+        needless = any(isinstance(one, IdlePod) and not (one.ending or one.later) for one in changes)
+        return Suggestion(changes, replay.own_pod, first) if replay.own_pod and not needless else None
 
     # What is tried
 
@@ -255,7 +300,7 @@ class HelpSearch:
     def _pod_moves(self) -> Iterator[_Move]:
         yield _Move(AddPod, self._add)
         for move in (
-            _Move(IdlePod, self._idle),
+            _Move(IdlePod, cache(self._idle)),
             _Move(IdlePod, cache(self._idle_but_for_targets)),
             _Move(StartTargets, self._start_targets()),
             _Move(RepairPod, self._repair),
@@ -285,16 +330,22 @@ class HelpSearch:
     def _add(self, like: str) -> Change:
         has = self._pods[like].capacity if like else {"runs": 1}
         more = {name: asked for name, asked in sorted(self._run.request.items()) if asked > has.get(name, 0)}
+        if not like and self._backlog.lines:  # how many Pods it takes depends on their slots: say them
+            more["runs"] = max(self._run.request.get("runs", 1), _USUAL_SLOTS)
         return (ReplacePod if like in self._ended else AddPod)(like or None, more)
 
     def _idle(self, name: str) -> Change | None:
-        return IdlePod(name) if name in self._pods and self._pods[name].usage else None
+        """On a Pod without Runs, those may end that take its room first."""
+        held = self._held(name)
+        return IdlePod(name, tuple(held)) if held or (name and self._backlog.lines) else None
+
+    def _held(self, name: str) -> list[Allocation]:
+        pod = self._pods.get(name)
+        return [one for one in self._allocations if pod is not None and one.is_on(pod)]
 
     def _idle_but_for_targets(self, name: str) -> Change | None:
         """End the Pod's Runs, but keep the smallest target of each required affinity term."""
-        if (pod := self._pods.get(name)) is None:
-            return None
-        held = [one for one in self._allocations if one.is_on(pod)]
+        held = self._held(name)
         held.sort(
             key=lambda one: (
                 sum(one.request.get(r, 0) / n for r, n in self._run.request.items()),
@@ -305,7 +356,8 @@ class HelpSearch:
         for term in self._run.affinity.required:
             if not any(one.labels.satisfies(term.selector) for one in keep):
                 keep += [one for one in held if one.labels.satisfies(term.selector)][:1]
-        return IdlePod(name, tuple(keep)) if 0 < len(keep) < len(held) else None
+        ending = tuple(one for one in self._held(name) if not any(one is kept for kept in keep))
+        return IdlePod(name, ending, tuple(keep)) if keep and (ending or self._backlog.lines) else None
 
     def _start_targets(self) -> Callable[[str], Change | None]:
         """Start a Run for each required term that no Pod of the Runtime meets."""
@@ -338,6 +390,18 @@ class HelpSearch:
         answers = self._survey.answers.get(name, {}).values()
         times = [no.retry_at for no in answers if isinstance(no, Reject) and no.retry_at]
         return WaitUntil(max(times)) if times else None
+
+
+def _end_runs(replay: Replay, idle: IdlePod) -> Pausing[int]:
+    """End the Pod's Runs one by one until the Run is placed. Returns how many were not in `ending`."""
+    ending, looked_at, ended = deque(idle.ending), 0, 0
+    while replay.own_pod is None:
+        ending.extend(held for _, held in replay.placed[looked_at:] if held.pod_name == idle.pod)
+        if not ending:
+            break
+        looked_at, ended = len(replay.placed), ended + 1
+        yield from replay.end(ending.popleft())
+    return max(ended - len(idle.ending), 0)
 
 
 def _outdoes(known: Suggestion, moves: Sequence[_Move]) -> bool:

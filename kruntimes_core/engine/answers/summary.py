@@ -36,7 +36,9 @@ def help_notes(answer: _Document) -> Iterator[str]:
         yield f"the queue has {counted(ahead, 'Run')} with the same needs before this one"
     if found["leftOut"] and answer["funnel"]:
         yield f"not asked, because a question could change the plugin's state: {', '.join(found['leftOut'])}"
-    if not found["complete"]:
+    if found["queueTooLong"]:
+        yield "too many Runs go first to follow the queue: changes that need that are left out"
+    elif not found["complete"]:
         yield "the search was limited to the nearest Pods and the fewest changes"
 
 
@@ -94,8 +96,16 @@ def _remedy(answer: _Document) -> Iterator[str]:
             yield "Create the Run again with that change"
     elif answer["outcome"] == Outcome.FAILED and answer["reason"] != Phase.FAILED:
         yield f"Correct that, and create the Run again ({Job.RUN})"
-    elif answer["plugin"] in found["leftOut"]:
+    else:
+        yield from _without_suggestion(answer)
+
+
+def _without_suggestion(answer: _Document) -> Iterator[str]:
+    found = answer["help"]
+    if answer["plugin"] in found["leftOut"]:
         yield f"The plugin {answer['plugin']} holds it back, based on its own state ({Job.WAIT})"
+    elif found["queueTooLong"]:
+        yield f"A long queue goes first ({Job.WAIT}, {Job.FLEET})"
     elif answer["tier"] and answer["funnel"]:
         yield f"No change that was tried helps: see what {answer['plugin']} requires ({Job.OPERATOR})"
     elif _only_planned(answer):

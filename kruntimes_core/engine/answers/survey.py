@@ -8,13 +8,15 @@ A survey pauses after each Pod, so that its driver can place Runs in between. It
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Generator, Iterable, Iterator, Mapping, Set
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any, TypeVar
+from typing import Any
 
 from kruntimes_core.engine.answers.changes import Situation
+from kruntimes_core.engine.answers.slices import Pausing
 from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY, NONE_TURNED_DOWN, Decision, PodRejection
 from kruntimes_core.framework.hookspecs import Reject
+from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import ActivePlugin, PluginError, Profile
 from kruntimes_core.framework.runtime import (
     InvalidRunResult,
@@ -27,12 +29,6 @@ from kruntimes_core.framework.runtime import (
 from kruntimes_core.framework.runtime.prefilter import PreFilters, PreFilterState
 from kruntimes_core.framework.runtime.waiting_message import choose_waiting_message
 from kruntimes_core.model.pod import RuntimePod, shortage
-from kruntimes_core.model.run import Run
-from kruntimes_core.model.snapshot import Pods
-
-T = TypeVar("T")
-Pausing = Generator[None, None, T]
-"""Computes a value, and yields wherever its driver may pause it."""
 
 FilterAnswer = Reject | PluginError | None
 
@@ -100,8 +96,7 @@ class Surveyor:
         self.profile = profile
         self._prefilters: dict[frozenset[str], PreFilters] = {}
         self._scorers: dict[frozenset[str], Runner] = {}
-        self._rejecting: tuple[Run, PreFilterState, Pods, Set[str]] | None = None
-        """Of the last survey: what the filters were given, and the Pods that were rejected."""
+        self._runners: dict[frozenset[str], Runner] = {}
         self._filters = [
             (place, plugin, plugin_calls.positional(plugin.hooks["filter"], plugin_calls.FILTER))
             for place, plugin in enumerate(profile.plugins)
@@ -128,36 +123,24 @@ class Surveyor:
             if rejection := (PodRejection(plugin, no) if no else kept or _no_room(situation, pod)):
                 found.rejected[name] = rejection
             yield
-        if not any("snapshot" in plugin.hooks["filter"].names for plugin in found.filters):
-            rejected = found.rejected.keys() - recorded.keys()
-            self._rejecting = situation.run, state, situation.snapshot.pods, rejected
         scorer = self._scorer(situation)
         found.scoring = scorer.profile
         if len(found.rejected) < len(found.answers):
             _, found.scores = scorer.explain(situation.run, situation.snapshot, found.rejected.keys())
         return found
 
-    def choose(self, situation: Situation) -> Pausing[str | None]:
-        """The `best` Pod of a survey, without its record: as in a plan, the first no for a Pod is enough."""
-        state = self.prefilter(situation)
-        if isinstance(state, InvalidRunResult):
-            return None
-        rejected = self._still_rejected(situation, state)
-        for name in sorted(set(situation.snapshot.pods) - rejected):
-            pod = situation.snapshot.pods[name]
-            _, no = _first_no(self._answers(situation, state, pod))
-            if isinstance(no, PluginError):
-                raise no
-            if no or not pod.fits(situation.run.request):
-                rejected.add(name)
-            yield
-        _, scores = self._scorer(situation).explain(situation.run, situation.snapshot, rejected)
-        return best_pod(scores)
+    def runner(self, without: frozenset[str]) -> Runner:
+        """Makes plans without these plugins, with a result cache of its own."""
+        if without not in self._runners:
+            self._runners[without] = Runner(self._only(without, "filter", "score", "normalize"))
+        return self._runners[without]
 
     def prefilter(self, situation: Situation) -> PreFilterState | InvalidRunResult:
         """The states of the plugins. Raises `PluginError`."""
         if situation.without not in self._prefilters:
-            self._prefilters[situation.without] = PreFilters(self._only(situation, "filter", "reserve"))
+            self._prefilters[situation.without] = PreFilters(
+                self._only(situation.without, "filter", "reserve")
+            )
         return self._prefilters[situation.without].run(situation.run, situation.snapshot)
 
     def passes(self, situation: Situation, state: PreFilterState, pod: RuntimePod) -> bool:
@@ -182,31 +165,32 @@ class Surveyor:
                 answer = in_time(plugin_calls.plugin_error(plugin, "filter", error))
             yield plugin.name, answer
 
-    def _still_rejected(self, situation: Situation, state: PreFilterState) -> set[str]:
-        """The rejected Pods of the last survey for which the filters would get the very same arguments."""
-        if self._rejecting is None:
-            return set()
-        run, former_state, pods, rejected = self._rejecting
-        if situation.run is not run or state is not former_state:
-            return set()
-        return {name for name in rejected if situation.snapshot.pods[name] is pods[name]}
-
     def _scorer(self, situation: Situation) -> Runner:
         if situation.without not in self._scorers:
-            profile = self._only(situation, "score", "normalize")
+            profile = self._only(situation.without, "score", "normalize")
             self._scorers[situation.without] = Runner(profile, records=True)
         return self._scorers[situation.without]
 
-    def _only(self, situation: Situation, *hooks: str) -> Profile:
+    def _only(self, without: frozenset[str], *hooks: str) -> Profile:
         """The profile with `prefilter` and these hooks alone. Plugins keep their places."""
 
         def reduced(plugin: ActivePlugin) -> ActivePlugin:
-            wanted = () if plugin.name in situation.without else ("prefilter", *hooks)
+            wanted = () if plugin.name in without else ("prefilter", *hooks)
             return replace(
                 plugin, hooks={name: hook for name, hook in plugin.hooks.items() if name in wanted}
             )
 
         return Profile(plugins=tuple(map(reduced, self.profile.plugins)))
+
+
+def stateful_plugins(profile: Profile) -> list[str]:
+    """The plugins that no answer calls, because a call could change their state."""
+    return [one.name for one in profile.plugins if one.stateful and one.hooks.keys() - {"queue_key"}]
+
+
+def holding_back_unasked(profile: Profile, stateful: Iterable[str]) -> set[str]:
+    """Those of the stateful plugins that reject for reasons of their own, which no Pod is known to change."""
+    return set(stateful) - {one.name for one in profile.plugins if CAPACITY in one.provides}
 
 
 def in_time(error: PluginError) -> PluginError:

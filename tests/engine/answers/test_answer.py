@@ -59,23 +59,22 @@ def test_a_waiting_run_has_funnel_help_and_one_line(host: Host) -> None:
     host.pod("py-2", ready=False)
     host.run("db", pod="py-0", labels={"app": "db"})
     host.run("other", pod="py-0")
-    for name in ("first", "r"):
+    for name in ("older", "r"):
         host.run(name, affinity=NEAR_DB)
     host.advance(150)
     answer = ask(host)
     assert answer["summary"] == (
         f"{NAMESPACE}/r has been Pending for 2m30s, waiting for a runtime pod that satisfies required run"
-        " affinity. It fits if the Runs on py-0 other than db end (wait)."
+        " affinity. It fits if the Runs on py-0 other than db end, and then 1 more,"
+        " with room going first to older (wait)."
     )
     assert [tuple(step.values()) for step in answer["funnel"]] == [
         ("RuntimePodAvailability", 1, 1, {"InsufficientCapacity": 1, "PodNotReady": 1}),
         ("RunAffinity", 1, 0, {"AffinityNotSatisfied": 2}),
         ("WorkspacePlacement", 3, 0, {}),
     ]
-    assert helps(answer)[1:] == [
-        "change the Run: it drops the required runAffinity term app=db",
-        "an operator: the plugin RunAffinity is disabled",
-    ]
+    # Without RunAffinity, the older Run would take the free slot.
+    assert helps(answer)[1:] == ["change the Run: it drops the required runAffinity term app=db"]
     assert (answer["tier"], answer["plugin"], answer["ahead"]) == ("now", "RunAffinity", 1)
     (candidate,) = ask(host, pod="py-2")["candidates"]
     assert [one["verdict"] for one in candidate["filters"]] == ["rejected", "rejected", "passed"]

@@ -50,15 +50,18 @@ def test_an_answer_and_a_long_queue_take_turns(profiles: Profiles) -> None:
 
     async def scene(site: Site) -> None:
         sites.append(site)
+        for number in range(3):
+            site.pod(f"other-{number}", runs=100, runtime="other")
         await too_large(site)
         for number in range(100):
-            site.run(f"queued-{number}")
+            site.run(f"queued-{number}", runtime="other")
         while not for_answer:
             await asyncio.sleep(0)
         assert await site.host.answers.answer(NAMESPACE, "r", AnswerOptions())
         assert site.pod_of("queued-99") is None
         assert sum(for_answer) < len(for_answer) / 8
-        assert max(len(list(calls)) for answering, calls in groupby(for_answer) if answering) == 1
+        # At most one plan in a row, which asks about the three Pods.
+        assert max(len(list(calls)) for answering, calls in groupby(for_answer) if answering) <= 3
 
     play(with_filter(profiles, slow), scene)
 

@@ -1,0 +1,96 @@
+"""How many more Pods would place the Runs that wait for a Runtime: a replay that starts Pod after Pod."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from kruntimes_core.engine.answers.backlog import Backlog, Waiter, backlog_of
+from kruntimes_core.engine.answers.changes import AddPod
+from kruntimes_core.engine.answers.replay import QueueTooLongError, Replay, Replays
+from kruntimes_core.engine.answers.slices import Pausing, Sliced
+from kruntimes_core.engine.answers.survey import Surveyor, holding_back_unasked, stateful_plugins
+from kruntimes_core.engine.decisions import Tier
+from kruntimes_core.engine.pending_runs import PendingGroup
+from kruntimes_core.framework.profile import Profile
+from kruntimes_core.model.messages import counted
+from kruntimes_core.model.pod import Unavailability
+from kruntimes_core.model.snapshot import Pods, Snapshot
+from kruntimes_core.model.times import format_time
+
+MissingPodsDocument = dict[str, Any]
+
+
+def waiting_runtimes(groups: Iterable[PendingGroup]) -> list[tuple[str, str]]:
+    """The namespaces and Runtimes in which Runs have found no Pod."""
+    waiting = (group for group in groups if group.tier in (Tier.NOW, Tier.NEVER))
+    return list(dict.fromkeys((group.namespace, group.runtime) for group in waiting))
+
+
+@dataclass(eq=False)
+class MissingPods(Sliced):
+    """The count for one Runtime in one namespace, from values that any thread may read."""
+
+    profile: Profile
+    snapshot: Snapshot
+    waiters: Sequence[Waiter]
+
+    def _compute(self, instances: Profile) -> Pausing[MissingPodsDocument]:
+        stateful = frozenset(stateful_plugins(instances))
+        backlog = yield from backlog_of(self.waiters, holding_back_unasked(instances, stateful))
+        shared = Replays(Surveyor(instances), lambda: self.hurried)
+        return (yield from count_missing_pods(shared, self.snapshot, stateful, backlog, self.waiters))
+
+
+def count_missing_pods(
+    shared: Replays, snapshot: Snapshot, without: frozenset[str], backlog: Backlog, waiters: Sequence[Waiter]
+) -> Pausing[MissingPodsDocument]:
+    """Start Pods until one places no Run. waiters: also those that are not in the backlog."""
+    waiting = sum([one.due is None or one.due <= snapshot.now for one in waiters])
+    like = _commonest(snapshot.pods)
+    # Nothing tells what the first Pod of a Runtime offers: assume that each Run fits on it.
+    largest: dict[str, int] = {}
+    for line in () if like else backlog.lines:
+        largest |= {name: n for name, n in line[0][1].run.request.items() if n > largest.get(name, 0)}
+    model = AddPod(like, largest).pod_for(snapshot)
+    replay, pods, runs, complete = Replay(shared, snapshot, without, backlog, None), 0, 0, True
+    try:
+        yield from replay.settle()
+        while complete and (placed := (yield from replay.start(model))):
+            pods, runs, complete = pods + 1, runs + placed, like is not None
+    except QueueTooLongError:
+        complete = False
+    document = {
+        "namespace": snapshot.namespace,
+        "runtime": snapshot.runtime,
+        "at": format_time(snapshot.now),
+        "pods": pods,
+        "like": like,
+        "runs": runs,
+        "notHelped": waiting - len(replay.placed) if complete else None,
+        "complete": complete,
+    }
+    return document | {"text": _text(document)}
+
+
+def _commonest(pods: Pods) -> str | None:
+    """A Pod with the capacity that most Pods have; Pods that are being deleted count only if all are."""
+    staying = [pod for pod in pods.values() if pod.unavailable is not Unavailability.TERMINATING]
+    models = staying or list(pods.values())
+    sizes = Counter([pod.capacity for pod in models])
+    best = min(models, key=lambda pod: (-sizes[pod.capacity], bool(pod.unavailable), pod.name), default=None)
+    return best.name if best else None
+
+
+def _text(found: MissingPodsDocument) -> str:
+    pods, like, left = found["pods"], found["like"], found["notHelped"]
+    if like is None:
+        return f"no Pod exists, and {'at least 1 is needed' if pods else 'one would place no Run'}"
+    more = f"{counted(pods, 'more Pod')} like {like} would place {counted(found['runs'], 'waiting Run')}"
+    if not found["complete"]:
+        return f"{more}, and the rest of the queue is too long to count"
+    if not pods:
+        return f"more Pods like {like} would place no Run" if left else "no more Pods are needed"
+    return more + (f", and no such Pod helps {counted(left, 'other')}" if left else "")

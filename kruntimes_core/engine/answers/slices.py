@@ -1,0 +1,43 @@
+"""Computations that call plugins in short slices, so that a driver can place Runs in between."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Generator
+from typing import Any, TypeVar
+
+from kruntimes_core.framework.profile import Profile
+
+T = TypeVar("T")
+Pausing = Generator[None, None, T]
+"""Computes a value, and yields wherever its driver may pause it."""
+
+
+class Sliced(ABC):
+    """The computation of one document."""
+
+    hurried = False
+    """Set by a driver that is short of time: from then on, no long replay of the queue is made."""
+    _begun: tuple[Profile, Pausing[dict[str, Any]]] | None = None
+
+    def advance(self, instances: Profile, pause: Callable[[], bool]) -> dict[str, Any] | None:
+        """Compute until `pause` returns True.
+
+        Returns the complete document, or None after a pause. Call it on the thread that runs plans.
+
+        instances: the question's profile as this thread built it. If the instances differ from those of the
+        last call, the computation starts over. Raises `PluginError` for a call that was interrupted.
+        """
+        if self._begun is None or self._begun[0] is not instances:
+            self._begun = instances, self._compute(instances)
+        try:
+            while True:
+                next(self._begun[1])
+                if pause():
+                    return None
+        except StopIteration as end:
+            document: dict[str, Any] = end.value
+            return document
+
+    @abstractmethod
+    def _compute(self, instances: Profile) -> Pausing[dict[str, Any]]: ...

@@ -1,0 +1,262 @@
+"""Suggestions, what-ifs and counts of Pods are true with the other waiting Runs in place.
+
+The oracle is the scheduler that answered: changes are made to the objects of its API server.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from random import Random
+from typing import Any
+
+import pytest
+
+from kruntimes_core import Reject
+from kruntimes_core.engine.answers import AnswerDocument, replay
+from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.testing import affinity_object, term_object
+from kruntimes_core.testing.harness import Host
+from kruntimes_core.testing.plugins import fake_plugin, profiles_of, watched
+from tests.engine.answers.asking import ask, helps
+
+Change = dict[str, Any]
+WORLDS = 40
+
+
+class Crowd:
+    """A scheduler with a few random Pods, Runs on them, and a queue in which `r` waits somewhere."""
+
+    def __init__(self, seed: int, profiles: Profiles) -> None:
+        self.random = Random(seed)
+        self.plugins, pick = profiles.all[0].plugins, self.random.choice
+        self.host = host = Host(profiles)
+        self.pods = {
+            f"py-{number}": {"runs": pick([2, 3]), "cpu": pick([2, 4])}
+            for number in range(pick([0, 1, 2, 2, 3]))
+        }
+        self.runs: dict[str, dict[str, Any]] = {}
+        for pod, capacity in self.pods.items():
+            host.pod(pod, capacity=capacity, ready=pick([True, True, True, False]))
+            for number in range(2):
+                self.create(f"{pod}-{number}", self.any_run() | {"pod": pod, "requests": {"cpu": 1}})
+        if bound := pick([None, "py-0"]):
+            host.workspace(bound_pod=bound)
+        queue = [f"q{number}" for number in range(pick([2, 5, 9]))]
+        queue.insert(self.random.randint(1, len(queue)), "r")
+        for name in queue:
+            self.create(name, self.any_run())
+            host.settle()
+        self.waiting = [name for name in queue if not host.pod_of(name)]
+        self.started = 0
+
+    def any_run(self) -> dict[str, Any]:
+        pick = self.random.choice
+        return {
+            "labels": {"app": pick("abc")},
+            "requests": {"cpu": pick([1, 1, 1, 2, 3, 5])},
+            "terms": {
+                half: list(pick(["", "", "", "", "a", "c"])) for half in ("runAffinity", "runAntiAffinity")
+            },
+            "workspace": pick([None] * 7 + ["ws"]),
+        }
+
+    def create(self, name: str, run: dict[str, Any]) -> None:
+        self.runs[name], fields = run, dict(run)
+        near, away = ([term_object({"app": app}) for app in apps] for apps in fields.pop("terms").values())
+        self.host.run(name, affinity=affinity_object(required=near, required_anti=away) or None, **fields)
+
+    def placed(self) -> list[str]:
+        """The waiting Runs that have got a Pod, in order."""
+        names = (made.run.name for made in self.host.engine.journal.latest if made.pod)
+        return [name for name in names if name in self.waiting]
+
+    def start_pod(self, like: str | None, more: dict[str, int]) -> None:
+        self.started += 1
+        self.host.pod(f"py-new-{self.started}", capacity=self.pods.get(like or "", {}) | more)
+
+    def carry_out(self, changes: list[Change]) -> None:
+        """Make the changes at one moment; then Runs end, or further Pods start, one after another."""
+        host = self.host
+        of_run = [change for change in changes if change["job"] == "change the Run"]
+        if of_run:
+            host.delete("r")
+            host.settle()
+        for change in changes:
+            self.change(change)
+        if of_run:
+            self.create("r", self.runs["r"] | {"uid": "again"})
+        host.settle()
+        for change in changes:
+            for _ in range(change.get("count", 1) - 1):
+                assert not host.pod_of("r"), "fewer Pods are enough"
+                self.start_pod(change["like"], change["capacity"])
+                host.settle()
+        for change in changes:
+            if change["kind"] == "IdlePod":
+                self.end_runs(change["pod"], change["keep"], change["later"])
+
+    def change(self, change: Change) -> None:
+        host, run = self.host, self.runs["r"]
+        match change:
+            case {"kind": "StartTargets", "pod": pod, "labels": labels}:
+                for number, one in enumerate(labels):
+                    host.run(f"target-{number}", pod=pod, labels=one)
+            case {"kind": "RepairPod", "pod": pod}:
+                host.ready(pod, True)
+            case {"kind": "AddPod", "like": like, "capacity": more}:
+                self.start_pod(like, more)
+            case {"kind": "SetRequest", "resource": resource, "amount": amount}:
+                run["requests"][resource] = amount
+            case {"kind": "WithoutTerm", "half": half}:
+                run["terms"][half] = []
+            case {"kind": "SetWorkspace", "workspace": name}:
+                run["workspace"] = name
+            case {"kind": "BindWorkspace", "pod": pod}:
+                host.workspace(bound_pod=pod)
+            case {"kind": "WithoutPlugin", "plugin": name}:
+                self.plugins = tuple(plugin for plugin in self.plugins if plugin.name != name)
+                host.engine.reload(profiles_of(*self.plugins), host.now)
+            case _:
+                assert change["kind"] == "IdlePod"
+
+    def end_runs(self, pod: str, keep: list[str], later: int) -> None:
+        host = self.host
+        held = [name for name in sorted(self.runs) if host.pod_of(name) == pod and name not in self.waiting]
+        for name in held:
+            if name not in keep and not host.pod_of("r"):
+                host.end(name)
+                host.settle()
+        for number in range(later):
+            assert not host.pod_of("r"), "fewer Runs need to end"
+            host.end([name for name in self.placed() if host.pod_of(name) == pod][number])
+            host.settle()
+
+
+def waiting_crowds(profiles: Profiles) -> Iterator[tuple[int, Crowd, AnswerDocument]]:
+    for seed in range(WORLDS):
+        if "r" in (crowd := Crowd(seed, profiles)).waiting:
+            yield seed, crowd, ask(crowd.host)
+
+
+def test_each_suggestion_places_the_run_after_the_runs_that_it_names(profiles: Profiles) -> None:
+    seen: Counter[str] = Counter()
+    for seed, _, answer in waiting_crowds(profiles):
+        assert answer["help"]["suggestions"], seed
+        for suggestion in answer["help"]["suggestions"]:
+            crowd, said = Crowd(seed, profiles), (seed, suggestion["text"])
+            crowd.carry_out(suggestion["changes"])
+            assert crowd.host.pod_of("r") == suggestion["pod"], said
+            first = crowd.placed()[: crowd.placed().index("r")]
+            assert {"count": len(first), "runs": first[:5]} == suggestion["first"], said
+            for change in suggestion["changes"]:
+                seen[change["kind"] + "+" * (change.get("count", 0) > 1 or change.get("later", 0) > 0)] += 1
+    assert min(seen["AddPod+"], seen["IdlePod+"], seen["SetRequest"], seen["WithoutPlugin"]) >= 3, seen
+
+
+def test_a_what_if_ends_as_the_change_does(profiles: Profiles) -> None:
+    outcomes: Counter[tuple[bool, bool]] = Counter()
+    for seed, crowd, _ in waiting_crowds(profiles):
+        if crowd.pods:
+            answer = ask(crowd.host, pods=["like=py-0,cpu=5"])
+            crowd.carry_out(answer["whatIf"])
+            assert crowd.host.pod_of("r") == answer["pod"], seed
+            outcomes[bool(answer["pod"]), "room goes first" in str(answer["help"]["notes"])] += 1
+    assert min(outcomes[True, True], outcomes[False, True]) >= 2, outcomes
+
+
+def test_each_missing_pod_takes_a_run_and_one_more_takes_none(profiles: Profiles) -> None:
+    counts = []
+    for seed, crowd, answer in waiting_crowds(profiles):
+        if not (missing := answer["missingPods"])["like"]:
+            continue
+        placed = [0]
+        for _ in range(missing["pods"] + 1):
+            crowd.start_pod(missing["like"], {})
+            crowd.host.settle()
+            placed.append(len(crowd.placed()))
+        assert placed[:-1] == sorted(set(placed)), seed
+        assert (placed[-1], len(crowd.waiting) - placed[-1]) == (missing["runs"], missing["notHelped"]), seed
+        counts.append(missing["pods"])
+    assert max(counts) >= 3
+
+
+def behind_small_runs(host: Host, small: int = 100, **large: Any) -> Host:
+    host.pod(runs=4, capacity={"cpu": 4})
+    for number in range(4 + small):
+        host.run(f"small-{number:03}", requests={"cpu": 1})
+    host.run("r", **large)
+    host.settle()
+    return host
+
+
+def test_a_large_run_behind_small_ones_learns_how_many_pods_it_needs(host: Host) -> None:
+    answer = ask(behind_small_runs(host, requests={"cpu": 16}))
+    assert helps(answer)[0] == (
+        "the fleet: 26 more Pods like py-0 start with cpu=16, one after another,"
+        " with room going first to small-004 and 99 other Runs"
+    )
+    assert answer["missingPods"]["text"] == (
+        "25 more Pods like py-0 would place 100 waiting Runs, and no such Pod helps 1 other"
+    )
+    tried = ask(host, pods=["like=py-0,cpu=16"])
+    assert (tried["outcome"], tried["reason"]) == ("Waiting", "InsufficientCapacity")
+    assert "the room goes first to small-004 and 3 other Runs" in tried["help"]["notes"]
+
+
+def test_a_runtime_without_pods_needs_one_unless_its_runs_wait_for_something_else(host: Host) -> None:
+    host.run("r", workspace="missing")
+    host.settle()
+    assert ask(host)["missingPods"]["pods"] == 0
+    for number in range(3):
+        host.run(f"q{number}", requests={"gpu": number})
+    host.settle()
+    missing = ask(host)["missingPods"]
+    assert (missing["pods"], missing["like"], missing["complete"]) == (1, None, False)
+
+
+def test_runs_that_a_broken_plugin_holds_back_compete_once_it_is_disabled(profiles: Profiles) -> None:
+    host = Host(profiles_of(*profiles.all[0].plugins, fake_plugin("Broken", filter=lambda pod: 1 / 0)))
+    host.pod()
+    for name in ("older", "r"):
+        host.run(name)
+    host.settle()
+    assert helps(ask(host))[0] == (
+        "an operator, wait: the plugin Broken is disabled and 1 Run ends on py-0,"
+        " with room going first to older"
+    )
+
+
+def test_no_pod_is_counted_for_runs_that_a_stateful_plugin_holds_back(profiles: Profiles) -> None:
+    quota = fake_plugin("Quota", reasons=["No"], stateful=True, filter=lambda pod: Reject("No"))
+    host = behind_small_runs(Host(profiles_of(*profiles.all[0].plugins, quota)), 9)
+    assert [ask(host)["missingPods"][key] for key in ("pods", "notHelped")] == [0, 14]
+
+
+def test_a_queue_too_long_to_follow_gives_no_false_advice(
+    host: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(replay, "MOST_PLANS", 101)
+    answer = ask(behind_small_runs(host, 150, requests={"cpu": 1}))
+    assert (helps(answer), answer["help"]["queueTooLong"]) == ([], True)
+    assert "A long queue goes first" in answer["summary"]
+    assert (answer["missingPods"]["pods"], answer["missingPods"]["complete"]) == (25, False)
+    assert ask(host, pods=["like=py-0,runs=140,cpu=140"])["reason"] == "Queued"
+
+
+def test_a_count_grows_with_the_runs_although_they_all_differ(profiles: Profiles) -> None:
+    def calls_for(runs: int) -> int:
+        noting, calls = watched(profiles)
+        host = Host(noting)
+        host.pod(runs=2, capacity={"memory": 10**6})
+        for number in range(runs):
+            host.run(f"q{number}", requests={"memory": 1 + number})
+        host.settle()
+        count = host.engine.questions.missing_pods("team-a", "py", host.now)
+        calls.clear()
+        missing = count.advance(count.profile, lambda: False)
+        assert missing is not None
+        assert missing["pods"] == runs // 2 - 1
+        return calls.count("filter")
+
+    assert calls_for(80) < 2.2 * calls_for(40)
