@@ -162,7 +162,7 @@ def _table(headings: Sequence[str], rows: Iterable[Sequence[object]], screen: Sc
 
 def _notes(notes: Iterable[str], screen: Screen) -> Iterator[str]:
     for note in notes:
-        yield from _prose(f"Note: {note}.", screen)
+        yield from _prose(f"Note: {note}" + ("" if note.endswith("?") else "."), screen)
 
 
 def _prose(text: str, screen: Screen) -> list[str]:

@@ -27,7 +27,11 @@ _TIER_WORDS = {Tier.ERROR: "held back by an error", Tier.NEVER: "too large for a
 
 
 def queue_document(
-    groups: Sequence[PendingGroup], now: datetime, runs: Sequence[ListedRun] = (), source: str = "host"
+    groups: Sequence[PendingGroup],
+    now: datetime,
+    runs: Sequence[ListedRun] = (),
+    source: str = "host",
+    missing_pods: Sequence[Mapping[str, Any]] = (),
 ) -> QueueDocument:
     """The document of these groups and Runs. source: `host`, or `live` for a plan on live objects."""
     return {
@@ -38,6 +42,7 @@ def queue_document(
         "states": {state.value: sum(g.count for g in groups if g.state is state) for state in PendingState},
         "tiers": {tier.value: sum(g.count for g in groups if g.tier is tier) for tier in Tier},
         "groups": [group_document(group, now) for group in groups],
+        "missingPods": list(missing_pods),
         "runs": [
             {"name": name, "group": group, "nextTry": format_time(next_try) if next_try else None}
             for name, group, next_try in runs

@@ -77,15 +77,19 @@ def queue_page(host: Scheduler, clock: Clock) -> Page:
     """The queue document. `?namespace=` for one namespace; `?runs=N` lists the first N Runs."""
 
     async def page(query: Mapping[str, str]) -> tuple[str, str]:
-        namespace, runs, now = query.get("namespace") or None, query.get("runs", "0"), clock.now().wall
+        namespace, runs = query.get("namespace") or None, query.get("runs", "0")
         if not re.fullmatch(r"[0-9]{1,9}", runs):
             raise PageError(400, f"runs={quoted(runs)} is not a number of Runs: write one such as 100")
         if namespace and host.namespaces and namespace not in host.namespaces:
             raise PageError(404, f"this scheduler does not watch the namespace {quoted(namespace)}")
         if not host.deciding:
             raise PageError(503, "this scheduler is not deciding: ask the leader")
+        await host.missing_pods.refresh(host.pending_groups(namespace) or ())
         groups, listed = await _queue(host, clock, namespace, int(runs))
-        return await asyncio.to_thread(lambda: json_page(queue_document(groups, now, listed)))
+        missing, now = host.missing_pods.latest(groups), clock.now().wall
+        return await asyncio.to_thread(
+            lambda: json_page(queue_document(groups, now, listed, "host", missing))
+        )
 
     return page
 

@@ -43,7 +43,7 @@ class ClusterQueue:
     def by_plan(self) -> QueueDocument:
         """The queue according to the local plugins and configuration. Raises `InputError`."""
         planner = self.planner.planned(self.access.read(self.namespace).world, self.namespace)
-        document = planner.queue(self.runs)
+        document = self.planner.calls.call(lambda: planner.queue(self.runs))
         notes = document["basis"]["notes"]
         notes.append("planned on live objects: the scheduler may have other plugins or settings")
         if document["states"][PendingState.QUEUED]:
@@ -90,4 +90,4 @@ def _was_costly(document: QueueDocument) -> bool:
 
 def _timeless(document: QueueDocument) -> object:
     rows = [row | dict.fromkeys(_FOLLOW_THE_CLOCK) for row in (*document["groups"], *document["runs"])]
-    return document["basis"]["source"], rows
+    return document["basis"]["source"], rows, [one["text"] for one in document.get("missingPods", ())]

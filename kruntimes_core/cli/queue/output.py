@@ -79,6 +79,8 @@ def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wi
             colours=_COLOURS,
             keep=_HEADINGS[:-2],
         )
+    for missing in document.get("missingPods", ()):  # an older scheduler does not count them
+        yield from _fitted(f"Runtime {_runtime(missing, namespace)}: {missing['text']}", screen)
     if wide:
         yield from _messages(groups, screen, namespace)
         yield from _runs(document, screen, namespace, now)

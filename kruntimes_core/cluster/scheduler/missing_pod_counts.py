@@ -53,15 +53,14 @@ class MissingPodCounts:
         known = (self._counts.get(runtime) for runtime in waiting_runtimes(groups))
         return [count[1] for count in known if count and count[1]]
 
-    async def current(self, groups: Sequence[PendingGroup]) -> list[MissingPodsDocument]:
-        """As `latest`, but first wait a moment for counts that are outdated or not made yet."""
+    async def refresh(self, groups: Sequence[PendingGroup]) -> None:
+        """Wait a moment for the counts of these groups that are outdated or not made yet."""
         self.latest(())
         outdated = {runtime: self._counts.get(runtime) for runtime in self._outdated(groups)}
         with suppress(TimeoutError):
             async with asyncio.timeout(_PATIENCE_SECONDS):
                 while any(self._counts.get(runtime) is count for runtime, count in outdated.items()):
                     await self._counted.wait()
-        return self.latest(groups)
 
     async def run(self) -> None:
         """Count for the Runtimes where something changed, one at a time, until cancelled."""

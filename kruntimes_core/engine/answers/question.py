@@ -144,9 +144,7 @@ class Questions:
         return MissingPods(self._profiles.current.of(runtime), snapshot, waiters)
 
     def _waiters(self, namespace: str, runtime: str, now: Now) -> list[Waiter]:
-        return waiters_of(
-            [one for one in self._pending._index.members() if one.bucket.key[:2] == (namespace, runtime)], now
-        )
+        return waiters_of(self._pending.members(namespace, runtime), now)
 
     def _allocations(self, entry: RunEntry, decision: Decision) -> tuple[Allocation, ...]:
         """None for the snapshot of a past decision: the Runs of that time are not known."""

@@ -186,7 +186,7 @@ class HelpSearch:
 
     def _changes(self, moves: Sequence[_Move], pod: str) -> tuple[str, Changes]:
         """The Pod that is to take the Run, and the changes. After `AddPod`, moves concern the new Pod."""
-        changes = []
+        changes: list[Change] = []
         for move in moves:
             # The two ways to make room on a Pod exclude each other.
             twice = move.kind is IdlePod and IdlePod in map(type, changes)

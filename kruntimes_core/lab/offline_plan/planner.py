@@ -18,7 +18,9 @@ from kruntimes_core.engine.answers import (
     AnswerOptions,
     BasisSource,
     NoSuchRunError,
+    Sliced,
     WhatIf,
+    waiting_runtimes,
 )
 from kruntimes_core.engine.api_calls import Applied, Write
 from kruntimes_core.engine.clock import Now
@@ -34,7 +36,7 @@ from kruntimes_core.engine.pending_runs import PendingState
 from kruntimes_core.engine.plugin_work import Runners
 from kruntimes_core.engine.queue_document import QueueDocument, queue_document
 from kruntimes_core.framework.configuration import Configuration, Profiles
-from kruntimes_core.framework.profile import CurrentCall, PluginError
+from kruntimes_core.framework.profile import CurrentCall, PluginError, Profile
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, PodStates, pod_states
 from kruntimes_core.lab.virtual_time import VirtualTimeDriver
 from kruntimes_core.model.messages import InputError, object_hint, quoted
@@ -137,7 +139,10 @@ class Planner:
             replace(group, state=PendingState.QUEUED) if group.state is PendingState.BINDING else group
             for group in listing.groups
         ]
-        return queue_document(groups, self._now.wall, listing.runs, "live")
+        questions, now = self._driver.engine.questions, self._now
+        counts = (questions.missing_pods(*runtime, now) for runtime in waiting_runtimes(groups))
+        missing = [self._computed(count, count.profile) for count in counts]
+        return queue_document(groups, now.wall, listing.runs, "live", missing)
 
     def head(self) -> dict[str, Any]:
         """The plan document without its decisions."""
@@ -176,7 +181,9 @@ class Planner:
             raise InputError(
                 f"the Run {run.name} is not Pending, so a plan's what-if options do not apply to it"
             )
-        answer, profile = Answer(question, options, self._uid, assumed), question.profile
+        return self._computed(Answer(question, options, self._uid, assumed), question.profile)
+
+    def _computed(self, answer: Sliced, profile: Profile) -> dict[str, Any]:
         document = None
         while document is None:  # each step has the time limit of one call
             document = self._current.call(profile.plugins, lambda: answer.advance(profile, lambda: True))

@@ -90,9 +90,12 @@ class WaitingView(View):
     async def read(self, now: Now) -> Callable[[], Values]:
         """See `View`."""
         groups = self._host.pending_groups(namespace=self.filters["namespace"] or None) or []
-        return partial(self._values, groups, now.wall)
+        missing = [
+            one for one in self._host.missing_pods.latest(groups) if self._wants("runtime", one["runtime"])
+        ]
+        return partial(self._values, groups, missing, now.wall)
 
-    def _values(self, groups: list[PendingGroup], now: datetime) -> Values:
+    def _values(self, groups: list[PendingGroup], missing: list[Values], now: datetime) -> Values:
         outage = outage_text(groups)
         groups = self._found(
             (group for group in groups if self._wants("runtime", group.runtime)),
@@ -109,7 +112,8 @@ class WaitingView(View):
             alike.sort(key=lambda row: -row[0].age_seconds(now))
         rows = Rows(alike, self.page)
         shown = [row_document(group_document(row[0], now), [one.count for one in row]) for row in rows.shown]
-        return {"counts": counts, "outage": outage, "rows": rows, "groups": shown}
+        most = sorted(missing, key=lambda one: -one["pods"])[:ROWS]
+        return {"counts": counts, "outage": outage, "missing": most, "rows": rows, "groups": shown}
 
 
 class PodsView(View):

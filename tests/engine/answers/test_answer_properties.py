@@ -13,7 +13,7 @@ from itertools import combinations
 from random import Random
 from typing import Any
 
-from hypothesis import given, settings
+from hypothesis import Phase, given, settings
 
 from kruntimes_core import Reject
 from kruntimes_core.engine.answers import AnswerDocument, AnswerOptions, BasisSource
@@ -181,17 +181,19 @@ def test_brute_force_finds_nothing_smaller_and_nothing_where_help_has_nothing(pr
     assert sizes.keys() >= {0, 1, 2, 3}
 
 
-def comparable(answer: AnswerDocument) -> AnswerDocument:
+def comparable(answer: AnswerDocument, same_order: bool) -> AnswerDocument:
     """Without what only a host knows: the past, and the order in which Runs of one second arrived."""
     if answer["phase"] != "Pending":
         return {key: answer[key] for key in ("outcome", "phase", "pod", "podUID", "reason", "message")}
+    if not same_order:
+        answer = answer | {"summary": None, "missingPods": None, "help": {}}
     return answer | {"history": None, "basis": None, "ahead": None, "help": answer["help"] | {"notes": None}}
 
 
 def test_a_plan_on_live_objects_answers_as_the_host_does(profiles: Profiles) -> None:
     outcomes: Counter[str] = Counter()
 
-    @settings(max_examples=25, derandomize=True, database=None)
+    @settings(max_examples=45, phases=[Phase.generate], derandomize=True, database=None)
     @given(histories())
     def play(history: list[Step]) -> None:
         played = History(host := Host(profiles))
@@ -206,10 +208,14 @@ def test_a_plan_on_live_objects_answers_as_the_host_does(profiles: Profiles) -> 
         )
         planner = Planner(world, profiles, Configuration(), host.now.wall)
         list(planner.decisions())
+        listing = host.engine.pending.listing(host.now)
+        list(listing.find_first(100))
+        same_order = [one.name for one in listing.runs] == [one["name"] for one in planner.queue(100)["runs"]]
         for seen in world.runs:
             planned = planner.answer(seen.run, AnswerOptions(), BasisSource.LIVE)
-            assert comparable(planned) == comparable(json.loads(json.dumps(ask(host, seen.run.name))))
-            outcomes[planned["outcome"]] += 1
+            asked = json.loads(json.dumps(ask(host, seen.run.name)))
+            assert comparable(planned, same_order) == comparable(asked, same_order)
+            outcomes[planned["outcome"]] += same_order
 
     play()
     assert min(outcomes["Waiting"], outcomes["Scheduled"]) >= 20

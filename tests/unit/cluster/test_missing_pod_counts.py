@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import json
+from typing import Any, cast
+
 from virtual.site import Site, play
 
 from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.server.debug_pages import queue_page
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 
 GAUGE = "kruntimes_scheduler_missing_pods{"
@@ -13,6 +17,11 @@ GAUGE = "kruntimes_scheduler_missing_pods{"
 def scraped(site: Site) -> list[str]:
     lines = site.host.metrics.exposition().decode().splitlines()
     return [line.removeprefix(GAUGE) for line in lines if line.startswith(GAUGE)]
+
+
+async def in_queue(site: Site) -> list[dict[str, Any]]:
+    text, _ = await cast("Any", queue_page(site.host, site.clock)({}))
+    return list(json.loads(text)["missingPods"])
 
 
 def test_pods_are_counted_while_somebody_reads_and_something_changes(profiles: Profiles) -> None:
@@ -49,7 +58,7 @@ def test_pods_are_counted_while_somebody_reads_and_something_changes(profiles: P
         site.run("unseen")
         await site.passes(5)
         assert not invented
-        (count,) = await site.host.missing_pods.current(site.host.pending_groups() or [])
+        (count,) = await in_queue(site)
         assert (count["pods"], count["runs"], count["notHelped"]) == (13, 26, 1)
 
     play(profiles_of(*profiles.all[0].plugins, noting), scene, runtime_label=True)
@@ -60,7 +69,7 @@ def test_there_is_no_gauge_without_the_label(profiles: Profiles) -> None:
         site.run("r")
         site.start()
         await site.passes(1)
-        assert await site.host.missing_pods.current(site.host.pending_groups() or [])
+        assert await in_queue(site)
         assert b"missing_pods" not in site.host.metrics.exposition()
 
     play(profiles, scene)

@@ -40,6 +40,7 @@ async def test_the_forms_of_a_namespace(site: Site, capsys: Capture) -> None:
         "RUNTIME   RUNS   TIER      REASON          AGE   NEXT TRY    OLDEST   NEEDS",
         "py        3      not now   NoRuntimePods   5s    on change   c        runs=1",
         "py        1      not now   NoRuntimePods   5s    on change   a        runs=2",
+        "Runtime py: no Pod exists, and at least 1 is needed",
         "",
         f"py: NoRuntimePods (host): {NO_PODS_TEXT}",
         "",
@@ -79,7 +80,7 @@ async def test_a_row_for_each_runtime_and_reason_and_the_outage_in_sight(site: S
         site.run(name, runtime="go")
     await site.passes(1)
     _, shown, hints = await terminal.kruntimes("queue -n team-a")
-    outage, _, _, *rows = shown.splitlines()
+    outage, _, _, *rows = shown.splitlines()[:-3]  # each Runtime also has a line about its Pods
     assert outage == "outage: all Runtime Pods of team-a/sql have ended: replace them"
     assert [row.split()[:2] for row in rows] == [["sql", "1"], ["py", "12"], ["go", "3"]]
     assert rows[1].split(maxsplit=8)[-1] == "m1       12 groups, such as memory=1Gi"

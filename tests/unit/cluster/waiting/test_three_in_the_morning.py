@@ -129,7 +129,7 @@ async def test_one_queue_and_one_why_lead_to_cause_and_remedy(
     await crowded(site)
     code, shown, hint = await terminal.kruntimes("queue -A")
     outage, _, _, *lines = shown.splitlines()
-    rows = [re.split("  +", line) for line in lines]
+    rows = [re.split("  +", line) for line in lines if not line.startswith("Runtime ")]
     assert (code, outage) == (0, "outage: no Runtime Pod of team-a/node has a fresh heartbeat")
     assert [row[1:4] for row in rows] == [
         [str(n), TIER_LABELS[tier], reason] for _, reason, tier, n in FIVE_CAUSES
