@@ -29,7 +29,7 @@ from kruntimes_core.engine.api_calls import (
 from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.counters import ConflictStage, Counters, SyncResult
-from kruntimes_core.engine.decisions import WRITE_CONFLICT, WRITE_FAILED, WRITE_REFUSED
+from kruntimes_core.engine.decisions import WRITE_CONFLICT, WRITE_FAILED, WRITE_REFUSED, Journal
 from kruntimes_core.engine.reserve import AssumedRuns
 from kruntimes_core.engine.run_event_handlers import RunEventHandlers
 from kruntimes_core.engine.runs import Assumption, RunEntry, Runs, Stage
@@ -52,6 +52,7 @@ class BindingCycle:
     _assumed: AssumedRuns
     _calls: CallQueue
     _run_handlers: RunEventHandlers
+    _journal: Journal
     _counters: Counters
 
     # Building calls: each is checked when it is handed to the driver
@@ -160,7 +161,7 @@ class BindingCycle:
                 return
             if _settles(write.pending):
                 reason = WRITE_CONFLICT if answer.conflict else WRITE_REFUSED
-                entry.decision_refused(reason, self._clock.now.wall)
+                entry.decision_refused(reason, self._journal, self._clock.now.wall)
             if answer.stored is not None:
                 # Before the reservation ends: a webhook may have put the Run on another Pod.
                 self._run_handlers.observed(answer.stored)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
 from typing import Any, NamedTuple
@@ -80,6 +80,9 @@ RETRY_DELAY = Cause(None, HOST, "RetryDelay", "the delay before the next attempt
 WRITE_FAILED = Cause(Tier.ERROR, HOST, "FailedUpdateStatus", "the decision cannot be written")
 # The reasons in a Run's history for a decision that did not take effect.
 WRITE_REFUSED, WRITE_CONFLICT = "WriteRefused", "WriteConflict"
+_REFUSALS = (WRITE_REFUSED, WRITE_CONFLICT)
+_WRITTEN = (Outcome.SCHEDULED, Outcome.FAILED, Outcome.CANCELLED)
+"""The outcomes that take effect only by a write."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,7 +152,7 @@ def with_decision(history: History, decision: Decision, at: datetime, woken_by: 
 def with_refusal(history: History, reason: str, at: datetime) -> History:
     """The history with a refusal in place of the last decision, which did not take effect."""
     *before, (_, outcome, _, _, woken_by) = history
-    if outcome not in (Outcome.SCHEDULED, Outcome.FAILED, Outcome.CANCELLED):
+    if outcome not in _WRITTEN:
         return history
     if before and before[-1][1:3] == (Outcome.BACKOFF, reason):
         return tuple(before)
@@ -175,6 +178,8 @@ class Journal:
     def note(self, former: Decision | None, decision: Decision, history: History = ()) -> None:
         """Record a decision, unless it repeats `former`, the previous decision for the same Run."""
         if former is not None and former.same_answer(decision):
+            if len(history) > 1 and history[-2][2] in _REFUSALS and history[-1][1] in _WRITTEN:
+                self.correct(decision.run, history)
             return
         self.latest.append(decision)
         self._histories.append(history)
@@ -185,10 +190,20 @@ class Journal:
         for listener in self.listeners:
             listener(decision)
 
+    def correct(self, run: Run, history: History) -> None:
+        """Replace the history of a Run's last decision, whose write was refused or is tried again."""
+        for back, decision in enumerate(reversed(self.latest), 1):
+            if decision.run.uid == run.uid and decision.run.namespace == run.namespace:
+                self._histories[-back] = history
+                return
+
     def with_times(self) -> list[tuple[Decision, datetime | None]]:
-        """The latest decisions, each with the time at which its Run got that outcome and reason."""
+        """The latest decisions, each with the time at which its Run got that outcome and reason.
+
+        A decision whose write was refused has the outcome and reason of the refusal.
+        """
         return [
-            (made, past[-1][0] if past else None)
+            (_as_it_ended(made, past), past[-1][0] if past else None)
             for made, past in zip(self.latest, self._histories, strict=True)
         ]
 
@@ -198,6 +213,14 @@ class Journal:
             if decision.run.uid == run.uid and decision.run.namespace == run.namespace:
                 return decision, history
         return None, ()
+
+
+def _as_it_ended(decision: Decision, history: History) -> Decision:
+    if decision.outcome not in _WRITTEN or not history or history[-1][2] not in _REFUSALS:
+        return decision
+    write = f"the bind to {decision.pod.name}" if decision.pod else f"the phase {decision.outcome}"
+    message = f"the API server did not take {write}"
+    return replace(decision, outcome=Outcome.BACKOFF, reason=history[-1][2], message=message, pod=None)
 
 
 class NeverFits:

@@ -113,7 +113,7 @@ class Engine:
 
         self._run_handlers = run_handlers = RunEventHandlers(runs, cache, queue, assumed, calls, counters)
         self._binding_cycle = binding = BindingCycle(
-            clock, runs, cache, queue, assumed, calls, run_handlers, counters
+            clock, runs, cache, queue, assumed, calls, run_handlers, journal, counters
         )
         self._resolver = OutcomeResolver(timers, runs, queue, calls, run_handlers, binding)
 

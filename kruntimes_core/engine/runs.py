@@ -298,10 +298,11 @@ class RunEntry:
         before = self.write_failure
         self.write_failure = WriteFailure(text, version, before is not None and before.version == version)
 
-    def decision_refused(self, reason: str, at: datetime) -> None:
+    def decision_refused(self, reason: str, journal: Journal, at: datetime) -> None:
         """Correct the history: the bind or the terminal status that was decided last did not take effect."""
         if self.history:
             self.history = with_refusal(self.history, reason, at)
+            journal.correct(self.run, self.history)
 
     def decide(self, decision: Decision, journal: Journal, at: datetime) -> None:
         """Keep the last decision, and record it."""

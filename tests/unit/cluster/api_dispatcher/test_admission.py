@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 from virtual.calls import always, cut, one_by_one, status, target
+from virtual.live_page import text_of, view
 from virtual.site import Site
 
 from kruntimes_core.cluster.client.transport import Call, Response
@@ -89,6 +90,28 @@ async def test_an_undone_bind_frees_the_room_and_backs_off(site: Site, leaves: s
     site.end("r2")
     await site.passes(10)
     assert site.pod_of("r1") == "py-0"
+
+
+@pytest.mark.parametrize("deleted", [False, True])
+@scheduler_scene()
+async def test_the_page_shows_a_bind_as_scheduled_only_if_it_took_effect(site: Site, deleted: bool) -> None:
+    async def rows() -> str:
+        return text_of((await view(site, "/ui/decisions")).partition("<tbody>")[2].partition("</tbody>")[0])
+
+    site.pod("py-0")
+    mutating(site, lambda _: {})
+    site.run("r1")
+    site.start()
+    await site.passes(10)
+    refused = await rows()
+    assert refused.endswith("r1 Backoff team-a/py WriteRefused the API server did not take the bind to py-0")
+    assert "Scheduled" not in refused
+    site.api.faults.clear()
+    if deleted:
+        site.delete("r1")
+    await site.passes(20)
+    shown = await rows()
+    assert shown == refused if deleted else "r1 Scheduled team-a/py py-0" in shown
 
 
 @scheduler_scene()
