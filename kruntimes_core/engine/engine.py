@@ -44,6 +44,7 @@ from kruntimes_core.engine.scheduling_queue import RunBackoff, SchedulingQueue
 from kruntimes_core.engine.state_dump import StateDump
 from kruntimes_core.engine.stranded_runs import LookupAnswer, PodLookup, StrandedRuns
 from kruntimes_core.engine.stuck_runs import StuckRuns
+from kruntimes_core.engine.text_corrections import TextCorrections
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import Profile
 
@@ -65,6 +66,8 @@ class Settings:
     text_delay: int = 0
     """How long a waiting text is held back. A Run that is placed meanwhile never gets a text, which saves
     the API server a write when it is busiest."""
+    correction_delay: int | None = 30 * SECOND
+    """How long a waiting text must have been false before it is corrected; None for no corrections."""
     take_back: bool = True
     """Whether stranded Runs are taken back."""
 
@@ -117,7 +120,10 @@ class Engine:
         )
         self._resolver = OutcomeResolver(timers, runs, queue, calls, run_handlers, binding)
 
-        failures = FailureHandler(settings.text_delay, clock, current, queue, holds, calls, journal, counters)
+        corrections = TextCorrections(settings.correction_delay, clock, timers, queue, self._writes_wait)
+        failures = FailureHandler(
+            settings.text_delay, clock, current, queue, holds, calls, journal, counters, corrections
+        )
         cycle = SchedulingCycle(
             clock, current, cache, queue, assumed, holds, calls, failures, journal, counters
         )
@@ -354,6 +360,10 @@ class Engine:
         """Advance the clock and mark stale heartbeats, so that decisions are right even if `tick` is late."""
         self._clock.advance(now)
         self.cache.pods.expire(now)
+
+    def _writes_wait(self) -> bool:
+        """Whether another text would have to wait before it is sent."""
+        return not self.deciding or self._calls.waits(CallPriority.OTHER)
 
     def _count_usage(self) -> None:
         self.groups.clear()

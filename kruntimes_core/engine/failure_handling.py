@@ -14,6 +14,7 @@ from kruntimes_core.engine.holds import Holds
 from kruntimes_core.engine.plugin_work import Cycle, QueueKeyWork
 from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue import SMALLEST_PAUSE, EquivalenceClass, SchedulingQueue
+from kruntimes_core.engine.text_corrections import TextCorrections
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import BASE_COMPLETION, Unschedulable, WaitingMessage, waiting_text
 from kruntimes_core.model.run import InvalidReason, Phase, Run
@@ -34,6 +35,7 @@ class FailureHandler:
     _calls: CallQueue
     _journal: Journal
     _counters: Counters
+    _corrections: TextCorrections
 
     # No feasible Pod
 
@@ -68,6 +70,8 @@ class FailureHandler:
                 turned_down=cycle.excluded,
             )
             entry.decide(latest, self._journal, self._clock.now.wall)
+        if isinstance(entry.equivalence_class, EquivalenceClass):
+            self._corrections.answered(entry.equivalence_class, entry)
 
     def _backfill(self, waiting: EquivalenceClass, outcome: Unschedulable) -> None:
         """A Run that only holds keep waiting does not block its class: a shorter Run may pass."""
@@ -179,11 +183,13 @@ def is_news(before: Decision | None, waiting: EquivalenceClass | None, message: 
 
     Always true after the Run's own cycle. After a retry of its class, true only if the Pods passed more
     filters than before, or equally many with a different text. Otherwise the text of a Run that never fits
-    would be rewritten whenever other Runs come and go.
+    would be rewritten whenever other Runs come and go. `TextCorrections` sees to a text that stays false.
     """
-    if waiting is None or waiting.swept or before is None:
+    if waiting is None or before is None:
         return True
     if before.outcome is not Outcome.WAITING:
+        return True
+    if waiting.swept and message.text == before.message:  # its write may have failed
         return True
     if message.place == before.furthest:
         return message.text != before.message

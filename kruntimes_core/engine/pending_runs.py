@@ -1,6 +1,6 @@
 """The Pending Runs in groups. Gauges, the log, Events, `queue` and the live page all use this view.
 
-A Run's text changes only in its own cycles. A group has the latest answer for the Run's equivalence class
+A Run's text may lag behind. A group has the latest answer for the Run's equivalence class
 (docs/design/scheduling.md).
 """
 

@@ -41,6 +41,8 @@ class EquivalenceClass:
     dependencies: ProfileDependencies
     message: WaitingMessage
     """The latest answer; its Runs may show the texts of earlier ones."""
+    former_text: str | None = None
+    """The text of the answer before."""
     token: int = 0
     """Queue entries with an older token are stale."""
     awake: bool = False
@@ -157,7 +159,7 @@ class EquivalenceClass:
 
     def answered(self, message: WaitingMessage, usage_reads: UsageReads | None) -> None:
         """One of its Runs was planned, and found no Pod."""
-        self.message = message
+        self.former_text, self.message = self.message.text, message
         self.usage_reads = usage_reads
 
     def sleep(self) -> None:

@@ -33,6 +33,8 @@ class WaitingMessage:
     """How far in the order of filters the Pods got; -1 when there are no Pods, or `admit` rejects."""
     permanent: bool = False
     """See `Reject.permanent`."""
+    limit: str | None = None
+    """The `detail` of a rejection by `admit`, which may be empty; None for any other reason."""
 
 
 def choose_waiting_message(

@@ -83,7 +83,11 @@ class Simulator(VirtualTimeDriver):
     ) -> None:
         """profiles: built for this simulation, as plugins may keep state. current: see the base class."""
         settings = replace(
-            Settings.of(configuration), heartbeat_staleness=_NEVER, sweep_interval=_NEVER, text_delay=_NEVER
+            Settings.of(configuration),
+            heartbeat_staleness=_NEVER,
+            sweep_interval=_NEVER,
+            text_delay=_NEVER,
+            correction_delay=None,
         )
         super().__init__(profiles, settings, workload.began, current=current)
         self.runs: list[SimulatedRun] = []
