@@ -29,6 +29,7 @@ from kruntimes_core.model.yaml_files import SETTINGS_BYTES, load_documents, read
 # The openings of pydantic's messages, and what replaces each after the field path in our errors.
 _OPENINGS = (("Input should ", "must "), ("String should ", "must "), ("Tuple should ", "must "))
 _PLAINER = {"too_short": "must have at least one entry", "dict_type": "must be a mapping"}
+_OF_VALIDATOR = "Value error, "
 _ADVICE = "name a readable configuration file"
 _ARGUMENTS = "arguments"
 _COMPLETE = frozenset({"list", "mapping"})
@@ -115,6 +116,11 @@ def worded(message: str, value: object, kind: str = "", *, hidden: bool = False)
     """
     if hidden and isinstance(value, str | bytes | int | float) and _quotes(message, value):
         message = "is not valid"
+    if message.startswith(_OF_VALIDATOR):
+        # A validator's own words. A mapping's validator says itself which entry is wrong.
+        message = message.removeprefix(_OF_VALIDATOR)
+        complete = hidden or isinstance(value, list | dict) or message.startswith(what(value))
+        return message if complete else f"{message}, not {what(value)}"
     for opening, ours in _OPENINGS:
         message = message.replace(opening, ours)
     message = message[:1].lower() + message[1:]

@@ -4,16 +4,18 @@ The rule is dominant resource fairness: a tenant's share is the greatest fractio
 of the Runtime. All of it follows from the Runs that are active now, so a failover changes nothing.
 """
 
+import re
 from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Annotated, ClassVar, NamedTuple
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, field_validator
 from pydantic.alias_generators import to_camel
 
 from kruntimes_core import Capacity, LabelSet, Reject, Request, Usage, hookimpl, parse_amount
 
-_LABEL = r"^([a-z0-9.-]+/)?[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$"
+_NAME = "[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
+_LABEL = f"^([a-z0-9.-]+/)?{_NAME}$"
 Amount = Annotated[int, BeforeValidator(parse_amount, json_schema_input_type=int | str)]
 Weight = Annotated[float, Field(ge=1e-6, le=1e6)]
 
@@ -41,6 +43,15 @@ class FairShare:
         """Weights by tenant; every other tenant has 1."""
         limits: dict[str, dict[str, Amount]] = {}
         """By tenant and resource: the most that its Runs may use, over all Runtimes of the namespace."""
+
+        @field_validator("weights", "limits")
+        @classmethod
+        def _name_tenants(cls, given: dict[str, object]) -> dict[str, object]:
+            # A limit for "*" would limit nobody, in silence.
+            for tenant in given:
+                if tenant and not re.fullmatch(_NAME, tenant):
+                    raise ValueError(f"{tenant!r} is no label value, so no Run has this tenant")
+            return given
 
     host_api: ClassVar[str] = ">=1.1,<2"
     on_by_default: ClassVar[bool] = False
