@@ -1,5 +1,6 @@
 """`kruntimes trace` turns the Runs of a saved list or of a cluster into a trace that can be read as it is."""
 
+import csv
 import io
 import json
 import sys
@@ -125,3 +126,14 @@ def test_a_cluster_is_read_with_the_right_to_list_runs_alone(tmp_path, capsys):
         assert "the namespace empty has no Runs" in capsys.readouterr().err
         assert main([*command, "-A"]) == 2
         assert "forbidden" in capsys.readouterr().err.lower()
+
+
+def test_a_timeout_is_kept_only_where_it_gives_a_latest_end(trace):
+    specs = {
+        "task": {},
+        "retried": {"retryPolicy": {"maxAttempts": 2}},
+        "function": {"mode": {"function": {}}},
+    }
+    _, out, _ = trace([run(name, 0, 0, 9, spec={"timeout": "5s", **spec}) for name, spec in specs.items()])
+    timeouts = {row["name"]: row["timeout"] for row in csv.DictReader(io.StringIO(out))}
+    assert timeouts == {"task": "5", "retried": "", "function": ""}

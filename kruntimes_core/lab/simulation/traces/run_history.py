@@ -19,7 +19,7 @@ from kruntimes_core.model.fields import members
 from kruntimes_core.model.messages import InputError, counted
 from kruntimes_core.model.run import TERMINAL_PHASES, RunObservation
 from kruntimes_core.model.selectors import Affinity
-from kruntimes_core.model.times import parse_duration, parse_time
+from kruntimes_core.model.times import parse_time
 from kruntimes_core.model.yaml_files import load_documents
 
 _LAST_RESORT_SECONDS = 1.0
@@ -40,13 +40,14 @@ class RecordedRun(NamedTuple):
         """The record of a Run object."""
         seen, status = decoder.run(obj), members(obj.get("status"))
         ended = seen.phase in TERMINAL_PHASES
-        timeout = parse_duration(members(obj.get("spec")).get("timeout"))
+        # A simulated Run ends at its timeout, and plugins rely on that. A function or a retried Run does not.
+        stay = seen.run.longest_stay
         return cls(
             seen,
             # A Run that waits for a retry may still have the times of an earlier attempt.
             parse_time(status.get("startTime")) if ended or seen.active else None,
             parse_time(status.get("completionTime")) if ended else None,
-            timeout if timeout is not None and timeout > 0 else None,
+            stay.total_seconds() if stay is not None else None,
         )
 
     @property
