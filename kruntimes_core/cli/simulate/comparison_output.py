@@ -4,14 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kruntimes_core.lab.simulation.figures import GROUPINGS, OF_PLACED_RUNS, SECONDS, UNPLACED, UTILIZATION
+from kruntimes_core.lab.simulation.figures import (
+    GROUPINGS,
+    OF_PLACED_RUNS,
+    SECONDS,
+    SLOT_SHARE,
+    UNPLACED,
+    UTILIZATION,
+)
 from kruntimes_core.lab.simulation.results import Document
 from kruntimes_core.model.messages import counted
 from kruntimes_core.output.screen import Screen
 from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable
 
-_OF_GROUPS = (UNPLACED, "waitSeconds.mean", "waitSeconds.p99")
+_OF_GROUPS = (UNPLACED, "waitSeconds.mean", "waitSeconds.p99", SLOT_SHARE)
 _MOST_GROUP_ROWS = 12
 _COLOURS = {"RESULT": {"Failed": "red", "Passed": "green"}}
 
@@ -55,7 +62,7 @@ def _method(seeds: Sequence[int], *, saved: bool) -> str:
 def _differing(figures: Document, grouping: str) -> list[str]:
     """The figures of groups that differ beyond chance. A single group would only repeat the total."""
     names = [name for name in figures if name.startswith(f"{grouping}[") and name.endswith(_OF_GROUPS)]
-    if len(names) == len(_OF_GROUPS):
+    if sum(name.endswith(UNPLACED) for name in names) == 1:
         return []
     return [
         name

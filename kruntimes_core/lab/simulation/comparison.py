@@ -8,7 +8,14 @@ from statistics import fmean
 
 from kruntimes_core.lab.simulation.conditions import Condition, check_groups
 from kruntimes_core.lab.simulation.confidence import CONFIDENCE, interval_of_mean
-from kruntimes_core.lab.simulation.figures import OF_PLACED_RUNS, UNPLACED, Figure, Figures, figures_of
+from kruntimes_core.lab.simulation.figures import (
+    OF_PLACED_RUNS,
+    SLOT_SHARE,
+    UNPLACED,
+    Figure,
+    Figures,
+    figures_of,
+)
 from kruntimes_core.lab.simulation.results import Document
 from kruntimes_core.model.messages import counted
 
@@ -133,6 +140,8 @@ def _judged(condition: Condition, differences: Mapping[Figure, PairedFigure]) ->
     figure = condition.figure
     difference, unplaced = differences[figure], differences.get(figure._replace(path=UNPLACED))
     a, b = difference.a, difference.b
+    if figure.path == SLOT_SHARE and (b is None or (a is None and condition.of_change)):
+        return False, f"{'B' if b is None else 'A'} has no such figure, as no two tenants wait at a time"
     if b is None:
         return True, "B has no such figure, as it places none of these Runs"
     if figure.path in OF_PLACED_RUNS and unplaced and (unplaced.b or 0) > (unplaced.a or 0):

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from math import isfinite
 
-from kruntimes_core.lab.simulation.figures import GROUPINGS, OF_RUNS, SECONDS, UTILIZATION, Figure
+from kruntimes_core.lab.simulation.figures import GROUPINGS, OF_RUNS, OF_TENANTS, SECONDS, UTILIZATION, Figure
 from kruntimes_core.model.messages import InputError, did_you_mean, quoted
 from kruntimes_core.model.times import parse_duration
 
@@ -72,7 +72,9 @@ def _check_name(figure: Figure) -> None:
         raise InputError(
             f"unknown figure {quoted(figure.grouping)}{did_you_mean(figure.grouping, groupings)}"
         )
-    known = {"": (*OF_RUNS, SECONDS), UTILIZATION: ("mean",)}.get(figure.grouping, OF_RUNS)
+    known = {"": (*OF_RUNS, SECONDS), UTILIZATION: ("mean",), "byTenant": OF_TENANTS}.get(
+        figure.grouping, OF_RUNS
+    )
     if figure.path in known:
         return
     first = figure.path.partition(".")[0]

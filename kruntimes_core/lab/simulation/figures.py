@@ -16,6 +16,8 @@ OF_PLACED_RUNS = (
 )
 """The figures that leave out the Runs that were never placed."""
 OF_RUNS = ("runs.total", "runs.placed", UNPLACED, *OF_PLACED_RUNS)
+SLOT_SHARE = "slotShare.contended"
+OF_TENANTS = (*OF_RUNS, SLOT_SHARE)
 SECONDS = "seconds"
 UTILIZATION = "utilization"
 GROUPINGS = {"byRuntime": "runtime", "byTenant": "tenant", "bySize": "request"}
@@ -50,7 +52,7 @@ def _figures(document: Document) -> Iterator[tuple[Figure, float | None]]:
         yield Figure("mean", UTILIZATION, f"{use['runtime']}/{use['resource']}"), use["mean"]
     for grouping, key in GROUPINGS.items():
         for group in document.get(grouping) or ():
-            for path in OF_RUNS:
+            for path in OF_TENANTS if "slotShare" in group else OF_RUNS:
                 yield Figure(path, grouping, str(group[key] or "")), _at(group, path)
 
 

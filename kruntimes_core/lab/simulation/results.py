@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from math import ceil, fsum
 from typing import Any
 
+from kruntimes_core.lab.simulation.contention import contended_shares
 from kruntimes_core.lab.simulation.simulator import CapacityChange, SimulatedRun
 from kruntimes_core.lab.simulation.workload import TENANT_LABEL, RunTemplate
 from kruntimes_core.model.quantity import format_amount
@@ -32,7 +33,7 @@ def simulation_document(runs: Sequence[SimulatedRun], changes: Sequence[Capacity
         "seconds": seconds,
         **_waits(runs),
         "byRuntime": _grouped(runs, "runtime", lambda template: (template.runtime, template.runtime)),
-        "byTenant": _grouped(runs, "tenant", _tenant),
+        "byTenant": _by_tenant(runs),
         "bySize": _grouped(runs, "request", size),
         "utilization": _utilization(runs, changes, seconds),
         "unplaced": _unplaced(runs),
@@ -88,6 +89,15 @@ def _grouped(runs: Sequence[SimulatedRun], key: str, of: Callable[[RunTemplate],
             members = known[id(template)] = groups[of(template)]
         members.append(run)
     return [{key: group[1], **_waits(groups[group])} for group in sorted(groups, key=lambda one: one[0])]
+
+
+def _by_tenant(runs: Sequence[SimulatedRun]) -> list[Document]:
+    groups, shares = _grouped(runs, "tenant", _tenant), contended_shares(runs)
+    for group in groups:
+        group["slotShare"] = {
+            "contended": round(shares.get(group["tenant"], 0.0), _DIGITS) if shares else None
+        }
+    return groups
 
 
 def _tenant(template: RunTemplate) -> _Group:

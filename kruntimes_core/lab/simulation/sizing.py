@@ -13,6 +13,7 @@ from math import ceil
 
 from kruntimes_core.lab.simulation.conditions import Condition, check_groups, parse_condition
 from kruntimes_core.lab.simulation.figures import (
+    SLOT_SHARE,
     UNPLACED,
     UTILIZATION,
     Figure,
@@ -37,7 +38,11 @@ def parse_target(written: str) -> Condition:
     text = quoted(condition.text)
     if condition.of_change:
         raise InputError(f"{text} is a change, but there is nothing to compare with: leave out the sign")
-    if condition.relation.startswith(">") or condition.figure.path in ("runs.total", "runs.placed"):
+    if condition.relation.startswith(">") or condition.figure.path in (
+        "runs.total",
+        "runs.placed",
+        SLOT_SHARE,
+    ):
         raise InputError(f"{text} is not an upper limit that Pods help with: write, say, waitSeconds.p99<=2")
     return condition
 

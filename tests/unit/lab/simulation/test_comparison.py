@@ -122,3 +122,9 @@ def test_a_bad_condition_is_explained(condition, said):
     with pytest.raises(InputError) as error:
         compared([result(1)], [result(1)], condition)
     assert said in str(error.value)
+
+
+def test_a_condition_on_a_slot_share_passes_if_no_tenants_compete():
+    (verdict,) = compared([result(1)], [result(1)], "byTenant[a].slotShare.contended<0.4")["failIf"]
+    assert not verdict["failed"]
+    assert verdict["message"] == "B has no such figure, as no two tenants wait at a time"

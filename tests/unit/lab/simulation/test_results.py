@@ -77,3 +77,20 @@ def test_runs_that_were_never_placed_are_counted_by_reason_and_have_no_wait():
 def test_without_runs_the_figures_are_null():
     document = json.loads(json.dumps(simulation_document([], [CapacityChange(0, POD, 1)]), allow_nan=False))
     assert set(document["waitSeconds"].values()) == {one["mean"] for one in document["utilization"]} == {None}
+
+
+def slot_shares(runs):
+    return {one["tenant"]: one["slotShare"]["contended"] for one in simulation_document(runs, [])["byTenant"]}
+
+
+def test_slot_time_is_shared_out_only_while_two_tenants_wait():
+    # From 4 s on only b waits.
+    of_a = [run(0, 100, tenant="a", runs=2), run(4, tenant="a")]
+    others = [run(0, 1, tenant="b"), run(9, tenant="b"), run(1, 1), run(0, tenant="c", runtime="go")]
+    assert slot_shares([*of_a, *others]) == {"a": 0.8, "b": 0.1, "c": 0, None: 0.1}
+
+
+def test_tenants_of_other_runtimes_and_runs_that_are_never_placed_do_not_compete():
+    never = run(Unplaced("Picky", "No", "no"), tenant="c")
+    runs = [run(0, tenant="a"), run(5, tenant="a"), run(5, tenant="b", runtime="go"), never]
+    assert slot_shares(runs) == {"a": None, "b": None, "c": None}
