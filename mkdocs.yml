@@ -32,6 +32,7 @@ nav:
       - operate/replace-the-go-scheduler.md
       - operate/dry-run.md
       - operate/why-a-run-waits.md
+      - operate/competing-runs.md
       - operate/drain.md
       - operate/simulate.md
       - operate/monitor.md

@@ -125,8 +125,8 @@ prometheusRule:
   runbookUrl: ""
   # Names of alerts to leave out.
   disabled: []
-  # From which age, in seconds, a waiting Run is an alert, by its tier: room or something else can change (now), no Pod is
-  # large enough (never), a plugin or a write fails (error).
+  # From which age, in seconds, a waiting Run is an alert, by its tier: room or something else can change (now), no Pod or
+  # limit is large enough (never), a plugin or a write fails (error).
   oldestWaitingSeconds: {now: 3600, never: 900, error: 300}
 dashboard:
   # Whether to create a ConfigMap with the Grafana dashboard, files/dashboard.json.

@@ -1,0 +1,39 @@
+# Only who may `use` a tenant or a priority, by RBAC, may write it into the labels of a Run.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: kruntimes-tenant-labels
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    # Not runs/status: a write of the status cannot change labels.
+    - {apiGroups: [kruntimes.io], apiVersions: ["*"], resources: [runs], operations: [CREATE, UPDATE]}
+  variables:
+  - {name: tenant, expression: "object.metadata.?labels.?tenant.orValue('')"}
+  - {name: priority, expression: "object.metadata.?labels.?priority.orValue('')"}
+  - {name: oldTenant, expression: "oldObject == null ? variables.tenant : oldObject.metadata.?labels.?tenant.orValue('')"}
+  - {name: oldPriority, expression: "oldObject == null ? '' : oldObject.metadata.?labels.?priority.orValue('')"}
+  validations:
+  - expression: >-
+      (oldObject != null && variables.tenant == variables.oldTenant && variables.priority == variables.oldPriority)
+      || [string(variables.tenant), string(variables.oldTenant)].all(name,
+      authorizer.group('kruntimes.io').resource('tenants').namespace(request.namespace).name(name).check('use').allowed())
+    message: the label tenant must name a tenant that you may use, before and after a change of tenant or priority
+    reason: Forbidden
+  - expression: >-
+      variables.priority == '' || variables.priority == variables.oldPriority ||
+      authorizer.group('kruntimes.io').resource('priorities').namespace(request.namespace).name(variables.priority).check('use').allowed()
+    message: the label priority must name a priority that you may use
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: kruntimes-tenant-labels
+spec:
+  policyName: kruntimes-tenant-labels
+  validationActions: [Deny]
+  matchResources:
+    namespaceSelector:
+      matchLabels: {tenant-labels: enforced}
