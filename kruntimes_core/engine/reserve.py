@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Set
 from dataclasses import replace
+from datetime import datetime
 
 from kruntimes_core.engine.cache import Allocation, Cache
 from kruntimes_core.engine.clock import EngineClock
@@ -18,7 +19,7 @@ from kruntimes_core.engine.profile_queue import ProfileQueue
 from kruntimes_core.engine.runs import Assumption, RunEntry
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import ScheduleResult
-from kruntimes_core.model.times import after
+from kruntimes_core.model.times import END_OF_TIME, after
 
 
 class AssumedRuns:
@@ -50,13 +51,19 @@ class AssumedRuns:
     def allocate(self, entry: RunEntry, cause: WakeupSource) -> None:
         """Update the Run's allocation in the cache: from its status, else from its assumption."""
         held = entry.allocation() or _assumed_allocation(entry.assumption)
-        if held is not None and self._profiles.holds and (stay := entry.run.longest_stay) is not None:
-            started, known = entry.observation.started_at, self._cache.allocation(entry.key)
-            if started is None and known is not None and known.latest_end is not None:
-                held = replace(held, latest_end=known.latest_end)
-            else:
-                held = replace(held, latest_end=after(started or self._clock.now.wall, stay))
+        if held is not None and self._profiles.holds:
+            held = replace(held, latest_end=self._latest_end(entry))
         self._cache.allocate(entry.key, held, cause)
+
+    def _latest_end(self, entry: RunEntry) -> datetime:
+        """Counted from the Run's start; while its status has no time, from when it was first seen there."""
+        stay, started = entry.run.longest_stay, entry.observation.started_at
+        if stay is None:
+            return END_OF_TIME
+        known = self._cache.allocation(entry.key)
+        if started is None and known is not None and known.latest_end is not None:
+            return known.latest_end
+        return after(started or self._clock.now.wall, stay)
 
     def end(self, entry: RunEntry, bound: bool, cause: WakeupSource) -> None:
         """End the Run's assumption, if any. bound: whether the Run was observed on the chosen Pod.

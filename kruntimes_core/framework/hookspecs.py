@@ -194,9 +194,10 @@ class SchedulerHooks:
         ends. At most one plugin of a host may implement this hook.
 
         hold: the Run's own, if it has one that can still come true. holds: those of the Runtime's other Runs.
-        candidates: the holds that the Run could have, `hold` among them: one for each Pod that no other Run
-        holds, that lacks room now, and that would pass the filters if its Runs had ended. The earliest start
-        comes first, then the least lack of room. They are computed as they are read.
+        candidates: the holds that the Run could have: one for each Pod that no other Run holds,
+        that lacks room now, and that would pass the filters if its Runs had ended. The earliest start
+        comes first, then the least lack of room. They are computed as they are read. With `group_key` active,
+        Pods on which no Run is smaller are left out: there the keys decide who gets the next room.
         Returns: a `Nomination`, or None for no hold. A hold lasts only as long as each call names its Pod.
         """
 

@@ -8,6 +8,7 @@ from datetime import datetime
 
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import Request, Run
+from kruntimes_core.model.times import END_OF_TIME
 from kruntimes_core.model.usage import added
 
 
@@ -44,7 +45,7 @@ def forecast(pod: RuntimePod, request: Request) -> tuple[datetime | None, Mappin
         return None, pod.usage
     start, usage = None, dict(pod.usage.items())
     for end, freed in pod.latest_ends:
-        if start is not None and end > start:
+        if end == END_OF_TIME or (start is not None and end > start):
             break
         usage = added(usage, freed, -1)
         if start is None and _fits(pod, usage, request):

@@ -64,7 +64,7 @@ class RuntimePod:
     latest_ends: tuple[tuple[datetime, Request], ...] = ()
     """When its Runs end at the latest, each with its request, the earliest first.
 
-    Without the Runs that have no `longest_stay`. Empty unless a plugin with `postfilter` is active.
+    `datetime.max` for a Run without a `longest_stay`. Empty unless a plugin with `postfilter` is active.
     """
 
     def __post_init__(self) -> None:

@@ -40,6 +40,7 @@ _STEPS = (
     (2 * _YEAR, _DAY, "d", 0, ""),
     (8 * _YEAR, _YEAR, "y", _DAY, "d"),
 )
+END_OF_TIME = datetime.max.replace(tzinfo=UTC)
 
 
 def parse_time(value: object) -> datetime | None:
@@ -92,7 +93,7 @@ def after(moment: datetime, duration: timedelta) -> datetime:
     try:
         return moment + duration
     except OverflowError:
-        return datetime.max.replace(tzinfo=UTC)
+        return END_OF_TIME
 
 
 def parse_duration(value: object) -> float | None:

@@ -1,4 +1,4 @@
-"""A Pod with its load is the observed Pod in all but usage and targets."""
+"""A Pod with its load is the observed Pod in all but what its Runs give it."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ from dataclasses import fields, replace
 
 from kruntimes_core import FrozenMap, RuntimePod, Unavailability
 from kruntimes_core.engine.cache import PodAllocations, carrying
-from kruntimes_core.testing import make_pod, make_targets
+from kruntimes_core.testing import make_pod, make_run, make_targets
+from kruntimes_core.testing.builders import NOW
 
 
 def test_carrying_a_load_keeps_every_other_field() -> None:
@@ -22,7 +23,8 @@ def test_carrying_a_load_keeps_every_other_field() -> None:
         unavailable=Unavailability.NOT_READY,
     )
     default = RuntimePod(namespace="", name="", uid="", runtime="")
-    named = [field.name for field in fields(RuntimePod) if field.name not in ("usage", "targets")]
+    carried = [field.name for field in fields(PodAllocations)]
+    named = [field.name for field in fields(RuntimePod) if field.name not in carried]
     assert [name for name in named if getattr(pod, name) == getattr(default, name)] == []
-    load = PodAllocations(FrozenMap({"runs": 3}), make_targets([{"app": "a"}]))
-    assert carrying(pod, load) == replace(pod, usage=load.usage, targets=load.targets)
+    load = PodAllocations(FrozenMap({"runs": 3}), make_targets([{"app": "a"}]), ((NOW, make_run().request),))
+    assert carrying(pod, load) == replace(pod, **{name: getattr(load, name) for name in carried})

@@ -53,6 +53,7 @@ class PostFilter:
         pure = Profile(plugins=tuple(replace(p, hooks={}) if p.stateful else p for p in profile.plugins))
         self._filters = Filters(pure, reuse)
         self._cache: ResultCache[FilterAnswers, Any] = ResultCache(self._filters.caches, ())
+        self._groups = bool(profile.implementing("group_key"))
         self._idle: WeakKeyDictionary[PodSet, _IdlePods] = WeakKeyDictionary()
         self._rankings: BoundedCache[tuple[PodSet, Request], _Ranking] = BoundedCache(
             _RANKINGS_BYTES, _RANKINGS_BYTES
@@ -79,13 +80,16 @@ class PostFilter:
 
     def pods(self, inputs: PlanInputs) -> Iterator[RuntimePod]:
         """The Pods on which room could be held for the Run, the most promising first."""
-        idle, passing = self._passing_idle(inputs)
-        if not passing:
-            return
         key = (inputs.pods, inputs.run.request)
-        ranking = self._rankings.get(key) or _Ranking()
-        self._rankings.keep(key, ranking, KIB + _RANK_BYTES * len(inputs.pods))
-        for pod in ranking.pods(inputs):
+        ranking = self._rankings.get(key)
+        if ranking is None or ranking.size != len(inputs.pods):
+            ranking = ranking or _Ranking(self._groups)
+            ranking.size = len(inputs.pods)
+            self._rankings.keep(key, ranking, KIB + _RANK_BYTES * ranking.size)
+        if not ranking.follow(inputs):
+            return
+        idle, passing = self._passing_idle(inputs)
+        for pod in ranking.pods(inputs) if passing else ():
             if idle.named({pod.name}) & passing:
                 yield pod
 
@@ -156,21 +160,31 @@ _Rank = tuple[float, float, str, int]
 class _Ranking:
     """The Pods that lack room for one request, by how soon they may have it."""
 
-    def __init__(self) -> None:
+    def __init__(self, groups: bool) -> None:
+        """groups: leave out Pods on which any end makes room. A hold would only override the shares there."""
+        self._groups = groups
+        self.size = 0
+        """The number of Pods for which its memory is counted."""
         self._turn = 0
         self._ranks: dict[int, _Rank] = {}
         self._sorted: list[_Rank] = []
 
-    def pods(self, inputs: PlanInputs) -> Iterator[RuntimePod]:
-        """The Pods in order. Only those that changed are ranked again."""
-        pods, ranks = inputs.pods, self._sorted
+    def follow(self, inputs: PlanInputs) -> bool:
+        """Rank the Pods again that have changed. Returns whether any Pod has a rank."""
+        pods, ranks, request = inputs.pods, self._sorted, inputs.run.request
         for position in members(pods.changed_after(self._turn)):
             if (former := self._ranks.pop(position, None)) is not None:
                 del ranks[bisect_left(ranks, former)]
-            if _lacks_only_room(pod := pods.pod(position), inputs.run.request):
-                self._ranks[position] = rank = (*_prospect(pod, inputs.run.request), pod.name, position)
+            pod = pods.pod(position)
+            if not (self._groups and _any_end_makes_room(pod, request)) and _lacks_only_room(pod, request):
+                self._ranks[position] = rank = (*_prospect(pod, request), pod.name, position)
                 insort(ranks, rank)
         self._turn = pods.turn
+        return bool(ranks)
+
+    def pods(self, inputs: PlanInputs) -> Iterator[RuntimePod]:
+        """The Pods in order."""
+        pods, ranks = inputs.pods, self._sorted
         overdue = bisect_left(ranks, (inputs.snapshot.now.timestamp() - _OVERDUE_SECONDS,))
         for place in chain(range(overdue, len(ranks)), range(overdue)):
             if (found := pods.pods[ranks[place][-1]]) is not None:  # a rank outlives its Pod
@@ -180,6 +194,15 @@ class _Ranking:
 def _lacks_only_room(pod: RuntimePod, request: Request) -> bool:
     large_enough = all(amount <= pod.capacity.get(resource, 0) for resource, amount in request.items())
     return pod.available and large_enough and not pod.fits(request)
+
+
+def _any_end_makes_room(pod: RuntimePod, request: Request) -> bool:
+    """Whether each Run on the Pod has at least the request's amount of each resource that is lacking."""
+    for resource, amount in request.items():
+        lacking = pod.usage.get(resource, 0) + amount - pod.capacity.get(resource, 0)
+        if lacking > 0 and any(other.get(resource, 0) < amount for _, other in pod.latest_ends):
+            return False
+    return True
 
 
 def _prospect(pod: RuntimePod, request: Request) -> tuple[float, float]:

@@ -1,0 +1,96 @@
+"""Each rule of the README, on the real engine."""
+
+from collections import Counter
+from typing import Any
+
+import pytest
+
+from kruntimes_core.testing import Cluster, InputError, PluginContract
+
+
+def sharing(runs: int = 8, capacity: dict[str, Any] | None = None, **arguments: Any) -> Cluster:
+    cluster = Cluster()
+    cluster.enable("FairShare", arguments=arguments)
+    cluster.pods("py-0", runs=runs, capacity=capacity)
+    return cluster
+
+
+def burst(cluster: Cluster, tenant: str, runs: int, **fields: Any) -> None:
+    labels = {"tenant": tenant} if tenant != "-" else {}
+    cluster.submit(*(f"{tenant}{number}" for number in range(runs)), labels=labels, **fields)
+
+
+def placed(cluster: Cluster) -> dict[str, int]:
+    return dict(Counter(name[0] for name in cluster.placed))
+
+
+def test_room_is_shared_by_weight_and_runs_without_the_label_are_one_tenant() -> None:
+    cluster = sharing(12, weights={"a": 3, "": 2})
+    for tenant in "ab-":
+        burst(cluster, tenant, 12)
+    assert placed(cluster) == {"a": 6, "b": 2, "-": 4}
+
+
+def test_freed_room_goes_to_the_tenant_that_uses_least() -> None:
+    cluster = sharing(4)
+    burst(cluster, "a", 8)
+    cluster.settle()
+    burst(cluster, "b", 8)
+    cluster.end("a0", "a1")
+    cluster.end("a2")
+    cluster.end("b0")
+    assert cluster.placed[4:] == ["b0", "b1", "a4", "b2"]
+
+
+def test_the_dominant_resource_counts() -> None:
+    cluster = sharing(100, {"cpu": 9, "memory": 18})
+    burst(cluster, "a", 9, request={"cpu": 1, "memory": 4})
+    burst(cluster, "b", 9, request={"cpu": 3, "memory": 1})
+    assert placed(cluster) == {"a": 3, "b": 2}
+
+
+def test_a_tenant_whose_runs_do_not_fit_blocks_nobody() -> None:
+    cluster = sharing(4)
+    burst(cluster, "a", 2, request={"gpu": 1})
+    burst(cluster, "b", 8)
+    assert placed(cluster) == {"b": 4}
+
+
+def test_a_limit_counts_all_runtimes_of_the_namespace_and_no_other() -> None:
+    cluster = sharing(capacity={"memory": "8Gi"}, limits={"a": {"memory": "3Gi"}})
+    cluster.pods("js-0", capacity={"memory": "8Gi"}, runtime="js")
+    cluster.pods("far-0", capacity={"memory": "8Gi"}, namespace="far")
+    fields: dict[str, Any] = {"labels": {"tenant": "a"}, "request": {"memory": "2Gi"}}
+    cluster.place("far", namespace="far", **fields)
+    cluster.place("js", runtime="js", **fields)
+    assert cluster.place("py", **fields).reason == "LimitReached"
+    cluster.end("js")
+    assert cluster.placed == ["far", "js", "py"]
+
+
+def test_a_limit_holds_in_a_burst_and_only_for_its_tenant() -> None:
+    cluster = sharing(limits={"a": {"runs": 2}, "": {"runs": 1}})
+    for tenant in "a-b":
+        burst(cluster, tenant, 8)
+    assert placed(cluster) == {"a": 2, "-": 1, "b": 5}
+
+
+def test_a_run_that_is_larger_than_its_limit_says_so() -> None:
+    cluster = sharing(limits={"a": {"runs": 1}})
+    run = cluster.place("large", labels={"tenant": "a"}, request={"runs": 2})
+    assert (run.phase, run.reason) == ("Pending", "LargerThanLimit")
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [{"weights": {"a": 0}}, {"limits": {"a": {"cpu": "500m"}}}, {"limits": {"a": 3}}, {"tenantLabel": "a b"}],
+)
+def test_bad_arguments_are_refused(arguments: dict[str, Any]) -> None:
+    with pytest.raises(InputError, match=next(iter(arguments))):
+        Cluster().enable("FairShare", arguments=arguments)
+
+
+class TestContract(PluginContract):
+    plugin = "FairShare"
+    host_api = "1.1"
+    strict = True

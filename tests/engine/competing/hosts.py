@@ -1,0 +1,46 @@
+"""Hosts with the plugins for Runs that compete."""
+
+from kruntimes_core.testing.harness import Host
+from kruntimes_core.testing.objects import time_text
+from kruntimes_core.testing.plugins import active_plugin, profiles_of, supplied_plugins
+
+
+def backfill(**arguments):
+    return active_plugin("Backfill", {"afterSeconds": 0, **arguments})
+
+
+def fair_share(**arguments):
+    return active_plugin("FairShare", arguments)
+
+
+def with_plugins(*plugins):
+    return profiles_of(*supplied_plugins(), *plugins)
+
+
+def host_with(*plugins, pods=("py-0",)):
+    """Pods with 8 cpu."""
+    host = Host(with_plugins(*plugins))
+    for pod in pods:
+        host.pod(pod, runs=100, capacity={"cpu": "8"})
+    return host
+
+
+def submit(host, name, cpu, timeout=None, tenant=None, spec=None, labels=None, **fields):
+    host.run(
+        name,
+        requests={"cpu": cpu},
+        labels={**({"tenant": tenant} if tenant else {}), **(labels or {})},
+        spec={**({"timeout": f"{timeout}s"} if timeout else {}), **(spec or {})},
+        metadata={"creationTimestamp": time_text(host.now.wall)},
+        **fields,
+    )
+
+
+def holds(host):
+    host.settle()
+    return {hold.run.name: hold.pod.name for hold in host.engine.holds.all()}
+
+
+def placed(host):
+    host.settle()
+    return [write.name for write in host.server.accepted if write.body["status"].get("assignedPod")]
