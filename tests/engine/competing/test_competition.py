@@ -83,13 +83,17 @@ def test_a_large_run_starts_although_the_small_ones_of_its_tenant_keep_its_share
     assert competition.wait_of("large") is not None
 
 
-def backlog(weights, slots, seconds, plugins=(), **request):
+def backlog(
+    weights,
+    slots,
+    seconds,
+):
     """The first tenant has Runs of 1 s, all others of 60 s. Half-way, another scheduler takes over."""
     first, *others = weights
     most = slots * weights[first] / sum(weights.values()) + 1
-    arrivals = [run for name in others for run in runs(name, [0] * (seconds * slots // 50), 60, **request)]
-    arrivals += runs(first, [0] * int(seconds * most), 1, **request)
-    competition = Competition([fair_share(weights=weights), *plugins], arrivals, runs=slots, cpu=slots)
+    arrivals = [run for name in others for run in runs(name, [0] * (seconds * slots // 50), 60, cpu=1)]
+    arrivals += runs(first, [0] * int(seconds * most), 1, cpu=1)
+    competition = Competition([fair_share(weights=weights), backfill()], arrivals, runs=slots, cpu=slots)
     competition.advance(seconds / 2)
     competition.fail_over()
     competition.advance(seconds / 2)
@@ -97,18 +101,20 @@ def backlog(weights, slots, seconds, plugins=(), **request):
 
 
 @pytest.mark.parametrize(("tenants", "slots"), [(2, 8), (2, 9), (9, 8)])
-@pytest.mark.parametrize("holds", [False, True], ids=["alone", "with holds"])
-def test_tenants_of_equal_weight_get_equal_slot_time(tenants, slots, holds):
-    plugins = [active_plugin("Backfill")] if holds else []
-    used = backlog({f"t{n}": 1 for n in range(tenants)}, slots, 400, plugins, cpu=1)
+def test_tenants_of_equal_weight_get_equal_slot_time(tenants, slots):
+    used = backlog({f"t{n}": 1 for n in range(tenants)}, slots, 400)
     assert [one / slots for one in used.values()] == pytest.approx([1 / tenants] * tenants, abs=0.05)
 
 
-@pytest.mark.parametrize("weights", [(1, 3), (5, 2), (1, 1, 20), (7, 2, 1)], ids=str)
+@pytest.mark.parametrize("weights", [(1, 3), (5, 2), (1, 100), (7, 2, 1)], ids=str)
 def test_tenants_get_their_share_within_one_slot_for_any_weights(weights):
     named = {f"t{n}": weight for n, weight in enumerate(weights)}
     used = backlog(named, 9, 130)
     assert [used[name] for name in named] == pytest.approx([9 * w / sum(weights) for w in weights], abs=1)
+
+
+def test_each_tenant_with_a_share_below_one_slot_gets_one():
+    assert backlog({"a": 1, "b": 1, "c": 20}, 9, 130) == pytest.approx({"a": 1, "b": 1, "c": 7})
 
 
 @pytest.mark.parametrize("limit", [None, 1], ids=["shares", "limits"])

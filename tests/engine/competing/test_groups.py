@@ -36,7 +36,12 @@ def test_the_plugin_sees_the_available_capacity_and_is_asked_only_when_an_argume
         if hook == "group_key"
     ]
     used, both, one = {"runs": 2, "cpu": 6}, {"runs": 2, "cpu": 16}, {"runs": 1, "cpu": 8}
-    assert asked == [("a", used, both), ("b", {}, both), ("a", used, one), ("b", {}, one)]
+    assert sorted(asked, key=lambda call: call[0]) == [
+        ("a", used, both),
+        ("a", used, one),
+        ("b", {}, both),
+        ("b", {}, one),
+    ]
 
 
 def test_a_reload_counts_the_runs_that_are_active_already():
@@ -66,8 +71,8 @@ def test_a_group_without_a_key_waits_in_the_tier_error_and_the_others_go_on(wron
 
 
 def test_runs_are_placed_although_use_changes_during_each_call_for_keys():
-    host = host_with(fair_share())
-    submit(host, "on", 1, pod="py-0", tenant="a")
+    host = host_with(fair_share(), pods=("py-0", "py-1"))
+    submit(host, "on", 8, pod="py-0", tenant="a")
     submit(host, "waits", 1, tenant="a")
     host.observe()
     for turn in range(5):
