@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import dataclass, replace
+from datetime import timedelta
 
 from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.clock import EngineClock
@@ -80,10 +81,13 @@ class Holds:
     def first_passing(self, waiting: EquivalenceClass, pods: Collection[str]) -> RunEntry | None:
         """The first Run of a class that may use one of these held Pods."""
         holds = [held for held in self._held.get(waiting.key[:2], {}).values() if held.hold.pod.name in pods]
-        passing = [
-            entry for entry in waiting.first_of_each_stay() if not all(self._bars(h, entry) for h in holds)
-        ]
-        return min(passing, key=lambda entry: entry.order, default=None)
+        starts = [start for held in holds if (start := self._current(held).start) is not None]
+        longest = max(starts) - self._clock.now.wall if starts else timedelta.min
+        first = waiting.first()
+        if first is not None and any(first.arrival > held.last_arrival for held in holds):
+            longest = timedelta.max  # a newcomer may have gone ahead of Runs that ignore the hold
+        firsts = sorted(waiting.first_of_each_stay(longest), key=lambda entry: entry.order)
+        return next((entry for entry in firsts if not all(self._bars(held, entry) for held in holds)), None)
 
     # Changing
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import heapq
+from bisect import bisect_right, insort
 from collections.abc import Hashable
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -61,8 +62,10 @@ class EquivalenceClass:
     """What `admit` read for the latest answer."""
     size: int = 0
     _members: list[_Member] = field(default_factory=list)
-    _by_stay: dict[timedelta | None, list[_Member]] = field(default_factory=dict)
+    _by_stay: dict[timedelta, list[_Member]] = field(default_factory=dict)
     """With holds only: the members by `longest_stay`, the one thing in which they differ for a hold."""
+    _stays: list[timedelta] = field(default_factory=list)
+    """Its keys, sorted."""
     _skipped_to: RunEntry | None = None
     _left: int = 0
     """How many Runs left since stale entries were dropped."""
@@ -108,16 +111,18 @@ class EquivalenceClass:
         """The Run to try next: the first in order, unless a hold lets only a later one pass."""
         return self._skipped_to or self._first_of(self._members)
 
-    def first_of_each_stay(self) -> list[RunEntry]:
-        """For each `longest_stay` among its Runs, the first in order."""
-        firsts = {stay: self._first_of(members) for stay, members in self._by_stay.items()}
-        self._by_stay = {stay: members for stay, members in self._by_stay.items() if members}
-        return [entry for entry in firsts.values() if entry is not None]
+    def first_of_each_stay(self, longest: timedelta) -> list[RunEntry]:
+        """For each `longest_stay` up to `longest`, the first Run in order. None counts as `timedelta.max`."""
+        stays = self._stays[: bisect_right(self._stays, longest)]
+        return [entry for stay in stays if (entry := self._first_of(self._by_stay[stay])) is not None]
 
     def _push(self, member: _Member) -> None:
         heapq.heappush(self._members, member)
         if self.dependencies.holds:
-            heapq.heappush(self._by_stay.setdefault(member[-1].run.longest_stay, []), member)
+            stay = member[-1].run.longest_stay or timedelta.max
+            if stay not in self._by_stay:
+                insort(self._stays, stay)
+            heapq.heappush(self._by_stay.setdefault(stay, []), member)
 
     def _first_of(self, members: list[_Member]) -> RunEntry | None:
         while members:
@@ -130,7 +135,7 @@ class EquivalenceClass:
     def _drop_void(self) -> None:
         """Drop stale entries, which would keep deleted Runs in memory as long as the first Run waits."""
         entries = self.members()
-        self._members, self._by_stay, self._left = [], {}, 0
+        self._members, self._by_stay, self._stays, self._left = [], {}, [], 0
         for entry in entries:
             self._push((entry.order, entry.arrival, entry.token, entry))
 

@@ -132,8 +132,8 @@ def test_the_plans_for_a_freed_slot_do_not_grow_with_the_waiting_runs(limit):
         competition = Competition([backfill(), fair_share(limits=limits)], arrivals, pods=8, cpu=8)
         competition.advance(0)
         before = competition.plans
-        competition.advance(3)
-        ended = sum(run.end is not None and run.end <= 3 for run in competition.runs)
+        competition.advance(2)
+        ended = sum(run.end is not None and run.end <= 2 for run in competition.runs)
         return (competition.plans - before) / ended
 
     few, many = plans_for_a_slot(500), plans_for_a_slot(10_000)

@@ -127,6 +127,21 @@ def test_a_run_that_waited_before_the_holder_ignores_the_hold():
     assert placed(host) == ["early"]
 
 
+def test_it_still_does_behind_a_newcomer_of_a_higher_priority():
+    host = host_with(backfill(), active_plugin("FairQueue"))
+    beside_db = affinity_object(required=[term_object({"app": "db"})])
+    submit(host, "on", 4, pod="py-0")
+    submit(host, "gap", 4, pod="py-0")
+    submit(host, "early", 1, affinity=beside_db)
+    submit(host, "large", 8)
+    assert holds(host) == {"large": "py-0"}
+    host.change("on", metadata={"labels": {"app": "db"}})
+    submit(host, "urgent", 1, timeout=500, affinity=beside_db, labels={"priority": "3"})
+    host.settle()
+    host.end("gap")
+    assert placed(host) == ["early"]
+
+
 def test_a_later_run_does_not_ignore_it_whatever_its_priority_and_share():
     host = holding(active_plugin("FairQueue"), fair_share())
     submit(host, "urgent", 1, labels={"priority": "3"})
