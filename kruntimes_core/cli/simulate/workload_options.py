@@ -43,7 +43,9 @@ class WorkloadOptions(NamedTuple):
                 note_waiting("rows")
             pods = dump or fleet.Fleet()
             durations = self.duration and streams.Between(*self.duration)
-            stream = streams.Replay.read(self.trace, self.columns or {}, pods.pool, durations, print_note)
+            stream = streams.TraceStream.read(
+                self.trace, self.columns or {}, pods.pool, durations, print_note
+            )
             workloads = Workloads(fleet=pods, streams=[stream], source_files=(self.trace,))
         else:
             if scenario is None:

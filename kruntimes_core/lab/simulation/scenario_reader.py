@@ -16,7 +16,7 @@ from kruntimes_core.framework.configuration.models import Origin
 from kruntimes_core.framework.configuration.models import Path as FieldPath
 from kruntimes_core.lab.simulation.fleet import Fleet, Note, read_dump
 from kruntimes_core.lab.simulation.scenario import SCENARIO_API_VERSION, PodGroup, Scenario, StreamSection
-from kruntimes_core.lab.simulation.streams import Bursts, Poisson, Replay, Stream
+from kruntimes_core.lab.simulation.streams import Bursts, Poisson, Stream, TraceStream
 from kruntimes_core.lab.simulation.workload import MOST_PODS, MOST_RUNS, FleetPod, Pool, RunTemplate
 from kruntimes_core.lab.simulation.workloads import Workloads
 from kruntimes_core.model.fields import DecodeError
@@ -125,7 +125,7 @@ class _Reader:
         if trace is not None:
             file = self._file(trace.file, (*path, "trace", "file"))
             return replace(
-                Replay.read(file, trace.columns, template.pool, section.duration, self._note), **shared
+                TraceStream.read(file, trace.columns, template.pool, section.duration, self._note), **shared
             )
         if section.duration is None:
             raise self._origin.error((*path, "duration"), "is required: say how long a Run takes, as in 2s")

@@ -143,7 +143,7 @@ class Bursts(Stream):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Replay(Stream):
+class TraceStream(Stream):
     """The Runs of a trace. The stream's own values count where a row has none."""
 
     trace: Trace
@@ -156,7 +156,7 @@ class Replay(Stream):
         pool: Pool,
         durations: Durations | None,
         note: Callable[[str], None],
-    ) -> Replay:
+    ) -> TraceStream:
         """Read a trace. pool: of rows that name none. note: tells the user what is assumed or ignored."""
         trace = read_trace(path, columns=columns, pool=pool)
         for line in trace.notes:

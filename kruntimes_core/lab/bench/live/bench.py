@@ -29,8 +29,8 @@ from kruntimes_core.lab.bench.live.load import BenchSettings, Mode
 from kruntimes_core.lab.bench.live.results import Results, RoundResult, round_of
 from kruntimes_core.lab.bench.live.round import Lateness, LoadRound, loading
 from kruntimes_core.lab.bench.live.scheduler import (
+    ProcessUsage,
     Running,
-    Usage,
     check_command,
     check_configuration,
     check_process,
@@ -295,8 +295,8 @@ class _Bench:
         if not await self._cluster.watch.quiet(waits.quiet, waits.longest_quiet):
             self._tell(_NEVER_QUIET)
 
-    def _usage(self) -> Usage | None:
+    def _usage(self) -> ProcessUsage | None:
         """What the scheduler has used so far."""
         if self._settings.external:
             return usage_of(self._settings.pid) if self._settings.pid is not None else None
-        return self._scheduler.usage() if self._scheduler is not None else Usage(0.0, 0, 0)
+        return self._scheduler.usage() if self._scheduler is not None else ProcessUsage(0.0, 0, 0)

@@ -14,12 +14,12 @@ from kruntimes_core.lab.bench import objects
 from kruntimes_core.lab.bench.live.api import GONE, RefusedError, beside
 from kruntimes_core.lab.bench.live.cluster import LoadedCluster
 from kruntimes_core.lab.bench.live.load import Cell, cell
-from kruntimes_core.lab.bench.live.scheduler import Usage
+from kruntimes_core.lab.bench.live.scheduler import ProcessUsage
 from kruntimes_core.lab.bench.objects import ROLE_LABEL
 from kruntimes_core.lab.invariants import ENDED, RunVersion
 
 ROLE = "load"
-Measure = Callable[[], Usage | None]
+Measure = Callable[[], ProcessUsage | None]
 """Gives what the scheduler has used so far; None where that is unknown."""
 _LULL_SECONDS = 1.0
 """After this long without a placement, the latest one may have been the last."""
@@ -41,7 +41,7 @@ class Mark:
     """How things stood at one moment of a round."""
 
     at: float
-    scheduler: Usage | None
+    scheduler: ProcessUsage | None
     """None where that is unknown."""
     bench_seconds: float
     """Processor time of the bench."""

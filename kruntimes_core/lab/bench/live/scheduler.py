@@ -170,7 +170,7 @@ class Running:
         self._process = process
         self._output = output
 
-    def usage(self) -> Usage | None:
+    def usage(self) -> ProcessUsage | None:
         """What it and its children have used so far."""
         return usage_of(self._process.pid)
 
@@ -237,7 +237,7 @@ async def running(command: Sequence[str], kubeconfig: str | None, output: Path) 
 
 
 @dataclass(frozen=True, slots=True)
-class Usage:
+class ProcessUsage:
     """What a process and its children have used so far."""
 
     processor_seconds: float
@@ -259,7 +259,7 @@ def check_process(pid: int) -> None:
         return
 
 
-def usage_of(pid: int) -> Usage | None:
+def usage_of(pid: int) -> ProcessUsage | None:
     """The usage of a process and of all that descend from it; None where that cannot be known."""
     if not sys.platform.startswith("linux") or not (_PROC / str(pid)).exists():
         return None
@@ -273,7 +273,7 @@ def usage_of(pid: int) -> Usage | None:
             sizes = {key: int(size) * _KIB for key, size in re.findall(r"(VmRSS|VmHWM):\s*(\d+)", status)}
             resident += sizes.get("VmRSS", 0)
             peak += sizes.get("VmHWM", 0)
-    return Usage(seconds, resident, peak)
+    return ProcessUsage(seconds, resident, peak)
 
 
 def _family(pid: int) -> list[int]:

@@ -15,7 +15,7 @@ from kruntimes_core.lab.bench.live.cluster import LoadedCluster
 from kruntimes_core.lab.bench.live.load import BenchLoad, Cell, Mode
 from kruntimes_core.lab.bench.live.results import RoundResult, round_of
 from kruntimes_core.lab.bench.live.round import LoadRound, Mark, RunTimes, create_load
-from kruntimes_core.lab.bench.live.scheduler import Usage
+from kruntimes_core.lab.bench.live.scheduler import ProcessUsage
 from kruntimes_core.lab.bench.objects import ROLE_LABEL
 from kruntimes_core.lab.invariants import RunVersion
 
@@ -42,7 +42,7 @@ class Scene:
         self.loading.expected = 3
         # A second of the processor from each look to the next.
         used = count()
-        self.loading.release(lambda: Usage(float(next(used)), 1, 1))
+        self.loading.release(lambda: ProcessUsage(float(next(used)), 1, 1))
 
     def seconds(self) -> float:
         """What the scheduler used, after the round was followed to its end."""
