@@ -311,6 +311,13 @@ def candidates_document(decision: Decision, runner_of: Callable[[Profile], Runne
     verdicts, scored, excluded = decision.verdicts or {}, decision.scores or {}, decision.turned_down.keys()
     with suppress(PluginError):
         if decision.verdicts is None and profile.repeatable:
+            if profile.implementing("admit") and (
+                refusal := runner_of(profile).not_admitted(decision.run, snapshot)
+            ):
+                everywhere = PodRejection(refusal[0].name, refusal[1])
+                return [
+                    candidate_document(pod, None, everywhere, None, profile) for pod in sorted(snapshot.pods)
+                ]
             verdicts, scored = runner_of(profile).explain(decision.run, snapshot, excluded)
         elif decision.scores is None:
             scored = runner_of(profile).scores(decision.run, snapshot, verdicts, excluded)

@@ -107,7 +107,7 @@ class Engine:
         queue.left = holds.end
         self._count_usage()
         self.pending = PendingRuns(queue.index, cache)
-        self.questions = Questions(runs, cache, journal, current, self.pending)
+        self.questions = Questions(runs, cache, journal, current, self.pending, holds, queue.groups)
         self._assumed = assumed = AssumedRuns(cache, current, clock)
         self._calls = calls = CallQueue(runs, timers)
         self.stranded = StrandedRuns(runs, cache, calls, timers, backoff)

@@ -23,7 +23,7 @@ _Runtime = tuple[str, str]
 
 
 @dataclass(slots=True, eq=False)
-class _Held:
+class Held:
     """A hold, and who was before its Run in the queue when it was made."""
 
     hold: Hold
@@ -33,11 +33,11 @@ class _Held:
     ahead: frozenset[int]
     """Of other groups, by `arrival`: only the first Run of each class, as each placement reorders groups."""
 
-    def ignored_by(self, entry: RunEntry, group: str | None) -> bool:
+    def ignored_by(self, arrival: int, order: Order, group: str | None) -> bool:
         """Whether a Run of this group was waiting, and before the holder, when the hold was made."""
         if group != self.group:
-            return entry.arrival in self.ahead
-        return entry.arrival <= self.last_arrival and entry.order < self.order
+            return arrival in self.ahead
+        return arrival <= self.last_arrival and order < self.order
 
 
 class Holds:
@@ -47,7 +47,7 @@ class Holds:
         self._clock = clock
         self._cache = cache
         self._queue = queue
-        self._held: dict[_Runtime, dict[RunEntry, _Held]] = {}
+        self._held: dict[_Runtime, dict[RunEntry, Held]] = {}
         self._passed: dict[_Runtime, dict[RunEntry, None]] = {}
         """Runs whose group had its turn, which went to a later Run; in the order in which that happened."""
         self.version = 0
@@ -61,6 +61,11 @@ class Holds:
     def all(self) -> list[Hold]:
         """Every hold, with its Pod and its start as they are now."""
         return [self._current(held) for holds in self._held.values() for held in holds.values()]
+
+    def of_runtime(self, namespace: str, runtime: str) -> tuple[tuple[Held, ...], tuple[str, ...]]:
+        """For a replay: copies of a Runtime's holds, and the UIDs of the Runs that were passed, in order."""
+        holds, passed = self._held.get((namespace, runtime), {}), self._passed.get((namespace, runtime), {})
+        return tuple(map(replace, holds.values())), tuple([entry.run.uid for entry in passed])
 
     def view(self, entry: RunEntry) -> HoldsView:
         """The holds of a Run's Runtime, as they are for this Run now."""
@@ -98,7 +103,7 @@ class Holds:
         if hold is not None:
             group = self._queue.groups.of(entry.run)
             ahead = self._ahead_of(group) if group is not None else frozenset()
-            held = _Held(hold, self._queue.arrivals, entry.order, group.name if group else None, ahead)
+            held = Held(hold, self._queue.arrivals, entry.order, group.name if group else None, ahead)
             self._held.setdefault(runtime, {})[entry] = held
             entry.hold(True)
             self.version += 1
@@ -133,7 +138,7 @@ class Holds:
 
     # Inside
 
-    def _current(self, held: _Held) -> Hold:
+    def _current(self, held: Held) -> Hold:
         """The hold on its Pod as that is now. If the Pod is gone, the holder's next plan ends the hold."""
         was = held.hold.pod
         pod = self._cache.pods.get(was.namespace, was.name)
@@ -141,9 +146,9 @@ class Holds:
             held.hold = replace(held.hold, pod=pod)
         return held.hold
 
-    def _bars(self, held: _Held, entry: RunEntry) -> bool:
+    def _bars(self, held: Held, entry: RunEntry) -> bool:
         hold, group = self._current(held), self._queue.groups.of(entry.run)
-        if held.ignored_by(entry, group.name if group is not None else None):
+        if held.ignored_by(entry.arrival, entry.order, group.name if group is not None else None):
             return False
         return not hold.allows(entry.run, self._clock.now.wall)
 

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from itertools import zip_longest
 from typing import Any
 
-from kruntimes_core.engine.answers.backlog import Backlog, Waiter, backlog_of
+from kruntimes_core.engine.answers.backlog import Backlog, backlog_of
 from kruntimes_core.engine.answers.candidates import candidate_groups, surveyed_candidates
 from kruntimes_core.engine.answers.changes import AddPod, Change, Job, Situation, WaitUntil, WithoutPlugin
-from kruntimes_core.engine.answers.missing_pods import MissingPodsDocument, count_missing_pods
+from kruntimes_core.engine.answers.missing_pods import MissingPodsDocument, count_missing_pods, waiting_now
 from kruntimes_core.engine.answers.question import QUEUED, BasisSource, Question
 from kruntimes_core.engine.answers.replay import QueueTooLongError, Replay, Replays, runs_text
 from kruntimes_core.engine.answers.slices import Pausing, Sliced
@@ -25,6 +25,7 @@ from kruntimes_core.engine.answers.survey import (
 )
 from kruntimes_core.engine.answers.what_if import WhatIf, check_known
 from kruntimes_core.engine.cache import Allocation
+from kruntimes_core.engine.current_profiles import ProfileDependencies
 from kruntimes_core.engine.decisions import (
     HOST,
     INSUFFICIENT_CAPACITY,
@@ -72,7 +73,6 @@ class _Findings:
     complete: bool = True
     crowded: bool = False
     """Whether a replay was given up, because too many Runs go first."""
-    waiters: Sequence[Waiter] = ()
     backlog: Backlog = field(default_factory=Backlog)
     first: list[Allocation] = field(default_factory=list)
     """The Runs that take the room of a what-if first. They are in `situation`, and no longer wait."""
@@ -123,15 +123,13 @@ class Answer(Sliced):
         found = _Findings(self._question.decision, self._situation)
         if self._asks_plugins:
             replays = Replays(Surveyor(instances), lambda: self.hurried)
-            yield from self._line_up(found, self._question.waiters)
-            if self._changes and found.backlog.lines:
-                yield from self._let_others_go_first(replays, found)
+            yield from self._line_up(replays, found)
             errors = yield from self._survey(replays.surveyor, found)
             found.decision = self._decide(found, errors)
-            if found.decision.outcome is Outcome.WAITING and found.decision.reason != QUEUED:
-                yield from self._count_pods(replays, found)
             if found.decision.outcome in (Outcome.WAITING, Outcome.BACKOFF):
                 yield from self._search(replays, found, errors)
+            if found.decision.outcome is Outcome.WAITING and found.decision.reason != QUEUED:
+                yield from self._count_pods(Replays(replays.surveyor, replays.hurried), found)
             chosen = found.decision.pod.name if found.decision.pod is not None else None
             found.candidates = yield from surveyed_candidates(found.survey, chosen)
             found.groups = yield from candidate_groups(found.candidates)
@@ -153,14 +151,20 @@ class Answer(Sliced):
         """Whether the question is about a kept decision of the present plugins, as it was made."""
         return not self._changes and self._question.decision.profile is self._question.profile
 
-    def _line_up(self, found: _Findings, waiters: Sequence[Waiter]) -> Pausing[None]:
-        found.waiters = waiters
-        found.backlog = yield from backlog_of(waiters, self._unasked, found.situation.run.uid)
+    def _line_up(self, replays: Replays, found: _Findings) -> Pausing[None]:
+        """Find the Runs and holds that the Run competes with."""
+        question, run = self._question, found.situation.run
+        found.backlog = yield from backlog_of(question.waiters, question.standing, self._unasked, run.uid)
+        if self._options.what_if.without:
+            found.backlog = found.backlog.after_reload()
+        if self._changes and found.backlog.lines:
+            yield from self._let_others_go_first(replays, found)
+        group = ProfileDependencies.of(replays.surveyor.runner(found.situation.without).profile).group_of(run)
+        found.situation = replace(found.situation, holds=found.backlog.holds_against(run, group))
 
     def _let_others_go_first(self, replays: Replays, found: _Findings) -> Pausing[None]:
         """Replay the queue after the changes of a what-if, until the Run finds a Pod or no Run does."""
-        run, snapshot, without = found.situation.run, found.situation.snapshot, found.situation.without
-        replay = Replay(replays, snapshot, without, found.backlog.including(run), run)
+        replay = Replay.of(replays, found.situation, found.backlog)
         try:
             yield from replay.settle()
         except QueueTooLongError:
@@ -168,14 +172,14 @@ class Answer(Sliced):
         except PluginError as error:  # the survey meets it again
             in_time(error)
         found.situation = replace(found.situation, snapshot=replay.snapshot)
-        found.first, placed = [held for _, held in replay.placed], {one.uid for one, _ in replay.placed}
-        yield from self._line_up(found, [one for one in found.waiters if one.run.uid not in placed])
+        found.first, found.backlog = replay.placed, replay.rest()
 
     def _count_pods(self, replays: Replays, found: _Findings) -> Pausing[None]:
         now, stays = found.situation, found.decision.plugin in self._unasked
         backlog = found.backlog if stays else found.backlog.including(now.run)
+        waiting = waiting_now(self._question.waiters, now.snapshot) - len(found.first)
         found.missing_pods = yield from count_missing_pods(
-            replays, now.snapshot, now.without, backlog, found.waiters
+            replays, now.snapshot, now.without, backlog, waiting
         )
 
     def _survey(self, surveyor: Surveyor, found: _Findings) -> Pausing[list[PluginError]]:
@@ -212,7 +216,8 @@ class Answer(Sliced):
                 new, outcome=Outcome.BACKOFF, reason=PLUGIN_ERROR, error=first, plugin=first.plugin
             )
         if message := survey.waiting_message(run.runtime):
-            return replace(new, reason=message.reason, message=message.text, plugin=message.plugin)
+            said = replace(new, reason=message.reason, message=message.text, plugin=message.plugin)
+            return replace(said, permanent=message.permanent)
         if not self._changes and (self._stateful or made.turned_down):
             return made
         if survey.best is None:
@@ -233,7 +238,8 @@ class Answer(Sliced):
             first.append(WaitUntil(made.until))
         question, situation = self._question, found.situation.after(*first)
         allocations = (*question.allocations, *found.first)
-        search = HelpSearch(replays, found.backlog, situation, found.survey, allocations, question.ended)
+        backlog = found.backlog.after_reload() if errors else found.backlog
+        search = HelpSearch(replays, backlog, situation, found.survey, allocations, question.ended)
         suggestions = yield from search.suggestions()
         whole = (replace(one, changes=(*first, *one.changes)) for one in suggestions)
         found.suggestions = [one for one in whole if one.changes]

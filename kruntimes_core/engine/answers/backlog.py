@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Container, Hashable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import cache
 from operator import attrgetter
@@ -14,8 +14,11 @@ from typing import Any, NamedTuple
 from kruntimes_core.engine.answers.slices import Pausing
 from kruntimes_core.engine.clock import EngineClock, Now
 from kruntimes_core.engine.decisions import Tier
+from kruntimes_core.engine.holds import Held
 from kruntimes_core.engine.runs import Order, Stage
 from kruntimes_core.engine.scheduling_queue import BucketMember, PendingState
+from kruntimes_core.framework.runtime import PreFilterState
+from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.run import Run
 
 
@@ -23,19 +26,39 @@ class Waiter(NamedTuple):
     """A Pending Run without a reservation, as values that any thread may read."""
 
     order: Order
+    arrival: int
     run: Run
-    alike: Hashable
-    """Equal for Runs that the plugins answer alike, also after other Runs were placed or have ended."""
-    held_by: str | None
+    alike: tuple[Hashable, ...]
+    """Its equivalence class, and all else in which the plugins or a hold may come to tell it from others."""
+    held_by: str | None = None
     """The plugin that gives the reason why it waits."""
-    due: datetime | None
+    due: datetime | None = None
     """When its backoff ends."""
     failing: bool = False
     """Whether `held_by` fails for it. Then it takes no room unless that plugin is disabled."""
+    state: PreFilterState | None = None
+    """What the prefilters said, if it waits in a class."""
 
 
-def waiters_of(members: Iterable[BucketMember], now: Now) -> list[Waiter]:
-    """The Runs that a scheduler would try to place."""
+class GroupUse(NamedTuple):
+    """What the Runs of a group use now, and the accumulated use that orders groups with equal keys."""
+
+    used: Mapping[str, int]
+    accumulated: float
+
+
+@dataclass(frozen=True, slots=True)
+class Standing:
+    """What decides between the waiting Runs of a Runtime, besides the order of the queue."""
+
+    holds: tuple[Held, ...] = ()
+    passed: tuple[str, ...] = ()
+    """The UIDs of the Runs that are asked first when a hold ends."""
+    groups: Mapping[str, GroupUse] = field(default_factory=dict)
+
+
+def waiters_of(members: Iterable[BucketMember], now: Now, holds: bool) -> list[Waiter]:
+    """The Runs that a scheduler would try to place. holds: whether a plugin holds room."""
     found, clock, cause_of = [], EngineClock(now), cache(attrgetter("cause"))
     for member in members:
         entry, bucket, seen = member.entry, member.bucket, member.entry.observation
@@ -43,14 +66,17 @@ def waiters_of(members: Iterable[BucketMember], now: Now) -> list[Waiter]:
             continue
         cause = cause_of(bucket)
         failing = cause.tier is Tier.ERROR
-        state, alike = entry.prefilter_state, (id(entry), 0)
-        if entry.stage is Stage.UNSCHEDULABLE and state is not None:
+        state = entry.prefilter_state if entry.stage is Stage.UNSCHEDULABLE else None
+        alike: tuple[Hashable, ...] = (id(entry),)
+        if state is not None:
             # Equal states may part when the targets change, unless they were made from the same arguments.
-            alike = (id(bucket), id(state) if any(state.reads_by_plugin) else 0)
+            made_from = id(state) if any(state.reads_by_plugin) else 0
+            needs = id(bucket), made_from, seen.run.longest_stay if holds else None
+            alike = (id(entry.equivalence_class), *needs)
         due = None if member.until is None or failing else clock.wall_at(member.until)
         # A Run gets its key after all that have one.
         order = (2, entry.arrival) if entry.stage is Stage.AWAITING_QUEUE_KEY else entry.order
-        found.append(Waiter(order, seen.run, alike, cause.plugin, due, failing))
+        found.append(Waiter(order, entry.arrival, seen.run, alike, cause.plugin, due, failing, state))
     return found
 
 
@@ -63,18 +89,41 @@ class Backlog:
     """Waiting Runs in lines. If the first Run of a line finds no Pod, the others need no plan."""
 
     lines: Sequence[Line] = ()
-    own_place: int = 0
-    """The place of the Run that a question is about, which is in no line."""
+    own: tuple[int, Waiter] | None = None
+    """The Run that a question is about, with its place. It is in no line."""
     least: Mapping[str, int] | None = None
     """What every one of the Runs requests at least."""
+    standing: Standing = field(default_factory=Standing)
 
-    def including(self, run: Run, last: bool = False) -> Backlog:
-        """With the Run that the question is about: at its place, or last, as if it were created again."""
-        line = [(maxsize if last else self.own_place, Waiter((), run, None, None, None))]
-        return Backlog([*self.lines, line], self.own_place, _least(self.least, run))
+    def including(self, run: Run, again: bool = False) -> Backlog:
+        """With the Run that the question is about, which may be changed. again: it is created again."""
+        place, waiter = maxsize, Waiter((3,), maxsize, run, (None,))
+        if self.own is not None and not again:
+            place, was = self.own
+            alike, state = (was.alike, was.state) if was.run == run else ((None,), None)
+            waiter = Waiter(was.order, was.arrival, run, alike, state=state)
+        holds = [one for one in self.standing.holds if one.hold.run.uid != run.uid or one.hold.run == run]
+        passed = [uid for uid in self.standing.passed if uid != run.uid or not again]
+        standing = replace(self.standing, holds=tuple(holds), passed=tuple(passed))
+        return Backlog([*self.lines, [(place, waiter)]], self.own, _least(self.least, run), standing)
+
+    def after_reload(self) -> Backlog:
+        """A reload of the configuration ends all holds, and forgets accumulated use."""
+        groups = {name: GroupUse(use.used, 0.0) for name, use in self.standing.groups.items()}
+        return replace(self, standing=Standing(groups=groups))
+
+    def holds_against(self, run: Run, group: str | None, again: bool = False) -> tuple[Hold, ...]:
+        """The holds that the Run of the question must respect. again: see `including`."""
+        own = self.own[1] if self.own is not None and not again else None
+        others = (one for one in self.standing.holds if one.hold.run.uid != run.uid)
+        return tuple(
+            one.hold for one in others if not (own and one.ignored_by(own.arrival, own.order, group))
+        )
 
 
-def backlog_of(waiters: Sequence[Waiter], unasked: Container[str], own: str = "") -> Pausing[Backlog]:
+def backlog_of(
+    waiters: Sequence[Waiter], standing: Standing, unasked: Container[str], own: str = ""
+) -> Pausing[Backlog]:
     """Sort the Runs. own: the UID of the Run that a question is about.
 
     unasked: plugins that are not called. A Run that one of them holds back is taken to stay behind.
@@ -88,16 +137,16 @@ def backlog_of(waiters: Sequence[Waiter], unasked: Container[str], own: str = ""
             heapq.heappush(heap, (0, one.due, one.order, number) if early else (1, one.order, number))
         yield
     lines: dict[Hashable, Line] = {}
-    own_place, least = len(heap), None
+    asked, least = None, None
     for place in range(len(heap)):
         waiter = waiters[heapq.heappop(heap)[-1]]
         if waiter.run.uid == own:
-            own_place = place
+            asked = place, waiter
         else:
             lines.setdefault(waiter.alike, []).append((place, waiter))
             least = _least(least, waiter.run)
         yield
-    return Backlog(list(lines.values()), own_place, least)
+    return Backlog(list(lines.values()), asked, least, standing)
 
 
 def _least(amounts: Mapping[str, int] | None, run: Run) -> Mapping[str, int]:

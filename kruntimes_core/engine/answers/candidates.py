@@ -26,9 +26,9 @@ def surveyed_candidates(survey: Survey, chosen: str | None) -> Pausing[list[dict
         made = candidate_document(
             pod, chosen, survey.rejected.get(pod), survey.scores.get(pod), survey.scoring
         )
-        candidates.append(made | {"filters": [_filter(survey, pod, one.name) for one in survey.filters]})
+        candidates.append(made | {"filters": [_filter(survey, pod, one.name) for one in survey.steps]})
         yield
-    places = {plugin.name: place for place, plugin in enumerate(survey.filters)}
+    places = {plugin.name: place for place, plugin in enumerate(survey.steps)}
 
     def rank(one: CandidateDocument) -> tuple[int, ...]:
         return (

@@ -12,6 +12,7 @@ from typing import Any, ClassVar
 
 from kruntimes_core.engine.cache import Allocation, PodAllocations, carrying
 from kruntimes_core.model.frozen import FrozenMap
+from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 from kruntimes_core.model.pod import RUNTIME_LABEL, Capacity, RuntimePod, Unavailability
@@ -43,6 +44,10 @@ class Situation:
     snapshot: Snapshot
     without: frozenset[str] = frozenset()
     """The plugins that are not called."""
+    holds: tuple[Hold, ...] = ()
+    """The holds of other Runs that the Run must respect."""
+    started: tuple[Allocation, ...] = ()
+    """The Runs that changes have started."""
 
     def after(self, *changes: Change) -> Situation:
         """The situation with these changes, applied in order."""
@@ -50,6 +55,11 @@ class Situation:
         for change in changes:
             situation = change.apply(situation)
         return situation
+
+    def barring(self, pod: RuntimePod) -> Hold | None:
+        """The hold that keeps the Run off a Pod."""
+        on_pod = (replace(hold, pod=pod) for hold in self.holds if hold.pod.uid == pod.uid)
+        return next((hold for hold in on_pod if not hold.allows(self.run, self.snapshot.now)), None)
 
     def with_pod(self, pod: RuntimePod) -> Situation:
         """The situation with a new Pod that is idle, or a changed one that has the same Runs."""
@@ -68,9 +78,12 @@ def carried(snapshot: Snapshot, allocation: Allocation, sign: int) -> Snapshot:
     """The snapshot after a Run has started (`sign` 1) or ended (-1). Its Pods must be `detached`."""
     pods = snapshot.pods
     if (pod := pods.get(allocation.pod_name)) is not None and allocation.is_on(pod):
-        held = PodAllocations(pod.usage, pod.targets).changed_by(allocation, sign)
+        held = PodAllocations(pod.usage, pod.targets, pod.latest_ends).changed_by(allocation, sign)
         pods = pods.replacing(pod.name, carrying(pod, held))
-    return replace(snapshot, pods=pods, targets=snapshot.targets.changed_by(allocation.labels, sign))
+    usage = snapshot.usage.changed_by(allocation.labels, allocation.request, sign)
+    return replace(
+        snapshot, pods=pods, targets=snapshot.targets.changed_by(allocation.labels, sign), usage=usage
+    )
 
 
 @dataclass(frozen=True)
@@ -100,33 +113,68 @@ class Change(ABC):
 
 
 @dataclass(frozen=True)
-class IdlePod(Change):
-    """The Runs on a Pod end, one after another: those of `ending`, then `later` that take their room.
-
-    keep: Runs that stay, because the waiting Run's affinity needs them.
-    """
+class EndRuns(Change):
+    """Runs end, one after another: those of `ending`, then `later` that have taken what these had."""
 
     job = Job.WAIT
-    pod: str
     ending: tuple[Allocation, ...]
-    keep: tuple[Allocation, ...] = ()
-    later: int = 0
+    later: int = field(default=0, kw_only=True)
+
+    @abstractmethod
+    def covers(self, allocation: Allocation) -> bool:
+        """Whether a Run that starts meanwhile must end too."""
 
     def apply(self, situation: Situation) -> Situation:
         """See `Change`."""
         return situation.carrying(self.ending, -1)
 
+    def _text(self, which: str) -> str:
+        if not self.ending:
+            return f"{counted(self.later, 'Run')} {which} {'ends' if self.later == 1 else 'end'}"
+        return f"the Runs {which} end" + (f" (and then {self.later} more)" if self.later else "")
+
+
+@dataclass(frozen=True)
+class IdlePod(EndRuns):
+    """The Runs on a Pod end, except those to `keep`, which the waiting Run's affinity needs."""
+
+    pod: str
+    keep: tuple[Allocation, ...] = ()
+
+    def covers(self, allocation: Allocation) -> bool:
+        """See `EndRuns`."""
+        return allocation.pod_name == self.pod
+
     @property
     def text(self) -> str:
         """See `Change`."""
         kept = ", ".join(one.run_name for one in self.keep)
-        later = f", and then {self.later} more" if self.later else ""
-        if not self.ending:
-            return f"{counted(self.later, 'Run')} {'ends' if self.later == 1 else 'end'} on {self.pod}"
-        return f"the Runs on {self.pod}{f' other than {kept}' if kept else ''} end{later}"
+        return self._text(f"on {self.pod} other than {kept}" if kept else f"on {self.pod}")
 
     def _fields(self) -> dict[str, Any]:
         return {"pod": self.pod, "keep": [one.run_name for one in self.keep], "later": self.later}
+
+
+@dataclass(frozen=True)
+class FreeLimit(EndRuns):
+    """The Runs end whose usage `admit` reads. labels: each of them has one; "" stands for no label."""
+
+    labels: tuple[tuple[str, str], ...]
+
+    def covers(self, allocation: Allocation) -> bool:
+        """See `EndRuns`."""
+        return any(allocation.labels.get(key, "") == value for key, value in self.labels)
+
+    @property
+    def text(self) -> str:
+        """See `Change`."""
+        labels = (
+            f"with {key}={value}" if value else f"without the label {key}" for key, value in self.labels
+        )
+        return self._text(" or ".join(labels))
+
+    def _fields(self) -> dict[str, Any]:
+        return {"labels": [{key: value} for key, value in self.labels], "later": self.later}
 
 
 @dataclass(frozen=True)
@@ -168,8 +216,11 @@ class StartTargets(Change):
     def apply(self, situation: Situation) -> Situation:
         """See `Change`."""
         pod = situation.snapshot.pods[self.pod]
-        targets = [Allocation(pod.namespace, pod.name, pod.uid, _ONE_RUN, labels) for labels in self.labels]
-        return situation.carrying(targets, 1)
+        targets = tuple(
+            Allocation(pod.namespace, pod.name, pod.uid, _ONE_RUN, labels, runtime=pod.runtime)
+            for labels in self.labels
+        )
+        return replace(situation.carrying(targets, 1), started=targets)
 
     @property
     def text(self) -> str:
@@ -334,7 +385,7 @@ class AddPod(Change):
         """See `Change`."""
         if self.count > 1:
             pods = f"more Pods like {self.like}" if self.like else "Pods of its Runtime"
-            return f"{self.count} {pods} start{self._with_capacity}, one after another"
+            return f"{self.count} {pods} start one after another{self._with_capacity}"
         pod = f"one more Pod like {self.like}" if self.like else "a Pod of its Runtime"
         return f"{pod} starts{self._with_capacity}"
 
@@ -353,7 +404,7 @@ class ReplacePod(AddPod):
         """See `Change`."""
         ended = f"the ended Pod {self.like}"
         if self.count > 1:
-            return f"{self.count} new Pods{self._with_capacity} replace {ended}, one after another"
+            return f"{self.count} new Pods{self._with_capacity} replace {ended} one after another"
         return f"a new Pod{self._with_capacity} replaces {ended}"
 
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from itertools import dropwhile
 from typing import Any
 
-from kruntimes_core.engine.answers.backlog import Backlog, Waiter, backlog_of
+from kruntimes_core.engine.answers.backlog import Backlog, Standing, Waiter, backlog_of
 from kruntimes_core.engine.answers.changes import AddPod
 from kruntimes_core.engine.answers.replay import QueueTooLongError, Replay, Replays
 from kruntimes_core.engine.answers.slices import Pausing, Sliced
@@ -16,7 +17,7 @@ from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.pending_runs import PendingGroup
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.model.messages import counted
-from kruntimes_core.model.pod import Unavailability
+from kruntimes_core.model.pod import RuntimePod, Unavailability
 from kruntimes_core.model.snapshot import Pods, Snapshot
 from kruntimes_core.model.times import format_time
 
@@ -36,32 +37,48 @@ class MissingPods(Sliced):
     profile: Profile
     snapshot: Snapshot
     waiters: Sequence[Waiter]
+    standing: Standing
 
     def _compute(self, instances: Profile) -> Pausing[MissingPodsDocument]:
         stateful = frozenset(stateful_plugins(instances))
-        backlog = yield from backlog_of(self.waiters, holding_back_unasked(instances, stateful))
+        backlog = yield from backlog_of(
+            self.waiters, self.standing, holding_back_unasked(instances, stateful)
+        )
         shared = Replays(Surveyor(instances), lambda: self.hurried)
-        return (yield from count_missing_pods(shared, self.snapshot, stateful, backlog, self.waiters))
+        return (
+            yield from count_missing_pods(
+                shared, self.snapshot, stateful, backlog, waiting_now(self.waiters, self.snapshot)
+            )
+        )
+
+
+def waiting_now(waiters: Iterable[Waiter], snapshot: Snapshot) -> int:
+    """How many of the Runs are not in a retry delay."""
+    return sum([one.due is None or one.due <= snapshot.now for one in waiters])
 
 
 def count_missing_pods(
-    shared: Replays, snapshot: Snapshot, without: frozenset[str], backlog: Backlog, waiters: Sequence[Waiter]
+    shared: Replays, snapshot: Snapshot, without: frozenset[str], backlog: Backlog, waiting: int
 ) -> Pausing[MissingPodsDocument]:
-    """Start Pods until one places no Run. waiters: also those that are not in the backlog."""
-    waiting = sum([one.due is None or one.due <= snapshot.now for one in waiters])
+    """Start Pods until one places no Run. waiting: how many Runs wait, also outside the backlog."""
     like = _commonest(snapshot.pods)
     # Nothing tells what the first Pod of a Runtime offers: assume that each Run fits on it.
     largest: dict[str, int] = {}
     for line in () if like else backlog.lines:
         largest |= {name: n for name, n in line[0][1].run.request.items() if n > largest.get(name, 0)}
     model = AddPod(like, largest).pod_for(snapshot)
-    replay, pods, runs, complete = Replay(shared, snapshot, without, backlog, None), 0, 0, True
-    try:
-        yield from replay.settle()
-        while complete and (placed := (yield from replay.start(model))):
-            pods, runs, complete = pods + 1, runs + placed, like is not None
-    except QueueTooLongError:
-        complete = False
+    replay = Replay(shared, snapshot, without, backlog)
+    complete = yield from _start_pods(replay, model, like is None)
+    placed = replay.placed
+    holding = {plugin.name for plugin in shared.surveyor.profile.implementing("postfilter")} - without
+    if like and holding and not complete:
+        # Holds take a plan of each class for each Pod, and change the count little: go on without them.
+        replay = Replay(shared, replay.snapshot, without | holding, replay.rest())
+        yield from _start_pods(replay, model, False)
+        placed = placed + replay.placed
+    # Runs that were only queued take the room that is there.
+    helped = [one.pod_name for one in dropwhile(lambda one: one.pod_name in snapshot.pods, placed)]
+    pods, runs = len(set(helped).difference(snapshot.pods)), len(helped)
     document = {
         "namespace": snapshot.namespace,
         "runtime": snapshot.runtime,
@@ -69,10 +86,22 @@ def count_missing_pods(
         "pods": pods,
         "like": like,
         "runs": runs,
-        "notHelped": waiting - len(replay.placed) if complete else None,
+        "notHelped": waiting - len(placed) if complete else None,
         "complete": complete,
     }
     return document | {"text": _text(document)}
+
+
+def _start_pods(replay: Replay, model: RuntimePod, only_one: bool) -> Pausing[bool]:
+    """Returns whether the last Pod placed no Run."""
+    try:
+        yield from replay.settle()
+        while (yield from replay.start(model)):
+            if only_one:
+                return False
+    except QueueTooLongError:
+        return False
+    return True
 
 
 def _commonest(pods: Pods) -> str | None:
@@ -90,7 +119,7 @@ def _text(found: MissingPodsDocument) -> str:
         return f"no Pod exists, and {'at least 1 is needed' if pods else 'one would place no Run'}"
     more = f"{counted(pods, 'more Pod')} like {like} would place {counted(found['runs'], 'waiting Run')}"
     if not found["complete"]:
-        return f"{more}, and the rest of the queue is too long to count"
+        return f"{more}; the queue is too long to count exactly"
     if not pods:
         return f"more Pods like {like} would place no Run" if left else "no more Pods are needed"
     return more + (f", and no such Pod helps {counted(left, 'other')}" if left else "")

@@ -3,21 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import StrEnum
 
-from kruntimes_core.engine.answers.backlog import Waiter, waiters_of
+from kruntimes_core.engine.answers.backlog import GroupUse, Standing, Waiter, waiters_of
 from kruntimes_core.engine.answers.changes import Situation
 from kruntimes_core.engine.answers.missing_pods import MissingPods
 from kruntimes_core.engine.cache import Allocation, Cache
 from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import WRITE_FAILED, Decision, History, Journal, Outcome, PodRejection
+from kruntimes_core.engine.holds import Holds
 from kruntimes_core.engine.pending_runs import PendingRuns
 from kruntimes_core.engine.runs import RunEntry, Runs, Stage, pending_since
-from kruntimes_core.engine.scheduling_queue import EquivalenceClass
+from kruntimes_core.engine.scheduling_queue import EquivalenceClass, Groups
 from kruntimes_core.framework.profile import Profile
+from kruntimes_core.framework.runtime import ROOM_HELD
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import Phase, RunObservation
@@ -61,6 +63,7 @@ class Question:
     """What all other Runs hold."""
     waiters: Sequence[Waiter] = ()
     """The Runs that wait for the Runtime, if this one does."""
+    standing: Standing = field(default_factory=Standing)
     runtimes: Mapping[str, Pods]
     """The Pods of the Run's namespace, by Runtime."""
     ended: frozenset[str] = frozenset()
@@ -77,7 +80,10 @@ class Question:
         filters = self.profile.implementing("filter")
         verdicts = ((pod, filters[no[0]], no[1]) for pod, no in (made.verdicts or {}).items() if no)
         stateful = {pod: PodRejection(by.name, reject) for pod, by, reject in verdicts if by.stateful}
-        return stateful | {pod: no for pod, no in made.turned_down.items() if no.plugin is not None}
+        # For a Run that waits, the holds of now count.
+        past = None if made.outcome is Outcome.SCHEDULED else ROOM_HELD
+        others = {pod: no for pod, no in made.turned_down.items() if no.plugin and no.reject.reason != past}
+        return stateful | others
 
     def runtime_mismatch(self, pod: str | None) -> str | None:
         """What to tell a user who names a Pod of another Runtime than the Run's; None for any other name."""
@@ -100,6 +106,8 @@ class Questions:
     _journal: Journal
     _profiles: CurrentProfiles
     _pending: PendingRuns
+    _holds: Holds
+    _groups: Groups
 
     def about(self, namespace: str, name: str, now: Now, source: BasisSource) -> Question | None:
         """The question about the Run that has this name now; None if there is none."""
@@ -126,6 +134,7 @@ class Questions:
             ahead=_ahead(entry),
             allocations=self._allocations(entry, decision),
             waiters=self._waiters(namespace, seen.run.runtime, now) if waits else (),
+            standing=self._standing(namespace, seen.run.runtime, now) if waits else Standing(),
             runtimes={key[1]: pods for key, pods in self._cache.runtimes().items() if key[0] == namespace},
             ended=frozenset(
                 pod
@@ -141,10 +150,17 @@ class Questions:
             self._cache.snapshot(namespace, runtime, now.wall),
             self._waiters(namespace, runtime, now),
         )
-        return MissingPods(self._profiles.current.of(runtime), snapshot, waiters)
+        return MissingPods(
+            self._profiles.current.of(runtime), snapshot, waiters, self._standing(namespace, runtime, now)
+        )
 
     def _waiters(self, namespace: str, runtime: str, now: Now) -> list[Waiter]:
-        return waiters_of(self._pending.members(namespace, runtime), now)
+        return waiters_of(self._pending.members(namespace, runtime), now, self._profiles.holds)
+
+    def _standing(self, namespace: str, runtime: str, now: Now) -> Standing:
+        groups = self._groups.of_runtime(namespace, runtime)
+        uses = {name: GroupUse(group.used, group.rank(now.ticks)[1]) for name, group in groups.items()}
+        return Standing(*self._holds.of_runtime(namespace, runtime), uses)
 
     def _allocations(self, entry: RunEntry, decision: Decision) -> tuple[Allocation, ...]:
         """None for the snapshot of a past decision: the Runs of that time are not known."""

@@ -19,6 +19,8 @@ from kruntimes_core.engine.answers.changes import (
     AddPod,
     BindWorkspace,
     Change,
+    EndRuns,
+    FreeLimit,
     IdlePod,
     Job,
     RepairPod,
@@ -45,6 +47,7 @@ from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import InvalidRunResult
+from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.metadata import is_drained
 from kruntimes_core.model.pod import RuntimePod, Unavailability
 from kruntimes_core.model.selectors import LabelSelector
@@ -132,6 +135,7 @@ class HelpSearch:
         self._new_pod = new_pod_name(self._run.runtime, self._pods)
         self._nearest: list[str] = []
         self._allocations = allocations
+        self._limit: FreeLimit | None = None
         self._trials = 0
         self.complete = len(self._pods) <= MOST_PODS
         self.crowded = False
@@ -141,6 +145,7 @@ class HelpSearch:
         """What helps, best first; one suggestion without changes if the plugins place the Run as it is."""
         self._nearest = yield from self._nearest_pods()
         nearest = set(self._nearest)
+        self._limit = self._free_limit()
         near = [one for one in self._allocations if one.pod_name in nearest]
         self._allocations = sorted(near, key=lambda one: one.run_name)
         if unchanged := (yield from self._try(())):
@@ -148,6 +153,8 @@ class HelpSearch:
             return [unchanged]
         moves = [*self._pod_moves(), *map(_Move.always, self._other_changes())]
         found: list[Suggestion] = []
+        # A limit that is not reached matters only once other Runs have started.
+        unreached = None if self._survey.admission.rejection else [FreeLimit]
         for chosen in chain.from_iterable(combinations(moves, size + 1) for size in range(len(moves))):
             self._trials += 1
             if found and len(chosen) > len(found[0].changes) + _FURTHER_CHANGES:
@@ -155,14 +162,20 @@ class HelpSearch:
             if self._trials > MOST_TRIALS:
                 self.complete = False
                 break
-            if not any(_outdoes(one, chosen) for one in found) and (new := (yield from self._try(chosen))):
+            needless = [move.kind for move in chosen] == unreached or any(
+                _outdoes(one, chosen) for one in found
+            )
+            if not needless and (new := (yield from self._try(chosen))):
                 found.append(new)
         # A target that is yet to start is no reason to disable a plugin for all Runs.
         harmless = [one for one in found if WithoutPlugin not in map(type, one.changes)]
         if any(StartTargets in map(type, one.changes) for one in harmless):
             found = harmless
         # Of the two ways to make room on a Pod, the later one ends fewer Runs.
-        distinct = {str([c.job if isinstance(c, IdlePod) else c for c in one.changes]): one for one in found}
+        distinct = {
+            str([c.job if isinstance(c, IdlePod) else c.document() for c in one.changes]): one
+            for one in found
+        }
         return sorted(distinct.values(), key=lambda one: one.rank)[:MOST_SUGGESTIONS]
 
     # Trials
@@ -188,26 +201,27 @@ class HelpSearch:
         """The Pod that is to take the Run, and the changes. After `AddPod`, moves concern the new Pod."""
         changes: list[Change] = []
         for move in moves:
-            # The two ways to make room on a Pod exclude each other.
-            twice = move.kind is IdlePod and IdlePod in map(type, changes)
+            # The ways to end Runs exclude each other.
+            twice = issubclass(move.kind, EndRuns) and any(isinstance(one, EndRuns) for one in changes)
             if (change := None if twice else move.on(pod)) is not None:
                 changes.append(change)
             if isinstance(change, AddPod):
                 pod = self._new_pod
         return pod, tuple(changes)
 
-    def _passes(self, changes: Changes, name: str) -> Pausing[bool]:
+    def _passes(self, changes: Changes, name: str, holds: tuple[Hold, ...] = ()) -> Pausing[bool]:
+        """Whether the Run would pass by itself. Holds count only if given: a change may end them."""
         self._trials += 1
         yield
-        situation = self._situation.after(*changes)
+        situation = replace(self._situation, holds=holds).after(*changes)
         try:
             state = self._surveyor.prefilter(situation)
+            if isinstance(state, InvalidRunResult) or self._surveyor.admission(situation, state).rejection:
+                return False
         except PluginError as error:
             in_time(error)
             return False
-        if not name or isinstance(state, InvalidRunResult):
-            return False
-        for pod in self._takers(situation, name):
+        for pod in self._takers(situation, name) if name else ():
             passes = self._surveyor.passes(situation, state, pod)
             yield
             if passes:
@@ -223,6 +237,7 @@ class HelpSearch:
     def _with_largest_requests(self, changes: Changes, pod: str) -> Pausing[Changes]:
         """Raise each lowered request as far as a Pod still passes, by bisection from the free room."""
         takers = self._takers(self._situation.after(*changes), pod)
+        holds = self._backlog.holds_against(self._run, None, again=True)
         for place, change in enumerate(changes):
             if not isinstance(change, SetRequest):
                 continue
@@ -231,7 +246,7 @@ class HelpSearch:
             amount = high
             while low < high:
                 tried = (*changes[:place], replace(change, amount=amount), *changes[place + 1 :])
-                if (yield from self._passes(tried, pod)):
+                if (yield from self._passes(tried, pod, holds)):
                     low, changes = amount, tried
                 else:
                     high = amount - 1
@@ -251,28 +266,41 @@ class HelpSearch:
         return None
 
     def _replayed(self, changes: Changes) -> Pausing[Suggestion | None]:
-        """Make the changes. While other Runs take the room, go on ending Runs, or else starting Pods."""
-        idle = next((one for one in changes if isinstance(one, IdlePod)), None)
-        changed = self._situation.after(*(one for one in changes if one is not idle))
-        backlog = self._backlog.including(changed.run, any(isinstance(one, RunChange) for one in changes))
-        replay = Replay(self._replays, changed.snapshot, changed.without, backlog, changed.run)
+        """Make the changes. While other Runs take the room, go on starting Pods, and then ending Runs."""
+        kinds, again = set(map(type, changes)), any(isinstance(one, RunChange) for one in changes)
+        situation, backlog, first = (
+            (yield from self._deleted()) if again else (self._situation, self._backlog, [])
+        )
+        changed = situation.after(*(one for one in changes if not isinstance(one, EndRuns)))
+        backlog = backlog.after_reload() if WithoutPlugin in kinds else backlog
+        replay = Replay.of(self._replays, changed, backlog, again)
+        replay.placed += first
         yield from replay.settle()
-        if idle is not None:
-            later = yield from _end_runs(replay, idle)
-            changes = tuple(replace(idle, later=later) if one is idle else one for one in changes)
-        # A workspace or a target ties the Run to the first new Pod.
-        elif (
-            changes
-            and isinstance(changes[0], AddPod)
-            and not {BindWorkspace, StartTargets} & {*map(type, changes)}
-        ):
-            pods, placed, model = 1, len(replay.placed), changes[0].pod_for(self._situation.snapshot)
-            while placed and replay.own_pod is None:
-                pods, placed = pods + 1, (yield from replay.start(model))
-            changes = (replace(changes[0], count=pods), *changes[1:])
-        first = tuple(run.name for run, _ in replay.placed)
-        needless = any(isinstance(one, IdlePod) and not (one.ending or one.later) for one in changes)
-        return Suggestion(changes, replay.own_pod, first) if replay.own_pod and not needless else None
+        made: list[Change] = []
+        for change in changes:
+            # A workspace or a target ties the Run to the first new Pod.
+            if isinstance(change, AddPod) and not kinds & {BindWorkspace, StartTargets}:
+                pods, placed, model = 1, len(replay.placed) - len(first), change.pod_for(situation.snapshot)
+                while placed and replay.own_pod is None:
+                    pods, placed = pods + 1, (yield from replay.start(model))
+                made.append(replace(change, count=pods))
+            elif isinstance(change, EndRuns):
+                made.append(replace(change, later=(yield from _end_runs(replay, change))))
+            else:
+                made.append(change)
+        needless = any(isinstance(one, EndRuns) and not (one.ending or one.later) for one in made)
+        if replay.own_pod is None or needless:
+            return None
+        return Suggestion(tuple(made), replay.own_pod, tuple(one.run_name for one in replay.placed))
+
+    def _deleted(self) -> Pausing[tuple[Situation, Backlog, list[Allocation]]]:
+        """What follows if the Run is deleted: other Runs may take the room that is held for it."""
+        now = self._situation
+        if all(one.hold.run.uid != self._run.uid for one in self._backlog.standing.holds):
+            return now, self._backlog, []
+        replay = Replay(self._replays, now.snapshot, now.without, self._backlog)
+        yield from replay.settle()
+        return replace(now, snapshot=replay.snapshot), replay.rest(), replay.placed
 
     # What is tried
 
@@ -299,9 +327,11 @@ class HelpSearch:
 
     def _pod_moves(self) -> Iterator[_Move]:
         yield _Move(AddPod, self._add)
+        # For a Run at its limit it does not matter on which Pod Runs end.
+        idling = () if self._survey.admission.rejection else (self._idle, self._idle_but_for_targets)
         for move in (
-            _Move(IdlePod, cache(self._idle)),
-            _Move(IdlePod, cache(self._idle_but_for_targets)),
+            *(_Move(IdlePod, cache(idle)) for idle in idling),
+            _Move(FreeLimit, lambda _: self._limit),
             _Move(StartTargets, self._start_targets()),
             _Move(RepairPod, self._repair),
             _Move(UndrainPod, self._undrain),
@@ -322,7 +352,7 @@ class HelpSearch:
                 yield WithoutTerm(half, index, selector_text(terms[index].selector))
         if run.workspace is not None:
             yield SetWorkspace(None)
-        for plugin in self._survey.filters:
+        for plugin in self._survey.steps:
             # A scheduler refuses to start without a filter that knows capacity.
             if CAPACITY not in plugin.provides and plugin.name not in self._situation.without:
                 yield WithoutPlugin(plugin.name)
@@ -337,7 +367,15 @@ class HelpSearch:
     def _idle(self, name: str) -> Change | None:
         """On a Pod without Runs, those may end that take its room first."""
         held = self._held(name)
-        return IdlePod(name, tuple(held)) if held or (name and self._backlog.lines) else None
+        return IdlePod(tuple(held), name) if held or (name and self._backlog.lines) else None
+
+    def _free_limit(self) -> FreeLimit | None:
+        """End the Runs that count against the Run's limit, on all Runtimes."""
+        if not (reads := self._survey.admission.reads):
+            return None
+        limit, namespace = FreeLimit((), tuple(sorted(reads))), self._run.namespace
+        counting = [one for one in self._allocations if one.namespace == namespace and limit.covers(one)]
+        return replace(limit, ending=tuple(sorted(counting, key=lambda one: one.run_name)))
 
     def _held(self, name: str) -> list[Allocation]:
         pod = self._pods.get(name)
@@ -357,7 +395,7 @@ class HelpSearch:
             if not any(one.labels.satisfies(term.selector) for one in keep):
                 keep += [one for one in held if one.labels.satisfies(term.selector)][:1]
         ending = tuple(one for one in self._held(name) if not any(one is kept for kept in keep))
-        return IdlePod(name, ending, tuple(keep)) if keep and (ending or self._backlog.lines) else None
+        return IdlePod(ending, name, tuple(keep)) if keep and (ending or self._backlog.lines) else None
 
     def _start_targets(self) -> Callable[[str], Change | None]:
         """Start a Run for each required term that no Pod of the Runtime meets."""
@@ -392,11 +430,11 @@ class HelpSearch:
         return WaitUntil(max(times)) if times else None
 
 
-def _end_runs(replay: Replay, idle: IdlePod) -> Pausing[int]:
-    """End the Pod's Runs one by one until the Run is placed. Returns how many were not in `ending`."""
+def _end_runs(replay: Replay, idle: EndRuns) -> Pausing[int]:
+    """End Runs one by one until the Run is placed. Returns how many were not in `ending`."""
     ending, looked_at, ended = deque(idle.ending), 0, 0
     while replay.own_pod is None:
-        ending.extend(held for _, held in replay.placed[looked_at:] if held.pod_name == idle.pod)
+        ending.extend(filter(idle.covers, replay.placed[looked_at:]))
         if not ending:
             break
         looked_at, ended = len(replay.placed), ended + 1

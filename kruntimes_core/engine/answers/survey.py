@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from itertools import chain
 from typing import Any
 
 from kruntimes_core.engine.answers.changes import Situation
@@ -19,6 +20,7 @@ from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import ActivePlugin, PluginError, Profile
 from kruntimes_core.framework.runtime import (
+    ROOM_HELD,
     InvalidRunResult,
     PodScores,
     Runner,
@@ -26,8 +28,13 @@ from kruntimes_core.framework.runtime import (
     best_pod,
     plugin_calls,
 )
+from kruntimes_core.framework.runtime.admission import Admission, AdmissionResult
 from kruntimes_core.framework.runtime.prefilter import PreFilters, PreFilterState
-from kruntimes_core.framework.runtime.waiting_message import choose_waiting_message
+from kruntimes_core.framework.runtime.waiting_message import (
+    HELD_COMPLETION,
+    choose_waiting_message,
+    waiting_text,
+)
 from kruntimes_core.model.pod import RuntimePod, shortage
 
 FilterAnswer = Reject | PluginError | None
@@ -39,6 +46,9 @@ class Survey:
 
     filters: tuple[ActivePlugin, ...] = ()
     """All filters in order, also those that were not called."""
+    steps: tuple[ActivePlugin, ...] = ()
+    """The filters, after the plugins with `admit` and before the one that holds room."""
+    admission: AdmissionResult = field(default_factory=AdmissionResult)
     without: frozenset[str] = frozenset()
     answers: dict[str, dict[str, FilterAnswer]] = field(default_factory=dict)
     """By Pod, and by filter in order."""
@@ -64,19 +74,27 @@ class Survey:
 
     def waiting_message(self, runtime: str) -> WaitingMessage | None:
         """Why the Run waits; None if a Pod passes all filters."""
+        if self.admission.rejection is not None:
+            by, no = self.admission.rejection
+            return WaitingMessage(
+                no.reason, waiting_text(by.reasons[no.reason], runtime), by.name, permanent=no.permanent
+            )
         places = {plugin.name: place for place, plugin in enumerate(self.filters)}
-        kinds = []
+        kinds, holding = [], None
         for answers in self.answers.values():
             plugin, reject = _first_no(answers.items())
             if not isinstance(reject, Reject):
                 return None
-            kinds.append((places[plugin], (reject.reason, reject.pinned_elsewhere, reject.retry_at)))
-        return choose_waiting_message(self.filters, kinds, runtime)
+            if reject.reason == ROOM_HELD and plugin == self.steps[-1].name:
+                holding = WaitingMessage(ROOM_HELD, waiting_text(HELD_COMPLETION, runtime), plugin)
+            elif plugin in places:
+                kinds.append((places[plugin], (reject.reason, reject.pinned_elsewhere, reject.retry_at)))
+        return holding or choose_waiting_message(self.filters, kinds, runtime)
 
     def funnel(self) -> Iterator[dict[str, Any]]:
         """For each filter, how many Pods pass it alone, and how many pass it and all before it."""
         left = set(self.answers)
-        for plugin in self.filters:
+        for plugin in self.steps:
             noes = {pod: no for pod, said in self.answers.items() if (no := said.get(plugin.name))}
             left -= noes.keys()
             reasons = Counter(no.reason if isinstance(no, Reject) else "PluginError" for no in noes.values())
@@ -95,6 +113,11 @@ class Surveyor:
         """profile: with the instances of the thread that runs the surveys."""
         self.profile = profile
         self._prefilters: dict[frozenset[str], PreFilters] = {}
+        self._admissions: dict[frozenset[str], Admission] = {}
+        filters, self._holding = profile.implementing("filter"), profile.implementing("postfilter")
+        self._admitting = profile.implementing("admit")
+        steps = {plugin.name: plugin for plugin in (*self._admitting, *filters, *self._holding)}
+        self._steps = tuple(steps.values())
         self._scorers: dict[frozenset[str], Runner] = {}
         self._runners: dict[frozenset[str], Runner] = {}
         self._filters = [
@@ -113,10 +136,16 @@ class Surveyor:
         state = self.prefilter(situation)
         if isinstance(state, InvalidRunResult):
             return Survey(invalid=state)
-        found = Survey(self.profile.implementing("filter"), situation.without)
+        admission = self.admission(situation, state)
+        found = Survey(self.profile.implementing("filter"), self._steps, admission, situation.without)
+        admitted = dict(self._admitted(situation, admission))
         for name in sorted(situation.snapshot.pods):
             pod, kept = situation.snapshot.pods[name], recorded.get(name)
-            found.answers[name] = answers = dict(self._answers(situation, state, pod, kept))
+            found.answers[name] = answers = admitted.copy()
+            for plugin, no in chain(
+                self._answers(situation, state, pod, kept), self._held(situation, pod, kept)
+            ):
+                answers[plugin] = answers.get(plugin) or no
             plugin, no = _first_no(answers.items())
             if isinstance(no, PluginError):
                 raise no
@@ -132,22 +161,50 @@ class Surveyor:
     def runner(self, without: frozenset[str]) -> Runner:
         """Makes plans without these plugins, with a result cache of its own."""
         if without not in self._runners:
-            self._runners[without] = Runner(self._only(without, "filter", "score", "normalize"))
+            self._runners[without] = Runner(
+                self._only(without, "group_key", "admit", "filter", "postfilter", "score", "normalize")
+            )
         return self._runners[without]
 
     def prefilter(self, situation: Situation) -> PreFilterState | InvalidRunResult:
         """The states of the plugins. Raises `PluginError`."""
         if situation.without not in self._prefilters:
             self._prefilters[situation.without] = PreFilters(
-                self._only(situation.without, "filter", "reserve")
+                self._only(situation.without, "admit", "filter", "reserve")
             )
         return self._prefilters[situation.without].run(situation.run, situation.snapshot)
 
+    def admission(self, situation: Situation, state: PreFilterState) -> AdmissionResult:
+        """What `admit` says. Raises `PluginError`."""
+        if situation.without not in self._admissions:
+            self._admissions[situation.without] = Admission(self._only(situation.without, "admit"))
+        return self._admissions[situation.without].run(state, situation.snapshot.usage)
+
     def passes(self, situation: Situation, state: PreFilterState, pod: RuntimePod) -> bool:
-        """Whether one Pod has room, and passes all filters."""
-        return pod.fits(situation.run.request) and not any(
-            no for _, no in self._answers(situation, state, pod)
-        )
+        """Whether one Pod has room, is not held against the Run, and passes all filters."""
+        noes = chain(self._held(situation, pod), self._answers(situation, state, pod))
+        return pod.fits(situation.run.request) and not any(no for _, no in noes)
+
+    def _admitted(
+        self, situation: Situation, admission: AdmissionResult
+    ) -> Iterator[tuple[str, FilterAnswer]]:
+        """The answers of `admit` up to the first rejection; they hold for all Pods."""
+        for plugin in self._admitting:
+            if admission.rejection is not None and admission.rejection[0].name == plugin.name:
+                yield plugin.name, admission.rejection[1]
+                return
+            if plugin.name not in situation.without:
+                yield plugin.name, None
+
+    def _held(
+        self, situation: Situation, pod: RuntimePod, kept: PodRejection | None = None
+    ) -> Iterator[tuple[str, FilterAnswer]]:
+        for plugin in self._holding:
+            if kept is not None and (kept.plugin, kept.reject.reason) == (plugin.name, ROOM_HELD):
+                yield plugin.name, kept.reject
+            elif plugin.name not in situation.without:
+                hold = situation.barring(pod)
+                yield plugin.name, Reject(ROOM_HELD, f"held for {hold.run.name}") if hold else None
 
     def _answers(
         self, situation: Situation, state: PreFilterState, pod: RuntimePod, kept: PodRejection | None = None

@@ -53,7 +53,9 @@ class Group:
 
     def rank(self, now: int) -> tuple[float, float]:
         """Its place among the groups: the smallest goes first. now: in ticks."""
-        return self.key, self.share + (self.accumulated - self.share) * exp((self.counted_at - now) / _MEMORY)
+        kept = exp((self.counted_at - now) / _MEMORY)
+        # Exact while no time passes, so that rounding breaks no tie.
+        return self.key, self.accumulated * kept + self.share * (1 - kept)
 
 
 class Groups:

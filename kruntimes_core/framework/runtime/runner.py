@@ -121,6 +121,13 @@ class Runner:
             return None
         return ScheduleResult(prefilter_state=inputs.state, pod=pod, usage_reads=reads)
 
+    def not_admitted(self, run: Run, snapshot: Snapshot) -> tuple[ActivePlugin, Reject] | None:
+        """For a record: the rejection by `admit`, with its plugin. Raises `PluginError`."""
+        state = self._prefilters.run(run, snapshot)
+        if isinstance(state, InvalidRunResult):
+            return None
+        return self._admission.run(state, snapshot.usage).rejection
+
     def explain(
         self, run: Run, snapshot: Snapshot, excluded: Set[str] = frozenset()
     ) -> tuple[dict[str, Verdict], Mapping[str, PodScores]]:

@@ -14,14 +14,34 @@ import pytest
 
 from kruntimes_core import Reject
 from kruntimes_core.engine.answers import AnswerDocument, replay
-from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.engine.decisions import candidates_document
+from kruntimes_core.framework.configuration import Profiles, build_profiles, load_configuration
+from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.testing import affinity_object, term_object
 from kruntimes_core.testing.harness import Host
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of, watched
 from tests.engine.answers.asking import ask, helps
 
 Change = dict[str, Any]
-WORLDS = 40
+WORLDS = 24
+EQUAL_SHARES = 71
+"""A rare world: two tenants have the same key and the same accumulated use."""
+SHARING = """
+plugins:
+  enabled:
+    - {name: Backfill, arguments: {afterSeconds: 0}}
+    - {name: FairShare, arguments: {weights: {x: 2}, limits: {y: {cpu: 3}}}}
+"""
+
+
+@pytest.fixture(scope="module")
+def sharing() -> Profiles:
+    return build_profiles(load_configuration(SHARING, "config.yaml"), PluginRegistry())
+
+
+@pytest.fixture(params=["profiles", "sharing"])
+def either(request: pytest.FixtureRequest) -> Any:
+    return request.getfixturevalue(request.param)
 
 
 class Crowd:
@@ -46,14 +66,15 @@ class Crowd:
         queue.insert(self.random.randint(1, len(queue)), "r")
         for name in queue:
             self.create(name, self.any_run())
-            host.settle()
+            host.advance(pick([0, 1]))
         self.waiting = [name for name in queue if not host.pod_of(name)]
         self.started = 0
 
     def any_run(self) -> dict[str, Any]:
         pick = self.random.choice
         return {
-            "labels": {"app": pick("abc")},
+            "labels": {"app": pick("abc"), "tenant": pick("xxyyz")},
+            "spec": pick([{}, {"timeout": "10s"}, {"timeout": "60s"}, {"timeout": "60s"}]),
             "requests": {"cpu": pick([1, 1, 1, 2, 3, 5])},
             "terms": {
                 half: list(pick(["", "", "", "", "a", "c"])) for half in ("runAffinity", "runAntiAffinity")
@@ -93,8 +114,8 @@ class Crowd:
                 self.start_pod(change["like"], change["capacity"])
                 host.settle()
         for change in changes:
-            if change["kind"] == "IdlePod":
-                self.end_runs(change["pod"], change["keep"], change["later"])
+            if "later" in change:
+                self.end_runs(change)
 
     def change(self, change: Change) -> None:
         host, run = self.host, self.runs["r"]
@@ -118,33 +139,40 @@ class Crowd:
                 self.plugins = tuple(plugin for plugin in self.plugins if plugin.name != name)
                 host.engine.reload(profiles_of(*self.plugins), host.now)
             case _:
-                assert change["kind"] == "IdlePod"
+                assert change["kind"] in ("IdlePod", "FreeLimit")
 
-    def end_runs(self, pod: str, keep: list[str], later: int) -> None:
+    def end_runs(self, change: Change) -> None:
         host = self.host
-        held = [name for name in sorted(self.runs) if host.pod_of(name) == pod and name not in self.waiting]
-        for name in held:
-            if name not in keep and not host.pod_of("r"):
+
+        def ends(name: str) -> bool:
+            if change["kind"] == "FreeLimit":
+                return bool(host.pod_of(name)) and change["labels"] == [
+                    {"tenant": self.runs[name]["labels"]["tenant"]}
+                ]
+            return host.pod_of(name) == change["pod"] and name not in change["keep"]
+
+        for name in sorted(filter(ends, self.runs.keys() - self.waiting)):
+            if not host.pod_of("r"):
                 host.end(name)
                 host.settle()
-        for number in range(later):
+        for number in range(change["later"]):
             assert not host.pod_of("r"), "fewer Runs need to end"
-            host.end([name for name in self.placed() if host.pod_of(name) == pod][number])
+            host.end(list(filter(ends, self.placed()))[number])
             host.settle()
 
 
 def waiting_crowds(profiles: Profiles) -> Iterator[tuple[int, Crowd, AnswerDocument]]:
-    for seed in range(WORLDS):
+    for seed in (*range(WORLDS), EQUAL_SHARES):
         if "r" in (crowd := Crowd(seed, profiles)).waiting:
             yield seed, crowd, ask(crowd.host)
 
 
-def test_each_suggestion_places_the_run_after_the_runs_that_it_names(profiles: Profiles) -> None:
+def test_each_suggestion_places_the_run_after_the_runs_that_it_names(either: Profiles) -> None:
     seen: Counter[str] = Counter()
-    for seed, _, answer in waiting_crowds(profiles):
+    for seed, _, answer in waiting_crowds(either):
         assert answer["help"]["suggestions"], seed
         for suggestion in answer["help"]["suggestions"]:
-            crowd, said = Crowd(seed, profiles), (seed, suggestion["text"])
+            crowd, said = Crowd(seed, either), (seed, suggestion["text"])
             crowd.carry_out(suggestion["changes"])
             assert crowd.host.pod_of("r") == suggestion["pod"], said
             first = crowd.placed()[: crowd.placed().index("r")]
@@ -154,9 +182,9 @@ def test_each_suggestion_places_the_run_after_the_runs_that_it_names(profiles: P
     assert min(seen["AddPod+"], seen["IdlePod+"], seen["SetRequest"], seen["WithoutPlugin"]) >= 3, seen
 
 
-def test_a_what_if_ends_as_the_change_does(profiles: Profiles) -> None:
+def test_a_what_if_ends_as_the_change_does(either: Profiles) -> None:
     outcomes: Counter[tuple[bool, bool]] = Counter()
-    for seed, crowd, _ in waiting_crowds(profiles):
+    for seed, crowd, _ in waiting_crowds(either):
         if crowd.pods:
             answer = ask(crowd.host, pods=["like=py-0,cpu=5"])
             crowd.carry_out(answer["whatIf"])
@@ -165,9 +193,9 @@ def test_a_what_if_ends_as_the_change_does(profiles: Profiles) -> None:
     assert min(outcomes[True, True], outcomes[False, True]) >= 2, outcomes
 
 
-def test_each_missing_pod_takes_a_run_and_one_more_takes_none(profiles: Profiles) -> None:
+def test_each_missing_pod_takes_a_run_and_one_more_takes_none(either: Profiles) -> None:
     counts = []
-    for seed, crowd, answer in waiting_crowds(profiles):
+    for seed, crowd, answer in waiting_crowds(either):
         if not (missing := answer["missingPods"])["like"]:
             continue
         placed = [0]
@@ -193,7 +221,7 @@ def behind_small_runs(host: Host, small: int = 100, **large: Any) -> Host:
 def test_a_large_run_behind_small_ones_learns_how_many_pods_it_needs(host: Host) -> None:
     answer = ask(behind_small_runs(host, requests={"cpu": 16}))
     assert helps(answer)[0] == (
-        "the fleet: 26 more Pods like py-0 start with cpu=16, one after another,"
+        "the fleet: 26 more Pods like py-0 start one after another with cpu=16,"
         " with room going first to small-004 and 99 other Runs"
     )
     assert answer["missingPods"]["text"] == (
@@ -202,6 +230,49 @@ def test_a_large_run_behind_small_ones_learns_how_many_pods_it_needs(host: Host)
     tried = ask(host, pods=["like=py-0,cpu=16"])
     assert (tried["outcome"], tried["reason"]) == ("Waiting", "InsufficientCapacity")
     assert "the room goes first to small-004 and 3 other Runs" in tried["help"]["notes"]
+
+
+def rejections_in_plan(host: Host) -> list[tuple[str, str]]:
+    made = next(made for made in host.engine.journal.latest if made.run.name == "r")
+    return [(one["plugin"], one["reason"]) for one in candidates_document(made, host.runners.of)]
+
+
+def test_a_run_at_its_limit_gets_advice_about_the_limit(sharing: Profiles) -> None:
+    host = Host(sharing)
+    host.pod(runs=9, capacity={"cpu": 9})
+    for name, cpu in (("running", 2), ("r", 2), ("huge", 4)):
+        host.run(name, labels={"tenant": "y"}, requests={"cpu": cpu})
+    host.settle()
+    answer = ask(host)
+    assert helps(answer) == [
+        "wait: the Runs with tenant=y end",
+        "change the Run: it requests cpu=1 instead of 2",
+        "an operator: the plugin FairShare is disabled",
+    ]
+    assert answer["funnel"][0] == {
+        "plugin": "FairShare",
+        "alone": 0,
+        "after": 0,
+        "reasons": {"LimitReached": 1},
+    }
+    assert (answer["reason"], answer["missingPods"]["pods"]) == ("LimitReached", 0)
+    assert [ask(host, "huge")[key] for key in ("tier", "reason")] == ["never", "LargerThanLimit"]
+    assert rejections_in_plan(host) == [("FairShare", "LimitReached")]
+
+
+def test_a_hold_shows_in_the_funnel_and_a_tenant_that_uses_less_goes_first(sharing: Profiles) -> None:
+    host = Host(sharing)
+    host.pod(runs=9, capacity={"cpu": 4})
+    for name, tenant, cpu in (("running", "x", 2), ("large", "x", 4), ("r", "x", 2), ("other", "z", 4)):
+        host.run(name, labels={"tenant": tenant}, requests={"cpu": cpu})
+        host.settle()
+    answer = ask(host)
+    assert (answer["reason"], answer["plugin"]) == ("RoomHeld", "Backfill")
+    assert answer["groups"][0]["text"] == "Backfill: RoomHeld (held for large)"
+    assert rejections_in_plan(host) == [("Backfill", "RoomHeld")]
+    assert [answer["funnel"][-1][key] for key in ("plugin", "alone")] == ["Backfill", 0]
+    assert "the fleet: 2 more Pods like py-0 start" in str(helps(answer))
+    assert ask(host, pods=["like=py-0"])["help"]["notes"][0].startswith("the room goes first to other")
 
 
 def test_a_runtime_without_pods_needs_one_unless_its_runs_wait_for_something_else(host: Host) -> None:
@@ -222,7 +293,7 @@ def test_runs_that_a_broken_plugin_holds_back_compete_once_it_is_disabled(profil
         host.run(name)
     host.settle()
     assert helps(ask(host))[0] == (
-        "an operator, wait: the plugin Broken is disabled and 1 Run ends on py-0,"
+        "an operator, wait: the plugin Broken is disabled and 1 Run on py-0 ends,"
         " with room going first to older"
     )
 
@@ -242,6 +313,21 @@ def test_a_queue_too_long_to_follow_gives_no_false_advice(
     assert "A long queue goes first" in answer["summary"]
     assert (answer["missingPods"]["pods"], answer["missingPods"]["complete"]) == (25, False)
     assert ask(host, pods=["like=py-0,runs=140,cpu=140"])["reason"] == "Queued"
+
+
+def test_a_count_that_holds_make_too_costly_goes_on_without_them(
+    sharing: Profiles, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(replay, "MOST_PLANS", 200)
+    host = Host(sharing)
+    host.pod(runs=2, capacity={"cpu": 2})
+    for number in range(100):
+        host.run(f"q{number}", labels={"tenant": f"t{number % 20}"}, requests={"cpu": 1})
+    host.settle()
+    count = host.engine.questions.missing_pods("team-a", "py", host.now)
+    missing = count.advance(count.profile, lambda: False)
+    assert missing is not None
+    assert (missing["pods"], missing["runs"], missing["complete"]) == (49, 98, False)
 
 
 def test_a_count_grows_with_the_runs_although_they_all_differ(profiles: Profiles) -> None:
