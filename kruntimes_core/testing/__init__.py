@@ -11,6 +11,7 @@ from kruntimes_core.testing.builders import (
     make_run,
     make_snapshot,
     make_targets,
+    make_usage,
     make_workspace,
     matching,
 )
@@ -40,6 +41,7 @@ __all__ = [
     "make_run",
     "make_snapshot",
     "make_targets",
+    "make_usage",
     "make_workspace",
     "matching",
     "pod_object",

@@ -9,8 +9,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from fractions import Fraction
+from operator import itemgetter
 
 from immutables import Map
 
@@ -26,12 +27,15 @@ from kruntimes_core.model.selectors import (
 )
 from kruntimes_core.model.snapshot import Pods, Snapshot
 from kruntimes_core.model.targets import Targets
+from kruntimes_core.model.usage import NO_USAGE, Usage
 from kruntimes_core.model.validation import members_of, refuse
 from kruntimes_core.model.workspace import Workspace, WorkspacePhase
 
 NAMESPACE = "team-a"
 RUNTIME = "py"
 NOW = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
+_LONGEST_SECONDS = 2**63 // 10**9
+"""Of a duration in the API."""
 
 
 def matching(labels: Mapping[str, str] | None = None, /, **more: str) -> LabelSelector:
@@ -77,8 +81,14 @@ def make_run(
     affinity: Affinity | None = None,
     workspace: str | None = None,
     attempt: int = 1,
+    timeout: float | None = None,
+    max_attempts: int = 1,
+    function: bool = False,
 ) -> Run:
-    """A Run; its uid is `uid-<name>` unless given, and its request always has `runs` (1 unless given)."""
+    """A Run; its uid is `uid-<name>` unless given, and its request always has `runs` (1 unless given).
+
+    timeout: in seconds.
+    """
     return Run(
         namespace=namespace,
         name=name,
@@ -91,7 +101,27 @@ def make_run(
         affinity=Affinity() if affinity is None else affinity,
         workspace=workspace,
         attempt=attempt,
+        timeout=None if timeout is None else timedelta(seconds=checked_timeout(timeout)),
+        max_attempts=max_attempts,
+        function=function,
     )
+
+
+def checked_timeout(seconds: float) -> float:
+    """Refuse what the scheduler would read as no timeout."""
+    if isinstance(seconds, bool) or not isinstance(seconds, int | float):
+        refuse("the timeout", seconds, "a number of seconds")
+    if not 1e-6 <= seconds <= _LONGEST_SECONDS:
+        raise ValueError(f"the timeout is {seconds}: give from a microsecond to 292 years, or None")
+    return seconds
+
+
+def make_usage(*runs: Run) -> Usage:
+    """The argument `usage` of `admit` while these Runs are active."""
+    usage = NO_USAGE
+    for run in members_of("the Runs", runs, Run):
+        usage = usage.changed_by(run.labels, run.request, 1)
+    return usage
 
 
 def make_targets(label_sets: Iterable[Mapping[str, str]] = ()) -> Targets:
@@ -114,11 +144,12 @@ def make_pod(
     usage: Mapping[str, int] | None = None,
     targets: Iterable[Mapping[str, str]] = (),
     unavailable: Unavailability | None = None,
+    latest_ends: Iterable[tuple[datetime, Mapping[str, int]]] = (),
 ) -> RuntimePod:
     """An available Runtime Pod with the label `runtime`, and room for two Runs unless `capacity` is given.
 
     targets: the labels of the active or assumed Runs on the Pod, one mapping for each Run. They do not change
-    `usage`, which is an argument of its own.
+    `usage`, which is an argument of its own. latest_ends: a time and a request for each Run with a timeout.
     """
     return RuntimePod(
         namespace=namespace,
@@ -132,6 +163,7 @@ def make_pod(
         usage=FrozenMap(usage),
         targets=make_targets(targets),
         unavailable=unavailable,
+        latest_ends=tuple((end, Request(freed)) for end, freed in sorted(latest_ends, key=itemgetter(0))),
     )
 
 

@@ -13,13 +13,14 @@ from typing import Any, TypedDict, Unpack
 from kruntimes_core.engine.api_calls import Refused, Write, WriteAnswer
 from kruntimes_core.engine.decisions import Decision, candidates_document
 from kruntimes_core.framework.configuration import SUPPLIED
+from kruntimes_core.framework.hookspecs import SINGLE_HOOKS
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import Runner
 from kruntimes_core.model.messages import did_you_mean
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.selectors import Affinity, AffinityTerm
 from kruntimes_core.model.snapshot import Snapshot
-from kruntimes_core.testing.builders import NAMESPACE, RUNTIME
+from kruntimes_core.testing.builders import NAMESPACE, RUNTIME, checked_timeout
 from kruntimes_core.testing.harness import PODS, RUNS, Host, apply
 from kruntimes_core.testing.objects import Object, affinity_object, term_object, time_text
 from kruntimes_core.testing.plugins import active_plugin, profiles_of, supplied_plugins
@@ -33,8 +34,8 @@ class RunFields(TypedDict, total=False):
     request: Mapping[str, int | str]
     affinity: Affinity
     workspace: str | None
-    timeout: float
-    """Seconds."""
+    timeout: float | None
+    """Seconds. It ends no Run: only `Cluster.end` does."""
     runtime: str
     namespace: str
 
@@ -97,11 +98,13 @@ class Cluster:
         weight: as in a configuration. Raises `InputError` with the line that the scheduler would print.
         """
         built = active_plugin(plugin, arguments, weight)
-        ordering = self._host.engine.profiles.queue_plugin
-        if "queue_key" in built.hooks and ordering is not None and ordering.name != built.name:
-            raise ValueError(
-                f"{ordering.name} already orders the queue, and only one plugin may: disable it first"
-            )
+        for other in self._plugins.values():
+            for hook, job in SINGLE_HOOKS.items():
+                if other.name != built.name and hook in other.hooks and hook in built.hooks:
+                    does = job.replace(" ", "s ", 1)
+                    raise ValueError(
+                        f"{other.name} already {does}, and only one plugin may: disable it first"
+                    )
         self._plugins[built.name] = built
         self._reload()
 
@@ -266,6 +269,12 @@ class Cluster:
         runs = self._namespaces[RUNS].items()
         return [name for name, namespace in runs if self._host.status(name, namespace)["phase"] == "Pending"]
 
+    @property
+    def holds(self) -> dict[str, str]:
+        """The Pod on which room is held for a Run now, by the name of the Run."""
+        self.settle()
+        return {hold.run.name: hold.pod.name for hold in self._host.engine.holds.all()}
+
     # Inside
 
     def _reload(self) -> None:
@@ -281,6 +290,8 @@ class Cluster:
         for unknown in fields.keys() - RunFields.__annotations__.keys():
             raise TypeError(f"a Run has no {unknown!r}{did_you_mean(unknown, RunFields.__annotations__)}")
         annotations = dict(fields.pop("annotations", {}))
+        timeout = fields.pop("timeout", None)
+        spec = None if timeout is None else {"timeout": f"{checked_timeout(timeout):f}s"}
         self._host.run(
             name,
             uid=self._new_uid(RUNS, name, fields.get("namespace", NAMESPACE)),
@@ -288,7 +299,8 @@ class Cluster:
             pod_uid=on and on.uid,
             requests=fields.pop("request", None),
             affinity=_affinity_object(fields.pop("affinity", Affinity())) or None,
-            spec={"timeout": f"{fields.pop('timeout'):f}s"} if "timeout" in fields else None,
+            spec=spec,
+            status={"startTime": time_text(self.now)} if on is not None else None,
             metadata={"creationTimestamp": time_text(self.now), "annotations": annotations},
             **dict(fields),
         )

@@ -92,6 +92,7 @@ def fake_plugin(
     weight: int = 1,
     stateful: bool = False,
     normalize_keeps_best: bool = False,
+    group_label: str | None = None,
     **hooks: Callable[..., Any],
 ) -> ActivePlugin:
     """A plugin whose hooks are the given functions, each with the arguments that it names.
@@ -110,6 +111,7 @@ def fake_plugin(
         weight=weight,
         stateful=stateful,
         normalize_keeps_best=normalize_keeps_best,
+        group_label=group_label,
     )
 
 

@@ -52,6 +52,7 @@ _VALUES = ("a", "b", "1", "")
 _RESOURCES = ("cpu", "gpu")
 _LARGEST = 2**63 - 1
 _YEAR_SECONDS = 365 * 86_400
+_TIMEOUTS = (1, 60, _YEAR_SECONDS)
 
 
 def label_sets(keys: Sequence[str] = _KEYS, values: Sequence[str] = _VALUES) -> st.SearchStrategy[LabelSet]:
@@ -105,6 +106,9 @@ def runs(**fields: st.SearchStrategy[Any]) -> st.SearchStrategy[Run]:
         "workspace": st.sampled_from([None, None, "ws"]),
         "created": st.integers(-60, _YEAR_SECONDS).map(lambda age: NOW - timedelta(seconds=age)) | st.none(),
         "attempt": st.integers(1, 100),
+        "timeout": st.sampled_from([None, *_TIMEOUTS]),
+        "max_attempts": st.sampled_from([1, 1, 1, 3]),
+        "function": st.sampled_from([False, False, False, True]),
     }
     return st.builds(make_run, **defaults | fields)
 
@@ -189,7 +193,10 @@ def histories(
     new = {"labels": (label_sets() if labels is None else labels).map(dict)}
     new_pod = st.fixed_dictionaries(new | {"capacity": _amounts(resources, 2, 1, 4)})
     near = {} if affinity is None else {"affinity": affinity}
-    new_run = st.fixed_dictionaries({**new, **near, "request": _amounts(resources, 1, 1, 1, 2)})
+    new_run = st.fixed_dictionaries(
+        {**new, **near, "request": _amounts(resources, 1, 1, 1, 2)},
+        optional={"timeout": st.sampled_from(_TIMEOUTS)},
+    )
     methods = [
         "place",
         "place",

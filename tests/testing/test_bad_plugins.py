@@ -17,7 +17,7 @@ HEAD = """\
 import collections, dataclasses, functools, logging, os, pathlib, random, re, signal, socket, sqlite3
 import subprocess, sys, threading, time, uuid, warnings, zoneinfo
 from datetime import UTC, datetime, timedelta
-from kruntimes_core import InvalidRun, Reject, hookimpl
+from kruntimes_core import InvalidRun, Nomination, Reject, hookimpl
 NO, SEEN, LAST, tick = Reject("No"), {}, None, time.time
 class Rule:
     reasons = {"No": "something"}
@@ -56,6 +56,125 @@ BAD = {
     "unreserve without reserve": (
         "warning (load): unreserve is never called",
         "hook unreserve(self, run): pass  # here",
+    ),
+    "a newer hook without its mark": (
+        "warning (load): admit is not marked as a hook",
+        """
+        hook score(self): return 0
+        def admit(self, usage): return NO  # here
+        """,
+    ),
+    "a range with hosts that lack the hook": (
+        "warning (load): host_api includes 1.0, but admit needs 1.1",
+        """
+        host_api = ">=1,<2"
+        hook admit(self): return None
+        """,
+    ),
+    "admit as a predicate": (
+        "failed (answers): admit returned True",
+        "hook admit(self): return True  # here",
+    ),
+    "usage that is taken for granted": (
+        "failed (objects): admit raises KeyError: 'runs'",
+        'hook admit(self, usage): return NO if usage.of("team", "")["runs"] > 9 else None  # here',
+    ),
+    "None for a missing tenant": (
+        "failed (objects): admit raises TypeError",
+        """
+        hook prefilter(self, labels): return labels.get("team")
+        hook admit(self, state, usage): return NO if usage.of("team", state) else None  # here
+        """,
+    ),
+    "a used quota that is called permanent": (
+        "failed (answers): admit calls a rejection permanent",
+        'hook admit(self, usage): return Reject("No", permanent=True) if usage.of("a", "") else None',
+    ),
+    "a Run above the quota that is told to wait": (
+        "warning (answers): admit rejects a Run even if nothing is in use",
+        """
+        hook prefilter(self, request): return request["runs"]
+        hook admit(self, state, usage): return NO if usage.of("a", "").get("runs", 0) + state > 3 else None
+        """,
+    ),
+    "a quota that counts for itself": (
+        "failed (determinism): admit answers",
+        """
+        admitted = 0
+        hook admit(self):
+            self.admitted += 1
+            return NO if self.admitted % 7 == 0 else None
+        """,
+    ),
+    "a tuple as the key of a group": (
+        "failed (answers): group_key returned (0, '')",
+        """
+        group_label = "team"
+        hook group_key(self, group, used): return len(used), group  # here
+        """,
+    ),
+    "a share of no capacity": (
+        "failed (objects): group_key raises KeyError: 'runs'",
+        """
+        group_label = "team"
+        hook group_key(self, used, capacity): return used.get("runs", 0) / capacity["runs"]  # here
+        """,
+    ),
+    "a group that is taken for a number": (
+        "failed (objects): group_key raises ValueError",
+        """
+        group_label = "rank"
+        hook group_key(self, group): return int(group or 0)  # here
+        """,
+    ),
+    "a share with the wrong sign": (
+        "warning (answers): group_key falls from 0 to -1",
+        """
+        group_label = "team"
+        hook group_key(self, used): return -used.get("runs", 0)
+        """,
+    ),
+    "groups that take turns by the clock": (
+        "failed (purity): group_key reads the clock",
+        """
+        group_label, stateful = "team", True
+        hook group_key(self): return time.time()  # here
+        """,
+    ),
+    "candidates as a list": (
+        "help: candidates can only be iterated",
+        "hook postfilter(self, candidates): return Nomination(candidates[0].pod.name)  # here",
+    ),
+    "a hold on a Pod that another Run holds": (
+        "failed (answers): postfilter nominated 'py-0'",
+        "hook postfilter(self, holds): return Nomination(holds[0].pod.name) if holds else None  # here",
+    ),
+    "a start that is taken for granted": (
+        "failed (objects): postfilter raises TypeError",
+        "hook postfilter(self, candidates): sorted(one.start for one in candidates)  # here",
+    ),
+    "a hold that is not named again": (
+        "warning (answers): postfilter gives up a hold that it has just made",
+        """
+        hook postfilter(self, hold, candidates):
+            return None if hold else next((Nomination(one.pod.name) for one in candidates), None)
+        """,
+    ),
+    "a delay without retry_at": (
+        "warning (answers): postfilter gives a hold only at a later time",
+        """
+        hook postfilter(self, run, candidates, now):
+            if run.created and now > run.created:
+                return next((Nomination(one.pod.name) for one in candidates), None)
+        """,
+    ),
+    "each candidate against each other": (
+        "warning (speed): a decision on 1000 Pods takes",
+        """
+        hook postfilter(self, candidates):
+            names = [one.pod.name for one in candidates]
+            return Nomination(min((min(a, b) for a in names for b in names), default=None))
+        """,
     ),
     "another host API": (
         "failed (load): it works with host API >=2",
@@ -569,6 +688,7 @@ def test_an_honest_plugin_raises_no_alarm(checked: Checked, body: str) -> None:
             "1000 calls,",
             "(score names snapshot)",
         ),
+        ("hook postfilter(self, candidates): list(candidates)", "1 call,", "reads 1000 candidates"),
     ],
 )
 def test_the_cost_of_naming_run_or_snapshot_is_counted(

@@ -13,6 +13,8 @@ from kruntimes_core.testing import (
     InputError,
     PluginError,
     make_affinity,
+    make_run,
+    make_usage,
     matching,
     pod_object,
     run_object,
@@ -85,6 +87,33 @@ def test_submitted_runs_meet_in_the_queue(cluster: Cluster) -> None:
     assert cluster.placed == ["a", "b", "c"]
     with pytest.raises(ValueError, match="ByName already orders the queue"):
         cluster.enable(fake_plugin(queue_key=lambda: 1))
+
+
+@pytest.mark.parametrize(("hook", "does"), [("group_key", "orders groups"), ("postfilter", "holds room")])
+def test_only_one_plugin_has_a_single_hook(cluster: Cluster, hook: str, does: str) -> None:
+    for _ in range(2):
+        cluster.enable(fake_plugin("First", group_label="team", **{hook: lambda: None}))
+    with pytest.raises(ValueError, match=f"First already {does}"):
+        cluster.enable(fake_plugin("Second", group_label="team", **{hook: lambda: None}))
+
+
+@pytest.mark.parametrize("timeout", [0, -1, float("nan"), 1e10, "30s", True])
+def test_a_timeout_that_the_scheduler_would_ignore_is_refused(cluster: Cluster, timeout: object) -> None:
+    for make in (cluster.place, make_run):
+        with pytest.raises((TypeError, ValueError), match="the timeout"):
+            make("a", timeout=timeout)
+
+
+def test_made_usage_is_what_admit_gets(cluster: Cluster) -> None:
+    seen = []
+    cluster.enable(fake_plugin(admit=lambda usage: seen.append(usage)))
+    cluster.pods("py-0", runs=8)
+    runs = {"a": {"labels": {"team": "red"}, "request": {"runs": 2}}, "b": {"timeout": 5}}
+    for name, fields in runs.items():
+        cluster.running(name, on="py-0", **fields)
+    cluster.place("c")
+    for usage in (seen[0], make_usage(*(make_run(name, **fields) for name, fields in runs.items()))):
+        assert [usage.of("team", team) for team in ("red", "", "blue")] == [{"runs": 2}, {"runs": 1}, {}]
 
 
 def test_hooks_get_all_that_the_test_said(cluster: Cluster) -> None:

@@ -18,7 +18,7 @@ from kruntimes_core.cli.options import examples
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.output.screen import write_output
 
-HOOKS = ("filter", "score", "queue_key", "reserve")
+HOOKS = ("filter", "score", "queue_key", "reserve", "admit", "group_key", "postfilter")
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9]*([-_][A-Za-z0-9]+)*")
 _WORD = re.compile(r"[A-Z]{2,}(?:s|v?[0-9]+)?(?![a-z0-9])|[A-Z][a-z0-9]*|[a-z0-9]+")
 """An abbreviation, such as GPU, GPUs or IPv6; or a word, such as Zone or K8s."""
@@ -47,8 +47,8 @@ Next:
     "--hook",
     type=click.Choice(HOOKS),
     default="filter",
-    help="What the plugin does: reject Pods, rank Pods, order the queue, or take something for a Run."
-    " Default: filter.",
+    help="What the plugin does: reject Pods, rank Pods, order the queue, take something for a Run,"
+    " enforce a quota, order tenants by their use, or hold room. Default: filter.",
 )
 def new(name: str, hook: str) -> Exit:
     """Create the package of a new plugin, with a working example rule and its tests.
@@ -57,7 +57,7 @@ def new(name: str, hook: str) -> Exit:
 
     Exit codes: 0 done, 2 the name cannot be used, or the folder exists or cannot be written.
     """
-    values = _values(name) | {"hook": hook}
+    values = _values(name, hook)
     folder = Path(values["distribution"])
     files = {Template(path).substitute(values): _rendered(parts, values) for path, parts in _FILES.items()}
     _write(folder, files)
@@ -66,11 +66,11 @@ def new(name: str, hook: str) -> Exit:
     return Exit.DONE
 
 
-def _values(given: str) -> dict[str, str]:
+def _values(given: str, hook: str) -> dict[str, str]:
     """What the templates call the plugin and the host. Raises `InputError` for a name that would not work."""
     from importlib.util import find_spec
 
-    from kruntimes_core.framework.plugin_registry import HOST_API, HOST_API_RANGE, PluginRegistry
+    from kruntimes_core.framework.plugin_registry import PluginRegistry, host_api_range, lowest_host_api
 
     if not _NAME.fullmatch(given):
         raise InputError(f"{given!r} is not a valid plugin name: write it as GpuLast or gpu-last")
@@ -85,8 +85,9 @@ def _values(given: str) -> dict[str, str]:
         "stem": stem,
         "module": f"kruntimes_{stem}",
         "distribution": f"kruntimes-{stem.replace('_', '-')}",
-        "host_api": HOST_API,
-        "host_api_range": HOST_API_RANGE,
+        "host_api": lowest_host_api([hook]),
+        "host_api_range": host_api_range([hook]),
+        "hook": hook,
     }
 
 

@@ -1,10 +1,16 @@
 """From entry points to plugins that this host can safely call: discovered, imported, checked and built."""
 
-from kruntimes_core.framework.plugin_registry.checks import CAPACITY, never_called
+from kruntimes_core.framework.plugin_registry.checks import (
+    CAPACITY,
+    accepts,
+    host_api_range,
+    lowest_host_api,
+    never_called,
+    unmarked,
+)
 from kruntimes_core.framework.plugin_registry.discovery import ENTRY_POINT_GROUP, DiscoveredPlugin
 from kruntimes_core.framework.plugin_registry.errors import (
     HOST_API,
-    HOST_API_RANGE,
     HangingPluginError,
     InvalidPlugin,
     LoadError,
@@ -22,7 +28,6 @@ __all__ = [
     "CAPACITY",
     "ENTRY_POINT_GROUP",
     "HOST_API",
-    "HOST_API_RANGE",
     "DiscoveredPlugin",
     "HangingPluginError",
     "InvalidPlugin",
@@ -31,7 +36,11 @@ __all__ = [
     "PluginFile",
     "PluginRegistry",
     "SourceTree",
+    "accepts",
     "build_plugin",
+    "host_api_range",
+    "lowest_host_api",
     "never_called",
     "plugin_code",
+    "unmarked",
 ]

@@ -12,7 +12,7 @@ import inspect
 import re
 import types
 import typing
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any
@@ -127,6 +127,31 @@ def never_called(hooks: Mapping[str, Hook]) -> Iterator[tuple[str, str, str]]:
         yield "unreserve", problem, "add a reserve, which may just return None, or remove unreserve"
 
 
+def unmarked(plugin: object, hooks: Mapping[str, Hook]) -> Iterator[tuple[str, Callable[..., Any]]]:
+    """The functions that are named like a newer hook, and are none. An older plugin loads with them."""
+    for name in sorted(NEWER_HOOKS - hooks.keys()):
+        attribute = inspect.getattr_static(plugin, name, None)
+        if inspect.isfunction(attribute) or isinstance(attribute, staticmethod | classmethod):
+            yield name, getattr(attribute, "__func__", attribute)
+
+
+def lowest_host_api(hooks: Iterable[str]) -> str:
+    """The first version of the host API that has all of these hooks."""
+    return "1.0" if NEWER_HOOKS.isdisjoint(hooks) else "1.1"
+
+
+def host_api_range(hooks: Iterable[str]) -> str:
+    """What a plugin with these hooks declares as its `host_api`."""
+    return f">={lowest_host_api(hooks).removesuffix('.0')},<2"
+
+
+def accepts(plugin: object, version: str) -> bool:
+    """Whether a plugin's `host_api` includes a version; without one it does. Raises `InvalidPlugin`."""
+    declared = _attribute(plugin, "host_api", None)
+    _check_host_api(declared)
+    return SpecifierSet(declared or "").contains(version)
+
+
 def is_off_by_default(plugin: object) -> bool:
     """Whether a plugin is active only where a configuration names it. Runs none of its code."""
     return inspect.getattr_static(plugin, "on_by_default", True) is False
@@ -172,17 +197,10 @@ def _check_marks(plugin: object, found: Sequence[HookImplementation]) -> None:
             )
     marked = {implementation.hook for implementation in found}
     for name in known:
-        if name not in marked and not (name in NEWER_HOOKS and found and _may_be_older(plugin)):
+        if name not in marked and not (name in NEWER_HOOKS and found and accepts(plugin, "1.0")):
             _check_unmarked(name, inspect.getattr_static(plugin, name, None))
     if not found:
         raise InvalidPlugin(f"it has no hooks: mark at least one of {', '.join(known)} with hookimpl")
-
-
-def _may_be_older(plugin: object) -> bool:
-    """Whether a plugin may have been written for host API 1.0."""
-    declared = _attribute(plugin, "host_api", None)
-    _check_host_api(declared)
-    return SpecifierSet(declared or "").contains("1.0")
 
 
 def _check_unmarked(name: str, attribute: object) -> None:

@@ -14,8 +14,6 @@ from kruntimes_core.model.messages import InputError
 
 HOST_API = "1.1"
 """The version of the hooks and value types. A plugin may restrict it: `host_api = ">=1,<2"`."""
-HOST_API_RANGE = ">=1,<2"
-"""The range that a plugin written for this version declares."""
 
 HOST = f"kruntimes-core {__version__}"
 """What this host is called in errors about plugins."""

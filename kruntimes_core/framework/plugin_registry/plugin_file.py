@@ -13,11 +13,12 @@ import sys
 import traceback
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
 from types import ModuleType
 
-from kruntimes_core.framework.hookspecs import hook_names
+from kruntimes_core.framework.hookspecs import NEWER_HOOKS, hook_names
 from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin
 from kruntimes_core.framework.runtime.plugin_calls import describe
 from kruntimes_core.model.messages import InputError, did_you_mean
@@ -139,10 +140,13 @@ def _plugin_classes(tree: ast.Module) -> list[str]:
     """The classes that have or inherit hooks, without their bases.
 
     If no class has a marked function, take those with a function named like a hook, so that the checks can
-    report the missing marker.
+    report the missing marker. The names of newer hooks count last, and only if the module is no plugin: in a
+    file for host API 1.0, a helper class may have a method `admit`.
     """
     classes = [node for node in tree.body if isinstance(node, ast.ClassDef)]
-    for is_hook in (_is_marked, lambda node: getattr(node, "name", None) in hook_names()):
+    older = frozenset(hook_names()) - NEWER_HOOKS
+    newer = frozenset() if _has_name(tree, older) else NEWER_HOOKS
+    for is_hook in (_is_marked, partial(_is_named, older), partial(_is_named, newer)):
         bases: dict[str, set[str]] = {}
         for node in classes:
             named = set(map(ast.unparse, node.bases))
@@ -151,6 +155,21 @@ def _plugin_classes(tree: ast.Module) -> list[str]:
         if bases:
             return [name for name in bases if not any(name in named for named in bases.values())]
     return []
+
+
+def _is_named(names: frozenset[str], node: ast.stmt) -> bool:
+    return getattr(node, "name", None) in names
+
+
+def _has_name(tree: ast.Module, names: frozenset[str]) -> bool:
+    """Whether the module itself may define or import one of these names."""
+    bound: set[str] = set()
+    for node in (one for top in tree.body if not isinstance(top, ast.ClassDef) for one in ast.walk(top)):
+        if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
+            bound.add(node.id)
+        elif isinstance(node, ast.FunctionDef | ast.alias):
+            bound.add(getattr(node, "asname", None) or node.name)
+    return not bound.isdisjoint({"*", *names})
 
 
 def _is_marked(node: ast.stmt) -> bool:

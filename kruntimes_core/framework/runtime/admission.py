@@ -23,7 +23,7 @@ class UsageReads(dict[tuple[str, str], Mapping[str, int]]):
         return True
 
 
-class _ReadUsage(Usage):
+class ReadUsage(Usage):
     """The usage as `admit` sees it: what is read is noted."""
 
     __slots__ = ("reads",)
@@ -61,7 +61,7 @@ class Admission:
         """Call the plugins until one rejects. Raises `PluginError`."""
         if not self._calls:
             return _ADMITTED
-        noting = _ReadUsage(usage)
+        noting = ReadUsage(usage)
         for place, plugin, call in self._calls:
             try:
                 reject = plugin_calls.check_rejection(plugin, call(state.states[place], noting), "admit")

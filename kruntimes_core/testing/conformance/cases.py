@@ -207,6 +207,10 @@ def _runs(vocabulary: Vocabulary) -> Iterator[_Variant]:
         "with 33 preferred terms",
         {"affinity": make_affinity(preferred=[(100, web)] * 32, preferred_anti=[(1, no_app)])},
     )
+    yield "with a timeout of 30 s", {"timeout": 30}
+    yield "with a timeout of 292 years", {"timeout": 292 * 365 * 86_400}
+    yield "with a timeout and 3 attempts", {"timeout": 30, "max_attempts": 3}
+    yield "that is a function with a timeout", {"timeout": 30, "function": True}
 
 
 def _pods(vocabulary: Vocabulary) -> Iterator[_Variant]:

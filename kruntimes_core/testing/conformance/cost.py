@@ -11,6 +11,7 @@ from typing import Any
 
 from kruntimes_core.framework.profile import ActivePlugin, Hook, PluginError, wrap_hooks
 from kruntimes_core.framework.runtime import Runner
+from kruntimes_core.framework.runtime.plugin_calls import plugin_error
 from kruntimes_core.framework.runtime.state_equality import share_key
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import RuntimePod
@@ -18,6 +19,8 @@ from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 from kruntimes_core.testing.builders import make_pod, make_snapshot
+from kruntimes_core.testing.conformance import situations
+from kruntimes_core.testing.conformance.cases import Case
 from kruntimes_core.testing.conformance.own_code import code_of
 from kruntimes_core.testing.conformance.report import Check
 from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial
@@ -29,13 +32,15 @@ _SLOW_SECONDS = 0.2
 """Processor time of one decision: five decisions a second. Hooks that log for each Pod need less."""
 _TOO_SLOW_SECONDS = 2.5
 """Half of the time after which the scheduler abandons a decision."""
-_REUSED = ("prefilter", "filter", "score")
+_CACHED = ("prefilter", "filter", "score")
+REUSED_HOOKS = (*_CACHED, "group_key", "admit", "postfilter")
+"""The hooks whose answers stand until an argument changes."""
 
 
 def check_cost(trial: Trial, played: Sequence[CaseAnswers]) -> None:
     """Decide for one Run, and for an equal one after one Pod has changed, through the host's result cache."""
     report = trial.report
-    if trial.plugin.hooks.keys().isdisjoint(_REUSED):
+    if trial.plugin.hooks.keys().isdisjoint(REUSED_HOOKS):
         report.skip(Check.SPEED, "no hook is called for each Pod")
         report.skip(Check.REUSE, "the host reuses none of its answers")
         return
@@ -43,6 +48,7 @@ def check_cost(trial: Trial, played: Sequence[CaseAnswers]) -> None:
     _check_states(trial, played)
     # A Run without labels takes the early exit of most plugins.
     typical = max(played, key=lambda one: (bool(one.feasible), bool(one.case.run.labels)))
+    holder = next((one for one in played if _gets_a_hold(one)), typical)
     run, like = typical.case.run, (typical.feasible or typical.case.pods)[0]
     loads = [_pod(like, run, runs) for runs in range(_ROOM)]
     fleet = [
@@ -52,7 +58,7 @@ def check_cost(trial: Trial, played: Sequence[CaseAnswers]) -> None:
     snapshot = make_snapshot(
         *fleet, namespace=run.namespace, runtime=run.runtime, now=typical.case.snapshot.now
     )
-    meter = _Meter(trial)
+    meter = _Meter(trial, holder.case)
     if not meter.decide(run, snapshot):
         return
     report.done(Check.SPEED, f"{meter.milliseconds} for the first Run on {counted(_PODS, 'Pod')}")
@@ -60,9 +66,16 @@ def check_cost(trial: Trial, played: Sequence[CaseAnswers]) -> None:
     pods, targets = snapshot.pods.replacing(changed.name, changed), snapshot.targets.changed_by(run.labels, 1)
     if meter.decide(replace(run, name="next", uid="uid-next"), replace(snapshot, pods=pods, targets=targets)):
         calls = counted(meter.calls, "call")
+        read = f"; postfilter reads {counted(meter.candidates, 'candidate')}" if meter.candidates else ""
         report.done(
-            Check.REUSE, f"{calls}, {meter.milliseconds} for the next Run{_why_not_reused(trial.plugin)}"
+            Check.REUSE,
+            f"{calls}, {meter.milliseconds} for the next Run{_why_not_reused(trial.plugin)}{read}",
         )
+
+
+def _gets_a_hold(answers: CaseAnswers) -> bool:
+    nomination = answers.in_situations.get("postfilter", {}).get(situations.LATER)
+    return getattr(nomination, "pod", None) is not None
 
 
 def _pod(like: RuntimePod, run: Run, runs: int) -> RuntimePod:
@@ -80,8 +93,11 @@ def _pod(like: RuntimePod, run: Run, runs: int) -> RuntimePod:
 class _Meter:
     """Counts the calls of one decision, and their processor time, which a busy machine does not lengthen."""
 
-    def __init__(self, trial: Trial) -> None:
-        self._trial = trial
+    def __init__(self, trial: Trial, holder: Case) -> None:
+        """holder: the case for which `postfilter` is called, as most Runs take its early exit."""
+        self._trial, self._holder = trial, holder
+        self.candidates = 0
+        """How many `postfilter` read in the last decision."""
         self._runner = Runner(wrap_hooks(profiles_of(trial.plugin), self._timed).all[0])
         self._nanoseconds: Counter[str] = Counter()
         self.calls = 0
@@ -103,6 +119,7 @@ class _Meter:
             # A full collection in a large process would count as the plugin's time.
             with no_garbage_collection():
                 self._runner.plan(run, snapshot)
+                self._compete(snapshot)
         except PluginError as error:
             if self._seconds > _TOO_SLOW_SECONDS:
                 self._slow(trial.report.fail, "more than ")
@@ -115,6 +132,26 @@ class _Meter:
         if self._seconds > _SLOW_SECONDS:
             self._slow(trial.report.warn)
         return True
+
+    def _compete(self, snapshot: Snapshot) -> None:
+        """Call the hooks that a plan on Pods with room does not reach."""
+        plugin, case = self._trial.plugin, self._holder
+        if "group_key" in plugin.hooks:
+            self._call("group_key", [*situations.shares(case, plugin.group_label or "").values()][-1])
+        if "postfilter" in plugin.hooks:
+            like = situations.filled(make_pod(capacity=case.run.request))
+            pods = [replace(pod, capacity=like.capacity, usage=like.usage) for pod in snapshot.pods.values()]
+            arguments = situations.holding(case.run, pods, case.snapshot.now + situations.YEAR)
+            self._call("postfilter", arguments)
+            self.candidates = arguments["candidates"].read
+
+    def _call(self, name: str, given: dict[str, Any]) -> None:
+        plugin = self._trial.plugin
+        hook = plugin.hooks[name]
+        try:
+            self._timed(plugin, name, hook)(*[given[argument] for argument in hook.names])
+        except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
+            raise plugin_error(plugin, name, error) from None
 
     def _slow(self, add: Callable[[Check, str, str, str], None], bound: str = "") -> None:
         ((hook, _),) = self._nanoseconds.most_common(1)
@@ -142,7 +179,7 @@ class _Meter:
 
 
 def _costly_arguments(plugin: ActivePlugin) -> list[tuple[str, str]]:
-    hooks = [hook for hook in _REUSED if hook in plugin.hooks]
+    hooks = [hook for hook in _CACHED if hook in plugin.hooks]
     return [
         (hook, name) for hook in hooks for name in ("run", "snapshot") if name in plugin.hooks[hook].names
     ]

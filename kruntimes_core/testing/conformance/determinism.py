@@ -106,6 +106,10 @@ def _pairs(first: CaseAnswers, second: CaseAnswers) -> Iterator[tuple[str, objec
     case = first.case
     if (first.state is NO_ANSWER) != (second.state is NO_ANSWER):
         yield "prefilter", first.state, second.state, case.example()
+    for hook, answers in first.in_situations.items():
+        for about, answer in answers.items():
+            again = second.in_situations.get(hook, {}).get(about, NO_ANSWER)
+            yield hook, answer, again, f"{case.example()}; {about}"
     for pod in case.pods:
         yield "filter", first.verdicts.get(pod.name), second.verdicts.get(pod.name), case.example(pod)
         yield "score", first.scores.get(pod.name), second.scores.get(pod.name), case.example(pod)

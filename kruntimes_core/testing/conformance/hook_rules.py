@@ -1,4 +1,4 @@
-"""The rules of single hooks that take several calls to check: order of keys and scores, reservations."""
+"""The rules of single hooks that take several calls to check: order, admission, holds, reservations."""
 
 from __future__ import annotations
 
@@ -9,14 +9,18 @@ from itertools import pairwise
 from typing import Any
 
 from kruntimes_core.engine.scheduling_queue.queue_sort import greatest
+from kruntimes_core.framework.hookspecs import Nomination
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.runtime.plugin_calls import describe
 from kruntimes_core.model.messages import counted
 from kruntimes_core.testing.conformance.cases import Case
 from kruntimes_core.testing.conformance.report import Check
+from kruntimes_core.testing.conformance.situations import AT_ONCE, HOLDING, LATER, holds
 from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial, brief
 
 _LATER = timedelta(days=3, hours=12)
+_CHANGING = frozenset({"workspace", "targets", "snapshot"})
+"""The arguments of `prefilter` that change while a Run waits."""
 _RESERVATIONS = 16
 """The most reservations held at once. A leak adds up across cases, so it hits higher limits too."""
 
@@ -55,6 +59,60 @@ def check_retry_at(trial: Trial, answers: CaseAnswers) -> None:
         problem = "filter rejects a Pod until a later time, and does not say when"
         advice = "return Reject(reason, retry_at=...), so that the host wakes the Run at that time"
         trial.report.warn(Check.ANSWERS, trial.place("filter"), problem, advice, case.example())
+
+
+# Runs that compete
+
+
+def check_group_keys(trial: Trial, answers: CaseAnswers) -> None:
+    """A group does not move ahead by using more."""
+    for (_, less), (about, more) in pairwise(_valid(answers, "group_key").items()):
+        if more < less:
+            problem = f"group_key falls from {less:g} to {more:g} when the group uses more"
+            advice = "the smallest key gets room first, so this group would starve the others"
+            example = f"{answers.case.example()}; {about}"
+            trial.report.warn(Check.ANSWERS, trial.place("group_key"), problem, advice, example)
+
+
+def check_admissions(trial: Trial, answers: CaseAnswers) -> None:
+    """A rejection is `permanent` exactly if waiting does not help."""
+    verdicts, plugin = list(_valid(answers, "admit").values()), trial.plugin
+    if not verdicts or plugin.stateful:
+        return
+    prefilter, example = plugin.hooks.get("prefilter"), answers.case.example()
+    if None in verdicts:
+        if any(one is not None and one.permanent for one in verdicts):
+            problem = "admit calls a rejection permanent, but admits the Run at another usage"
+            advice = "give permanent=True only if the Run alone is too much"
+            trial.report.fail(Check.ANSWERS, trial.place("admit"), problem, advice, example)
+    elif not any(one.permanent or one.retry_at for one in verdicts) and (
+        prefilter is None or _CHANGING.isdisjoint(prefilter.names)
+    ):
+        problem = "admit rejects a Run even if nothing is in use, and does not say that this is permanent"
+        advice = "return Reject(reason, permanent=True), so that its owner learns that waiting does not help"
+        trial.report.warn(Check.ANSWERS, trial.place("admit"), problem, advice, example)
+
+
+def check_nominations(trial: Trial, answers: CaseAnswers) -> None:
+    """A hold that comes with time sets `retry_at`, and a new hold is not given up at once."""
+    said = _valid(answers, "postfilter")
+    if AT_ONCE not in said or trial.plugin.stateful:
+        return
+    if said[AT_ONCE] == Nomination() and said[LATER].pod is not None:
+        problem = "postfilter gives a hold only at a later time, and does not say when"
+        advice = "return Nomination(retry_at=...), so that the host asks again at that time"
+    elif said[HOLDING].pod is None and said[AT_ONCE].pod == holds(answers.case)[HOLDING]["hold"].pod.name:
+        problem = "postfilter gives up a hold that it has just made"
+        advice = "a hold lasts only as long as each call names its Pod: return Nomination(hold.pod.name)"
+    else:
+        return
+    trial.report.warn(Check.ANSWERS, trial.place("postfilter"), problem, advice, answers.case.example())
+
+
+def _valid(answers: CaseAnswers, hook: str) -> dict[str, Any]:
+    """The answers of a hook by situation; none if a call failed, which the report says already."""
+    said = answers.in_situations.get(hook, {})
+    return {} if NO_ANSWER in said.values() else said
 
 
 # Scores

@@ -31,7 +31,7 @@ class Effect(Enum):
 
     CLOCK = (
         "reads the clock",
-        "name `snapshot` and use snapshot.now (in queue_key: `now`); give a Reject its retry_at",
+        "name `snapshot` and use snapshot.now (queue_key, postfilter: `now`); give a Reject its retry_at",
     )
     RANDOM = (
         "draws a random value",

@@ -12,20 +12,24 @@ from contextlib import suppress
 from typing import Any
 
 from kruntimes_core.framework.configuration.arguments import masked
-from kruntimes_core.framework.hookspecs import hook_names
+from kruntimes_core.framework.hookspecs import NEWER_HOOKS, hook_names
 from kruntimes_core.framework.plugin_registry import (
-    HOST_API_RANGE,
     LoadedPlugin,
     LoadError,
     PluginRegistry,
+    accepts,
     build_plugin,
+    host_api_range,
+    lowest_host_api,
     never_called,
+    unmarked,
 )
 from kruntimes_core.framework.profile import ActivePlugin, CurrentCall
 from kruntimes_core.model.messages import counted
+from kruntimes_core.model.selectors import LabelSet
 from kruntimes_core.testing.conformance import hook_rules
 from kruntimes_core.testing.conformance.cases import Case, Vocabulary, make_cases
-from kruntimes_core.testing.conformance.cost import check_cost
+from kruntimes_core.testing.conformance.cost import REUSED_HOOKS, check_cost
 from kruntimes_core.testing.conformance.determinism import check_determinism, check_threads
 from kruntimes_core.testing.conformance.observer import CallObserver
 from kruntimes_core.testing.conformance.own_code import OwnCode, texts_in
@@ -114,9 +118,11 @@ class _Suite:
     def _check_source(self) -> None:
         report = self._report
         report.done(Check.LOAD, ", ".join(hook for hook in hook_names() if hook in self._plugin.hooks))
-        if self._loaded.file is None and getattr(self._loaded.value, "host_api", None) is None:
-            advice = f'declare host_api = "{HOST_API_RANGE}", so that a host with other hooks refuses it'
-            report.warn(Check.LOAD, "", "it does not say which host API it works with", advice)
+        self._check_host_api()
+        for name, function in unmarked(self._loaded.value, self._plugin.hooks):
+            problem = f"{name} is not marked as a hook, so the host never calls it"
+            advice = "mark it with hookimpl, or rename it if it is not meant as the hook"
+            report.warn(Check.LOAD, self._own.place_of(function), problem, advice)
         for hook, problem, advice in never_called(self._plugin.hooks):
             report.warn(Check.LOAD, self._watched.place(hook), problem, advice)
         for file, number, text in self._own.lines():
@@ -130,11 +136,23 @@ class _Suite:
                 )
         report.done(Check.TEMPLATE, "nothing is left of the template")
 
+    def _check_host_api(self) -> None:
+        hooks, plugin = self._plugin.hooks, self._loaded.value
+        advice = f'declare host_api = "{host_api_range(hooks)}", so that a host with other hooks refuses it'
+        if getattr(plugin, "host_api", None) is None:
+            if self._loaded.file is None:
+                self._report.warn(Check.LOAD, "", "it does not say which host API it works with", advice)
+        elif (newer := sorted(hooks.keys() & NEWER_HOOKS)) and accepts(plugin, "1.0"):
+            problem = f"host_api includes 1.0, but {newer[0]} needs {lowest_host_api(newer)}"
+            self._report.warn(Check.LOAD, "", problem, advice)
+
     # Watched calls
 
     def _explore(self) -> list[CaseAnswers]:
         """Play cases until they have all keys that the hooks look up. Returns the answers to the last."""
-        vocabulary = Vocabulary()
+        vocabulary, label = Vocabulary(), self._plugin.group_label
+        if label is not None:
+            self._observer.keys[LabelSet, label] = None  # the host looks it up for the plugin
         for _ in range(_ROUNDS):
             played = self._play(make_cases(vocabulary))
             attributes = {name for code in self._observer.executed for name in code.co_names}
@@ -162,6 +180,9 @@ class _Suite:
             hook_rules.check_capacity(trial, answers)
             hook_rules.check_retry_at(trial, answers)
             hook_rules.check_scores(trial, answers)
+            hook_rules.check_group_keys(trial, answers)
+            hook_rules.check_admissions(trial, answers)
+            hook_rules.check_nominations(trial, answers)
             if "reserve" in self._plugin.hooks and answers.feasible:
                 hook_rules.Reservations(trial, answers).check()
             if repr(answers.case) != original:
@@ -218,9 +239,7 @@ class _Suite:
 
     @property
     def _answers_are_reused(self) -> bool:
-        return not (
-            self._plugin.stateful or self._plugin.hooks.keys().isdisjoint(("prefilter", "filter", "score"))
-        )
+        return not (self._plugin.stateful or self._plugin.hooks.keys().isdisjoint(REUSED_HOOKS))
 
     def _sum_up(self, played: Sequence[CaseAnswers]) -> None:
         report = self._report

@@ -11,11 +11,12 @@ from functools import partial
 from typing import Any
 
 from kruntimes_core.engine.scheduling_queue.queue_sort import check_key
-from kruntimes_core.framework.hookspecs import InvalidRun, Reject
+from kruntimes_core.framework.hookspecs import InvalidRun, Nomination, Reject
 from kruntimes_core.framework.profile import ActivePlugin, CurrentCall, InterruptedCallError, PluginError
 from kruntimes_core.framework.runtime import plugin_calls
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.testing.conformance import situations
 from kruntimes_core.testing.conformance.cases import Case
 from kruntimes_core.testing.conformance.observer import CallObserver, Effect, SideEffect
 from kruntimes_core.testing.conformance.own_code import OwnCode
@@ -51,6 +52,8 @@ class CaseAnswers:
     scores: dict[str, Any] = field(default_factory=dict)
     normalized: Any = None
     feasible: list[RuntimePod] = field(default_factory=list)
+    in_situations: dict[str, dict[str, Any]] = field(default_factory=dict)
+    """The answers of `group_key`, `admit` and `postfilter`: by hook, then by situation."""
 
 
 @dataclass(slots=True)
@@ -72,13 +75,20 @@ class Trial:
         return self.own.place_of(self.plugin.hooks[hook].function)
 
     def play(self, cases: Iterable[Case]) -> list[CaseAnswers]:
-        """Call prefilter, filter, score and normalize for one case after the other."""
+        """Call the hooks of a plan for one case after the other."""
         return [self.decide(case, self.call("prefilter", case), case.pods) for case in cases]
 
     def decide(self, case: Case, state: Any, pods: Iterable[RuntimePod]) -> CaseAnswers:
         """Filter and score these Pods. As in a cycle, only available Pods with room get a score."""
         answers = CaseAnswers(case, state)
-        for pod in pods if state is not NO_ANSWER else ():
+        self._ask(answers, "group_key", partial(situations.shares, group_label=self.plugin.group_label or ""))
+        if state is NO_ANSWER:
+            return answers
+        admissions = self._ask(answers, "admit", situations.usages)
+        if admissions and None not in admissions.values():
+            return answers
+        self._ask(answers, "postfilter", situations.holds)
+        for pod in pods:
             verdict = answers.verdicts[pod.name] = self.call("filter", case, pod, state=state)
             if verdict is None and pod.available and pod.fits(case.run.request):
                 answers.feasible.append(pod)
@@ -90,6 +100,17 @@ class Trial:
             answers.normalized = self.call("normalize", case, state=state, scores=scores)
         return answers
 
+    def _ask(
+        self, answers: CaseAnswers, hook: str, make: Callable[[Case], situations.Situations]
+    ) -> dict[str, Any]:
+        if hook not in self.plugin.hooks:
+            return {}
+        answers.in_situations[hook] = {
+            about: self.call(hook, answers.case, state=answers.state, situation=about, **more)
+            for about, more in make(answers.case).items()
+        }
+        return answers.in_situations[hook]
+
     def call(self, hook: str, case: Case, pod: RuntimePod | None = None, **more: Any) -> Any:
         """The valid answer of a hook, or `NO_ANSWER`; None if the plugin lacks the hook.
 
@@ -100,6 +121,7 @@ class Trial:
         given = case.arguments | {"pod": pod} | more
         arguments = [given[name] for name in self.plugin.hooks[hook].names]
         example = f"the scores {brief(list(more['scores']))}" if "scores" in more else case.example(pod)
+        example += f"; {more['situation']}" if "situation" in more else ""
         attempt = partial(self._attempt, hook, arguments, more, example)
         answer = (
             self._watch(self.observer, hook, attempt, more.get("state"), example)
@@ -147,8 +169,12 @@ class Trial:
 
     def _valid(self, hook: str, answer: Any, more: dict[str, Any]) -> Any:
         """The answer after the host's own validation. Raises `PluginError`."""
-        if hook in ("filter", "reserve"):
+        if hook in ("admit", "filter", "reserve"):
             return plugin_calls.check_rejection(self.plugin, answer, hook)
+        if hook == "group_key":
+            return plugin_calls.check_group_key(self.plugin, answer)
+        if hook == "postfilter":
+            return self._valid_nomination(answer, more["candidates"].names)
         if hook == "score":
             return plugin_calls.check_scores(self.plugin, [answer])[0]
         if hook == "normalize":
@@ -156,6 +182,13 @@ class Trial:
         if hook == "queue_key":
             check_key(self.plugin, answer, *more["others"])
         return answer
+
+    def _valid_nomination(self, answer: Any, candidates: Sequence[str]) -> Nomination:
+        name, retry_at = plugin_calls.check_nomination(self.plugin, answer)
+        if name is not None and name not in candidates:
+            problem = f"nominated {brief(name)}; name the Pod of one of the candidates"
+            raise self.plugin.error("postfilter", problem)
+        return Nomination(name, retry_at)
 
     def _report_raised(self, hook: str, error: BaseException, example: str) -> None:
         frames = traceback.walk_tb(error.__traceback__)
@@ -169,6 +202,8 @@ class Trial:
             advice = "each profile has its own thread: create what the hooks use in the constructor"
         elif isinstance(error, InvalidRun):
             advice = "only prefilter may raise InvalidRun"
+        elif "'Candidates'" in described:
+            advice = "candidates can only be iterated: take the first with next(iter(candidates), None)"
         self.report.fail(check, place, f"{hook} raises {described}", advice, example)
 
     def _watch(
@@ -185,7 +220,7 @@ class Trial:
 
     def _report_effects(self, hook: str, effects: Sequence[SideEffect], example: str) -> None:
         # The host never reuses these answers.
-        fresh = hook in _RESERVING or (self.plugin.stateful and hook != "queue_key")
+        fresh = hook in _RESERVING or (self.plugin.stateful and hook not in ("queue_key", "group_key"))
         for one in sorted(effects, key=lambda one: one.effect not in _BLOCKING):
             if hook in _RESERVING and one.effect in _OF_RESERVING:
                 continue

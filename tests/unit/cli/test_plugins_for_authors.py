@@ -155,6 +155,14 @@ def test_a_new_package_has_no_finding_but_its_mark(plugins: Plugins, hook: str) 
     assert (code, [one["check"] for one in json.loads(out)["plugins"][0]["findings"]]) == (1, ["template"])
 
 
+@pytest.mark.parametrize(("hook", "declared"), [("filter", ">=1,<2"), ("admit", ">=1.1,<2")])
+def test_a_new_package_asks_for_no_later_host_than_it_needs(
+    plugins: Plugins, hook: str, declared: str
+) -> None:
+    plugins("new", f"least-{hook}", "--hook", hook)
+    assert json.loads(plugins("info", f"kruntimes-least-{hook}", "-o", "json")[1])["hostAPI"] == declared
+
+
 def test_the_tests_of_new_packages_pass_inside_another_project(plugins: Plugins, tmp_path: Path) -> None:
     Path("conftest.py").write_text("raise SystemExit('the conftest.py of the parent')")
     Path("pyproject.toml").write_text("[tool.pytest.ini_options]\naddopts = '--of-the-parent'")
@@ -176,7 +184,7 @@ def test_the_tests_of_new_packages_pass_inside_another_project(plugins: Plugins,
         text=True,
         check=False,
     )
-    assert "= 72 passed in " in done.stdout, done.stdout + done.stderr
+    assert "= 126 passed in " in done.stdout, done.stdout + done.stderr
     assert done.stdout.partition("::")[2].startswith("test_the_host_lists_it PASSED")
 
 

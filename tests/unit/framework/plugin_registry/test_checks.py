@@ -28,7 +28,7 @@ REFUSED = [
     ),
     ("@hookimpl\ndef fliter(self, pod): ...", "'fliter', which is not a hook: did you mean filter?"),
     ("@hookimpl\ndef pre_filter(self): ...", "'pre_filter', which is not a hook: write prefilter"),
-    ("@hookimpl\ndef bind(self): ...", "'bind', which is not a hook: known are filter, normalize"),
+    ("@hookimpl\ndef bind(self): ...", "'bind', which is not a hook: known are admit, filter"),
     ("@hookimpl\ndef filter(self, pood): ...", "'pood', which this hook does not provide: did you mean pod?"),
     (
         "@hookimpl\ndef score(self, node): ...",
@@ -42,6 +42,11 @@ REFUSED = [
     ("@hookimpl\ndef unreserve(self, state): ...", "unreserve takes state, but there is no prefilter"),
     ("@hookimpl\ndef normalize(self, scores): ...", "normalize without score"),
     ("def helper(self): ...", "it has no hooks"),
+    ("def admit(self): ...", "admit is not marked as a hook"),
+    (
+        "host_api = '>=1.1'\n@hookimpl\ndef score(self): ...\ndef admit(self): ...",
+        "admit is not marked as a hook",
+    ),
     ("def filter(self, pod): ...", "filter is not marked as a hook"),
     ("@hookimpl\ndef score(self): ...\ndef filter(self, pod): ...", "filter is not marked as a hook"),
     (
@@ -91,7 +96,7 @@ DECLARED = [
     ("on_by_default = None", "on_by_default is None"),
     ("host_api = 1", "host_api is 1: make it a version range"),
     ("host_api = 'one'", "host_api is 'one'"),
-    ("host_api = '>=2'", "it works with host API >=2, but this host has 1.0"),
+    ("host_api = '>=2'", "it works with host API >=2, but this host has 1.1"),
     ("host_api = '<1'", "it works with host API <1, but"),
     ("class Arguments: ...", "make it a subclass of pydantic.BaseModel"),
     ("Arguments = {'limit': 3}", "make it a subclass of pydantic.BaseModel"),
