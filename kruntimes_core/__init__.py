@@ -5,7 +5,7 @@ Everything a plugin author needs is here; nothing else in this package is a prom
 must have begun before so much is imported: until then, nobody ends it quietly at Ctrl-C.
 """
 
-__version__ = "0.1.0"
+__version__ = "0.2.0"
 
 # As in `typing`, whose import would be a tenth of the command's start.
 TYPE_CHECKING = False

@@ -50,5 +50,8 @@ class Usage:
         changed._totals = totals
         return changed
 
+    def __repr__(self) -> str:
+        return f"<Usage of {dict(self._totals[()])} in all>" if self._totals else "Usage()"
+
 
 NO_USAGE = Usage()

@@ -20,7 +20,9 @@ SUPPLIED = {
 }
 PLUGINS = {
     **SUPPLIED,
+    "Backfill": "kruntimes-backfill",
     "FairQueue": "kruntimes-fair-queue",
+    "FairShare": "kruntimes-fair-share",
     "LabelFilter": "kruntimes-label-filter",
     "MostLoaded": "kruntimes-most-loaded",
     "ZoneSpread": "kruntimes-example-zone-spread",

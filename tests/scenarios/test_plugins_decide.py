@@ -30,7 +30,13 @@ SUPPLIED = {
     "LeastLoaded": "kruntimes-least-loaded",
 }
 CONSTRAINTS = {"RunAffinity": "required affinity", "WorkspacePlacement": "workspace"}
-OPTIONAL = ("kruntimes-fair-queue", "kruntimes-label-filter", "kruntimes-most-loaded")
+OPTIONAL = (
+    "kruntimes-backfill",
+    "kruntimes-fair-queue",
+    "kruntimes-fair-share",
+    "kruntimes-label-filter",
+    "kruntimes-most-loaded",
+)
 EXAMPLE = "kruntimes-example-zone-spread"
 
 
@@ -216,7 +222,7 @@ def test_a_host_without_any_plugin_works_and_says_what_is_missing(
     listed = bare.run("plugins", "list")
     assert (listed.returncode, listed.stdout) == (1, "")
     assert all(f" {distribution}" in listed.stderr for distribution in SUPPLIED.values())
-    assert bare.run("--version").stdout == "kruntimes 0.1.0\n"
+    assert bare.run("--version").stdout == "kruntimes 0.2.0\n"
     config = configured("allowNoCapacityFilter: true\nplugins: {disabled: ['*']}")
     document = json.loads(bare.run("plan", "-f", file, "--config", config, "-o", "json").stdout)
     assert document["plugins"] == []

@@ -131,8 +131,10 @@ def unmarked(plugin: object, hooks: Mapping[str, Hook]) -> Iterator[tuple[str, C
     """The functions that are named like a newer hook, and are none. An older plugin loads with them."""
     for name in sorted(NEWER_HOOKS - hooks.keys()):
         attribute = inspect.getattr_static(plugin, name, None)
-        if inspect.isfunction(attribute) or isinstance(attribute, staticmethod | classmethod):
-            yield name, getattr(attribute, "__func__", attribute)
+        if isinstance(attribute, staticmethod | classmethod):
+            attribute = attribute.__func__
+        if inspect.isfunction(attribute):
+            yield name, attribute
 
 
 def lowest_host_api(hooks: Iterable[str]) -> str:

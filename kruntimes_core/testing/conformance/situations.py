@@ -75,7 +75,7 @@ def holds(case: Case) -> Situations:
     """For `postfilter`: the Pods of the case are full, and the Run or another one may have a hold."""
     run, now = case.run, case.snapshot.now
     large = [pod for pod in case.pods if pod.available and replace(pod, usage=FrozenMap()).fits(run.request)]
-    pods = [filled(pod, end and now + end) for pod, end in zip(large, _ENDS, strict=False)]
+    pods = [filled(pod, now + end if end else None) for pod, end in zip(large, _ENDS, strict=False)]
     situations = {"no Pod on which room could be held": holding(run, [], now + YEAR)}
     if not pods:
         return situations
