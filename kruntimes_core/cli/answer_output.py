@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from kruntimes_core.engine.answers import BasisSource, group_of
+from kruntimes_core.engine.competition import competition_sentences
 from kruntimes_core.engine.decisions import HOST
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.times import format_duration
@@ -46,7 +47,8 @@ def answer_lines(answer: _Document, screen: Screen, asked: QuestionOptions) -> I
         if asked.pod
         else [_funnel(answer, screen), _pods(answer, screen, asked.all_pods)]
     )
-    for section in (_help(answer, screen), *pods, _history(answer, screen), _basis(answer, screen)):
+    first = (_help(answer, screen), _competition(answer, screen))
+    for section in (*first, *pods, _history(answer, screen), _basis(answer, screen)):
         if lines := list(section):
             yield from ("", *lines)
 
@@ -74,6 +76,11 @@ def _help(answer: _Document, screen: Screen) -> Iterator[str]:
     if missing := answer.get("missingPods"):  # an older scheduler does not count them
         yield from _prose(f"Runtime {missing['runtime']}: {missing['text']}.", screen)
     yield from _notes(found["notes"], screen)
+
+
+def _competition(answer: _Document, screen: Screen) -> Iterator[str]:
+    for label, sentence in competition_sentences(answer):
+        yield from _prose(f"{label}: {sentence}.", screen)
 
 
 def _funnel(answer: _Document, screen: Screen) -> Iterator[str]:

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from kruntimes_core.cli.answer_output import OUTCOME_COLOURS, answer_lines, candidate_table
+from kruntimes_core.cli.competition_output import competition_lines
 from kruntimes_core.engine.answers import alike, group_of
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.framework.profile import PluginError
@@ -65,6 +66,7 @@ def show(
         print_lines((_name(decision, namespace) for decision in decisions), screen)
     else:
         print_lines(_table(decisions, screen, wide=form == "wide", namespaces=all_namespaces), screen)
+        print_lines(competition_lines(head, screen, namespace, wide=form == "wide"), screen)
         print_lines(_explanation(explained or (), screen, all_pods=all_pods), screen)
 
 

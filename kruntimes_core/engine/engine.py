@@ -26,6 +26,7 @@ from kruntimes_core.engine.batch_retry import BatchRetry
 from kruntimes_core.engine.binding_cycle import BindingCycle
 from kruntimes_core.engine.cache import Cache, RunKey
 from kruntimes_core.engine.clock import SECOND, EngineClock, Now, Timers, ticks
+from kruntimes_core.engine.competition import Competition
 from kruntimes_core.engine.counters import Counters, WakeupSource
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import Journal
@@ -87,7 +88,8 @@ class Settings:
 class Engine:
     """Places Pending Runs on Runtime Pods. Called by one thread at a time; most calls pass the time, `now`.
 
-    A driver may read `cache`, `pending`, `holds`, `groups`, `questions`, `journal` and `counters`.
+    A driver may read `cache`, `pending`, `holds`, `groups`, `competition`, `questions`, `journal` and
+    `counters`.
     """
 
     def __init__(self, profiles: Profiles, settings: Settings, now: Now) -> None:
@@ -106,8 +108,11 @@ class Engine:
         self.holds = holds = Holds(clock, cache, queue)
         queue.left = holds.end
         self._count_usage()
-        self.pending = PendingRuns(queue.index, cache)
-        self.questions = Questions(runs, cache, journal, current, self.pending, holds, queue.groups)
+        self.pending = PendingRuns(queue.index, cache, current)
+        self.competition = Competition(current, queue, holds)
+        self.questions = Questions(
+            runs, cache, journal, current, self.pending, holds, queue.groups, self.competition
+        )
         self._assumed = assumed = AssumedRuns(cache, current, clock)
         self._calls = calls = CallQueue(runs, timers)
         self.stranded = StrandedRuns(runs, cache, calls, timers, backoff)

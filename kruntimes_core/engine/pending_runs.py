@@ -7,7 +7,8 @@ A Run's text may lag behind. A group has the latest answer for the Run's equival
 from __future__ import annotations
 
 import heapq
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cache
@@ -15,6 +16,7 @@ from typing import NamedTuple
 
 from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.clock import SECOND, EngineClock, Now
+from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import Tier, never_fits
 from kruntimes_core.engine.runs import Order, RunEntry
 from kruntimes_core.engine.scheduling_queue import Bucket, BucketMember, PendingIndex, PendingState
@@ -47,6 +49,8 @@ class PendingGroup:
     """The Runs wait for a Pod, and either no ready Pod has a fresh heartbeat, or `pods_ended`."""
     pods_ended: bool
     """Their Runtime has Pods, and all have Failed or Succeeded."""
+    not_admitted: bool = False
+    """A plugin rejects the Runs for good, whatever the Pods are."""
     count: int
     oldest: Run
     since: datetime
@@ -74,35 +78,53 @@ class ListedRun(NamedTuple):
     """The index of its group."""
     next_try: datetime | None
     """When a timer will retry the Run; None if there is no such timer."""
+    tenant: str | None = None
+    """None if no plugin orders tenants."""
 
 
 class QueueListing:
     """The groups of one moment, and their Runs in the order in which they will be tried.
 
     That is the order of the active queue, across all groups. Runs in backoff follow, by the end of it.
+    Each placement may reorder tenants, so only the order within one is known: tenants are listed in turns.
     """
 
-    def __init__(self, groups: Sequence[_GroupWithBuckets], members: list[BucketMember], now: Now) -> None:
+    def __init__(
+        self,
+        groups: Sequence[_GroupWithBuckets],
+        members: list[BucketMember],
+        now: Now,
+        tenant_of: Callable[[Run], str | None],
+    ) -> None:
         self.groups = [group for group, _ in groups]
         self.runs: list[ListedRun] = []
         """`find_first` fills this list."""
         self._indexes = {bucket: index for index, (_, buckets) in enumerate(groups) for bucket in buckets}
         self._members = members
         self._now = now
+        self._tenant_of = tenant_of
 
     def find_first(self, most: int) -> Iterator[None]:
         """Find the first `most` Runs. Yields after each Run, so the engine may go on meanwhile."""
         if not most:
             return
-        heap: list[tuple[int, Order, int]] = []
+        heaps: defaultdict[Hashable, list[tuple[int, Order, int]]] = defaultdict(list)
         for position, member in enumerate(self._members):
             if member.bucket in self._indexes:
-                heapq.heappush(heap, (max(member.until or 0, self._now.ticks), member.entry.order, position))
+                tenant, due = self._tenant_of(member.entry.run), max(member.until or 0, self._now.ticks)
+                line = None if tenant is None else (*member.bucket.key[:2], tenant)
+                heapq.heappush(heaps[line], (due, member.entry.order, position))
             yield
-        while heap and len(self.runs) < most:
+        turns = sorted((heap[0][0], 0, heap[0], heap) for heap in heaps.values())
+        while turns and len(self.runs) < most:
+            _, turn, _, heap = heapq.heappop(turns)
             member = self._members[heapq.heappop(heap)[-1]]
-            next_try = _next_try(member, self._now)
-            self.runs.append(ListedRun(member.entry.run.name, self._indexes[member.bucket], next_try))
+            if heap:
+                heapq.heappush(turns, (heap[0][0], turn + 1, heap[0], heap))
+            run, next_try = member.entry.run, _next_try(member, self._now)
+            self.runs.append(
+                ListedRun(run.name, self._indexes[member.bucket], next_try, self._tenant_of(run))
+            )
             yield
 
 
@@ -116,7 +138,8 @@ class _RuntimePods:
 class PendingRuns:
     """Makes the groups. Call it between the engine's calls; any thread may read the groups."""
 
-    def __init__(self, index: PendingIndex, cache: Cache) -> None:
+    def __init__(self, index: PendingIndex, cache: Cache, profiles: CurrentProfiles) -> None:
+        self._profiles = profiles
         self._index = index
         self._cache = cache
         self._recent: list[PendingGroup] = []
@@ -133,7 +156,8 @@ class PendingRuns:
 
     def listing(self, now: Now, namespace: str | None = None) -> QueueListing:
         """As `groups`, with what it takes to list their Runs later."""
-        return QueueListing(self._groups(self._buckets(namespace), now), self._index.members(), now)
+        groups = self._groups(self._buckets(namespace), now)
+        return QueueListing(groups, self._index.members(), now, self._tenant_of)
 
     def recent_groups(self, now: Now, namespace: str | None = None) -> list[PendingGroup]:
         """As `groups`, for readers that may ask at any rate, such as scrapes and open pages.
@@ -167,6 +191,11 @@ class PendingRuns:
         """The Pending Runs of one Runtime, in no particular order."""
         return [one for one in self._index.members() if one.bucket.key[:2] == (namespace, runtime)]
 
+    def _tenant_of(self, run: Run) -> str | None:
+        if not self._profiles.groups:
+            return None
+        return self._profiles.dependencies(self._profiles.of(run)).group_of(run)
+
     def _buckets(self, namespace: str | None) -> Iterator[Bucket]:
         return (one for one in self._index.buckets() if namespace in (None, one.key.namespace))
 
@@ -199,6 +228,7 @@ class PendingRuns:
             message=cause.message,
             outage=pods.outage and cause.tier is Tier.NOW and not never,
             pods_ended=pods.ended,
+            not_admitted=cause.tier is Tier.NEVER,
             count=sum([bucket.size for bucket in buckets]),
             oldest=run,
             since=oldest.since,

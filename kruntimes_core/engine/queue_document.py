@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any, TypeVar
 
+from kruntimes_core.engine.competition import Standings
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.pending_runs import URGENCY, ListedRun, PendingGroup, PendingState
 from kruntimes_core.model.messages import counted
@@ -32,6 +33,7 @@ def queue_document(
     runs: Sequence[ListedRun] = (),
     source: str = "host",
     missing_pods: Sequence[Mapping[str, Any]] = (),
+    standings: Standings | None = None,
 ) -> QueueDocument:
     """The document of these groups and Runs. source: `host`, or `live` for a plan on live objects."""
     return {
@@ -43,9 +45,15 @@ def queue_document(
         "tiers": {tier.value: sum(g.count for g in groups if g.tier is tier) for tier in Tier},
         "groups": [group_document(group, now) for group in groups],
         "missingPods": list(missing_pods),
+        **(standings or Standings()).document(now),
         "runs": [
-            {"name": name, "group": group, "nextTry": format_time(next_try) if next_try else None}
-            for name, group, next_try in runs
+            {
+                "name": name,
+                "group": group,
+                "nextTry": format_time(next_try) if next_try else None,
+                "tenant": tenant,
+            }
+            for name, group, next_try, tenant in runs
         ],
     }
 
@@ -113,7 +121,8 @@ def _counts_text(groups: Sequence[PendingGroup]) -> str:
     counts: Counter[str] = Counter()
     for group in groups:
         state = "in a retry delay" if group.state is PendingState.BACKOFF else group.state.value
-        counts[_TIER_WORDS[group.tier] if group.tier is not None else state] += group.count
+        word = _TIER_WORDS[group.tier] if group.tier is not None else state
+        counts["never admitted" if group.not_admitted else word] += group.count
     listed = ", ".join(f"{count} {word}" for word, count in counts.items())
     return f"{counted(counts.total(), 'pending Run')}: {listed}" if counts else "no pending Runs"
 

@@ -87,8 +87,9 @@ def queue_page(host: Scheduler, clock: Clock) -> Page:
         await host.missing_pods.refresh(host.pending_groups(namespace) or ())
         groups, listed = await _queue(host, clock, namespace, int(runs))
         missing, now = host.missing_pods.latest(groups), clock.now().wall
+        standings = host.engine.competition.standings(namespace)
         return await asyncio.to_thread(
-            lambda: json_page(queue_document(groups, now, listed, "host", missing))
+            lambda: json_page(queue_document(groups, now, listed, "host", missing, standings))
         )
 
     return page

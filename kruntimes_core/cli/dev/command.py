@@ -42,7 +42,7 @@ def _no_repetition(ctx: click.Context, param: click.Parameter, names: tuple[str,
 @click.option(
     "--demo",
     is_flag=True,
-    help="Create Runs that show affinity, spreading, workspaces, functions and waiting.",
+    help="Create Runs that show affinity, spreading, workspaces, functions, waiting, a hold and two tenants.",
 )
 @number_option(
     "--runs",

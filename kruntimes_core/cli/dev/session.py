@@ -28,8 +28,8 @@ from kruntimes_core.cluster.observability.log import Level, Log
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.engine.decisions import Outcome, plugin_document
 from kruntimes_core.engine.engine import Settings
-from kruntimes_core.framework.configuration import Profiles, configuration_from
-from kruntimes_core.framework.plugin_registry import PluginFile
+from kruntimes_core.framework.configuration import Configuration, Profiles, configuration_from
+from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
 from kruntimes_core.lab.dev.cluster import DevCluster, DevScheduling, DevSettings, dev_cluster
 from kruntimes_core.lab.dev.kubeconfig import default_path, kubeconfig
 from kruntimes_core.lab.dev.overview import ClusterObserver, RunCounts
@@ -59,6 +59,7 @@ _ENDS = tuple(phase.value for phase in Phase if phase in TERMINAL_PHASES)
 _RUNTIMES = ("py",)
 _DURATION, _DEMO_DURATION = (2.0, 2.0), (3.0, 8.0)
 _FAILURES, _DEMO_FAILURES = 0.0, 0.05
+_DEMO_PLUGINS = ("Backfill", "FairShare")
 _DESCRIPTORS = 256
 """Both ends of the connections are in this process."""
 
@@ -93,7 +94,7 @@ class DevOptions:
 def serve(options: DevOptions) -> Exit:
     """Run the cluster, and sum up. Raises: `InputError` for whatever keeps it from starting."""
     require_descriptors(_DESCRIPTORS)
-    configuration = configuration_from(options.config)
+    configuration = _configuration(options)
     # Resolve this before loading plugins, which may change the working directory and the environment.
     out = options.kubeconfig_out and os.path.abspath(options.kubeconfig_out)
     options, environment = replace(options, kubeconfig_out=out), dict(os.environ)
@@ -192,6 +193,15 @@ async def _show_until_done(
 
 
 # What the options mean
+
+
+def _configuration(options: DevOptions) -> Configuration:
+    """That of the file. The demo without one also enables the plugins that its scenes show, if installed."""
+    if options.config is not None or not options.demo:
+        return configuration_from(options.config)
+    installed = PluginRegistry().names
+    enabled = [name for name in _DEMO_PLUGINS if name in installed]
+    return Configuration.model_validate({"plugins": {"enabled": enabled}})
 
 
 def _settings(options: DevOptions) -> DevSettings:

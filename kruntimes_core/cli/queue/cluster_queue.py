@@ -90,4 +90,6 @@ def _was_costly(document: QueueDocument) -> bool:
 
 def _timeless(document: QueueDocument) -> object:
     rows = [row | dict.fromkeys(_FOLLOW_THE_CLOCK) for row in (*document["groups"], *document["runs"])]
-    return document["basis"]["source"], rows, [one["text"] for one in document.get("missingPods", ())]
+    missing = [one["text"] for one in document.get("missingPods", ())]
+    held = [(one["run"], one["pod"]) for one in document.get("holds", ())]
+    return document["basis"]["source"], rows, missing, held, document.get("shares"), document.get("limits")

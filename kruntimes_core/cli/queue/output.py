@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from operator import itemgetter
 from typing import Any
 
+from kruntimes_core.cli.competition_output import competition_lines
+from kruntimes_core.engine.competition import tenant_text
 from kruntimes_core.engine.queue_document import TIER_LABELS, QueueDocument, by_reason, row_document
 from kruntimes_core.model.times import format_duration
 from kruntimes_core.output.documents import write_json, write_yaml
@@ -16,7 +19,7 @@ from kruntimes_core.output.text import printable, wrapped
 
 _Group = Mapping[str, Any]
 _HEADINGS = ("RUNTIME", "RUNS", "TIER", "REASON", "AGE", "NEXT TRY", "OLDEST", "NEEDS")
-_RUN_HEADINGS = ("PLACE", "RUN", "RUNTIME", "REASON", "NEXT TRY", "NEEDS")
+_RUN_HEADINGS = ("PLACE", "RUN", "RUNTIME", "TENANT", "REASON", "NEXT TRY", "NEEDS")
 _COLOURS = {
     "TIER": {TIER_LABELS["now"]: "yellow", TIER_LABELS["never"]: "red", TIER_LABELS["error"]: "magenta"}
 }
@@ -81,6 +84,7 @@ def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wi
         )
     for missing in document.get("missingPods", ()):  # an older scheduler does not count them
         yield from _fitted(f"Runtime {_runtime(missing, namespace)}: {missing['text']}", screen)
+    yield from competition_lines(document, screen, namespace, wide=wide)
     if wide:
         yield from _messages(groups, screen, namespace)
         yield from _runs(document, screen, namespace, now)
@@ -118,14 +122,24 @@ def _messages(groups: Sequence[_Group], screen: Screen, namespace: str | None) -
 
 
 def _runs(document: QueueDocument, screen: Screen, namespace: str | None, now: datetime) -> Iterator[str]:
-    runs = (document["groups"][run["group"]] | run for run in document["runs"])
-    rows = [
-        (place, run["name"], _runtime(run, namespace), _reason(run), _next_try(run, now), run["needs"])
-        for place, run in enumerate(runs, 1)
-    ]
+    runs = [document["groups"][run["group"]] | run for run in document["runs"]]
+    tenants = any(run.get("tenant") is not None for run in runs)
+    places: Counter[object] = Counter()
+    rows = []
+    for run in runs:
+        tenant, runtime = run.get("tenant"), _runtime(run, namespace)
+        line = None if tenant is None else (runtime, tenant)
+        places[line] += 1
+        whose = (runtime, tenant_text(tenant)) if tenants else (runtime,)
+        rows.append((places[line], run["name"], *whose, _reason(run), _next_try(run, now), run["needs"]))
     if rows:
+        headings = [heading for heading in _RUN_HEADINGS if tenants or heading != "TENANT"]
         yield ""
-        yield from table(_RUN_HEADINGS, rows, screen, keep=_RUN_HEADINGS[:2])
+        if tenants:
+            yield from _fitted(
+                "Each tenant has its own places: freed room goes to tenants by their use.", screen
+            )
+        yield from table(headings, rows, screen, keep=_RUN_HEADINGS[:2])
         if more := sum(document["states"].values()) - len(rows):
             yield f"and {more} more: raise --max-runs"
 

@@ -25,6 +25,7 @@ from kruntimes_core.engine.answers.survey import (
 )
 from kruntimes_core.engine.answers.what_if import WhatIf, check_known
 from kruntimes_core.engine.cache import Allocation
+from kruntimes_core.engine.competition import RunStandings
 from kruntimes_core.engine.current_profiles import ProfileDependencies
 from kruntimes_core.engine.decisions import (
     HOST,
@@ -266,6 +267,7 @@ class Answer(Sliced):
             "whatIf": [change.document() for change in self._assumed],
             "help": self._help(found),
             "missingPods": found.missing_pods,
+            **(RunStandings() if self._changes else question.competition).document(question.now),
             "pods": len(found.situation.snapshot.pods),
             "funnel": list(found.survey.funnel()),
             "groups": found.groups,

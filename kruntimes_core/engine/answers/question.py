@@ -12,6 +12,7 @@ from kruntimes_core.engine.answers.changes import Situation
 from kruntimes_core.engine.answers.missing_pods import MissingPods
 from kruntimes_core.engine.cache import Allocation, Cache
 from kruntimes_core.engine.clock import Now
+from kruntimes_core.engine.competition import Competition, RunStandings
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import WRITE_FAILED, Decision, History, Journal, Outcome, PodRejection
 from kruntimes_core.engine.holds import Holds
@@ -64,6 +65,8 @@ class Question:
     waiters: Sequence[Waiter] = ()
     """The Runs that wait for the Runtime, if this one does."""
     standing: Standing = field(default_factory=Standing)
+    competition: RunStandings = field(default_factory=RunStandings)
+    """The holds, share and limit that the answer shows."""
     runtimes: Mapping[str, Pods]
     """The Pods of the Run's namespace, by Runtime."""
     ended: frozenset[str] = frozenset()
@@ -108,6 +111,7 @@ class Questions:
     _pending: PendingRuns
     _holds: Holds
     _groups: Groups
+    _competition: Competition
 
     def about(self, namespace: str, name: str, now: Now, source: BasisSource) -> Question | None:
         """The question about the Run that has this name now; None if there is none."""
@@ -135,6 +139,7 @@ class Questions:
             allocations=self._allocations(entry, decision),
             waiters=self._waiters(namespace, seen.run.runtime, now) if waits else (),
             standing=self._standing(namespace, seen.run.runtime, now) if waits else Standing(),
+            competition=self._competition.of_run(entry) if waits else RunStandings(),
             runtimes={key[1]: pods for key, pods in self._cache.runtimes().items() if key[0] == namespace},
             ended=frozenset(
                 pod

@@ -33,7 +33,8 @@ def help_notes(answer: _Document) -> Iterator[str]:
     if any(Job.RUN in one["jobs"] for one in found["suggestions"]):
         yield "to change the Run, create it again: its spec is immutable"
     if ahead := answer["ahead"]:
-        yield f"the queue has {counted(ahead, 'Run')} with the same needs before this one"
+        whose = " of its tenant" if answer["share"] else ""
+        yield f"the queue has {counted(ahead, 'Run')}{whose} with the same needs before this one"
     if found["leftOut"] and answer["funnel"]:
         yield f"not asked, because a question could change the plugin's state: {', '.join(found['leftOut'])}"
     if found["queueTooLong"]:

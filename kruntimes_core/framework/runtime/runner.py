@@ -182,7 +182,9 @@ class Runner:
         return Unschedulable(
             prefilter_state=inputs.state,
             usage_reads=reads,
-            waiting_message=WaitingMessage(reject.reason, text, plugin.name, permanent=reject.permanent),
+            waiting_message=WaitingMessage(
+                reject.reason, text, plugin.name, permanent=reject.permanent, limit=reject.detail or ""
+            ),
             retry_at=retry_at,
             retry_by=plugin.name if retry_at else None,
         )

@@ -29,6 +29,9 @@ _KEPT_SECONDS = 30
 _PAUSE_SECONDS = (1.0, 2.5)
 _RETRIES = {"maxAttempts": 4, "backoff": "1s"}
 _IDLE_SECONDS = 12
+_TENANTS = ("blue", "green")
+_SERVING_SECONDS = 20
+"""Longer than a Run waits before room is held for it."""
 
 
 # Objects
@@ -181,17 +184,36 @@ def _notebook(stage: _Stage) -> list[Object]:
 def _function(stage: _Stage) -> list[Object]:
     """A function stays ready for a while; its caller prefers the same Pod."""
     app = {"app": f"api-{stage.number}"}
-    mode = {"function": {"handler": "api.handle", "idleTimeoutSeconds": _IDLE_SECONDS}}
-    source = {"inline": "def handle(event): ...", "inlinePath": "api.py"}
     caller = stage.run("caller", share=8, affinity={"runAffinity": _preferred(app)})
-    return [stage.run("api", app, mode=mode, source=source), caller]
+    return [stage.run("api", app, **_served(_IDLE_SECONDS)), caller]
+
+
+def _served(idle_seconds: int) -> Object:
+    """The spec of a function."""
+    return {
+        "mode": {"function": {"handler": "api.handle", "idleTimeoutSeconds": idle_seconds}},
+        "source": {"inline": "def handle(event): ...", "inlinePath": "api.py"},
+    }
+
+
+def _large(stage: _Stage) -> list[Object]:
+    """A model is served on each Pod, and then a Run needs a whole Pod: room is held for it."""
+    # All of one tenant, or the large Run could have its turn first, and take a Pod that is still idle.
+    tenant = {"tenant": _TENANTS[stage.number % 2]}
+    app = {"app": f"model-{stage.number}"}
+    spec = {"affinity": {"runAntiAffinity": _required(app)}, **_served(_SERVING_SECONDS)}
+    models = [stage.run(f"model-{letter}", app | tenant, share=8, **spec) for letter in "abc"[: stage.pods]]
+    return [*models, stage.run("render", tenant, share=1)]
 
 
 def _rush(stage: _Stage) -> list[Object]:
-    """More Runs than there is room for: the last ones wait until others end."""
-    return [stage.run(f"train-{number + 1}", share=2) for number in range(2 * stage.pods + 2)]
+    """More Runs than there is room for: the last ones wait until others end. Two tenants share the room."""
+    return [
+        stage.run(f"train-{number + 1}", {"tenant": _TENANTS[number > stage.pods]}, share=2)
+        for number in range(2 * stage.pods + 2)
+    ]
 
 
 _SCENES: tuple[Callable[[_Stage], list[Object]], ...] = (
-    *(_batch, _replicas, _cohort, _notebook, _rush, _function, _batch),
+    *(_batch, _replicas, _cohort, _notebook, _rush, _function, _large),
 )

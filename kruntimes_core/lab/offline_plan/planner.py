@@ -142,7 +142,8 @@ class Planner:
         questions, now = self._driver.engine.questions, self._now
         counts = (questions.missing_pods(*runtime, now) for runtime in waiting_runtimes(groups))
         missing = [self._computed(count, count.profile) for count in counts]
-        return queue_document(groups, now.wall, listing.runs, "live", missing)
+        standings = self._driver.engine.competition.standings()
+        return queue_document(groups, now.wall, listing.runs, "live", missing, standings)
 
     def head(self) -> dict[str, Any]:
         """The plan document without its decisions."""
@@ -150,7 +151,15 @@ class Planner:
             "apiVersion": PLAN_API_VERSION,
             "now": format_time(self._now.wall) if self._now is not None else None,
             "plugins": self._plugins(),
+            **self._standings(),
         }
+
+    def _standings(self) -> dict[str, Any]:
+        """The holds, shares and limits after the plan; a key only where there are some."""
+        if self._driver is None or self._now is None:
+            return {}
+        document = self._driver.engine.competition.standings().document(self._now.wall)
+        return {key: found for key, found in document.items() if found}
 
     def decision_documents(self, explain: bool) -> Iterator[dict[str, Any]]:
         """The decisions of the plan document, one after the other.

@@ -8,6 +8,7 @@ from urllib.parse import urlencode
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
+from kruntimes_core.engine.competition import competition_sentences
 from kruntimes_core.engine.queue_document import TIER_LABELS
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.times import format_duration, format_time
@@ -58,7 +59,9 @@ def _environment() -> Environment:
         keep_trailing_newline=True,
         finalize=lambda value: printable(value) if type(value) is str else value,
     )
-    environment.globals.update(asset=asset, link=link, TIER_LABELS=TIER_LABELS)
+    environment.globals.update(
+        asset=asset, competition_sentences=competition_sentences, link=link, TIER_LABELS=TIER_LABELS
+    )
     environment.filters.update(
         amount=format_amount,
         counted=_counted,

@@ -16,6 +16,7 @@ from kruntimes_core.engine.answers import AnswerOptions
 from kruntimes_core.engine.cache import Allocation
 from kruntimes_core.engine.cache.pods import CachedPod
 from kruntimes_core.engine.clock import SECOND, Now
+from kruntimes_core.engine.competition import Standings
 from kruntimes_core.engine.decisions import Decision, Outcome, Tier
 from kruntimes_core.engine.pending_runs import PendingGroup
 from kruntimes_core.engine.queue_document import by_reason, group_document, outage_text, row_document
@@ -93,9 +94,14 @@ class WaitingView(View):
         missing = [
             one for one in self._host.missing_pods.latest(groups) if self._wants("runtime", one["runtime"])
         ]
-        return partial(self._values, groups, missing, now.wall)
+        where = self.filters["namespace"] or None, self.filters["runtime"] or None
+        return partial(
+            self._values, groups, missing, self._host.engine.competition.standings(*where), now.wall
+        )
 
-    def _values(self, groups: list[PendingGroup], missing: list[Values], now: datetime) -> Values:
+    def _values(
+        self, groups: list[PendingGroup], missing: list[Values], standings: Standings, now: datetime
+    ) -> Values:
         outage = outage_text(groups)
         groups = self._found(
             (group for group in groups if self._wants("runtime", group.runtime)),
@@ -113,7 +119,14 @@ class WaitingView(View):
         rows = Rows(alike, self.page)
         shown = [row_document(group_document(row[0], now), [one.count for one in row]) for row in rows.shown]
         most = sorted(missing, key=lambda one: -one["pods"])[:ROWS]
-        return {"counts": counts, "outage": outage, "missing": most, "rows": rows, "groups": shown}
+        competing = {key: Rows(found, 1) for key, found in standings.document(now).items()}
+        return {
+            "counts": counts,
+            "outage": outage,
+            "missing": most,
+            "rows": rows,
+            "groups": shown,
+        } | competing
 
 
 class PodsView(View):

@@ -74,7 +74,7 @@ def test_the_address_filters_and_sorts(address: str, names: str) -> None:
 @pytest.mark.parametrize(
     ("address", "text"),
     [
-        ("/", "0 error a plugin or a write fails 1 never fits larger than any Pod 3 not now"),
+        ("/", "0 error a plugin or a write fails 1 never fits larger than any Pod or a limit 3 not now"),
         ("/ui/pods", "runs 1 / 1 cpu 1 / 1.5"),
         ("/?runtime=none", "No row matches the filters."),
         ("/ui/run", "Enter the name of a Run"),

@@ -8,6 +8,8 @@ from itertools import islice
 import pytest
 from virtual.time import run_virtual
 
+from kruntimes_core.framework.configuration import Configuration, build_profiles
+from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.lab.apiserver.errors import ApiError
 from kruntimes_core.lab.apiserver.requests import AcceptedWrite
 from kruntimes_core.lab.dev import workload
@@ -136,6 +138,30 @@ def test_a_rush_has_to_wait_and_a_caller_joins_its_function(seen: tuple[Witness,
 def test_runs_are_in_the_namespace_that_they_say(seen: tuple[Witness, RunCounts]) -> None:
     witness, _ = seen
     assert {run["metadata"]["namespace"] for run in witness.run.values()} == {NAMESPACE}
+
+
+def test_with_both_plugins_the_demo_shows_a_hold_and_two_tenants() -> None:
+    async def main() -> tuple[set[str], set[str], RunCounts]:
+        site, held, tenants = Site(BEHAVIOUR), set(), set()
+        counts = RunCounts(site.clock)
+        site.api.observers.append(counts.note)
+        both = Configuration.model_validate({"plugins": {"enabled": ["Backfill", "FairShare"]}})
+        host = site.host(build_profiles(both, PluginRegistry()))
+        async with site.alive(host.run()):
+            for name in DEMO_RUNTIMES:
+                site.runtime(name, 3, **{resource: str(amount) for resource, amount in CAPACITY.items()})
+            await feed(site.api, islice(demo(0, DEMO_RUNTIMES, 3, CAPACITY), 7))
+            for _ in range(20):
+                await passes(3)
+                shown = host.engine.competition.standings().document(site.clock.now().wall)
+                held |= {hold["run"] for hold in shown["holds"]}
+                tenants |= {share["tenant"] for share in shown["shares"]}
+        return held, tenants, counts
+
+    held, tenants, counts = run_virtual(main())
+    assert "render-7" in held
+    assert tenants == {"", "blue", "green"}
+    assert counts.unfinished == 0
 
 
 def test_the_demo_is_the_same_for_the_same_seed() -> None:

@@ -1,0 +1,230 @@
+"""How Runs compete: the holds, each tenant's share, and the limits, for `why`, `queue`, `plan` and the page.
+
+Users know the groups of `group_key` as tenants, because "group" means a row of the queue to them.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, NamedTuple
+
+from kruntimes_core.engine.current_profiles import CurrentProfiles
+from kruntimes_core.engine.holds import Holds
+from kruntimes_core.engine.runs import RunEntry
+from kruntimes_core.engine.scheduling_queue import Bucket, EquivalenceClass, Group, SchedulingQueue
+from kruntimes_core.framework.runtime import WaitingMessage
+from kruntimes_core.model.hold import Hold
+from kruntimes_core.model.messages import counted
+from kruntimes_core.model.pod import Capacity
+from kruntimes_core.model.quantity import format_amount
+from kruntimes_core.model.times import format_time
+
+Document = dict[str, Any]
+_TOLD_HOLDS = 5
+_Tenant = tuple[str, str, str | None]
+"""(namespace, Runtime, name)."""
+
+
+class _Share(NamedTuple):
+    tenant: _Tenant
+    label: str | None
+    used: Mapping[str, int]
+    capacity: Capacity
+    share: float
+    waiting: int
+
+
+class _Limited(NamedTuple):
+    """Runs that `admit` rejects alike. They sort by the age of the oldest."""
+
+    since: datetime
+    arrival: int
+    oldest: str
+    tenant: _Tenant
+    message: WaitingMessage
+    runs: int
+
+
+@dataclass(frozen=True, slots=True)
+class Standings:
+    """The holds, shares and limits of one moment, as values that any thread may read."""
+
+    holds: Sequence[Hold] = ()
+    shares: Sequence[_Share] = ()
+    limited: Sequence[_Limited] = ()
+
+    def document(self, now: datetime) -> dict[str, list[Document]]:
+        """The keys `holds`, `shares` and `limits` of the queue document."""
+        holds = sorted(self.holds, key=lambda one: (one.run.namespace, one.run.runtime, one.pod.name))
+        shares = sorted(self.shares, key=lambda one: (one.tenant[:2], -one.share, one.tenant[2]))
+        return {
+            "holds": [_hold_document(hold, now) for hold in holds],
+            "shares": [_share_document(share) for share in shares],
+            "limits": _limit_documents(self.limited),
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class RunStandings:
+    """The same for one waiting Run, which has at most one share and one limit."""
+
+    standings: Standings = Standings()
+    uid: str = ""
+    barred: frozenset[str] = frozenset()
+    """The held Pods to which the Run may not go."""
+
+    def document(self, now: datetime) -> Document:
+        """The keys `holds`, `share` and `limit` of the answer document. The Run's own hold comes first."""
+        found = self.standings.document(now)
+        own = {hold.pod.name for hold in self.standings.holds if hold.run.uid == self.uid}
+        holds = [hold | {"bars": hold["pod"] in self.barred} for hold in found["holds"]]
+        return {
+            "holds": sorted(holds, key=lambda hold: (hold["pod"] not in own, not hold["bars"])),
+            "share": next(iter(found["shares"]), None),
+            "limit": next(iter(found["limits"]), None),
+        }
+
+
+@dataclass(slots=True, eq=False)
+class Competition:
+    """Reads standings. Call it between the engine's calls; it changes nothing."""
+
+    _profiles: CurrentProfiles
+    _queue: SchedulingQueue
+    _holds: Holds
+
+    def standings(self, namespace: str | None = None, runtime: str | None = None) -> Standings:
+        """Of one namespace and Runtime; None for all. This visits each class and tenant, but no Run."""
+
+        def wanted(its_namespace: str, its_runtime: str) -> bool:
+            return namespace in (None, its_namespace) and runtime in (None, its_runtime)
+
+        holds = [hold for hold in self._holds.all() if wanted(hold.run.namespace, hold.run.runtime)]
+        if not self._profiles.counts_usage:
+            return Standings(holds)
+        buckets = [bucket for bucket in self._queue.index.buckets() if wanted(*bucket.key[:2])]
+        groups = [group for group in self._queue.groups if wanted(group.namespace, group.runtime)]
+        return Standings(holds, self._shares(groups, buckets), _limited(buckets))
+
+    def of_run(self, entry: RunEntry) -> RunStandings:
+        """Of a Run that waits."""
+        run, view, bucket = entry.run, self._holds.view(entry), self._queue.index.bucket_of(entry)
+        name = self._profiles.dependencies(self._profiles.of(run)).group_of(run)
+        group = None if name is None else self._queue.groups.of_runtime(run.namespace, run.runtime).get(name)
+        shares = self._shares([group], self._queue.index.buckets()) if group is not None else ()
+        holds = [*view.others, *([view.own] if view.own else [])]
+        limited = _limited([bucket] if bucket is not None else [])
+        return RunStandings(Standings(holds, shares, limited), run.uid, frozenset(view.barred))
+
+    def _shares(self, groups: Iterable[Group], buckets: Iterable[Bucket]) -> list[_Share]:
+        waiting: Counter[_Tenant] = Counter()
+        for bucket in buckets:
+            if isinstance(held_by := bucket.key.held_by, EquivalenceClass):
+                waiting[(*held_by.key[:2], held_by.group)] += bucket.size
+        shares = []
+        for group in groups:
+            tenant = (group.namespace, group.runtime, group.name)
+            if group.used or waiting[tenant]:
+                label = self._profiles.dependencies(group.profile).group_label
+                capacity = self._queue.groups.capacity(group.namespace, group.runtime)
+                shares.append(_Share(tenant, label, group.used, capacity, group.share, waiting[tenant]))
+        return shares
+
+
+def competition_sentences(answer: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """For people, each with a label: what an answer document has of these, if a scheduler gave it any."""
+    if limit := answer.get("limit"):
+        yield "Limit", f"{limit['plugin']} does not admit the Run ({limit['detail'] or limit['reason']})"
+    holds = answer.get("holds", ())
+    for hold in holds[:_TOLD_HOLDS]:
+        bars = f". This Run could delay {hold['run']}, so it does not go there" if hold["bars"] else ""
+        yield "Hold", hold["text"] + bars
+    if len(holds) > _TOLD_HOLDS:
+        yield "Hold", f"room is held on {counted(len(holds) - _TOLD_HOLDS, 'other Pod')}"
+    if share := answer.get("share"):
+        tenant = f"its tenant {share['tenant']}"
+        who = tenant if share["tenant"] else f"its tenant, the Runs without the label {share['label']},"
+        uses = f"{share['share']:.0%} of the Runtime ({share['uses']})" if share["used"] else "nothing"
+        has = f"{who} uses {uses} and has {counted(share['waiting'], 'waiting Run')}"
+        yield "Share", f"{has}. Freed room goes to tenants by their use, not in order of arrival"
+
+
+def tenant_text(tenant: str | None) -> str:
+    """A tenant in a column. No value of a label has angle brackets."""
+    return tenant or "<none>"
+
+
+def _limited(buckets: Iterable[Bucket]) -> list[_Limited]:
+    found = []
+    for bucket in buckets:
+        waiting, oldest = bucket.key.held_by, bucket.heap[0]
+        if isinstance(waiting, EquivalenceClass) and waiting.message.limit is not None:
+            tenant, name = (*waiting.key[:2], waiting.group), oldest.entry.run.name
+            found.append(_Limited(oldest.since, oldest.arrival, name, tenant, waiting.message, bucket.size))
+    return found
+
+
+def _hold_document(hold: Hold, now: datetime) -> Document:
+    start = format_time(hold.start) if hold.start is not None else None
+    if hold.start is None:
+        when = "starts when enough Runs there have ended: timeouts give no latest start"
+    elif hold.start < now:
+        when = f"was to start by {start}, but a Run there is past its timeout"
+    else:
+        when = f"starts by {start} if the Runs there end by their timeouts"
+    return {
+        "namespace": hold.run.namespace,
+        "runtime": hold.run.runtime,
+        "run": hold.run.name,
+        "pod": hold.pod.name,
+        "since": format_time(hold.since),
+        "latestStart": start,
+        "text": f"{hold.pod.name} is held for {hold.run.name}, which {when}",
+    }
+
+
+def _share_document(share: _Share) -> Document:
+    namespace, runtime, tenant = share.tenant
+    used = dict(sorted(share.used.items()))
+    amounts = (
+        f"{name}={format_amount(amount)} of {format_amount(share.capacity.get(name, 0))}"
+        for name, amount in used.items()
+    )
+    return {
+        "namespace": namespace,
+        "runtime": runtime,
+        "tenant": tenant,
+        "label": share.label,
+        "used": used,
+        "share": round(share.share, 4),
+        "waiting": share.waiting,
+        "uses": ", ".join(amounts) or "nothing",
+    }
+
+
+def _limit_documents(limited: Iterable[_Limited]) -> list[Document]:
+    """One for each tenant and reason, with the figures of its oldest Run; the oldest first."""
+    alike: dict[tuple[_Tenant, str | None, str], list[_Limited]] = {}
+    for one in sorted(limited, key=lambda one: one[:2]):
+        alike.setdefault((one.tenant, one.message.plugin, one.message.reason), []).append(one)
+    return [_limit_document(each[0], sum(one.runs for one in each)) for each in alike.values()]
+
+
+def _limit_document(first: _Limited, runs: int) -> Document:
+    (namespace, runtime, tenant), message = first.tenant, first.message
+    whose = "" if tenant is None else f" of the tenant {tenant}" if tenant else " without a tenant"
+    detail = f" ({message.limit})" if message.limit else ""
+    return {
+        "namespace": namespace,
+        "runtime": runtime,
+        "tenant": tenant,
+        "plugin": message.plugin,
+        "reason": message.reason,
+        "detail": message.limit or None,
+        "count": runs,
+        "oldest": first.oldest,
+        "text": f"{message.plugin} holds back {counted(runs, 'Run')}{whose}: {message.reason}{detail}",
+    }
