@@ -185,10 +185,17 @@ class PodCache:
 
     def all(self, now: Now) -> list[CachedPod]:
         """Every Pod as it is now."""
-        return [
-            CachedPod(one.observation, one.value, now.ticks + self._limit - one.heartbeat.fresh_until)
-            for one in self._pods.values()
-        ]
+        return [self._cached(one, now) for one in self._pods.values()]
+
+    def lookup(self, now: Now) -> Callable[[str, str], CachedPod]:
+        """Finds a Pod that is known now, by namespace and name. Cheaper than `all`, and for any thread."""
+        pods = self._pods.copy()
+        return lambda namespace, name: self._cached(pods[namespace, name], now)
+
+    def _cached(self, known: _KnownPod, now: Now) -> CachedPod:
+        return CachedPod(
+            known.observation, known.value, now.ticks + self._limit - known.heartbeat.fresh_until
+        )
 
     def without_load(self, namespace: str, name: str) -> RuntimePod | None:
         """The current Pod without usage and targets. A queued bind is dropped if this value changes."""

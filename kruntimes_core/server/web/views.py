@@ -138,12 +138,12 @@ class PodsView(View):
     async def read(self, now: Now) -> Callable[[], Values]:
         """See `View`."""
         cache = self._host.engine.cache
-        return partial(self._values, cache.runtimes(), cache.pods.all(now), cache.all_allocations())
+        return partial(self._values, cache.runtimes(), cache.pods.lookup(now), cache.all_allocations())
 
     def _values(
         self,
         runtimes: Mapping[tuple[str, str], Pods],
-        cached: Sequence[CachedPod],
+        cached: Callable[[str, str], CachedPod],
         held: Sequence[Allocation],
     ) -> Values:
         pods = (pod for key in sorted(runtimes) if self._in_scope(*key) for pod in _by_name(runtimes[key]))
@@ -154,24 +154,21 @@ class PodsView(View):
         wanted = [place for place, state in enumerate(states) if self.filters["state"] in ("", state)]
         urgency = loads if self.filters["sort"] else [_URGENCY.get(state, 0) for state in states]
         rows = Rows(sorted(wanted, key=urgency.__getitem__, reverse=True), self.page)
-        names = {found[place].name for place in rows.shown}
-        seen = {(one.value.namespace, one.value.name): one for one in cached if one.value.name in names}
-        runs = [one for one in held if one.pod_name in names]
-        shown = [
-            _pod_row(seen[found[place].namespace, found[place].name], states[place], runs)
-            for place in rows.shown
-        ]
+        page = [(found[place], states[place]) for place in rows.shown]
+        drained = {pod.name for pod, _ in page if is_drained(pod.annotations)}
+        left = [one for one in held if one.pod_name in drained] if drained else []
+        shown = [_pod_row(pod, state, cached(pod.namespace, pod.name), left) for pod, state in page]
         return {"counts": Counter(states), "rows": rows, "pods": shown}
 
 
-def _pod_row(cached: CachedPod, state: str, held: Iterable[Allocation]) -> Values:
-    pod, drained = cached.value, is_drained(cached.value.annotations)
+def _pod_row(pod: RuntimePod, state: str, cached: CachedPod, held: Iterable[Allocation]) -> Values:
+    drained = is_drained(pod.annotations)
     return {
         "pod": pod,
         "state": state,
         "drained": drained,
         "ended": cached.observation.ended,
-        "heartbeat": cached.heartbeat_age / SECOND if cached.observation.probed_at else None,
+        "heartbeat": max(cached.heartbeat_age, 0) / SECOND if cached.observation.probed_at else None,
         "runs": pod.targets.total(),
         "remaining": sorted(one.run_name for one in held if one.is_on(pod)) if drained else [],
         "resources": _resources(pod),
