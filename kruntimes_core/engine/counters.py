@@ -36,6 +36,7 @@ class WakeupSource(StrEnum):
     RESERVATION_RELEASED = "reservation_released"
     TIMER = "timer"
     RELOAD = "reload"
+    WATCH = "watch"
 
 
 OTHER = "_other"

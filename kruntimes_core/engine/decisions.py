@@ -41,7 +41,7 @@ class Tier(StrEnum):
     NEVER = "never"
     """No Pod of the Runtime advertises as much as the Run requests, or `admit` rejects it for good."""
     ERROR = "error"
-    """A plugin fails, or the API server does not take the write."""
+    """A plugin fails or lacks the objects that it watches, or the API server does not take the write."""
 
 
 HOST = "host"
@@ -62,12 +62,8 @@ class Cause(NamedTuple):
     @classmethod
     def of_message(cls, message: WaitingMessage) -> Cause:
         """No Pod takes the Run."""
-        return cls(
-            Tier.NEVER if message.permanent else Tier.NOW,
-            message.plugin or HOST,
-            message.reason,
-            message.text,
-        )
+        tier = Tier.ERROR if message.broken else Tier.NEVER if message.permanent else Tier.NOW
+        return cls(tier, message.plugin or HOST, message.reason, message.text)
 
     @classmethod
     def of_error(cls, error: PluginError) -> Cause:
@@ -237,8 +233,8 @@ class NeverFits:
         """True if the Runtime has Pods, ready or not, and none advertises room; or if `admit` says so."""
         if decision.outcome is not Outcome.WAITING or decision.snapshot is None:
             return False
-        if decision.permanent:
-            return True
+        if decision.permanent or decision.snapshot.watched.missing is not None:
+            return decision.permanent
         if self._pods is not decision.snapshot.pods:
             self._pods = decision.snapshot.pods
             self._capacities = frozenset(pod.capacity for pod in self._pods.values())
@@ -251,6 +247,8 @@ def tier_of(decision: Decision) -> Tier | None:
         return Tier.ERROR
     if decision.outcome is not Outcome.WAITING:
         return None
+    if decision.snapshot is not None and decision.snapshot.watched.missing is not None:
+        return Tier.ERROR
     return Tier.NEVER if NeverFits().of(decision) else Tier.NOW
 
 

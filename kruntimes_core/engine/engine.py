@@ -34,7 +34,7 @@ from kruntimes_core.engine.failure_handling import FailureHandler
 from kruntimes_core.engine.holds import Holds
 from kruntimes_core.engine.outcome_resolver import OutcomeResolver
 from kruntimes_core.engine.pending_runs import PendingRuns
-from kruntimes_core.engine.plugin_work import BatchRetryWork, Work, WorkResult
+from kruntimes_core.engine.plugin_work import BatchRetryWork, KeepWork, Work, WorkResult
 from kruntimes_core.engine.profile_queue import NO_PROFILES
 from kruntimes_core.engine.reserve import AssumedRuns
 from kruntimes_core.engine.run_event_handlers import RunEventHandlers
@@ -46,6 +46,7 @@ from kruntimes_core.engine.state_dump import StateDump
 from kruntimes_core.engine.stranded_runs import LookupAnswer, PodLookup, StrandedRuns
 from kruntimes_core.engine.stuck_runs import StuckRuns
 from kruntimes_core.engine.text_corrections import TextCorrections
+from kruntimes_core.engine.watches import Watches
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import Profile
 
@@ -104,6 +105,10 @@ class Engine:
         backoff = RunBackoff(clock, settings.backoff_initial, settings.backoff_max)
         self._queue = queue = SchedulingQueue(current, backoff, clock, timers, counters)
         self.cache = cache = Cache(queue.unschedulable, settings.heartbeat_staleness)
+        self.watches = Watches(current, queue.unschedulable, clock, timers, counters)
+        cache.watched = self.watches.of
+        self._kept_last = False
+        """Whether the last work was for `keep`."""
         self.groups = queue.groups
         self.holds = holds = Holds(clock, cache, queue)
         queue.left = holds.end
@@ -171,6 +176,8 @@ class Engine:
             case events.WorkspacesListed():
                 self.cache.forbid_workspaces(event.namespace, event.forbidden)
                 self.cache.workspaces.listed(event.observations, event.version, event.namespace)
+            case _:
+                self.watches.handle(event)
         self._kinds_seen.add(type(event))
 
     def tick(self, now: Now) -> None:
@@ -189,14 +196,18 @@ class Engine:
         Runs get no work now, not even a queue key from the plugin of another profile.
         """
         self._advance_to_decide(now)
-        unreserve = self._assumed.next_unreserve(busy | later if later else busy)
-        if unreserve is not None or not self.deciding:
-            return unreserve
-        return self._schedule_one.take(busy, later)
+        without = busy | later if later else busy
+        work: Work | None = self._assumed.next_unreserve(without)
+        if work is None and self.watches.stores:
+            return self._keep_or_schedule(busy, later)
+        return work if work is not None or not self.deciding else self._schedule_one.take(busy, later)
 
     def finish(self, work: Work, result: WorkResult, now: Now) -> None:
         """Handle the result of a piece of work."""
         self._advance_to_decide(now)
+        if isinstance(work, KeepWork):
+            self.watches.finish(work, result)
+            return
         if isinstance(work, BatchRetryWork) and not self.deciding:
             # An engine that no longer leads decides nothing; the next term tries all of it again.
             result = []
@@ -277,6 +288,7 @@ class Engine:
         former = self._profiles.queue_plugin
         self._profiles.replace(profiles)
         self.holds.clear()
+        self.watches.reload()
         self._queue.unschedulable.activate_all(WakeupSource.RELOAD)
         self._count_usage()
         if self._profiles.queue_plugin is not former:
@@ -369,6 +381,19 @@ class Engine:
     def _writes_wait(self) -> bool:
         """Whether another text would have to wait before it is sent."""
         return not self.deciding or self._calls.waits(CallPriority.OTHER)
+
+    def _keep_or_schedule(self, busy: Set[str], later: Set[str]) -> Work | None:
+        """Cycles that have begun come first. Then changed objects and Runs take turns, so neither starves."""
+        without = busy | later
+        work = self._schedule_one.continued(without) if self.deciding else None
+        if work is not None:
+            return work
+        work = self.watches.take(without, changes=not self._kept_last)
+        if work is None and self.deciding:
+            work = self._schedule_one.take(busy, later)
+        work = work or self.watches.take(without, changes=True)
+        self._kept_last = isinstance(work, KeepWork)
+        return work
 
     def _count_usage(self) -> None:
         self.groups.clear()

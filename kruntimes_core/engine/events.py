@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import Any
 
 from kruntimes_core.model.pod import PodObservation
 from kruntimes_core.model.run import RunObservation
+from kruntimes_core.model.watch import Object, Source
 from kruntimes_core.model.workspace import WorkspaceObservation
 
 
@@ -82,6 +85,49 @@ class WorkspacesListed(_Listed):
     """The list is empty because the scheduler may not read workspaces."""
 
 
+@dataclass(frozen=True, slots=True)
+class ObjectChanged:
+    """An object that plugins watch was added or modified, or is gone (None). key: see `object_key`."""
+
+    source: Source
+    key: str
+    object: Object | None
+
+
+@dataclass(frozen=True, slots=True)
+class ObjectsListed:
+    """All objects of a source, by key."""
+
+    source: Source
+    objects: Mapping[str, Object]
+
+
+@dataclass(frozen=True, slots=True)
+class ObjectsUnavailable:
+    """A source is forbidden, or else not served, until it is listed again."""
+
+    source: Source
+    forbidden: bool
+
+
+@dataclass(frozen=True, slots=True)
+class ObjectsGiven:
+    """Without a cluster: all objects that there are, of any kind. Each watch gets those that it selects."""
+
+    objects: tuple[Object, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class ValuesGiven:
+    """What a plugin kept for one watch, from a state dump: frozen values and `KeepFailure`s, by key."""
+
+    profile: str
+    plugin: str
+    watch: str
+    values: Mapping[str, Any]
+
+
+WatchEvent = ObjectChanged | ObjectsListed | ObjectsUnavailable | ObjectsGiven | ValuesGiven
 Event = (
     RunObserved
     | RunGone
@@ -92,4 +138,5 @@ Event = (
     | WorkspaceObserved
     | WorkspaceGone
     | WorkspacesListed
+    | WatchEvent
 )

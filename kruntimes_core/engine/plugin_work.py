@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterator, Mapping, Set
 from contextlib import contextmanager
+from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, TypeVar
@@ -20,6 +21,7 @@ from kruntimes_core.framework.profile import (
     ActivePlugin,
     CurrentCall,
     HookWrapper,
+    InterruptedCallError,
     PluginError,
     Profile,
     Profiles,
@@ -40,9 +42,11 @@ from kruntimes_core.framework.runtime import (
     best_pod,
     plugin_calls,
 )
+from kruntimes_core.model.kept_values import KeepFailure, frozen_value
 from kruntimes_core.model.pod import Capacity
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
+from kruntimes_core.model.watch import Object
 
 T = TypeVar("T")
 
@@ -242,6 +246,51 @@ class GroupKeyWork:
         return _or_failure(group_keys)
 
 
+@dataclass(slots=True, kw_only=True, eq=False)
+class KeepWork:
+    """Call the `keep` of one watch for some objects."""
+
+    profile: Profile
+    plugin: str
+    watch: str
+    objects: tuple[tuple[str, Object | None], ...]
+    """Each with its key; None for one that is gone."""
+    shared: bool
+    """Whether other watches get the same objects, so that this one needs copies."""
+    begun: bool = False
+    values: list[Any] = field(default_factory=list)
+    """One for each object so far. They are here, and not the result, so that a call that hangs loses none."""
+
+    def execute(self, runners: Runners) -> PluginFailure | None:
+        """None, or why it ended early."""
+
+        def keep_all() -> None:
+            plugin = next(one for one in runners.plugins(self.profile) if one.name == self.plugin)
+            self.begun = True
+            with _named(plugin, "keep"):
+                keep = plugin.watches[self.watch].keep
+                for _, obj in self.objects:
+                    self.values.append(
+                        None if obj is None else _kept(keep, deepcopy(obj) if self.shared else obj)
+                    )
+
+        return _or_failure(keep_all)
+
+
+def _kept(keep: Callable[[Object], Any], obj: Object) -> Any:
+    try:
+        value = keep(obj)
+        try:
+            return frozen_value(value)
+        except (TypeError, ValueError) as error:
+            problem = f"returned {plugin_calls.safe_repr(value)[:60]}, but {error}; return a small JSON value"
+            return KeepFailure(plugin_calls.one_line(problem))
+    except (KeyboardInterrupt, InterruptedCallError):
+        raise
+    except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
+        return KeepFailure(plugin_calls.describe(error), plugin_calls.place_in_code(error, keep))
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunWork:
     """Work of a cycle, with the Run and the profile as they were when it was made."""
@@ -378,7 +427,16 @@ class UnreserveWork:
         return _or_failure(unreserve)
 
 
-Work = QueueKeyWork | GroupKeyWork | PlanWork | BatchRetryWork | CheckWork | ReserveWork | UnreserveWork
+Work = (
+    KeepWork
+    | QueueKeyWork
+    | GroupKeyWork
+    | PlanWork
+    | BatchRetryWork
+    | CheckWork
+    | ReserveWork
+    | UnreserveWork
+)
 WorkResult = Any
 """Whatever the work's `execute` returned."""
 

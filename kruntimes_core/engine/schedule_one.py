@@ -18,6 +18,7 @@ from kruntimes_core.engine.plugin_work import (
     GroupKeyWork,
     PlanWork,
     QueueKeyWork,
+    RunWork,
     UnreserveWork,
     Work,
     WorkResult,
@@ -67,6 +68,10 @@ class ScheduleOne:
         keys = self._take_group_keys(without)
         self._key_tries = self._key_tries + 1 if keys is not None else 0
         return keys or self._take_run(without)
+
+    def continued(self, without: Set[str]) -> Work | None:
+        """The next work of a cycle that has begun. without: names of profiles."""
+        return self._cycle.next(without)
 
     def sweep(self) -> None:
         """Retry every sleeping class once, between other work, to recover from any lost wakeup."""
@@ -182,7 +187,7 @@ class ScheduleOne:
             for group, answer in zip(work.groups, answers, strict=True):
                 self._queue.groups.keyed(group, answer)
                 self._queue.active.push_group(group)
-        else:
+        elif isinstance(work, RunWork):
             self._cycle.finish(work, result)
 
     def _keyed(self, work: QueueKeyWork, result: WorkResult) -> None:

@@ -251,8 +251,11 @@ class SchedulingCycle:
     # What changed since the snapshot
 
     def still_holds(self, cycle: Cycle, outcome: PlanResult | InvalidRunResult) -> bool:
-        """Whether all that `prefilter` and `admit` read from the snapshot is unchanged."""
+        """Whether `watched`, and all that `prefilter` and `admit` read from the snapshot, are unchanged."""
         run = cycle.run
+        # Kept values change between cycles, as `keep` runs on the same worker: this is seldom so.
+        if self._cache.watched(run.runtime) is not cycle.snapshot.watched:
+            return False
         if self._cache.version(run.namespace) == cycle.version:
             return True
         state = outcome.prefilter_state if isinstance(outcome, PlanResult) else outcome

@@ -147,6 +147,7 @@ class SchedulerHooks:
         targets: Targets,
         run: Run,
         snapshot: Snapshot,
+        watched: Mapping[str, Mapping[str, Any]],
     ) -> Any:
         """Prepare this plugin's state for a Run, before any Pod is looked at.
 
@@ -156,6 +157,8 @@ class SchedulerHooks:
         targets: the active and assumed Runs of the namespace, by label set.
         run, snapshot: all data. A `prefilter` that names `run` is called for each Run, and one that names
         `snapshot` each time.
+        watched: for each name in the plugin's `watches`, the kept values by `name` or `namespace/name`. It
+        can be read only during the call, and counts as changed only if a key that was read has changed.
 
         Returns: None, or the state that the plugin's later hooks get. If states are hashable and equal by
         value, Runs with equal states share the answers of these hooks.
@@ -163,7 +166,7 @@ class SchedulerHooks:
         """
 
     @hookspec
-    def admit(self, state: Any, usage: Usage) -> Reject | None:
+    def admit(self, state: Any, usage: Usage, watched: Mapping[str, Mapping[str, Any]]) -> Reject | None:
         """Say whether a Run may be placed now, on whichever Pod: the hook for quotas.
 
         Called in each plan before the filters, in the configured order of plugins, until the first rejection.
@@ -174,7 +177,14 @@ class SchedulerHooks:
         """
 
     @hookspec
-    def filter(self, pod: RuntimePod, state: Any, run: Run, snapshot: Snapshot) -> Reject | None:
+    def filter(
+        self,
+        pod: RuntimePod,
+        state: Any,
+        run: Run,
+        snapshot: Snapshot,
+        watched: Mapping[str, Mapping[str, Any]],
+    ) -> Reject | None:
         """Say whether a Run may be placed on a Pod.
 
         Called for each Pod of the Runtime, ready or not, in the configured order of plugins, until
@@ -202,7 +212,14 @@ class SchedulerHooks:
         """
 
     @hookspec
-    def score(self, pod: RuntimePod, state: Any, run: Run, snapshot: Snapshot) -> Any:
+    def score(
+        self,
+        pod: RuntimePod,
+        state: Any,
+        run: Run,
+        snapshot: Snapshot,
+        watched: Mapping[str, Mapping[str, Any]],
+    ) -> Any:
         """Say how good a feasible Pod is; more is better. Never removes a Pod.
 
         Returns: an int 0..100; if the same plugin has a `normalize`, any value that can be compared with the

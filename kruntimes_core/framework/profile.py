@@ -11,6 +11,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar
 
+from kruntimes_core.model.watch import Watch
+
 T = TypeVar("T")
 
 
@@ -70,6 +72,7 @@ class ActivePlugin:
     provides: frozenset[str] = frozenset()
     normalize_keeps_best: bool = False
     group_label: str | None = None
+    watches: Mapping[str, Watch] = field(default_factory=dict)
 
     @property
     def origin(self) -> str:

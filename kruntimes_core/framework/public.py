@@ -19,6 +19,7 @@ from kruntimes_core.model.selectors import (
 from kruntimes_core.model.snapshot import Pods, Snapshot
 from kruntimes_core.model.targets import Targets
 from kruntimes_core.model.usage import Usage
+from kruntimes_core.model.watch import Watch
 from kruntimes_core.model.workspace import Workspace, WorkspacePhase
 
 __all__ = [
@@ -43,6 +44,7 @@ __all__ = [
     "Targets",
     "Unavailability",
     "Usage",
+    "Watch",
     "WeightedTerm",
     "Workspace",
     "WorkspacePhase",

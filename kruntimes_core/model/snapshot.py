@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import NamedTuple, TypeVar, overload
+from typing import TypeVar, overload
 
 from immutables import Map
 
+from kruntimes_core.model.change_log import ChangeMark
+from kruntimes_core.model.kept_values import NOTHING_WATCHED, Watched
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.targets import Targets
 from kruntimes_core.model.usage import NO_USAGE, Usage
@@ -16,13 +18,6 @@ from kruntimes_core.model.validation import check_instance, check_text, check_ti
 from kruntimes_core.model.workspace import Workspace, WorkspacePhase
 
 D = TypeVar("D")
-
-
-class ChangeMark(NamedTuple):
-    """A position in a log of changes that several versions of `Pods` share."""
-
-    log: list[str]
-    length: int
 
 
 class Pods(Mapping[str, RuntimePod]):
@@ -53,11 +48,7 @@ class Pods(Mapping[str, RuntimePod]):
             changed._by_name = self._by_name.set(name, pod)
         else:
             changed._by_name = self._by_name.delete(name)
-        log, length = self.mark
-        if length != len(log) or length > 4 * len(self._by_name) + 64:
-            log, length = [], 0  # the log has changes of another copy, or is long: begin a new one
-        log.append(name)
-        changed.mark = ChangeMark(log, length + 1)
+        changed.mark = self.mark.after(name, len(self._by_name))
         return changed
 
     def detached(self) -> Pods:
@@ -68,10 +59,7 @@ class Pods(Mapping[str, RuntimePod]):
 
     def changed_since(self, mark: ChangeMark) -> list[str] | None:
         """The names of the Pods that changed after `mark`; None if the log does not go back to `mark`."""
-        log, length = self.mark
-        if mark.log is not log or mark.length > length:
-            return None
-        return log[mark.length : length]
+        return self.mark.since(mark)
 
     @overload
     def get(self, name: str, default: None = None, /) -> RuntimePod | None: ...
@@ -110,6 +98,8 @@ class Snapshot:
     now: datetime = datetime(1970, 1, 1, tzinfo=UTC)
     usage: Usage = field(default=NO_USAGE, compare=False, repr=False)
     """Empty unless a plugin with `admit` or `group_key` is active."""
+    watched: Watched = field(default=NOTHING_WATCHED, compare=False, repr=False)
+    """The host's own. A hook takes the argument `watched`, whose reads wake Runs."""
 
     def __post_init__(self) -> None:
         """Raises: `TypeError` for values of other types, `ValueError` for a time without a zone."""

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from datetime import timedelta
 from itertools import count
 
 from kruntimes_core.engine.answers.backlog import Backlog, Waiter
@@ -143,8 +144,7 @@ class Replay:
             excluded |= {name for name, pod in snapshot.pods.items() if not pod.fits(run.request)}
 
     def _place(self, run: Run, pod: RuntimePod) -> None:
-        stay = run.longest_stay if self._turns.needs.holds else None
-        end = None if stay is None else after(self.snapshot.now, stay)
+        end = after(self.snapshot.now, run.longest_stay or timedelta.max) if self._turns.needs.holds else None
         self.placed.append(
             Allocation(run.namespace, pod.name, pod.uid, run.request, run.labels, run.name, run.runtime, end)
         )
@@ -167,9 +167,9 @@ class Replay:
             if wakes_all or (pod is not None and is_open and pod.fits(waiter.run.request)):
                 return True
             used_alike = outcome.usage_reads is None or outcome.usage_reads.hold(snapshot.usage)
-            return not (used_alike and outcome.prefilter_state.holds(snapshot.targets))
+            return not (used_alike and outcome.prefilter_state.holds(snapshot))
 
-        self._turns.wake(snapshot.targets, helps)
+        self._turns.wake(snapshot, helps)
 
     def _is_open(self, pod: RuntimePod) -> bool:
         return pod.unavailable is None and pod.fits(self._least)

@@ -35,6 +35,7 @@ from kruntimes_core.framework.runtime.waiting_message import (
     choose_waiting_message,
     waiting_text,
 )
+from kruntimes_core.framework.runtime.watch_reads import NO_WATCHES, WatchedArgument
 from kruntimes_core.model.pod import RuntimePod, shortage
 
 FilterAnswer = Reject | PluginError | None
@@ -178,7 +179,7 @@ class Surveyor:
         """What `admit` says. Raises `PluginError`."""
         if situation.without not in self._admissions:
             self._admissions[situation.without] = Admission(self._only(situation.without, "admit"))
-        return self._admissions[situation.without].run(state, situation.snapshot.usage)
+        return self._admissions[situation.without].run(state, situation.snapshot)
 
     def passes(self, situation: Situation, state: PreFilterState, pod: RuntimePod) -> bool:
         """Whether one Pod has room, is not held against the Run, and passes all filters."""
@@ -215,8 +216,11 @@ class Surveyor:
                     yield plugin.name, kept.reject
                 continue
             answer: FilterAnswer
+            watched = (
+                WatchedArgument(plugin, situation.snapshot.watched).value if plugin.watches else NO_WATCHES
+            )
             try:
-                given = call(pod, state.states[place], situation.run, situation.snapshot)
+                given = call(pod, state.states[place], situation.run, situation.snapshot, watched)
                 answer = plugin_calls.check_rejection(plugin, given)
             except BaseException as error:  # noqa: BLE001 - a filter may rely on those before it
                 answer = in_time(plugin_calls.plugin_error(plugin, "filter", error))

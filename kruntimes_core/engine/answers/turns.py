@@ -20,7 +20,6 @@ from kruntimes_core.framework.runtime import HoldsView, PreFilterState, Unschedu
 from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.pod import Capacity, RuntimePod
 from kruntimes_core.model.snapshot import Snapshot
-from kruntimes_core.model.targets import Targets
 from kruntimes_core.model.usage import added
 
 _NO_USE = GroupUse({}, 0.0)
@@ -58,7 +57,7 @@ class Turns:
         self._passed = dict.fromkeys(standing.passed)
         self._states: dict[Hashable, PreFilterState] = {}
         """Of the last plan of each line that found no Pod."""
-        self._targets = snapshot.targets
+        self._snapshot = snapshot
         self.looks = 0
         """How many lines, groups and Pods were visited."""
         for line in lines:
@@ -94,7 +93,7 @@ class Turns:
         self._states[turn.waiter.alike] = outcome.prefilter_state
         if outcome.hold is not (self._held[uid].hold if uid in self._held else None):
             if self._held.pop(uid, None):
-                self.wake(self._targets, lambda *_: True)
+                self.wake(self._snapshot, lambda *_: True)
             if outcome.hold is not None:
                 self._held[uid] = self._new_hold(turn.waiter, outcome.hold)
                 self._go_on(turn)  # a holder waits alone
@@ -109,9 +108,9 @@ class Turns:
             self._passed.update(dict.fromkeys(uid for uid in passed if uid not in self._held))
         self._stop_waiting(turn.waiter.run.uid)
 
-    def wake(self, targets: Targets, wanted: Callable[[Waiter, Unschedulable], bool]) -> None:
-        """Wake the lines that a change may help. targets: after that change."""
-        self._targets = targets
+    def wake(self, snapshot: Snapshot, wanted: Callable[[Waiter, Unschedulable], bool]) -> None:
+        """Wake the lines that a change may help. snapshot: after that change."""
+        self._snapshot = snapshot
         self.looks += len(self._asleep)
         asleep, self._asleep = self._asleep, []
         for turn, outcome in asleep:
@@ -144,7 +143,7 @@ class Turns:
     def _in_class(self, waiter: Waiter) -> bool:
         """A Run leaves its class, until its next plan, when its prefilters would read other targets."""
         state = self._states.get(waiter.alike, waiter.state)
-        return state is not None and state.holds(self._targets)
+        return state is not None and state.holds(self._snapshot)
 
     # Groups
 
@@ -209,7 +208,7 @@ class Turns:
         self._passed.pop(uid, None)
         if self._held.pop(uid, None) is None:
             return
-        self.wake(self._targets, lambda *_: True)
+        self.wake(self._snapshot, lambda *_: True)
         if (first := next(iter(self._passed), None)) is not None:
             del self._passed[first]
             for heap in self._awake.values() if first not in self._held else ():

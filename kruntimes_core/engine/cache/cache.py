@@ -12,6 +12,7 @@ from immutables import Map
 
 from kruntimes_core.engine.cache.pods import Allocation, Allocations, PodCache, RunKey
 from kruntimes_core.engine.counters import WakeupSource
+from kruntimes_core.model.kept_values import NOTHING_WATCHED, Watched
 from kruntimes_core.model.metadata import newer_than_list, older, within_list
 from kruntimes_core.model.pod import Capacity, RuntimePod
 from kruntimes_core.model.selectors import LabelSet
@@ -84,6 +85,8 @@ class Cache:
         self._version = 0
         self._allocations = Allocations()
         self._usage_handler: UsageHandler | None = None
+        self.watched: Callable[[str], Watched] = lambda runtime: NOTHING_WATCHED
+        """What the plugins of a Runtime keep of other objects."""
         self.pods = PodCache(self._put_pod, self._allocations, heartbeat_staleness)
         self.workspaces = WorkspaceCache(self._put_workspace)
         self.workspaces_forbidden_in: frozenset[str | None] = frozenset()
@@ -103,6 +106,7 @@ class Cache:
             workspaces_forbidden=not self.workspaces_forbidden_in.isdisjoint((None, namespace)),
             now=wall,
             usage=info.usage,
+            watched=self.watched(runtime),
         )
 
     def pods_of(self, namespace: str, runtime: str) -> Pods:

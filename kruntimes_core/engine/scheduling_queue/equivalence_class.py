@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import heapq
 from bisect import bisect_right, insort
-from collections.abc import Hashable
+from collections.abc import Container, Hashable
 from dataclasses import dataclass, field
 from datetime import timedelta
 
 from kruntimes_core.engine.current_profiles import ProfileDependencies
 from kruntimes_core.engine.runs import Order, RunEntry
-from kruntimes_core.framework.runtime import WaitingMessage
+from kruntimes_core.framework.runtime import Unschedulable, WaitingMessage
 from kruntimes_core.framework.runtime.admission import UsageReads
+from kruntimes_core.framework.runtime.watch_reads import ReadKey
 from kruntimes_core.model.run import Request
 
 _CLEANED_EVERY = 1024
@@ -60,6 +61,8 @@ class EquivalenceClass:
     """The kind of change that woke it last, or `sweep`."""
     usage_reads: UsageReads | None = None
     """What `admit` read for the latest answer."""
+    watch_reads: tuple[Container[ReadKey], ...] = ()
+    """The keys of `watched` that hooks after `prefilter` read for it."""
     size: int = 0
     _members: list[_Member] = field(default_factory=list)
     _by_stay: dict[timedelta, list[_Member]] = field(default_factory=dict)
@@ -162,10 +165,13 @@ class EquivalenceClass:
         """Whether `first` is a Run that was skipped to."""
         return self._skipped_to is not None
 
-    def answered(self, message: WaitingMessage, usage_reads: UsageReads | None) -> None:
+    def answered(self, entry: RunEntry, outcome: Unschedulable) -> None:
         """One of its Runs was planned, and found no Pod."""
-        self.former_text, self.message = self.message.text, message
-        self.usage_reads = usage_reads
+        self.former_text, self.message = self.message.text, outcome.waiting_message
+        self.usage_reads = outcome.usage_reads
+        # `postfilter` may ask less for a later Run than for the first, whose reads must still wake the class.
+        if not self.dependencies.holds or self._first_of(self._members) is entry:
+            self.watch_reads = outcome.watch_reads
 
     def sleep(self) -> None:
         """Stop retrying: the last answer holds until something changes."""

@@ -6,7 +6,7 @@ hundred changes of one Runtime's Pods wake each class once (docs/design/scheduli
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from kruntimes_core.engine.counters import Counters, WakeupSource
@@ -15,6 +15,7 @@ from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue
 from kruntimes_core.engine.scheduling_queue.equivalence_class import ClassKey, EquivalenceClass, class_key
 from kruntimes_core.framework.runtime import PreFilterState, Unschedulable, WaitingMessage
+from kruntimes_core.framework.runtime.watch_reads import ReadKey
 from kruntimes_core.model.selectors import LabelSelector, LabelSet
 from kruntimes_core.model.targets import Targets
 from kruntimes_core.model.usage import Usage
@@ -36,6 +37,8 @@ class UnschedulableRuns:
         self._by_runtime: dict[tuple[str, str], dict[ClassKey, EquivalenceClass]] = {}
         self._any_change: dict[str, dict[ClassKey, EquivalenceClass]] = {}
         self._reading_usage: dict[str, dict[ClassKey, EquivalenceClass]] = {}
+        self._reading_watched: dict[str, dict[ClassKey, EquivalenceClass]] = {}
+        """By profile."""
         self._dependencies = DependencyIndex()
         self._changed_runtimes: dict[tuple[str, str], WakeupSource] = {}
         self._changed_namespaces: dict[str, WakeupSource] = {}
@@ -68,7 +71,9 @@ class UnschedulableRuns:
             self._dependencies.add(entry, state)
         if entry.prefilter_state is not state:
             entry.answered_from(state)
-        waiting.answered(outcome.waiting_message, outcome.usage_reads)
+        waiting.answered(entry, outcome)
+        if outcome.watch_reads:
+            self._reading_watched.setdefault(profile, {})[waiting.key] = waiting
         if outcome.usage_reads is not None:
             self._reading_usage.setdefault(waiting.key[0], {})[waiting.key] = waiting
         # With holds, only the answer for the first Run says that the others need no try.
@@ -146,6 +151,15 @@ class UnschedulableRuns:
         for entry in self._dependencies.naming_workspace(namespace, name):
             self.activate(entry, WakeupSource.WORKSPACE)
 
+    def watched_changed(self, profile: str, keys: Sequence[ReadKey]) -> None:
+        """Requeue the Runs whose prefilters read one of these keys; wake the classes whose later hooks did."""
+        for entry in self._dependencies.reading_watched(keys):
+            if isinstance(waiting := entry.equivalence_class, EquivalenceClass) and waiting.key[2] == profile:
+                self.activate(entry, WakeupSource.WATCH)
+        for waiting in self._reading_watched.get(profile, {}).values():
+            if any(key in reads for reads in waiting.watch_reads for key in keys):
+                self._wake(waiting, WakeupSource.WATCH)
+
     # Waking
 
     def flush_changes(self) -> None:
@@ -178,6 +192,12 @@ class UnschedulableRuns:
         entry.wake(cause)
         self._active.push_first(entry)
         self._counters.woken(cause)
+
+    def activate_profile(self, profile: str) -> None:
+        """Queue the waiting Runs of a profile: the objects that it watches have come, or are lost."""
+        for waiting in self.classes():
+            for entry in waiting.members() if waiting.key[2] == profile else ():
+                self.activate(entry, WakeupSource.WATCH)
 
     def activate_all(self, cause: WakeupSource) -> None:
         """Queue every waiting Run by itself: its profile, or the right to read workspaces, has changed.
@@ -215,6 +235,7 @@ class UnschedulableRuns:
         _discard(self._by_runtime, key[:2], key)
         _discard(self._any_change, key[0], key)
         _discard(self._reading_usage, key[0], key)
+        _discard(self._reading_watched, key[2], key)
 
     def _wake(self, waiting: EquivalenceClass, cause: WakeupSource | None) -> None:
         if waiting.awake and not waiting.skips:
@@ -237,13 +258,14 @@ class UnschedulableRuns:
 
 
 class DependencyIndex:
-    """Waiting Runs by what their prefilters read of a namespace's targets, and by their workspace."""
+    """Waiting Runs by what their prefilters read of the targets and of `watched`, and by their workspace."""
 
     def __init__(self) -> None:
         # Most selectors belong to a single Run. To save memory, that Run is stored without a set.
         self._by_selector: dict[str, dict[LabelSelector, RunEntry | _Entries]] = {}
         self._by_all_targets: dict[str, _Entries] = {}
         self._by_workspace: dict[tuple[str, str], _Entries] = {}
+        self._by_watched: dict[ReadKey, _Entries] = {}
 
     def add(self, entry: RunEntry, state: PreFilterState) -> None:
         """Index a waiting Run by what its prefilters read."""
@@ -258,6 +280,8 @@ class DependencyIndex:
             self._by_all_targets.setdefault(namespace, {})[entry] = None
         if state.workspace is not None:
             self._by_workspace.setdefault((namespace, state.workspace.name), {})[entry] = None
+        for key in state.watch_reads or ():
+            self._by_watched.setdefault(key, {})[entry] = None
 
     def remove(self, entry: RunEntry, state: PreFilterState) -> None:
         """Remove the index entries that `add` made for this Run and state."""
@@ -274,6 +298,8 @@ class DependencyIndex:
         _discard(self._by_all_targets, namespace, entry)
         if state.workspace is not None:
             _discard(self._by_workspace, (namespace, state.workspace.name), entry)
+        for key in state.watch_reads or ():
+            _discard(self._by_watched, key, entry)
 
     def answered_otherwise(
         self, namespace: str, labels: LabelSet, before: Targets, after: Targets
@@ -286,6 +312,10 @@ class DependencyIndex:
                 flipped = before.any(selector) != after.any(selector)
                 found.update(dict.fromkeys(e for e in entries if flipped or _counts(e, selector)))
         return list(found)
+
+    def reading_watched(self, keys: Iterable[ReadKey]) -> list[RunEntry]:
+        """The Runs whose prefilters read one of these keys."""
+        return list({entry: None for key in keys for entry in self._by_watched.get(key, ())})
 
     def naming_workspace(self, namespace: str, workspace: str) -> list[RunEntry]:
         """The Runs that name a workspace."""

@@ -34,6 +34,7 @@ from kruntimes_core.framework.runtime.plugin_calls import safe_repr
 from kruntimes_core.model.deprecated import warn
 from kruntimes_core.model.fields import is_qualified_name
 from kruntimes_core.model.messages import did_you_mean
+from kruntimes_core.model.watch import Watch
 
 CAPACITY = "capacity"
 """What a filter provides that rejects Pods without room for the Run."""
@@ -63,6 +64,7 @@ class Declaration:
     normalize_keeps_best: bool = False
     on_by_default: bool = True
     group_label: str | None = None
+    watches: Mapping[str, Watch] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -370,7 +372,20 @@ def _read_declaration(plugin: object, hooks: Mapping[str, Hook]) -> Declaration:
         normalize_keeps_best=_flag(plugin, "normalize_keeps_best", default=_best_stays_best(plugin)),
         on_by_default=_flag(plugin, "on_by_default", default=True),
         group_label=_group_label(plugin) if "group_key" in hooks else None,
+        # An older plugin may have an attribute of this name for a purpose of its own.
+        watches=_watches(plugin) if any("watched" in hook.names for hook in hooks.values()) else {},
     )
+
+
+def _watches(plugin: object) -> Mapping[str, Watch]:
+    """Of a class they may be unknown yet, as `group_label`."""
+    watches = _attribute(plugin, "watches", {} if inspect.isclass(plugin) else None)
+    if not isinstance(watches, Mapping) or not all(
+        type(name) is str and type(watch) is Watch for name, watch in watches.items()
+    ):
+        advice = 'make it a mapping such as {"nodes": Watch("nodes", keep=...)}'
+        raise InvalidPlugin(f"a hook takes watched, but watches is {_short(watches)}: {advice}")
+    return dict(watches)
 
 
 def _group_label(plugin: object) -> str | None:

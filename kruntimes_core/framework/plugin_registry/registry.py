@@ -238,6 +238,7 @@ def build_plugin(
         provides=declaration.provides,
         normalize_keeps_best=declaration.normalize_keeps_best,
         group_label=declaration.group_label,
+        watches=declaration.watches,
     )
 
 

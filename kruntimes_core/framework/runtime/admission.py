@@ -9,6 +9,8 @@ from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime import plugin_calls
 from kruntimes_core.framework.runtime.prefilter import PreFilterState
+from kruntimes_core.framework.runtime.watch_reads import NO_WATCHES, WatchedArgument, WatchReads
+from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.model.usage import Usage
 
 
@@ -26,18 +28,25 @@ class UsageReads(dict[tuple[str, str], Mapping[str, int]]):
 class ReadUsage(Usage):
     """The usage as `admit` sees it: what is read is noted."""
 
-    __slots__ = ("reads",)
+    __slots__ = ("_actual", "reads")
 
     def __init__(self, usage: Usage) -> None:
         self._totals = usage._totals
+        self._actual = usage
         self.reads = UsageReads()
 
     def of(self, label: str, value: str) -> Mapping[str, int]:
         """See `Usage.of`."""
         # Plain texts, because the engine hashes them on its own thread.
         key = (str.__str__(label), str.__str__(value))
-        self.reads[key] = amounts = super().of(*key)
-        return amounts
+        self.reads[key] = actual = self._actual.of(*key)
+        return actual if self._totals is self._actual._totals else super().of(*key)
+
+    def changed_by(self, labels: Mapping[str, str], request: Mapping[str, int], sign: int) -> Usage:
+        """See `Usage.changed_by`. What is read of the copy is noted too."""
+        changed = ReadUsage(super().changed_by(labels, request, sign))
+        changed._actual, changed.reads = self._actual, self.reads
+        return changed
 
 
 class AdmissionResult(NamedTuple):
@@ -45,6 +54,7 @@ class AdmissionResult(NamedTuple):
 
     rejection: tuple[ActivePlugin, Reject] | None = None
     reads: UsageReads | None = None
+    watch_reads: WatchReads | None = None
 
 
 class Admission:
@@ -57,19 +67,25 @@ class Admission:
             if "admit" in plugin.hooks
         ]
 
-    def run(self, state: PreFilterState, usage: Usage) -> AdmissionResult:
+    def run(self, state: PreFilterState, snapshot: Snapshot) -> AdmissionResult:
         """Call the plugins until one rejects. Raises `PluginError`."""
         if not self._calls:
             return _ADMITTED
-        noting = ReadUsage(usage)
+        usage, watch_reads, rejection = ReadUsage(snapshot.usage), WatchReads(), None
         for place, plugin, call in self._calls:
+            watched = WatchedArgument(plugin, snapshot.watched, watch_reads) if plugin.watches else None
             try:
-                reject = plugin_calls.check_rejection(plugin, call(state.states[place], noting), "admit")
+                answer = call(state.states[place], usage, watched.value if watched else NO_WATCHES)
+                reject = plugin_calls.check_rejection(plugin, answer, "admit")
             except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
                 raise plugin_calls.plugin_error(plugin, "admit", error) from None
+            finally:
+                if watched is not None:
+                    watched.close()
             if reject is not None:
-                return AdmissionResult((plugin, reject), noting.reads or None)
-        return AdmissionResult(None, noting.reads) if noting.reads else _ADMITTED
+                rejection = (plugin, reject)
+                break
+        return AdmissionResult(rejection, usage.reads or None, watch_reads or None)
 
 
 _ADMITTED = AdmissionResult()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
@@ -12,6 +12,7 @@ from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime.admission import UsageReads
 from kruntimes_core.framework.runtime.prefilter import InvalidRunResult, PreFilterState
 from kruntimes_core.framework.runtime.waiting_message import WaitingMessage
+from kruntimes_core.framework.runtime.watch_reads import ReadKey
 from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.pod import RuntimePod
 
@@ -68,6 +69,8 @@ class Unschedulable(PlanResult):
     """The Pods that passed the filters, but are held for other Runs."""
     hold: Hold | None = None
     """The hold that the Run is to have from now on."""
+    watch_reads: tuple[Container[ReadKey], ...] = ()
+    """The keys of `watched` that hooks after `prefilter` read."""
 
 
 @dataclass(frozen=True, slots=True)

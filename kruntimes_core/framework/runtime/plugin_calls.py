@@ -36,11 +36,11 @@ CAMEL_CASE = re.compile(r"[A-Z][A-Za-z0-9]{0,1023}")
 
 # The canonical arguments of each hook, in the order in which the host hands them over; those of score
 # are those of filter, and the arguments of prefilter are looked up by name.
-FILTER = ("pod", "state", "run", "snapshot")
+FILTER = ("pod", "state", "run", "snapshot", "watched")
 NORMALIZE = ("scores", "state", "run", "snapshot")
 RESERVE = ("pod", "state", "run")
 UNRESERVE = ("pod", "state", "run", "bound")
-ADMIT = ("state", "usage")
+ADMIT = ("state", "usage", "watched")
 POSTFILTER = ("run", "hold", "holds", "candidates", "now")
 GROUP_KEY = ("group", "used", "capacity")
 QUEUE_KEY = ("run", "now", "last", "last_of_runtime")

@@ -105,7 +105,9 @@ class PostFilter:
         idle.follow(inputs.snapshot.pods)
         emptied = PlanInputs(inputs.run, replace(inputs.snapshot, pods=idle.pods), inputs.state, idle.set)
         among = idle.set.present if name is None else idle.set.named({name})
-        return idle.set, self._filters.run(emptied, self._cache.of(emptied).filters, among).feasible
+        passing = self._filters.run(emptied, self._cache.of(emptied).filters, among).feasible
+        inputs.watch_reads += emptied.watch_reads
+        return idle.set, passing
 
 
 class _Candidates:

@@ -14,6 +14,7 @@ from kruntimes_core.framework.hookspecs import InvalidRun
 from kruntimes_core.framework.profile import ActivePlugin, Hook, Profile
 from kruntimes_core.framework.runtime import plugin_calls
 from kruntimes_core.framework.runtime.state_equality import StateKey, share_key
+from kruntimes_core.framework.runtime.watch_reads import WatchedArgument, WatchReads
 from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
 from kruntimes_core.model.run import Run, run_size
 from kruntimes_core.model.selectors import LabelSelector, LabelSet
@@ -23,6 +24,8 @@ from kruntimes_core.model.workspace import Workspace
 
 # The hooks whose answers decide whether a waiting Run may be placed.
 _DECIDING = ("prefilter", "admit", "filter", "reserve")
+# The arguments of which only the parts count that a prefilter reads.
+_TRACKED = ("targets", "watched")
 ANSWER_BYTES = 8 * MIB
 """The memory budget for the cached answers of one prefilter, including their inputs."""
 STATE_BYTES = 16 * MIB
@@ -122,6 +125,8 @@ class PreFilterState:
     workspace: Workspace | None = None
     reads_by_plugin: tuple[TargetReads, ...] = field(default=(), compare=False, repr=False)
     """What each prefilter read of the targets: all of them, if it kept them for later hooks."""
+    watch_reads: WatchReads | None = field(default=None, compare=False, repr=False)
+    """What the prefilters read of `watched`."""
     inputs: tuple[Any, ...] = field(default=(), compare=False, repr=False)
     """The parts of the Run and the workspace that it was made from, if other Runs may share it."""
     own_results: dict[Any, Any] = field(default_factory=dict, compare=False, repr=False)
@@ -132,13 +137,13 @@ class PreFilterState:
         """What all prefilters read."""
         return TargetReads.together(self.reads_by_plugin)
 
-    def holds(self, targets: Targets) -> bool:
-        """Whether the prefilters would read in these targets what they read before."""
+    def holds(self, snapshot: Snapshot) -> bool:
+        """Whether the prefilters would read in this snapshot what they read before."""
         # A plain loop, for speed: this is called for each class of waiting Runs and each change.
-        for reads in self.reads_by_plugin:  # noqa: SIM110
-            if not reads.hold(targets):
+        for reads in self.reads_by_plugin:
+            if not reads.hold(snapshot.targets):
                 return False
-        return True
+        return self.watch_reads is None or self.watch_reads.hold(snapshot.watched)
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,12 +193,12 @@ class PreFilters:
         workspace = named_workspace(snapshot, run.workspace)
         if not self._reusable:
             return self._call(run, snapshot, workspace)
-        if before is not None and before.workspace == workspace and before.holds(snapshot.targets):
+        if before is not None and before.workspace == workspace and before.holds(snapshot):
             return before
         inputs = (*self._of_the_run(run), workspace)
         key = tuple(map(id, inputs))
         known = self._known.get(key)
-        if known is not None and known.holds(snapshot.targets):
+        if known is not None and known.holds(snapshot):
             return known
         result = self._call(run, snapshot, workspace, inputs)
         if isinstance(result, PreFilterState):
@@ -213,6 +218,7 @@ class PreFilters:
         keys = tuple([answer.key if answer is not None else None for answer in answers])
         # A scorer cannot make a Pod feasible, so Runs that differ only in scorer states share a class.
         deciding = tuple([key for key, decides in zip(keys, self._deciding, strict=True) if decides])
+        watched = [answer.watch_reads for answer in answers if answer is not None and answer.watch_reads]
         return PreFilterState(
             states=tuple([answer.state if answer is not None else None for answer in answers]),
             keys=keys,
@@ -222,6 +228,7 @@ class PreFilters:
             reads_by_plugin=tuple(
                 [answer.reads for answer in answers if answer is not None and answer.reads is not None]
             ),
+            watch_reads=WatchReads(read for reads in watched for read in reads.items()) if watched else None,
             inputs=inputs,
         )
 
@@ -233,6 +240,13 @@ class _Answer:
     state: Any
     key: StateKey
     reads: TargetReads | None
+    watch_reads: WatchReads | None
+
+    def holds(self, snapshot: Snapshot) -> bool:
+        """As `PreFilterState.holds`."""
+        if self.reads is not None and not self.reads.hold(snapshot.targets):
+            return False
+        return self.watch_reads is None or self.watch_reads.hold(snapshot.watched)
 
 
 class _PluginPreFilter:
@@ -242,7 +256,7 @@ class _PluginPreFilter:
         self._plugin = plugin
         self._function: Callable[..., Any] = hook.function
         self._names = hook.names
-        self.of_the_run = [name for name in hook.names if name not in ("targets", "snapshot", "workspace")]
+        self.of_the_run = [name for name in hook.names if name not in (*_TRACKED, "snapshot", "workspace")]
         self.reusable = reuse and not plugin.stateful and "snapshot" not in hook.names
         self._answers: BoundedCache[Hashable, _Answer] = BoundedCache(ANSWER_BYTES, LARGEST_RUN)
 
@@ -251,17 +265,20 @@ class _PluginPreFilter:
         given = {name: run if name == "run" else getattr(run, name) for name in self.of_the_run}
         given["workspace"] = workspace
         if not self.reusable:
-            return self._call(run, given | {"snapshot": snapshot}, snapshot.targets)
-        key = tuple([given[name] for name in self._names if name != "targets"])
+            return self._call(run, given | {"snapshot": snapshot}, snapshot)
+        key = tuple([given[name] for name in self._names if name not in _TRACKED])
         known = self._answers.get(key)
-        if known is not None and (known.reads is None or known.reads.hold(snapshot.targets)):
+        if known is not None and known.holds(snapshot):
             return known
-        answer = self._call(run, given, snapshot.targets)
+        answer = self._call(run, given, snapshot)
         if isinstance(answer, _Answer):
             self._answers.keep(key, answer, run_size(run) + answer.key.size + _ENTRY_BYTES)
         return answer
 
-    def _call(self, run: Run, given: dict[str, Any], targets: Targets) -> _Answer | InvalidRunResult:
+    def _call(self, run: Run, given: dict[str, Any], snapshot: Snapshot) -> _Answer | InvalidRunResult:
+        targets = snapshot.targets
+        watched = WatchedArgument(self._plugin, snapshot.watched) if "watched" in self._names else None
+        given["watched"] = watched and watched.value
         given["targets"] = ReadTargets(targets)
         reads, noting = given["targets"].reads, ref(given["targets"])
         try:
@@ -271,12 +288,18 @@ class _PluginPreFilter:
             if noting() is not None:
                 # The plugin kept the targets for a later hook, which may read any of them.
                 key, reads = (key, targets), TargetReads(whole=targets)
-            return _Answer(state, StateKey(key, run_size(run)), reads if "targets" in self._names else None)
+            target_reads = reads if "targets" in self._names else None
+            return _Answer(
+                state, StateKey(key, run_size(run)), target_reads, watched.reads if watched else None
+            )
         except InvalidRun as invalid:
             reason, message = plugin_calls.check_invalid_run(self._plugin, invalid)
             return InvalidRunResult(self._plugin.name, reason, message, reads, given["workspace"])
         except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
             raise plugin_calls.plugin_error(self._plugin, "prefilter", error) from None
+        finally:
+            if watched is not None:
+                watched.close()
 
 
 def _own_class(profile: Profile) -> bool:

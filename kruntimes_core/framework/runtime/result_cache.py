@@ -8,7 +8,7 @@ docs/design/scheduling.md.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Container, Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, ClassVar, Generic, TypeVar
 
@@ -18,6 +18,7 @@ from kruntimes_core.framework.runtime.pod_set import PodSet, members
 from kruntimes_core.framework.runtime.prefilter import PreFilterState
 from kruntimes_core.framework.runtime.state_equality import StateKey
 from kruntimes_core.framework.runtime.waiting_message import WaitingMessage
+from kruntimes_core.framework.runtime.watch_reads import NO_WATCHES, PodReads, ReadKey, WatchedArgument
 from kruntimes_core.model.bounded import KIB, MIB
 from kruntimes_core.model.run import Run, run_size
 from kruntimes_core.model.snapshot import Snapshot
@@ -29,6 +30,8 @@ STATE_BYTES = 16 * MIB
 LARGEST_STATE = 4 * KIB
 """Bytes. Answers for a larger state belong to the Runs that have this state, and are freed with them."""
 KEPT_COMBINATIONS = 65_536
+# How many keys of `watched` are noted for one hook, over all states: some 100 MB with 1,000 Pods.
+KEPT_READS = 300_000
 # The cache checks after this number of plans whether it keeps too much.
 _LOOKED_AFTER = 256
 
@@ -43,12 +46,14 @@ class PlanInputs:
     pods: PodSet
     calls: int = 0
     """How many per-Pod hook calls this plan made."""
+    watch_reads: tuple[Container[ReadKey], ...] = ()
+    """The keys of `watched` on which the answers so far depend, beside those that prefilters read."""
 
 
 class PodAnswers(ABC):
     """One hook's answers about the Pods of one Runtime for one state, and which of them no longer hold."""
 
-    __slots__ = ("_due", "_turn", "last_used", "shared", "size")
+    __slots__ = ("_due", "_turn", "last_used", "reads", "shared", "size")
 
     most: ClassVar[int]
     """How many answers one hook of a plugin keeps, over all states and Pods."""
@@ -64,6 +69,8 @@ class PodAnswers(ABC):
         """Whether the hook's cache keeps these answers, for all Runs with the state."""
         self.last_used = 0
         """The number of the plan that last used these answers."""
+        self.reads: PodReads | None = None
+        """Only for a hook that names `watched`."""
 
     def take_due(self, pods: PodSet, among: int) -> int:
         """The due Pods in the set `among`, for which the hook must be called now. The others stay due."""
@@ -75,7 +82,7 @@ class PodAnswers(ABC):
         return taken
 
     def put_back(self, taken: int) -> None:
-        """Mark these Pods as due again, because the call for them failed."""
+        """Mark these Pods as due again: the call for them failed, or what it read has changed."""
         self._due |= taken
 
     @staticmethod
@@ -115,12 +122,14 @@ class HookCache(Generic[A]):
         self._call = _for_each_pod(plugin.hooks[hook])
         self._by_state = "state" in names
         self._by_run = "run" in names
+        self._watching = "watched" in names and bool(plugin.watches)
         self._reusable = reuse and not plugin.stateful and "snapshot" not in names
         self.shared = self._reusable and not self._by_run
         """Whether all Runs with equal states share answers."""
         self._kept: dict[tuple[PodSet, StateKey | None, Run | None], A] = {}
         self._size = 0
         self._state_bytes = 0
+        self._reads = 0
 
     def __len__(self) -> int:
         """The number of states with kept answers."""
@@ -145,13 +154,22 @@ class HookCache(Generic[A]):
     def update(self, answers: A, inputs: PlanInputs, among: int) -> None:
         """Call the hook for the due Pods in the set `among`, so that all answers about `among` hold."""
         pods = inputs.pods
+        if self._watching:
+            if answers.reads is None:
+                answers.reads = PodReads(inputs.snapshot.watched)
+            answers.put_back(answers.reads.take_outdated(self.plugin, inputs.snapshot.watched))
+            inputs.watch_reads += (answers.reads,)
         taken = answers.take_due(pods, among)
         if not taken:
             return
         due = members(taken)
         inputs.calls += len(due)
         try:
-            given = self._call(pods.pods, due, inputs.state.states[self.place], inputs.run, inputs.snapshot)
+            state = inputs.state.states[self.place]
+            if answers.reads is None:
+                given = self._call(pods.pods, due, state, inputs.run, inputs.snapshot)
+            else:
+                given = self._call_noting(answers, answers.reads, inputs, due)
             if len(due) == 1 and answers.knows(due[0], given[0]):
                 return
             given = answers.check(self.plugin, given)
@@ -164,22 +182,41 @@ class HookCache(Generic[A]):
             answers.put_back(taken)
             raise plugin_calls.plugin_error(self.plugin, self._hook, error) from None
 
+    def _call_noting(self, answers: A, reads: PodReads, inputs: PlanInputs, due: Sequence[int]) -> list[Any]:
+        """Call a hook that names `watched`, and note what it reads for each Pod."""
+        call = plugin_calls.positional(self.plugin.hooks[self._hook], plugin_calls.FILTER)
+        watched, known = WatchedArgument(self.plugin, inputs.snapshot.watched), len(reads)
+        state, given = inputs.state.states[self.place], []
+        try:
+            for at in due:
+                given.append(call(inputs.pods.pods[at], state, inputs.run, inputs.snapshot, watched.value))
+                for key in watched.reads:
+                    reads[key] = reads.get(key, 0) | 1 << at
+                watched.reads.clear()
+        finally:
+            watched.close()
+            self._reads += len(reads) - known if answers.shared else 0
+        return given
+
     @property
     def overfull(self) -> bool:
         """Whether a bound of this cache is exceeded."""
+        if self._reads > KEPT_READS:
+            return True
         return self._size > self._new.most or self._state_bytes > STATE_BYTES or len(self._kept) > KEPT_STATES
 
     def evict(self) -> None:
         """Discard the least recently used answers."""
         by_use = sorted(self._kept.items(), key=lambda kept: kept[1].last_used, reverse=True)
         self._kept.clear()
-        self._size = self._state_bytes = 0
+        self._size = self._state_bytes = self._reads = 0
         for key, answers in by_use[: KEPT_STATES // 2]:
             size, state_bytes = self._size + answers.size, self._state_bytes + _state_bytes(key)
-            if size > self._new.most * 3 // 4 or state_bytes > STATE_BYTES * 3 // 4:
+            reads = self._reads + len(answers.reads or ())
+            if max(size / self._new.most, state_bytes / STATE_BYTES, reads / KEPT_READS) > 3 / 4:
                 break
             self._kept[key] = answers
-            self._size, self._state_bytes = size, state_bytes
+            self._size, self._state_bytes, self._reads = size, state_bytes, reads
 
 
 def _state_bytes(key: tuple[PodSet, StateKey | None, Run | None]) -> int:
@@ -200,7 +237,9 @@ def _for_each_pod(hook: Hook) -> _ForEachPod:
     if hook.names == ("pod",):
         return lambda pods, due, state, run, snapshot: [function(pods[at]) for at in due]
     call = plugin_calls.positional(hook, plugin_calls.FILTER)
-    return lambda pods, due, state, run, snapshot: [call(pods[at], state, run, snapshot) for at in due]
+    return lambda pods, due, state, run, snapshot: [
+        call(pods[at], state, run, snapshot, NO_WATCHES) for at in due
+    ]
 
 
 F = TypeVar("F", bound=PodAnswers)

@@ -19,12 +19,14 @@ from kruntimes_core.framework.runtime.postfilter import HoldsView, PostFilter
 from kruntimes_core.framework.runtime.prefilter import InvalidRunResult, PreFilters, PreFilterState
 from kruntimes_core.framework.runtime.result_cache import CachedResults, PlanInputs, ResultCache
 from kruntimes_core.framework.runtime.score import ScoreAnswers, Scorers
+from kruntimes_core.framework.runtime.state_equality import StateKey
 from kruntimes_core.framework.runtime.waiting_message import (
     HELD_COMPLETION,
     ROOM_HELD,
     WaitingMessage,
     waiting_text,
 )
+from kruntimes_core.model.kept_values import MissingObjects
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
 
@@ -32,6 +34,8 @@ Results = CachedResults[FilterAnswers, ScoreAnswers]
 
 # The number of Runtimes for which one runner keeps answers.
 KEPT_POD_SETS = 4_096
+_NO_STATE = PreFilterState(states=(), keys=(), key=StateKey(None), class_key=StateKey(None))
+"""Of the Runs for which no prefilter was called."""
 
 
 class Runner:
@@ -73,10 +77,23 @@ class Runner:
         holds: those of the Runtime; without them `postfilter` is not called.
         Raises `PluginError` if a plugin raised, or if its answer breaks the contract.
         """
-        inputs = self._prefilter(run, snapshot, before)
+        if snapshot.watched.missing is not None:
+            return _without_objects(snapshot.watched.missing, run)
+        inputs = self._prefilter(run, snapshot, before if before is not _NO_STATE else None)
         if isinstance(inputs, InvalidRunResult):
             return inputs
-        rejection, reads = self._admission.run(inputs.state, snapshot.usage)
+        outcome = self._plan(inputs, excluded, holds)
+        if inputs.watch_reads and isinstance(outcome, Unschedulable):
+            return replace(outcome, watch_reads=inputs.watch_reads)
+        return outcome
+
+    def _plan(
+        self, inputs: PlanInputs, excluded: Set[str], holds: HoldsView | None
+    ) -> ScheduleResult | Unschedulable:
+        snapshot = inputs.snapshot
+        rejection, reads, watch_reads = self._admission.run(inputs.state, snapshot)
+        if watch_reads is not None:
+            inputs.watch_reads = (watch_reads,)
         if rejection is not None:
             return self._not_admitted(inputs, *rejection, reads)
         pods, results = inputs.pods, self._cache.of(inputs)
@@ -108,11 +125,13 @@ class Runner:
         None if the Pod does not exist any more, a plugin rejects it now, or a prefilter now calls the Run
         invalid. Raises `PluginError`.
         """
+        if snapshot.watched.missing is not None:
+            return None
         inputs = self._prefilter(run, snapshot)
         pod = snapshot.pods.get(pod_name)
         if isinstance(inputs, InvalidRunResult) or pod is None:
             return None
-        rejection, reads = self._admission.run(inputs.state, snapshot.usage)
+        rejection, reads, _ = self._admission.run(inputs.state, snapshot)
         if rejection is not None:
             return None
         results = self._cache.of(inputs)
@@ -123,10 +142,10 @@ class Runner:
 
     def not_admitted(self, run: Run, snapshot: Snapshot) -> tuple[ActivePlugin, Reject] | None:
         """For a record: the rejection by `admit`, with its plugin. Raises `PluginError`."""
-        state = self._prefilters.run(run, snapshot)
-        if isinstance(state, InvalidRunResult):
+        state = self._prefilters.run(run, snapshot) if snapshot.watched.missing is None else None
+        if not isinstance(state, PreFilterState):
             return None
-        return self._admission.run(state, snapshot.usage).rejection
+        return self._admission.run(state, snapshot).rejection
 
     def explain(
         self, run: Run, snapshot: Snapshot, excluded: Set[str] = frozenset()
@@ -135,6 +154,8 @@ class Runner:
 
         The place in a verdict is an index into the filters of the profile. Raises `PluginError`.
         """
+        if snapshot.watched.missing is not None:
+            return {}, {}
         if not self._records:
             # Another runner, because the record may be of an older snapshot, and this cache is for the
             # latest.
@@ -249,3 +270,9 @@ class Runner:
                 self._pod_sets[key] = pods
         pods.follow(snapshot.pods)
         return pods
+
+
+def _without_objects(missing: MissingObjects, run: Run) -> Unschedulable:
+    text = waiting_text(missing.completion, run.runtime)
+    message = WaitingMessage(missing.reason, text, missing.plugin, broken=True)
+    return Unschedulable(prefilter_state=_NO_STATE, waiting_message=message)

@@ -33,6 +33,8 @@ class WaitingMessage:
     """How far in the order of filters the Pods got; -1 when there are no Pods, or `admit` rejects."""
     permanent: bool = False
     """See `Reject.permanent`."""
+    broken: bool = False
+    """The host lacks the objects that the plugin watches, so that no plugin was asked."""
     limit: str | None = None
     """The `detail` of a rejection by `admit`, which may be empty; None for any other reason."""
 

@@ -1,0 +1,229 @@
+"""Watches: the objects that plugins declare, from an event to a kept value and the Runs that it wakes.
+
+One mechanism serves every kind of object. An object stays in memory only until the plugin's `keep`, which
+runs as plugin work, has been called for it (docs/design/scheduling.md).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Set
+from dataclasses import dataclass, field
+from itertools import islice
+
+from kruntimes_core.engine import events
+from kruntimes_core.engine.clock import SECOND, EngineClock, Timers
+from kruntimes_core.engine.counters import Counters
+from kruntimes_core.engine.current_profiles import CurrentProfiles
+from kruntimes_core.engine.plugin_work import KeepWork
+from kruntimes_core.engine.scheduling_queue import UnschedulableRuns
+from kruntimes_core.framework.profile import ActivePlugin, Profile
+from kruntimes_core.framework.runtime import PluginFailure
+from kruntimes_core.model.kept_values import NOTHING_WATCHED, KeepFailure, KeptValues, MissingObjects, Watched
+from kruntimes_core.model.watch import Object, Source, Watch, object_key
+
+NOT_LISTED, FORBIDDEN, NOT_SERVED = "WatchNotListed", "WatchForbidden", "WatchNotServed"
+_COMPLETIONS = {
+    NOT_LISTED: "the scheduler's first list of {what}",
+    FORBIDDEN: "the scheduler's permission to list and watch {what}",
+    NOT_SERVED: "the API server to serve {what} in version {version}",
+}
+_OBJECTS_AT_ONCE = 256
+
+
+@dataclass(slots=True, eq=False)
+class Store:
+    """One watch of one plugin in one profile."""
+
+    profile: Profile
+    plugin: ActivePlugin
+    name: str
+    watch: Watch
+    values: KeptValues = field(default_factory=KeptValues)
+    missing: str | None = NOT_LISTED
+    """Why the values are not complete."""
+    listed: bool = False
+    """Whether a list has come, so that changes count. `keep` may not have seen all of it yet."""
+    pending: dict[str, Object | None] = field(default_factory=dict)
+    """The objects for which `keep` is due, by key; None for one that is gone."""
+    at_work: KeepWork | None = None
+    paused_until: int = 0
+
+    @property
+    def missing_objects(self) -> MissingObjects | None:
+        """What the Runs of the profile wait for."""
+        if self.missing is None:
+            return None
+        source = self.watch.source
+        completion = _COMPLETIONS[self.missing].format(what=source.title, version=source.version)
+        return MissingObjects(self.plugin.name, self.missing, f"{completion}, for plugin {self.plugin.name}")
+
+
+class Watches:
+    """The stores of all profiles. A driver lists and watches `sources`, and lists `unlisted` again."""
+
+    def __init__(
+        self,
+        profiles: CurrentProfiles,
+        unschedulable: UnschedulableRuns,
+        clock: EngineClock,
+        timers: Timers,
+        counters: Counters,
+    ) -> None:
+        self._profiles = profiles
+        self._unschedulable = unschedulable
+        self._clock = clock
+        self._timers = timers
+        self._counters = counters
+        self.stores: list[Store] = []
+        self._watched: dict[str, Watched] = {}
+        """By profile."""
+        self.reload()
+
+    # Reading
+
+    @property
+    def sources(self) -> list[Source]:
+        """What is to be listed and watched; each once."""
+        return list(dict.fromkeys(store.watch.source for store in self.stores))
+
+    @property
+    def unlisted(self) -> list[Source]:
+        """The sources that need a list: also those for which a reload has brought another `keep`."""
+        return list(dict.fromkeys(store.watch.source for store in self.stores if not store.listed))
+
+    def of(self, runtime: str) -> Watched:
+        """The values for the plans of a Runtime. It is the same object until one of them changes."""
+        if not self._watched:
+            return NOTHING_WATCHED
+        return self._watched.get(self._profiles.current.of(runtime).name, NOTHING_WATCHED)
+
+    # Events
+
+    def reload(self) -> None:
+        """Follow the current profiles. Values stay only where the `Watch` is the very same object."""
+        former = {(store.profile.name, store.plugin.name, store.name): store for store in self.stores}
+        self.stores = []
+        for profile in self._profiles.current.all:
+            for plugin in profile.plugins:
+                for name, watch in plugin.watches.items():
+                    store = former.get((profile.name, plugin.name, name))
+                    if store is None or store.watch is not watch:
+                        store = Store(profile, plugin, name, watch)
+                    store.profile, store.plugin = profile, plugin
+                    self.stores.append(store)
+        self._watched = {store.profile.name: self._collect(store.profile) for store in self.stores}
+
+    def handle(self, event: events.WatchEvent) -> None:
+        """Note which objects `keep` is due for."""
+        for store in self.stores:
+            if isinstance(event, events.ObjectsGiven):
+                self._listed(
+                    store, {object_key(one): one for one in event.objects if store.watch.selects(one)}
+                )
+            elif isinstance(event, events.ValuesGiven):
+                if (store.profile.name, store.plugin.name, store.name) == (
+                    event.profile,
+                    event.plugin,
+                    event.watch,
+                ):
+                    store.listed, store.pending, store.at_work = True, {}, None
+                    self._apply(store, {**dict.fromkeys(store.values.by_key), **event.values})
+            elif event.source != store.watch.source:
+                continue
+            elif isinstance(event, events.ObjectsListed):
+                self._listed(store, event.objects)
+            elif isinstance(event, events.ObjectsUnavailable):
+                self._lost(store, FORBIDDEN if event.forbidden else NOT_SERVED)
+            elif store.listed:
+                store.pending[event.key] = event.object
+
+    # Work
+
+    def take(self, without: Set[str], changes: bool) -> KeepWork | None:
+        """The next objects for `keep`. without: names of profiles. changes: False for first lists only."""
+        for store in self._due(without):
+            if changes or store.missing is not None:
+                objects = tuple(
+                    [(key, store.pending[key]) for key in islice(store.pending, _OBJECTS_AT_ONCE)]
+                )
+                for key, _ in objects:
+                    del store.pending[key]
+                store.at_work = KeepWork(
+                    profile=store.profile,
+                    plugin=store.plugin.name,
+                    watch=store.name,
+                    objects=objects,
+                    shared=sum(other.watch.resource == store.watch.resource for other in self.stores) > 1,
+                )
+                self.stores.append(self.stores.pop(self.stores.index(store)))  # the others are next
+                return store.at_work
+        return None
+
+    def finish(self, work: KeepWork, result: PluginFailure | None) -> None:
+        """Take the values. After a failure of the whole work, the objects that it did not reach stay due."""
+        store = next((store for store in self.stores if store.at_work is work), None)
+        if store is None:
+            return
+        store.at_work, values = None, list(work.values)
+        if result is not None and work.begun and not values:
+            # It had all the time to itself, so this object is the cause.
+            values = [KeepFailure(result.error.problem)]
+        elif result is not None and not work.begun:
+            until = store.paused_until = self._clock.now.ticks + SECOND
+            self._timers.at(until, lambda: True, lambda: None)
+        if left := work.objects[len(values) :]:
+            store.pending = {**dict(left), **store.pending}
+        for value in values:
+            if type(value) is KeepFailure:
+                self._counters.plugin_failed(work.plugin, "keep")
+        self._apply(store, {key: value for (key, _), value in zip(work.objects, values, strict=False)})
+
+    # Inside
+
+    def _due(self, without: Set[str]) -> Iterator[Store]:
+        for store in self.stores:
+            free = store.at_work is None and store.paused_until <= self._clock.now.ticks
+            if store.pending and free and store.profile.name not in without:
+                yield store
+
+    def _listed(self, store: Store, objects: Mapping[str, Object]) -> None:
+        gone = [key for key in store.values.by_key if key not in objects]
+        store.listed, store.at_work = True, None
+        store.pending = {**dict.fromkeys(sorted(gone)), **objects}
+        self._apply(store, {})
+
+    def _lost(self, store: Store, reason: str) -> None:
+        store.listed, store.pending, store.at_work = False, {}, None
+        if store.missing != reason:
+            store.missing, store.values = reason, KeptValues()
+            self._publish(store, [])
+
+    def _apply(self, store: Store, values: Mapping[str, object]) -> None:
+        changed = []
+        for key, value in values.items():
+            if (replaced := store.values.replacing(key, value)) is not store.values:
+                store.values = replaced
+                changed.append(key)
+        if store.missing is None:
+            if changed:
+                self._publish(store, changed)
+        elif not store.pending:
+            store.missing = None
+            self._publish(store, [])
+
+    def _publish(self, store: Store, changed: list[str]) -> None:
+        """Let plans see the store as it is now, and wake the Runs whose answers that may change."""
+        name = store.profile.name
+        before, self._watched[name] = self._watched[name], self._collect(store.profile)
+        if before.missing != self._watched[name].missing:
+            self._unschedulable.activate_profile(name)
+        else:
+            keys = [(store.plugin.name, store.name, key) for key in (None, *changed)]
+            self._unschedulable.watched_changed(name, keys)
+
+    def _collect(self, profile: Profile) -> Watched:
+        stores = [store for store in self.stores if store.profile is profile]
+        lacking = [missing for store in stores if (missing := store.missing_objects) is not None]
+        # What needs an operator comes before a list that is merely under way.
+        first = min(lacking, key=lambda missing: (missing.reason == NOT_LISTED, missing), default=None)
+        return Watched({(store.plugin.name, store.name): store.values for store in stores}, first)

@@ -1,0 +1,106 @@
+"""Kept values: what plugins keep of the objects that they watch. All of it is immutable."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from immutables import Map
+
+from kruntimes_core.model.bounded import KIB
+from kruntimes_core.model.change_log import ChangeMark
+from kruntimes_core.model.frozen import FrozenMap, interned
+
+LARGEST_VALUE = 64 * KIB
+"""Characters of JSON."""
+
+
+class KeepFailure(NamedTuple):
+    """Stands for the value of an object for which `keep` failed."""
+
+    problem: str
+    place: str = ""
+
+
+def frozen_value(value: object) -> Any:
+    """A JSON value of plain types, with `FrozenMap` for objects and tuples for arrays, so that it can be a
+    part of a state. Raises `TypeError` and `ValueError`.
+    """
+    encoded = json.dumps(value, sort_keys=True, allow_nan=False, default=_as_dict)
+    if len(encoded) > LARGEST_VALUE:
+        raise ValueError(f"it has more than {LARGEST_VALUE:,} characters")
+    return _freeze(json.loads(encoded))
+
+
+def plain_value(value: object) -> Any:
+    """A frozen value with dicts and lists again."""
+    return json.loads(json.dumps(value, default=_as_dict))
+
+
+def same_value(one: object, other: object) -> bool:
+    """Whether no hook could tell two frozen values apart: `1 == True`, but they are not the same."""
+    return one is other or (one == other and repr(one) == repr(other))
+
+
+def _as_dict(value: object) -> dict[Any, Any]:
+    if not isinstance(value, Mapping):
+        raise TypeError(f"JSON has no {type(value).__name__}")
+    return dict(value)
+
+
+def _freeze(value: Any) -> Any:
+    if isinstance(value, dict):
+        return FrozenMap({interned(key): _freeze(member) for key, member in value.items()})
+    if isinstance(value, list):
+        return tuple(map(_freeze, value))
+    return interned(value) if isinstance(value, str) else value
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class KeptValues:
+    """The values of one watch of one plugin by key, and a log of the keys that changed lately."""
+
+    by_key: Map[str, Any] = field(default_factory=Map)
+    mark: ChangeMark = field(default_factory=lambda: ChangeMark([], 0))
+
+    def replacing(self, key: str, value: Any) -> KeptValues:
+        """A copy with another frozen value or `KeepFailure`, or without the key for None. Itself if equal."""
+        if same_value(self.by_key.get(key), value):
+            return self
+        by_key = self.by_key.delete(key) if value is None else self.by_key.set(key, value)
+        return KeptValues(by_key, self.mark.after(key, len(by_key)))
+
+    def changed_since(self, former: KeptValues) -> list[str]:
+        """The keys whose values may differ from those of `former`."""
+        logged = self.mark.since(former.mark)
+        if logged is not None:
+            return logged
+        keys = {*self.by_key, *former.by_key}
+        return sorted(key for key in keys if not same_value(self.by_key.get(key), former.by_key.get(key)))
+
+
+NO_VALUES = KeptValues()
+
+
+class MissingObjects(NamedTuple):
+    """Why the values of a watch are not known."""
+
+    plugin: str
+    reason: str
+    completion: str
+    """Of "waiting for ..."."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Watched:
+    """All that the plugins of one profile keep."""
+
+    values: Mapping[tuple[str, str], KeptValues] = field(default_factory=dict)
+    """By the names of the plugin and of its watch."""
+    missing: MissingObjects | None = None
+    """If set, the profile decides nothing."""
+
+
+NOTHING_WATCHED = Watched()

@@ -1,0 +1,113 @@
+"""A watch: the objects of the cluster that a plugin wants to read, and what it keeps of each."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import KW_ONLY, dataclass
+from typing import Any, NamedTuple
+
+from kruntimes_core.model.fields import is_subdomain, members, text, texts
+from kruntimes_core.model.messages import quoted
+from kruntimes_core.model.selectors import LabelSelector, LabelSet
+from kruntimes_core.model.validation import check_optional_text, check_text, refuse
+
+Object = Mapping[str, Any]
+
+_VERSION = re.compile(r"[a-z]([-a-z0-9]{0,61}[a-z0-9])?")
+
+
+class Source(NamedTuple):
+    """What one watch request follows, however many plugins want it."""
+
+    resource: str
+    version: str = "v1"
+    namespace: str | None = None
+    selector: str = ""
+
+    @property
+    def plural(self) -> str:
+        """The resource without its group."""
+        return self.resource.partition(".")[0]
+
+    @property
+    def group(self) -> str:
+        """The API group; empty for the core group."""
+        return self.resource.partition(".")[2]
+
+    @property
+    def title(self) -> str:
+        """For people: `configmaps in ops`."""
+        return f"{self.resource} in {self.namespace}" if self.namespace is not None else self.resource
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Watch:
+    """An entry of a plugin's `watches`. Its hooks read the kept values in their argument `watched`.
+
+    resource: the plural, with the API group if it has one, as `nodes` or `widgets.example.com`.
+    keep: a pure function from an object to the little that the hooks need of it, as a JSON value. None keeps
+    nothing. A change of the object that leaves this value equal costs no plan.
+    version: of the API group. namespace: None for all, and for resources without one. selector: on labels,
+    as for `kubectl -l`. kind: finds the objects in files; needed only if the plural does not follow from it.
+    """
+
+    resource: str
+    _: KW_ONLY
+    keep: Callable[[Object], Any]
+    version: str = "v1"
+    namespace: str | None = None
+    selector: str = ""
+    kind: str | None = None
+
+    def __post_init__(self) -> None:
+        """Raises: `TypeError`, `ValueError`; the latter also for Secrets."""
+        for name in ("resource", "version", "selector"):
+            check_text(f"Watch.{name}", getattr(self, name))
+        for name in ("namespace", "kind"):
+            check_optional_text(f"Watch.{name}", getattr(self, name))
+        if not callable(self.keep):
+            refuse("Watch.keep", self.keep, "a function of one object")
+        if not is_subdomain(self.resource):
+            problem = "write the plural in lower case, as nodes or widgets.example.com"
+            raise ValueError(f"{quoted(self.resource)} is not a resource: {problem}")
+        if self.resource == "secrets":
+            raise ValueError("Secrets cannot be watched, as dumps show what is kept: use a ConfigMap")
+        if not _VERSION.fullmatch(self.version):
+            raise ValueError(f"{quoted(self.version)} is not a version: write it without the group, as v1")
+        if self.namespace is not None and ("." in self.namespace or not is_subdomain(self.namespace)):
+            raise ValueError(f"{quoted(self.namespace)} is not the name of a namespace")
+        LabelSelector.parse(self.selector)
+
+    @property
+    def source(self) -> Source:
+        """The request that serves it."""
+        return Source(self.resource, self.version, self.namespace, self.selector)
+
+    def selects(self, obj: Object) -> bool:
+        """Whether the API server would list an object for this watch. For objects that come from files."""
+        source, metadata = self.source, members(obj.get("metadata"))
+        kind = text(obj.get("kind"))
+        return (
+            text(obj.get("apiVersion")).rpartition("/")[0] == source.group
+            and (kind == self.kind if self.kind is not None else plural_of(kind) == source.plural)
+            and self.namespace in (None, metadata.get("namespace"))
+            and LabelSet(texts(metadata.get("labels"))).satisfies(LabelSelector.parse(self.selector))
+        )
+
+
+def plural_of(kind: str) -> str:
+    """The plural that a kind has by convention."""
+    name = kind.lower()
+    if name == "endpoints":
+        return name
+    if name.endswith(("s", "x", "ch", "sh")):
+        return name + "es"
+    return name[:-1] + "ies" if re.search("[^aeiou]y$", name) else name + "s"
+
+
+def object_key(obj: Object) -> str:
+    """`namespace/name`, or the name alone of an object without a namespace, as in client-go."""
+    metadata = members(obj.get("metadata"))
+    namespace, name = text(metadata.get("namespace")), text(metadata.get("name"))
+    return f"{namespace}/{name}" if namespace else name

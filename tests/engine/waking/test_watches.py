@@ -1,0 +1,286 @@
+"""Plugins that watch other objects: what is kept, who is asked again, and that nothing is decided blindly."""
+
+from dataclasses import replace
+
+import pytest
+
+from kruntimes_core import Reject, Watch
+from kruntimes_core.engine.decisions import Tier, tier_of
+from kruntimes_core.engine.events import ObjectChanged, ObjectsListed, ObjectsUnavailable
+from kruntimes_core.engine.plugin_work import KeepWork
+from kruntimes_core.framework.profile import InterruptedCallError, PluginError, Profile, Profiles
+from kruntimes_core.framework.runtime import PluginFailure
+from kruntimes_core.model.watch import Source
+from kruntimes_core.testing.harness import Host
+from kruntimes_core.testing.plugins import active_plugin, fake_plugin, profiles_of, supplied_plugins
+
+NODES = Source("nodes")
+
+
+def node(name, gpu=None, **status):
+    return {"metadata": {"name": name, "labels": {} if gpu is None else {"gpu": gpu}}, "status": status}
+
+
+def gpu_of(obj):
+    return obj["metadata"]["labels"].get("gpu")
+
+
+def watching(keep=gpu_of, name="Gpu", **hooks):
+    return replace(
+        fake_plugin(name, reasons=["NoGpu"], **hooks), watches={"nodes": Watch("nodes", keep=keep)}
+    )
+
+
+def needs_gpu(pod, watched):
+    return None if watched["nodes"].get(pod.node) else Reject("NoGpu")
+
+
+def host_with(*plugins, nodes=None):
+    """A Pod on each of the Nodes n0 and n1."""
+    host = Host(profiles_of(*supplied_plugins(), *plugins))
+    for number in range(2):
+        host.pod(f"py-{number}", runs=9, node=f"n{number}")
+    if nodes is not None:
+        listed(host, *nodes)
+    return host
+
+
+def listed(host, *nodes):
+    host.tell(ObjectsListed(NODES, {one["metadata"]["name"]: one for one in nodes}))
+    host.settle()
+
+
+def change(host, obj):
+    host.tell(ObjectChanged(NODES, obj["metadata"]["name"], obj))
+    host.settle()
+
+
+def decision(host, name="r"):
+    host.settle()
+    return host.engine.find("team-a", name).decision
+
+
+def test_status_changes_cost_no_plan_and_a_label_asks_only_for_the_pods_of_its_node():
+    asked = []
+    plugin = watching(filter=lambda pod, watched: asked.append(pod.name) or needs_gpu(pod, watched))
+    host = host_with(plugin, nodes=[node(f"n{number}", "") for number in range(5_000)])
+    host.pod("py-2", node="n1")
+    for number in range(20):
+        host.run(f"r{number}")
+    host.settle()
+    assert sorted(asked) == ["py-0", "py-1", "py-2"]
+    asked.clear()
+    plans = host.cycles
+    for number in range(5_000):
+        host.tell(ObjectChanged(NODES, f"n{number}", node(f"n{number}", "", heartbeat=1)))
+    change(host, node("n4999", "a100"))  # no Pod is there
+    assert (host.cycles, asked) == (plans, [])
+    change(host, node("n1", False))
+    assert (host.cycles, sorted(asked)) == (plans + 1, ["py-1", "py-2"])
+
+
+def gpu_on_n1(watched):
+    return None if "n1" in watched["nodes"] else Reject("NoGpu")
+
+
+@pytest.mark.parametrize(
+    "hooks",
+    [
+        {"filter": needs_gpu},
+        {"filter": lambda watched: None if any(watched["nodes"].values()) else Reject("NoGpu")},
+        {"filter": lambda pod, watched, snapshot: needs_gpu(pod, watched)},
+        {"prefilter": gpu_on_n1, "filter": lambda state: state},
+        {
+            "prefilter": lambda watched: len(watched["nodes"]),
+            "filter": lambda state: None if state else Reject("NoGpu"),
+        },
+        {"admit": gpu_on_n1},
+    ],
+    ids=["filter", "all keys", "not cached", "prefilter", "length", "admit"],
+)
+def test_a_key_that_was_absent_wakes_its_readers_and_its_deletion_counts_too(hooks):
+    host = host_with(watching(**hooks), nodes=[node("n0")])
+    for name in "ab":
+        host.run(name)
+    assert decision(host, "b").reason == "NoGpu"
+    change(host, node("n1", "a100"))
+    assert host.pod_of("a") is not None
+    assert host.pod_of("b") is not None
+    listed(host, node("n0"))
+    host.run("c")
+    assert decision(host, "c").reason == "NoGpu"
+
+
+def test_a_scorer_is_asked_again_when_what_it_read_has_changed():
+    scorer = replace(watching(score=lambda pod, watched: watched["nodes"][pod.node]), weight=100)
+    host = host_with(scorer, nodes=[node("n0", 90), node("n1", 10)])
+    host.run("a")
+    host.settle()
+    change(host, node("n1", 100))
+    host.run("b")
+    host.settle()
+    assert (host.pod_of("a"), host.pod_of("b")) == ("py-0", "py-1")
+
+
+def test_a_value_that_changes_during_a_plan_is_honoured():
+    host = host_with(watching(filter=needs_gpu), nodes=[node("n0", "a100")])
+    host.run("r")
+    host.observe()
+    plan = host.take()
+    host.tell(ObjectChanged(NODES, "n0", None))
+    host.work_once()
+    host.finish(plan)
+    assert decision(host).reason == "NoGpu"
+
+
+def test_a_hold_follows_the_watched_objects():
+    backfill = active_plugin("Backfill", {"afterSeconds": 0})
+    host = host_with(watching(filter=needs_gpu), backfill, nodes=[node("n0", "a100")])
+    for number in range(2):
+        host.run(f"on-{number}", pod=f"py-{number}")
+    host.run("large", requests={"runs": 9})
+    held = []
+    for obj in (node("n1"), node("n0"), node("n1", "a100")):
+        change(host, obj)
+        held.append([hold.pod.name for hold in host.engine.holds.all()])
+    assert held == [["py-0"], [], ["py-1"]]
+
+
+def test_values_are_frozen_and_true_is_not_one():
+    seen = []
+    plugin = watching(
+        prefilter=lambda watched: seen.append(watched["nodes"]["n0"]), admit=lambda: Reject("NoGpu")
+    )
+    host = host_with(plugin, nodes=[node("n0", {"a": [1]})])
+    host.run("r")
+    for value in ({"a": [1]}, {"a": [True]}):
+        change(host, node("n0", value))
+    assert [repr(dict(value)) for value in seen] == ["{'a': (1,)}", "{'a': (True,)}"]
+
+
+@pytest.mark.parametrize(
+    ("event", "text"),
+    [
+        (None, "the scheduler's first list of nodes"),
+        (ObjectsUnavailable(NODES, forbidden=True), "the scheduler's permission to list and watch nodes"),
+        (ObjectsUnavailable(NODES, forbidden=False), "the API server to serve nodes in version v1"),
+    ],
+)
+def test_without_the_objects_a_profile_waits_in_the_tier_error_and_the_others_go_on(event, text):
+    blind = Profile(plugins=(*supplied_plugins(), watching(filter=lambda pod, watched: None)))
+    host = Host(Profiles((blind, Profile(name="js", plugins=supplied_plugins(), runtimes=frozenset({"js"})))))
+    host.pod("py-0")
+    host.pod("js-0", runtime="js")
+    if event is not None:
+        listed(host)
+        host.tell(event)
+    host.run("r")
+    host.run("other", runtime="js")
+    assert tier_of(decision(host)) is Tier.ERROR
+    assert [group.tier for group in host.engine.pending.groups(host.now)] == [Tier.ERROR]
+    assert host.status("r")["message"] == f"waiting for {text}, for plugin Gpu"
+    assert (host.pod_of("other"), host.engine.watches.unlisted) == ("js-0", [NODES])
+    listed(host)
+    assert host.pod_of("r") == "py-0"
+
+
+def test_no_run_is_planned_while_keep_goes_through_the_first_list():
+    host = host_with(watching(filter=needs_gpu))
+    host.run("r")
+    listed(host, *[node(f"n{number}", "a100") for number in reversed(range(1_000))])
+    assert (host.pod_of("r"), host.texts("r")) == ("py-0", [])
+
+
+@pytest.mark.parametrize(
+    ("keep", "problem"),
+    [
+        (lambda: 1 / 0, "ZeroDivisionError"),
+        (lambda: {1, 2}, "JSON has no set"),
+        (lambda: float("nan"), "return a small JSON value"),
+        (lambda: "x" * 70_000, "more than 65,536 characters"),
+    ],
+)
+def test_a_keep_that_fails_is_an_error_only_for_those_who_read_that_key(keep, problem):
+    plugin = watching(
+        keep=lambda obj: keep() if gpu_of(obj) == "bad" else 1,
+        prefilter=lambda labels, watched: watched["nodes"].get(labels["node"]),
+    )
+    host = host_with(plugin, nodes=[node("n0", "bad"), node("n1")])
+    for name in ("n0", "n1"):
+        host.run(name, labels={"node": name})
+    error = str(decision(host, "n0").error)
+    assert "failed in keep: for n0 of the watch nodes" in error
+    assert problem in error
+    assert host.pod_of("n1") is not None
+    change(host, node("n0"))
+    host.advance(2)
+    assert host.pod_of("n0") is not None
+
+
+def test_only_the_object_on_which_keep_runs_out_of_time_fails():
+    def keep(obj):
+        if gpu_of(obj) == "slow":
+            raise InterruptedCallError
+        return 1
+
+    host = host_with(watching(keep=keep), nodes=[node("a"), node("b", "slow"), node("c")])
+    (store,) = host.engine.watches.stores
+    assert {key: value == 1 for key, value in store.values.by_key.items()} == {
+        "a": True,
+        "b": False,
+        "c": True,
+    }
+
+
+def test_objects_stay_due_while_their_profile_is_blocked():
+    host = host_with(watching(filter=needs_gpu), nodes=[])
+    host.run("r")
+    host.settle()
+    host.tell(ObjectChanged(NODES, "n1", node("n1", "a100")))
+    work = host.take()
+    assert isinstance(work, KeepWork)
+    host.engine.finish(work, PluginFailure(PluginError("Other", "other 1", "filter", "hangs")), host.now)
+    assert host.engine.take(host.now) is None
+    host.advance(1)
+    assert host.pod_of("r") == "py-1"
+
+
+def test_plugins_share_a_source_but_cannot_change_the_objects_of_each_other():
+    spoiler = watching(name="Spoiler", keep=lambda obj: obj.clear())
+    host = host_with(spoiler, watching(filter=needs_gpu), nodes=[node("n1", "a100")])
+    host.run("r")
+    host.settle()
+    assert (host.engine.watches.sources, host.pod_of("r")) == ([NODES], "py-1")
+
+
+def test_a_reload_needs_a_new_list_only_for_another_watch():
+    plugin = watching(filter=needs_gpu)
+    host = host_with(plugin, nodes=[node("n1", "a100")])
+    unlisted = []
+    for one in (plugin, watching(filter=needs_gpu)):
+        host.engine.reload(profiles_of(*supplied_plugins(), one), host.now)
+        unlisted.append(host.engine.watches.unlisted)
+    assert unlisted == [[], [NODES]]
+
+
+def test_a_state_cannot_carry_watched_into_a_later_hook():
+    plugin = watching(prefilter=lambda watched: [watched["nodes"]], filter=lambda state: state[0].get("n0"))
+    host = host_with(plugin, nodes=[])
+    host.run("r")
+    assert "take it as an argument of this hook" in str(decision(host).error)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "problem"),
+    [
+        ({"resource": "secrets"}, "Secrets cannot be watched"),
+        ({"resource": "Node"}, "write the plural in lower case"),
+        ({"resource": "pods/../secrets"}, "is not a resource"),
+        ({"resource": "nodes", "version": "apps/v1"}, "is not a version"),
+        ({"resource": "pods", "namespace": "a/b"}, "is not the name of a namespace"),
+        ({"resource": "nodes", "selector": "a in"}, "a in"),
+    ],
+)
+def test_a_bad_declaration_is_refused(arguments, problem):
+    with pytest.raises(ValueError, match=problem):
+        Watch(keep=gpu_of, **arguments)
