@@ -152,7 +152,7 @@ class UnschedulableRuns:
             self.activate(entry, WakeupSource.WORKSPACE)
 
     def watched_changed(self, profile: str, keys: Sequence[ReadKey]) -> None:
-        """Requeue the Runs whose prefilters read one of these keys; wake the classes whose later hooks did."""
+        """Requeue the Runs whose prefilters read one of these keys, and wake classes for later hooks."""
         for entry in self._dependencies.reading_watched(keys):
             if isinstance(waiting := entry.equivalence_class, EquivalenceClass) and waiting.key[2] == profile:
                 self.activate(entry, WakeupSource.WATCH)
