@@ -56,7 +56,15 @@ DECISIONS = {
     "1,000 Pods, preferred affinity": "engine --workload preferences --waiting 0",
     "1,000 Pods, a request not seen before": "engine --workload new-states --waiting 0",
 }
-COMMANDS = [*LATENCIES.values(), *BACKLOGS.values(), *DECISIONS.values(), MEMORY, HEARTBEAT, SIMULATION]
+FREED_SLOT = "engine --workload freed-slot --waiting 10000"
+COMPETING = "--config docs/examples/bench-tenants.yaml"
+FREED_SLOTS = {
+    "50 different requests, default plugins": f"{FREED_SLOT} --requests 50",
+    "50 tenants with one request, Backfill and FairShare": f"{FREED_SLOT} --requests 1 {COMPETING}",
+    "50 tenants with a request each, so that holds are made": f"{FREED_SLOT} --requests 50 {COMPETING}",
+}
+_TABLES = (LATENCIES, BACKLOGS, DECISIONS, FREED_SLOTS)
+COMMANDS = [*(one for table in _TABLES for one in table.values()), MEMORY, HEARTBEAT, SIMULATION]
 # A row is its title and the name of the figure.
 SIMULATED = {
     "a simulated Run, µs": "a Run",
@@ -97,6 +105,7 @@ def _report(command: str, kubeconfig: Path, *, tiny: bool) -> Report:
         ]
     done = subprocess.run(
         [sys.executable, "-m", "kruntimes_core.cli", "bench", *arguments],
+        cwd=ROOT,
         capture_output=True,
         text=True,
         check=False,
@@ -116,6 +125,7 @@ def rewritten(page: str, reports: Mapping[str, Report]) -> str:
         _loads(LATENCIES, LATENCY_COLUMNS, reports),
         _loads(BACKLOGS, BACKLOG_COLUMNS, reports),
         decisions,
+        _freed_slots(reports),
         [["a heartbeat", _cell(_figure(reports[HEARTBEAT], "whole")), _quoted(HEARTBEAT)]],
         _memory(reports),
         _simulated(reports[SIMULATION]),
@@ -150,6 +160,12 @@ def _loads(
     for title, command in loads.items():
         summary = reports[command]["summary"]
         yield [title, *(_cell(summary[key], factor) for key, factor in columns), _quoted(command)]
+
+
+def _freed_slots(reports: Mapping[str, Report]) -> Iterable[list[str]]:
+    figures = [_figure(reports[command], "whole") for command in FREED_SLOTS.values()]
+    for (title, command), figure in zip(FREED_SLOTS.items(), figures, strict=True):
+        yield [title, _cell(figure), _number(figure["median"] / figures[0]["median"]), _quoted(command)]
 
 
 def _memory(reports: Mapping[str, Report]) -> Iterable[list[str]]:

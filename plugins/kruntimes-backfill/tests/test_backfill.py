@@ -113,7 +113,8 @@ def test_with_no_other_pod_the_hold_stays() -> None:
 
 
 @pytest.mark.parametrize(
-    "arguments", [{"afterSeconds": -1}, {"maxHolds": 0}, {"giveUpSeconds": float("nan")}]
+    "arguments",
+    [{"afterSeconds": -1}, {"afterSeconds": True}, {"maxHolds": 0}, {"giveUpSeconds": float("nan")}],
 )
 def test_bad_arguments_are_refused(arguments: dict[str, Any]) -> None:
     with pytest.raises(InputError, match=next(iter(arguments))):

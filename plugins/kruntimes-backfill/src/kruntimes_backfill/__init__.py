@@ -23,7 +23,7 @@ class Backfill:
     class Arguments(BaseModel):
         """Held room stands idle unless short Runs fill it, so holds are few, and not given at once."""
 
-        model_config = ConfigDict(alias_generator=to_camel, use_attribute_docstrings=True)
+        model_config = ConfigDict(strict=True, alias_generator=to_camel, use_attribute_docstrings=True)
 
         after_seconds: float = Field(default=10, ge=0, le=_YEAR)
         """How long after its creation a Run may get a hold; 0 is at once."""

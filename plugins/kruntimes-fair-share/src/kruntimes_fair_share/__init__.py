@@ -17,7 +17,7 @@ from kruntimes_core import Capacity, LabelSet, Reject, Request, Usage, hookimpl,
 _NAME = "[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
 _LABEL = f"^([a-z0-9.-]+/)?{_NAME}$"
 Amount = Annotated[int, BeforeValidator(parse_amount, json_schema_input_type=int | str)]
-Weight = Annotated[float, Field(ge=1e-6, le=1e6)]
+Weight = Annotated[float, Field(ge=1e-6, le=1e6, strict=True)]
 
 
 class Claim(NamedTuple):
