@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -12,14 +13,18 @@ from typing import Any, TypedDict, Unpack
 
 from kruntimes_core.engine.api_calls import Refused, Write, WriteAnswer
 from kruntimes_core.engine.decisions import Decision, candidates_document
+from kruntimes_core.engine.events import ObjectChanged, ObjectsGiven
 from kruntimes_core.framework.configuration import SUPPLIED
 from kruntimes_core.framework.hookspecs import SINGLE_HOOKS
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import Runner
+from kruntimes_core.model.fields import members
 from kruntimes_core.model.messages import did_you_mean
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.selectors import Affinity, AffinityTerm
 from kruntimes_core.model.snapshot import Snapshot
+from kruntimes_core.model.validation import check_text, check_texts, mapping
+from kruntimes_core.model.watch import object_key
 from kruntimes_core.testing.builders import NAMESPACE, RUNTIME, checked_timeout
 from kruntimes_core.testing.harness import PODS, RUNS, Host, apply
 from kruntimes_core.testing.objects import Object, affinity_object, term_object, time_text
@@ -88,6 +93,8 @@ class Cluster:
         self._decisions: dict[str, Decision] = {}
         self._errors: list[PluginError] = []
         self._numbers = count(1)
+        self._objects: dict[tuple[str, str, str], str] = {}
+        """As JSON, so that neither a test nor a `keep` can change them; by API group, kind and key."""
 
     # Plugins
 
@@ -170,6 +177,37 @@ class Cluster:
         phase = "Pending" if pod is None else "Bound"
         self._host.workspace(name, bound_pod=pod, phase=phase, runtime=runtime, namespace=namespace)
         self.settle()
+
+    # Objects that plugins watch
+
+    def apply(self, obj: Mapping[str, Any]) -> None:
+        """Add or replace an object of any kind, given as in a manifest. Only watches see it."""
+        check_text("the object's apiVersion", mapping("the object", obj).get("apiVersion"))
+        check_text("the object's kind", obj.get("kind"))
+        check_text("the object's metadata.name", members(obj.get("metadata")).get("name"))
+        group = obj["apiVersion"].rpartition("/")[0]
+        self._replace((group, obj["kind"], object_key(obj)), json.dumps(dict(obj)))
+
+    def node(self, name: str, labels: Mapping[str, str] | None = None) -> None:
+        """Add or replace a Node. Pods name their Node in `pods`, which does not create it."""
+        metadata = {"name": name, **_texts("labels", labels)}
+        self.apply({"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": {}, "status": {}})
+
+    def config_map(
+        self, name: str, data: Mapping[str, str] | None = None, *, namespace: str = NAMESPACE
+    ) -> None:
+        """Add or replace a ConfigMap."""
+        metadata = {"name": name, "namespace": namespace}
+        self.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, **_texts("data", data)})
+
+    def delete(self, kind: str, key: str) -> None:
+        """Delete what `apply`, `node` or `config_map` added. key: as in `watched`, such as `ops/switches`."""
+        found = [one for one in self._objects if one[1:] == (kind, key)]
+        if not found:
+            known = [one[2] for one in self._objects if one[1] == kind]
+            raise LookupError(f"the cluster has no {kind} {key!r}{did_you_mean(key, known)}")
+        for one in found:
+            self._replace(one, None)
 
     # Runs
 
@@ -279,6 +317,20 @@ class Cluster:
 
     def _reload(self) -> None:
         self._host.engine.reload(profiles_of(*self._plugins.values()), self._host.now)
+        if self._host.engine.watches.unlisted:
+            self._host.tell(ObjectsGiven(tuple(map(json.loads, self._objects.values()))))
+        self.settle()
+
+    def _replace(self, identity: tuple[str, str, str], encoded: str | None) -> None:
+        """Tell each watch as an API server would: an object that leaves a selector is gone."""
+        former = self._objects.pop(identity, None)
+        if encoded is not None:
+            self._objects[identity] = encoded
+        for watch in [store.watch for store in self._host.engine.watches.stores]:
+            if encoded is not None and watch.selects(obj := json.loads(encoded)):
+                self._host.tell(ObjectChanged(watch.source, identity[2], obj))
+            elif former is not None and watch.selects(json.loads(former)):
+                self._host.tell(ObjectChanged(watch.source, identity[2], None))
         self.settle()
 
     def _decided(self, decision: Decision) -> None:
@@ -323,6 +375,12 @@ class Cluster:
         if name not in known:
             raise LookupError(f"the cluster has no {kind} {name!r}{did_you_mean(name, known)}")
         return known[name]
+
+
+def _texts(name: str, texts: Mapping[str, str] | None) -> Object:
+    """The field of an object; an API server leaves an empty one out."""
+    check_texts(name, mapping(name, texts))
+    return {name: dict(texts)} if texts else {}
 
 
 def _is_bind(write: Write) -> bool:

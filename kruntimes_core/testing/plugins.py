@@ -22,6 +22,7 @@ from kruntimes_core.framework.profile import ActivePlugin, Hook, Profile, wrap_h
 from kruntimes_core.model.metadata import is_drained
 from kruntimes_core.model.pod import RuntimePod, Unavailability
 from kruntimes_core.model.run import Request
+from kruntimes_core.model.watch import Watch
 
 
 def installed_plugins() -> tuple[str, ...]:
@@ -93,6 +94,7 @@ def fake_plugin(
     stateful: bool = False,
     normalize_keeps_best: bool = False,
     group_label: str | None = None,
+    watches: Mapping[str, Watch] | None = None,
     **hooks: Callable[..., Any],
 ) -> ActivePlugin:
     """A plugin whose hooks are the given functions, each with the arguments that it names.
@@ -112,6 +114,7 @@ def fake_plugin(
         stateful=stateful,
         normalize_keeps_best=normalize_keeps_best,
         group_label=group_label,
+        watches=dict(watches or {}),
     )
 
 

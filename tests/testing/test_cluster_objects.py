@@ -1,0 +1,75 @@
+"""`Cluster` with plugins that watch: objects come, change and go in one line."""
+
+import pytest
+
+from kruntimes_core import Reject, Watch
+from kruntimes_core.testing import Cluster, PluginError
+from kruntimes_core.testing.plugins import fake_plugin
+
+
+def needs(watch, key=None):
+    """A filter that wants a true value for the key, or else for the Pod's Node."""
+    return fake_plugin(
+        reasons=["Absent"],
+        watches={"it": watch},
+        filter=lambda pod, watched: None if watched["it"].get(key or pod.node) else Reject("Absent"),
+    )
+
+
+def cluster_with(plugin):
+    cluster = Cluster()
+    cluster.enable(plugin)
+    cluster.pods("py-0", runs=9)
+    return cluster
+
+
+def gpu_of(node):
+    return node["metadata"]["labels"]["gpu"]
+
+
+def test_a_node_comes_and_goes():
+    cluster = cluster_with(needs(Watch("nodes", keep=gpu_of)))
+    assert cluster.place("a").reason == "Absent"
+    cluster.node("node-1", {"gpu": "a100"})
+    assert cluster.run("a").pod == "py-0"
+    cluster.delete("Node", "node-1")
+    assert cluster.place("b").reason == "Absent"
+
+
+def test_a_plugin_gets_the_objects_from_before_it_was_enabled_whatever_another_did_to_them():
+    cluster = cluster_with(needs(Watch("configmaps", keep=lambda obj: obj.clear())))
+    cluster.config_map("open", {"on": "yes"}, namespace="ops")
+    cluster.enable(needs(Watch("configmaps", namespace="ops", keep=lambda obj: obj["data"]), "ops/open"))
+    assert cluster.place("a").pod == "py-0"
+
+
+def test_an_object_that_leaves_the_selector_is_gone_and_another_kind_of_its_name_changes_nothing():
+    cluster = cluster_with(needs(Watch("racks.example.com", selector="open", keep=lambda _: True), "r1"))
+    rack = {"apiVersion": "example.com/v1", "kind": "Rack"}
+    cluster.apply(rack | {"metadata": {"name": "r1", "labels": {"open": ""}}})
+    cluster.node("r1")
+    cluster.delete("Node", "r1")
+    assert cluster.place("a").pod == "py-0"
+    cluster.apply(rack | {"metadata": {"name": "r1"}})
+    assert cluster.place("b").reason == "Absent"
+
+
+def test_a_keep_that_fails_raises_where_its_value_is_read():
+    cluster = cluster_with(needs(Watch("nodes", keep=gpu_of)))
+    cluster.node("node-1")
+    with pytest.raises(PluginError, match=r"failed in keep.*node-1.*KeyError: 'labels'"):
+        cluster.place("a")
+
+
+@pytest.mark.parametrize(
+    ("call", "error", "text"),
+    [
+        (lambda cluster: cluster.apply({"kind": "Node", "metadata": {"name": "n"}}), TypeError, "apiVersion"),
+        (lambda cluster: cluster.apply({"apiVersion": "v1", "kind": "Node"}), TypeError, "metadata.name"),
+        (lambda cluster: cluster.config_map("c", {"on": True}), TypeError, "data"),
+        (lambda cluster: cluster.delete("Node", "n"), LookupError, "no Node 'n'"),
+    ],
+)
+def test_a_mistake_is_named(call, error, text):
+    with pytest.raises(error, match=text):
+        call(Cluster())
