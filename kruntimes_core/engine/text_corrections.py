@@ -69,10 +69,18 @@ class TextCorrections:
 
     def _step(self) -> None:
         self._armed = False
-        if not self._paused():
+        if self._paused():
+            self._drop_empty()
+        else:
             self._collect()
             self._correct()
         self._arm()
+
+    def _drop_empty(self) -> None:
+        """A former leader may pause for ever, and must not keep the classes of Runs that are gone."""
+        for texts in (self._false, self._due):
+            while texts and not (first := next(iter(texts)))[0].size:
+                del texts[first]
 
     def _collect(self) -> None:
         while self._false and self._next_due() <= self._clock.now.ticks:

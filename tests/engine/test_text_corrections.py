@@ -112,3 +112,13 @@ def test_without_a_delay_nothing_is_corrected(profiles):
     full_pod(host)
     host.advance(600)
     assert host.texts("r2") == [NO_PODS_TEXT]
+
+
+def test_a_former_leader_forgets_the_corrections_of_deleted_runs(host):
+    names = waiting(host, 3)
+    full_pod(host)
+    host.engine.stand_down(host.now)
+    for name in names:
+        host.delete(name)
+    host.advance(60)
+    assert host.engine.sizes["timers"] == 1  # the sweep
