@@ -69,9 +69,10 @@ class Holds:
 
     def view(self, entry: RunEntry) -> HoldsView:
         """The holds of a Run's Runtime, as they are for this Run now."""
-        holds = self._held.get((entry.run.namespace, entry.run.runtime))
+        runtime = (entry.run.namespace, entry.run.runtime)
+        holds, passed = self._held.get(runtime), entry in self._passed.get(runtime, ())
         if holds is None:
-            return NO_HOLDS
+            return HoldsView(passed=True) if passed else NO_HOLDS
         own, others, barred = None, [], {}
         for holder, held in holds.items():
             hold = self._current(held)
@@ -81,7 +82,7 @@ class Holds:
             others.append(hold)
             if self._bars(held, entry):
                 barred[hold.pod.name] = hold
-        return HoldsView(own, tuple(others), barred)
+        return HoldsView(own, tuple(others), barred, passed)
 
     def first_passing(self, waiting: EquivalenceClass, pods: Collection[str]) -> RunEntry | None:
         """The first Run of a class that may use one of these held Pods."""
@@ -105,6 +106,7 @@ class Holds:
             ahead = self._ahead_of(group) if group is not None else frozenset()
             held = Held(hold, self._queue.arrivals, entry.order, group.name if group else None, ahead)
             self._held.setdefault(runtime, {})[entry] = held
+            self._forget_passed(entry, runtime)
             entry.hold(True)
             self.version += 1
 
@@ -176,11 +178,12 @@ class Holds:
         Else the small Runs of a group could keep its key above that of a group that takes every free hold,
         and its large Run would wait for ever.
         """
-        entry = next(iter(self._passed.get(runtime, ())), None)
+        passed = self._passed.get(runtime, {})
+        entry = next(iter(passed), None)
         if entry is None:
             return
-        self._forget_passed(entry, runtime)
-        if entry.stage is Stage.UNSCHEDULABLE and not entry.holder:
+        passed[entry] = passed.pop(entry)  # last in line, until it has a hold
+        if entry.stage is Stage.UNSCHEDULABLE:
             self._queue.unschedulable.activate_first(entry, WakeupSource.RESERVATION_RELEASED)
 
     def _forget_passed(self, entry: RunEntry, runtime: _Runtime) -> None:

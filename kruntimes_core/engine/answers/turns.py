@@ -96,6 +96,7 @@ class Turns:
                 self.wake(self._snapshot, lambda *_: True)
             if outcome.hold is not None:
                 self._held[uid] = self._new_hold(turn.waiter, outcome.hold)
+                self._passed.pop(uid, None)
                 self._go_on(turn)  # a holder waits alone
                 turn = Turn(turn.place, 0, [turn.line[turn.position]])
         self._asleep.append((turn, outcome))
@@ -194,7 +195,7 @@ class Turns:
             ignored = held.ignored_by(waiter.arrival, waiter.order, self.needs.group_of(waiter.run))
             if not ignored and not hold.allows(waiter.run, snapshot.now):
                 barred[hold.pod.name] = hold
-        return HoldsView(own, tuple(others), barred)
+        return HoldsView(own, tuple(others), barred, waiter.run.uid in self._passed)
 
     def _new_hold(self, waiter: Waiter, hold: Hold) -> Held:
         group = self.needs.group_of(waiter.run)
@@ -210,7 +211,7 @@ class Turns:
             return
         self.wake(self._snapshot, lambda *_: True)
         if (first := next(iter(self._passed), None)) is not None:
-            del self._passed[first]
+            self._passed[first] = self._passed.pop(first)
             for heap in self._awake.values() if first not in self._held else ():
                 for turn in [
                     one for one in heap if one.waiter.run.uid == first and self._in_class(one.waiter)

@@ -38,6 +38,8 @@ class HoldsView:
     others: tuple[Hold, ...] = ()
     barred: Mapping[str, Hold] = field(default_factory=dict)
     """The Pods that the Run may not use, by name."""
+    passed: bool = False
+    """Whether the Run's group had its turn, which went to a later Run."""
 
 
 NO_HOLDS = HoldsView()
@@ -55,7 +57,7 @@ class PostFilter:
         self._cache: ResultCache[FilterAnswers, Any] = ResultCache(self._filters.caches, ())
         self._groups = bool(profile.implementing("group_key"))
         self._idle: WeakKeyDictionary[PodSet, _IdlePods] = WeakKeyDictionary()
-        self._rankings: BoundedCache[tuple[PodSet, Request], _Ranking] = BoundedCache(
+        self._rankings: BoundedCache[tuple[PodSet, Request, bool], _Ranking] = BoundedCache(
             _RANKINGS_BYTES, _RANKINGS_BYTES
         )
 
@@ -78,12 +80,14 @@ class PostFilter:
             raise self.plugin.error("postfilter", problem)
         return candidates.on(pod), retry_at
 
-    def pods(self, inputs: PlanInputs) -> Iterator[RuntimePod]:
+    def pods(self, inputs: PlanInputs, passed: bool) -> Iterator[RuntimePod]:
         """The Pods on which room could be held for the Run, the most promising first."""
-        key = (inputs.pods, inputs.run.request)
+        # The turn of a group is no help to a Run that its own smaller Runs pass on other Pods.
+        by_shares = self._groups and not passed
+        key = (inputs.pods, inputs.run.request, by_shares)
         ranking = self._rankings.get(key)
         if ranking is None or ranking.size != len(inputs.pods):
-            ranking = ranking or _Ranking(self._groups)
+            ranking = ranking or _Ranking(by_shares)
             ranking.size = len(inputs.pods)
             self._rankings.keep(key, ranking, KIB + _RANK_BYTES * ranking.size)
         if not ranking.follow(inputs):
@@ -131,8 +135,8 @@ class _Candidates:
         return Hold(run=inputs.run, pod=pod, since=inputs.snapshot.now, moves=own.moves + 1 if own else 0)
 
     def __iter__(self) -> Iterator[Hold]:
-        taken = self.taken
-        return (self.on(pod) for pod in self._postfilter.pods(self._inputs) if pod.name not in taken)
+        taken, pods = self.taken, self._postfilter.pods(self._inputs, self._view.passed)
+        return (self.on(pod) for pod in pods if pod.name not in taken)
 
 
 class _IdlePods:
