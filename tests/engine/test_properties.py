@@ -13,7 +13,7 @@ from kruntimes_core.engine.plugin_work import Runners
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.harness import RUNS, Host
 from tests.engine.properties.history import History, placements
-from tests.engine.properties.plugins import UNUSUAL, with_plugin
+from tests.engine.properties.plugins import COMPETITION, UNUSUAL, with_plugin
 from tests.engine.properties.steps import Step, histories
 
 # The histories are eventful: a property that holds because nothing happens says nothing.
@@ -65,6 +65,28 @@ def test_so_they_do_with_unusual_plugins(profiles: Profiles, kind: str, history:
     assert_reuse_changes_nothing(lambda: with_plugin(profiles, UNUSUAL[kind]()), history)
 
 
+def _run(name: str, app: str, slots: int = 1, timeout: str = "30s") -> Step:
+    fields = {"labels": {"app": app}, "runtime": "py", "requests": {"runs": str(slots)}}
+    return ("create", name, fields | {"spec": {"timeout": timeout}})
+
+
+# Equal states, and yet a hold lets `r4` pass and not `r3`. `r5` meets the limit of its tenant.
+HELD_AND_LIMITED = [
+    ("pod", "py-0", 3),
+    *(_run("r0", "a"), _run("r1", "a"), _run("r2", "c", slots=3), ("advance", 2.0)),
+    *(_run("r3", "b"), _run("r4", "b", timeout="1s"), _run("r5", "a", timeout="1s")),
+    *(("end", name) for name in ("r4", "r0", "r5", "r1", "r2")),
+]
+
+
+@pytest.mark.parametrize("kind", COMPETITION)
+@example(history=HELD_AND_LIMITED)
+@settings(max_examples=15)
+@given(histories())
+def test_so_they_do_with_holds_shares_and_limits(profiles: Profiles, kind: str, history: list[Step]) -> None:
+    assert_reuse_changes_nothing(lambda: with_plugin(profiles, *COMPETITION[kind]()), history)
+
+
 def assert_reuse_changes_nothing(build: Callable[[], Profiles], history: list[Step]) -> None:
     reusing, asking = (History(Host(build(), reuse=reuse)) for reuse in (True, False))
     for step in history:
@@ -72,6 +94,7 @@ def assert_reuse_changes_nothing(build: Callable[[], Profiles], history: list[St
             one.play(step)
             one.host.settle()
         assert placements(reusing.host) == placements(asking.host)
+        assert holds(reusing.host) == holds(asking.host)
         tallies = [one.host.engine.counters.filter_rejections for one in (reusing, asking)]
         assert tallies[0] == tallies[1]
     texts = [[write.body["status"] for write in one.host.server.accepted] for one in (reusing, asking)]
@@ -79,6 +102,10 @@ def assert_reuse_changes_nothing(build: Callable[[], Profiles], history: list[St
     assert reusing.host.engine.counters.rescues == 0
     assert not reusing.host.engine.counters.recoveries
     assert records(reusing.host) == records(asking.host)
+
+
+def holds(host: Host) -> list[tuple[object, ...]]:
+    return [(hold.run.name, hold.pod.name, hold.since, hold.start) for hold in host.engine.holds.all()]
 
 
 def records(host: Host) -> list[object]:

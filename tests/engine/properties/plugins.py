@@ -9,7 +9,7 @@ from kruntimes_core import Reject
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.testing import matching
-from kruntimes_core.testing.plugins import fake_plugin
+from kruntimes_core.testing.plugins import active_plugin, fake_plugin
 
 APP_A = matching(app="a")
 
@@ -52,7 +52,24 @@ UNUSUAL: dict[str, Callable[[], ActivePlugin]] = {
 }
 
 
-def with_plugin(profiles: Profiles, plugin: ActivePlugin) -> Profiles:
-    """The one profile, with one more plugin at its end."""
+def backfill(**arguments: float) -> ActivePlugin:
+    return active_plugin("Backfill", {"afterSeconds": 0} | arguments)
+
+
+def fair_share() -> ActivePlugin:
+    limits = {"a": {"runs": 2}, "b": {"gpu": 1}}
+    return active_plugin("FairShare", {"tenantLabel": "app", "weights": {"c": 2}, "limits": limits})
+
+
+COMPETITION: dict[str, Callable[[], list[ActivePlugin]]] = {
+    "holds": lambda: [backfill()],
+    "shares": lambda: [fair_share()],
+    "both": lambda: [backfill(afterSeconds=1, maxHolds=2, giveUpSeconds=10), fair_share()],
+    "holds and late targets": lambda: [backfill(), late_filter()],
+}
+
+
+def with_plugin(profiles: Profiles, *plugins: ActivePlugin) -> Profiles:
+    """The one profile, with more plugins at its end."""
     (profile,) = profiles.all
-    return Profiles((replace(profile, plugins=(*profile.plugins, plugin)),))
+    return Profiles((replace(profile, plugins=(*profile.plugins, *plugins)),))

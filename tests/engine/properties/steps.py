@@ -40,6 +40,7 @@ runs = st.fixed_dictionaries(
         "affinity": affinities,
         "requests": st.sampled_from([None, None, {"runs": "2"}, {"gpu": "1"}]),
         "workspace": st.sampled_from([None, None, None, "ws"]),
+        "spec": st.sampled_from([None, {"timeout": "1s"}, {"timeout": "30s"}]),
     }
 )
 creations: st.SearchStrategy[Step] = st.tuples(st.just("create"), run_names, runs)
