@@ -14,6 +14,9 @@ from kruntimes_core.model.validation import check_optional_text, check_text, ref
 
 Object = Mapping[str, Any]
 
+RBAC_COMMAND = "kruntimes config rbac"
+"""Prints the permissions that watches need."""
+
 _VERSION = re.compile(r"[a-z]([-a-z0-9]{0,61}[a-z0-9])?")
 
 

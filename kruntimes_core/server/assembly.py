@@ -54,6 +54,8 @@ _LEASE_CONNECTIONS = 2
 """One for the renewal, one for the next renewal while the first is given up."""
 _EVENT_CONNECTIONS = 1
 """Events are sent one after the other, and no bind waits for this connection."""
+_ANY_NUMBER = 0
+"""Of connections for the watches of plugins: a reload may add some, and no bind may wait for them."""
 _OTHER_DESCRIPTORS = 48
 """Standard streams, the loop, listening sockets, and files that plugins open."""
 _PORTS = 3
@@ -243,7 +245,9 @@ class SchedulerArguments:
     def require_descriptors(self) -> None:
         """Raise the limit of open files if need be. Raises `InputError` if that is not allowed."""
         beside = _LEASE_CONNECTIONS + _EVENT_CONNECTIONS + _PORTS * CONNECTIONS + _OTHER_DESCRIPTORS
-        require_descriptors(self.connections + beside)
+        plugins = [plugin for profile in self.profiles.all for plugin in profile.plugins]
+        sources = {watch.source for plugin in plugins for watch in plugin.watches.values()}
+        require_descriptors(self.connections + len(sources) + beside)
 
 
 def durations_of(options: SchedulerOptions) -> LeaseDurations:
@@ -272,6 +276,8 @@ async def scheduler_of(
             connection, user_agent=_USER_AGENT, connections=arguments.connections, gate=gate
         )
         await stack.enter_async_context(transport)
+        watch_transport = HttpTransport(connection, user_agent=_USER_AGENT, connections=_ANY_NUMBER)
+        await stack.enter_async_context(watch_transport)
         events = None
         if not options.dry_run:
             event_transport = HttpTransport(
@@ -296,6 +302,7 @@ async def scheduler_of(
             events=events,
             runtime_label=configuration.metrics_runtime_label,
             dry_run=DryRunSettings() if options.dry_run else None,
+            watch_transport=watch_transport,
         )
         if elector is not None:
             register_election_metrics(scheduler.metrics, elector)

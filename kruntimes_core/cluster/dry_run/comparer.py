@@ -245,6 +245,8 @@ class DryRunComparer(Observer):
         seen = compared.seen
         if not self._engine.deciding or not (seen.active or seen.phase in _ENDS):
             return NotCompared.GAP
+        if compared.snapshot.watched.missing is not None:
+            return NotCompared.GAP
         if self._held.reported(compared.entry.key):
             return NotCompared.LATE
         if not compared.same_request:

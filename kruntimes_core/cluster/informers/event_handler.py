@@ -11,10 +11,14 @@ from kruntimes_core.cluster.client.resources import PODS, RUNS, WORKSPACES, ApiR
 from kruntimes_core.engine import events
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.run import RunObservation
+from kruntimes_core.model.watch import Source, object_key
 
 Object = Mapping[str, Any]
 KnownRun = Callable[[str, str], RunObservation | None]
 """What is known of the Run of a namespace and name."""
+WITHOUT_OPTIONAL = "only runs that name one wait"
+"""What follows when workspaces are forbidden."""
+WITHOUT_WATCHED = "runs wait if their profile has a plugin that watches them"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,6 +42,12 @@ class ResourceEventHandler:
     """Called with the version of each bookmark: the watch has shown all up to it."""
     behind: Callable[[], bool] = lambda: False
     """Whether the watch ended too far behind, so that a list is needed."""
+    meanwhile: str = WITHOUT_OPTIONAL
+    """What follows while an optional resource cannot be read."""
+    look_again_seconds: float = 60.0
+    """The longest pause between two tries while an optional resource is forbidden or not served."""
+    for_plugins: bool = False
+    """Whether plugins watch the resource. For them, one that is not served is unknown rather than empty."""
 
     @property
     def title(self) -> str:
@@ -67,6 +77,10 @@ class ResourceEventHandler:
     def on_forbidden(self) -> None:
         """An optional resource may not be read: none of its objects is known until the next list."""
         self.handle(self.listed(observations=(), namespace=self.namespace, forbidden=True))
+
+    def on_not_served(self) -> None:
+        """The API server does not have an optional resource."""
+        self.on_replace((), "")
 
 
 def resource_event_handlers(
@@ -107,6 +121,49 @@ def resource_event_handlers(
             (RUNS, _run_decoder(decoder, known_run), events.RunObserved, events.RunGone, events.RunsListed),
         )
     ]
+
+
+def watched_object_handler(source: Source, handle: Callable[[events.Event], None]) -> ResourceEventHandler:
+    """What follows a source for plugins. Its observations are the objects themselves."""
+
+    def gone(namespace: str, name: str, **_: str) -> events.Event:
+        key = object_key({"metadata": {"namespace": namespace, "name": name}})
+        return events.ObjectChanged(source, key, None)
+
+    def listed(
+        observations: Sequence[Object], version: str = "", forbidden: bool = False, **_: object
+    ) -> events.Event:
+        if not version:  # only a list that the server has given has one
+            return events.ObjectsUnavailable(source, forbidden)
+        return events.ObjectsListed(source, {object_key(one): one for one in observations})
+
+    return ResourceEventHandler(
+        resource=ApiResource(
+            plural=source.plural,
+            group=source.group,
+            version=source.version,
+            selector=(("labelSelector", source.selector),) if source.selector else (),
+            optional=True,
+        ),
+        namespace=source.namespace,
+        decode=_without_managed_fields,
+        observe=lambda obj: events.ObjectChanged(source, object_key(obj), obj),
+        gone=gone,
+        listed=listed,
+        handle=handle,
+        meanwhile=WITHOUT_WATCHED,
+        look_again_seconds=5.0,
+        for_plugins=True,
+    )
+
+
+def _without_managed_fields(obj: Object) -> Object | None:
+    """As `kubectl get` shows an object. None for what has no metadata, and so no key."""
+    metadata = obj.get("metadata") if isinstance(obj, dict) else None
+    if not isinstance(metadata, dict):
+        return None
+    metadata.pop("managedFields", None)
+    return obj
 
 
 def _run_decoder(decoder: Decoder, known_run: KnownRun) -> Callable[[Object], RunObservation]:

@@ -124,10 +124,10 @@ class ListerWatcher:
         self._breaks = 0
         return ResourceList(tuple(pages.observations), pages.version)
 
-    async def version(self) -> str:
+    async def version(self, timeout_seconds: float = _VERSION_TIMEOUT_SECONDS) -> str:
         """The version that the server has reached, from a list of one object. Raises `ApiFailure`."""
         # Without the selector, for which the server may have to read every object.
-        _, version, _ = await self._parse_page(await self._get((("limit", "1"),), _VERSION_TIMEOUT_SECONDS))
+        _, version, _ = await self._parse_page(await self._get((("limit", "1"),), timeout_seconds))
         return version
 
     async def _read_page(self, pages: _Pages) -> None:
@@ -190,6 +190,7 @@ class ListerWatcher:
             raise unavailable("list", self._title, "the answer is not a list") from error
         if not version or not isinstance(items, list):
             raise unavailable("list", self._title, "the answer is not a list, or has no version")
+        _name_kind(items, body)
         return items, str(version), str(token)
 
     # Watch
@@ -214,8 +215,9 @@ class ListerWatcher:
             except TransportError as error:
                 raise unavailable("watch", self._title, error) from error
 
-    async def try_watch(self, version: str) -> None:
-        """Open a watch and close it again. Raises `ApiFailure` if it does not open."""
+    async def try_permissions(self) -> None:
+        """List one object, open a watch and close it again. Raises `ApiFailure` if either fails."""
+        version = await self.version(_PAGE_TIMEOUT_SECONDS)
         async with aclosing(self.watch(version)) as batches:
             await anext(batches, None)
 
@@ -247,6 +249,14 @@ class ListerWatcher:
 
     def _refused(self, response: Response, verb: str) -> ApiFailure:
         return refused(status_of(response, self._clock.now().wall), verb, self._title)
+
+
+def _name_kind(items: list[Any], page: Mapping[str, Any]) -> None:
+    """Objects of built-in kinds have `kind` and `apiVersion` in watch events, but not in lists."""
+    kind = str(page.get("kind", "")).removesuffix("List")
+    for item in items:
+        if isinstance(item, dict) and "kind" not in item:
+            item.update(kind=kind, apiVersion=page.get("apiVersion", ""))
 
 
 class LineSplitter:

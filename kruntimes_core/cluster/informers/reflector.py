@@ -19,11 +19,8 @@ from kruntimes_core.cluster.informers.lister_watcher import (
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.model.metadata import older
+from kruntimes_core.model.watch import RBAC_COMMAND
 
-WITHOUT_OPTIONAL = "only runs that name one wait"
-"""What follows from a forbidden optional resource."""
-_LIST_AGAIN_SECONDS = 60.0
-"""After how long a resource that the server does not serve is listed again."""
 _STEADY_TICKS = 5 * SECOND
 """A watch that stays open this long counts as a success, so the next failure is a new one."""
 _FRUITLESS_WATCHES = 3
@@ -103,6 +100,8 @@ class Reflector:
         """Why the resource is not being watched, in one line; None while it is."""
         self.forbidden: ApiFailure | None = None
         """The 403 for an optional resource. The scheduler goes on, and counts the resource as followed."""
+        self.not_served: ApiFailure | None = None
+        """The same for a 404."""
         self.relisted = True
         """Whether the resource was listed after `expect_relist`, if that was called."""
         self.heard_at: int | None = None
@@ -114,7 +113,7 @@ class Reflector:
         self._backoff = RetryBackoff(random)
         self._expiry_backoff = RetryBackoff(random)
         """A separate backoff: a server that reports an expired version has recovered from its outage."""
-        self._forbidden_backoff = RetryBackoff(random, 1.0, _LIST_AGAIN_SECONDS)
+        self._forbidden_backoff = RetryBackoff(random, 1.0, handler.look_again_seconds)
         """Longer than the others: the right may stay missing for good."""
         self._lister_watcher = ListerWatcher(transport, handler, clock, self._answered)
         self._version = ""
@@ -141,16 +140,15 @@ class Reflector:
         """List until one list is whole, and commit it."""
         while True:
             try:
-                listed = await self._lister_watcher.list()
                 if self.forbidden is not None:
-                    # With permission to list but not to watch, the objects would appear and vanish on each
-                    # try.
-                    await self._lister_watcher.try_watch(listed.version)
-                self._commit(listed)
+                    # With permission to list but not to watch, all objects would be read, appear and vanish
+                    # on each try.
+                    await self._lister_watcher.try_permissions()
+                self._commit(await self._lister_watcher.list())
                 return
             except ApiFailure as failure:
                 if failure.kind is FailureKind.MISSING and self.handler.resource.optional:
-                    await self._do_without()
+                    await self._do_without(failure)
                 else:
                     await self._failed(failure)
 
@@ -159,30 +157,44 @@ class Reflector:
             raise outdated("list", self.handler.title)
         self.liveness.caught_up()
         self._version, self._version_in_doubt = listed.version, False
-        self._replace(listed)
+        self.handler.on_replace(listed.observations, listed.version)
+        self._note_permitted()
+        if self.not_served is not None:
+            self.not_served = None
+            self._log.info("resource is served now", resource=self.handler.title)
         self._log.debug("listed", resource=self.handler.title, count=len(listed.observations))
 
-    async def _do_without(self) -> None:
-        """The server does not serve the resource: there are none, until it does."""
-        if not self.following or self.forbidden is not None:
-            self._replace(ResourceList((), ""))
-            self._log.info("resource is not served: treating it as empty", resource=self.handler.title)
+    async def _do_without(self, failure: ApiFailure) -> None:
+        """The server does not serve an optional resource: go on without it, until it does."""
+        handler = self.handler
+        if self.not_served is None:
+            handler.on_not_served()
+            self._note_permitted()
+            if handler.for_plugins:
+                self._log.warning(str(failure), version=handler.resource.version, meanwhile=handler.meanwhile)
+            else:
+                self._log.info("resource is not served: treating it as empty", resource=handler.title)
+        self.not_served = failure
         self._note_following()
-        await asyncio.sleep(_LIST_AGAIN_SECONDS)
+        await asyncio.sleep(handler.look_again_seconds)
 
-    def _replace(self, listed: ResourceList) -> None:
-        self.handler.on_replace(listed.observations, listed.version)
+    def _note_permitted(self) -> None:
         if self.forbidden is not None:
             self.forbidden = None
             self._forbidden_backoff.reset()
             self._log.info(f"can list and watch {self.handler.title} again")
 
     async def _do_without_permission(self, failure: ApiFailure) -> None:
-        """An optional resource is forbidden: treat it as empty, and go on (docs/reference/scheduler.md)."""
+        """An optional resource is forbidden: go on without it (docs/reference/scheduler.md)."""
         if self.forbidden is None:
             self.handler.on_forbidden()
-            self._log.warning(str(failure), verbs_needed="list,watch", meanwhile=WITHOUT_OPTIONAL)
-        self.forbidden = failure
+            self._log.warning(
+                str(failure),
+                verbs_needed="list,watch",
+                rules_from=RBAC_COMMAND if self.handler.for_plugins else None,
+                meanwhile=self.handler.meanwhile,
+            )
+        self.forbidden, self.not_served = failure, None
         self._note_following()
         await asyncio.sleep(self._forbidden_backoff.next())
 
@@ -286,7 +298,7 @@ class Reflector:
     def _note_following(self) -> None:
         self._answered()
         self.heard_at = self._clock.now().ticks
-        if not self.following and self.forbidden is None:
+        if not self.following and self.forbidden is None and self.not_served is None:
             self._log.info("following", resource=self.handler.title)
         if not (self.following and self.relisted):
             self.following, self.relisted, self.problem = True, True, None

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from kruntimes_core.cluster.api_dispatcher import ApiDispatcher
-from kruntimes_core.cluster.informers.reflector import WITHOUT_OPTIONAL, Reflector
+from kruntimes_core.cluster.informers.event_handler import WITHOUT_OPTIONAL, WITHOUT_WATCHED
+from kruntimes_core.cluster.informers.reflector import Reflector
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.model.messages import counted
+from kruntimes_core.model.watch import RBAC_COMMAND
 from kruntimes_core.plugin_execution.worker_and_watchdog import Block, PluginWorker
 
 _BLOCKED_SECONDS = 60.0
@@ -127,6 +129,25 @@ class HealthChecks:
                 kind = f"in {len(failed)} of {counted(len(reflectors), 'namespace')}: {kind}"
             problems = "; ".join(one.problem or "" for one in failed)
             yield HealthCheck(title, problems, without_names=kind)
+
+
+def plugin_watch_checks(reflectors: Collection[Reflector]) -> list[HealthCheck]:
+    """What plugins watch in vain, if they watch anything. It always holds: other profiles place Runs."""
+    notes, kinds = [], []
+    for one in reflectors:
+        if one.problem is not None:
+            notes.append(one.problem)
+            title = one.handler.resource.title
+            kind = one.problem_without_names
+            kinds.append(kind if title in kind else f"{title}: {kind}")
+        elif (failure := one.forbidden or one.not_served) is not None:
+            notes.append(str(failure))
+            kinds.append(failure.without_names)
+    advice = [WITHOUT_WATCHED] if any(one.forbidden or one.not_served for one in reflectors) else []
+    if any(one.forbidden for one in reflectors):
+        advice.append(f"`{RBAC_COMMAND}` prints the rules to grant")
+    note, without_names = ("; ".join([*sorted(set(texts)), *advice]) for texts in (notes, kinds))
+    return [HealthCheck("plugin-watches", note=note, without_names=without_names)] if reflectors else []
 
 
 def _holding(name: str, reflectors: Sequence[Reflector]) -> HealthCheck:

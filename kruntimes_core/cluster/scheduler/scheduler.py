@@ -13,7 +13,8 @@ from kruntimes_core.cluster.client.transport import ReadOnlyTransport, Transport
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.dry_run.comparer import DryRunComparer, DryRunSettings
 from kruntimes_core.cluster.event_recorder.recorder import EventRecorder, EventSink, register_event_metrics
-from kruntimes_core.cluster.informers.event_handler import resource_event_handlers
+from kruntimes_core.cluster.informers.event_handler import resource_event_handlers, watched_object_handler
+from kruntimes_core.cluster.informers.plugin_informers import PluginInformers
 from kruntimes_core.cluster.informers.reflector import Informers, Reflector
 from kruntimes_core.cluster.leader_election.protocol import AlwaysLeading, Leadership
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
@@ -22,7 +23,7 @@ from kruntimes_core.cluster.observability.metrics import Metrics
 from kruntimes_core.cluster.permissions import MissingPermissions, PermissionTransport
 from kruntimes_core.cluster.scheduler.answer_requests import AnswerRequests
 from kruntimes_core.cluster.scheduler.cache_comparer import CacheComparer
-from kruntimes_core.cluster.scheduler.health_checks import HealthChecks
+from kruntimes_core.cluster.scheduler.health_checks import HealthChecks, plugin_watch_checks
 from kruntimes_core.cluster.scheduler.leader_callbacks import SchedulerLeadership
 from kruntimes_core.cluster.scheduler.missing_pod_counts import MissingPodCounts
 from kruntimes_core.cluster.scheduler.oversold_pods import OversoldPods
@@ -72,6 +73,7 @@ class Scheduler:
         events: EventSink | None = None,
         dry_run: DryRunSettings | None = None,
         runtime_label: bool = False,
+        watch_transport: Transport | None = None,
     ) -> None:
         """Make the parts and join them.
 
@@ -79,7 +81,8 @@ class Scheduler:
         for all. permissions: learns from all answers, also from those about the Lease; None for one of its
         own. in_flight: writes and reads at a time. events: where Events go; None for none. dry_run: if given,
         the scheduler writes nothing, and compares what it would do with what the running one does.
-        runtime_label: see `Metrics`.
+        runtime_label: see `Metrics`. watch_transport: for the watches of plugins, each of which keeps a
+        connection; None for `transport`.
         """
         if dry_run is not None:  # a dry run gets no way to write, no Lease and no Events
             transport, leadership, events = ReadOnlyTransport(transport), AlwaysLeading(), None
@@ -134,6 +137,18 @@ class Scheduler:
             )
         ]
         self._informers = Informers(self._reflectors)
+        watching = PermissionTransport(ReadOnlyTransport(watch_transport or transport), self._permissions)
+        self._plugin_informers = PluginInformers(
+            self.engine.watches,
+            lambda source: Reflector(
+                transport=watching,
+                handler=watched_object_handler(source, self.observed),
+                clock=clock,
+                random=random,
+                log=self._log,
+                changed=lambda: None,
+            ),
+        )
         followed = [one.handler for one in self._reflectors]
         self.cache_comparer = CacheComparer(self.engine, self.transport, followed, clock)
         self.dispatcher = ApiDispatcher(
@@ -259,6 +274,7 @@ class Scheduler:
         async with asyncio.TaskGroup() as group:
             self.dispatcher.start(group.create_task)
             self._informers.start(group.create_task)
+            self._plugin_informers.start(group.create_task)
             beside = [group.create_task(self._election.campaign(self.leadership))]
             beside.append(group.create_task(log_waiting_runs(self.pending_groups, self._log, self._clock)))
             beside.append(group.create_task(self.missing_pods.run()))
@@ -271,11 +287,13 @@ class Scheduler:
             for task in beside:
                 task.cancel()
             self._informers.stop()
+            self._plugin_informers.stop()
         self._plugin_worker.close()
 
     def reload(self, profiles: Profiles) -> None:
         """Decide by these profiles from now on: what waits is tried again."""
         self.engine.reload(profiles, self._clock.now())
+        self._plugin_informers.reload()
         self._end_former_profiles()
         self.metrics.know(profiles)
         self._wakeup.set()
@@ -316,6 +334,7 @@ class Scheduler:
         """Readiness checks: problems that stop placements, or make them rely on outdated state."""
         return [
             *self._health.ready(),
+            *plugin_watch_checks(self._plugin_informers.reflectors.values()),
             self._permissions.check(),
             *self._election.checks(),
             *(self.event_recorder.checks() if self.event_recorder is not None else ()),

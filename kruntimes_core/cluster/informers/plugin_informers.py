@@ -1,0 +1,52 @@
+"""The informers of plugins: one reflector for each source that a plugin watches, whatever its kind.
+
+They stand apart from the scheduler's own: none of them decides whether it is ready, alive or fit to lead.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+
+from kruntimes_core.cluster.informers.reflector import Reflector, Spawn
+from kruntimes_core.engine.watches import Watches
+from kruntimes_core.model.watch import Source
+
+
+class PluginInformers:
+    """Starts and stops reflectors as the engine's watches need them."""
+
+    def __init__(self, watches: Watches, new_reflector: Callable[[Source], Reflector]) -> None:
+        self._watches = watches
+        self._new_reflector = new_reflector
+        self._spawn: Spawn | None = None
+        self._tasks: dict[Source, asyncio.Task[None]] = {}
+        self.reflectors: dict[Source, Reflector] = {}
+
+    def start(self, spawn: Spawn) -> None:
+        """List and watch. spawn: takes care of tasks that end with a defect."""
+        self._spawn = spawn
+        self.reload()
+
+    def reload(self) -> None:
+        """Follow the sources of the current profiles. No object is cached, so a new `keep` needs a list."""
+        if self._spawn is None:
+            return
+        sources, unlisted = self._watches.sources, self._watches.unlisted
+        for source in list(self._tasks):
+            if source not in sources or source in unlisted:
+                self._end(source)
+        for source in sources:
+            if source not in self._tasks:
+                self.reflectors[source] = reflector = self._new_reflector(source)
+                self._tasks[source] = self._spawn(reflector.run())
+
+    def stop(self) -> None:
+        """Stop listing and watching."""
+        self._spawn = None
+        for source in list(self._tasks):
+            self._end(source)
+
+    def _end(self, source: Source) -> None:
+        self._tasks.pop(source).cancel()
+        del self.reflectors[source]
