@@ -11,7 +11,10 @@ from tests.contract.stage import contract
 GROUPS = ("kruntimes.io", "coordination.k8s.io", "events.k8s.io", "apiextensions.k8s.io")
 AGGREGATED = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
 RESOURCES = {
-    "/api/v1": ("pods", "pods/status", "namespaces", "namespaces/finalize", "namespaces/status", "events"),
+    "/api/v1": (
+        *("pods", "pods/status", "namespaces", "namespaces/finalize", "namespaces/status", "events"),
+        *("nodes", "nodes/status", "configmaps"),
+    ),
     "/apis/kruntimes.io/v1alpha1": (
         "runs",
         "runs/status",

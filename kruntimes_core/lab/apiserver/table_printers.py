@@ -115,7 +115,7 @@ _SHOWN: Mapping[str, Callable[[Any, datetime], Any]] = {
 }
 
 
-# Namespaces and Leases
+# Namespaces, Leases and ConfigMaps
 
 NAMESPACE_COLUMNS = (
     _NAME,
@@ -125,6 +125,11 @@ NAMESPACE_COLUMNS = (
 LEASE_COLUMNS = (
     _NAME,
     PrinterColumn("Holder", lambda obj, _: spec_of(obj).get("holderIdentity", "")),
+    _AGE,
+)
+CONFIG_MAP_COLUMNS = (
+    _NAME,
+    PrinterColumn("Data", lambda obj, _: len(obj.get("data", ())) + len(obj.get("binaryData", ()))),
     _AGE,
 )
 
@@ -181,6 +186,48 @@ POD_COLUMNS = (
         "Nominated Node", lambda obj, _: status_of(obj).get("nominatedNodeName") or _NONE, priority=1
     ),
     PrinterColumn("Readiness Gates", _gates, priority=1),
+)
+
+# Nodes
+
+
+def _node_status(node: Object, _: datetime) -> str:
+    conditions = {one.get("type"): one.get("status") for one in status_of(node).get("conditions", ())}
+    shown = (
+        "Unknown" if "Ready" not in conditions else "Ready" if conditions["Ready"] == "True" else "NotReady"
+    )
+    return f"{shown},SchedulingDisabled" if spec_of(node).get("unschedulable") else shown
+
+
+def _roles(node: Object, _: datetime) -> str:
+    labels, prefix = metadata_of(node).get("labels", {}), "node-role.kubernetes.io/"
+    roles = {key.removeprefix(prefix) for key in labels if key.startswith(prefix)}
+    return ",".join(sorted(filter(None, {*roles, labels.get("kubernetes.io/role")}))) or _NONE
+
+
+def _node_address(name: str, kind: str) -> PrinterColumn:
+    def cell(node: Object, _: datetime) -> str:
+        addresses = status_of(node).get("addresses", ())
+        return next((one.get("address", "") for one in addresses if one.get("type") == kind), _NONE)
+
+    return PrinterColumn(name, cell, priority=1)
+
+
+def _node_info(name: str, key: str) -> PrinterColumn:
+    return PrinterColumn(name, lambda node, _: status_of(node)["nodeInfo"][key] or "<unknown>", priority=1)
+
+
+NODE_COLUMNS = (
+    _NAME,
+    PrinterColumn("Status", _node_status),
+    PrinterColumn("Roles", _roles),
+    _AGE,
+    PrinterColumn("Version", lambda node, _: status_of(node)["nodeInfo"]["kubeletVersion"]),
+    _node_address("Internal-IP", "InternalIP"),
+    _node_address("External-IP", "ExternalIP"),
+    _node_info("OS-Image", "osImage"),
+    _node_info("Kernel-Version", "kernelVersion"),
+    _node_info("Container-Runtime", "containerRuntimeVersion"),
 )
 
 # Events

@@ -1,12 +1,11 @@
 """What a request says in its query, its `Accept` and its body: options, the form of the answer, and objects.
 
-Bodies and answers are JSON or YAML, with one exception: `kubectl create namespace` is built on a typed
-client, which sends protocol buffers whatever it is told.
+Bodies and answers are JSON or YAML, except for the bodies that `protobuf` reads.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Any
 
@@ -19,6 +18,7 @@ from kruntimes_core.lab.apiserver.errors import (
     not_supported,
     unsupported_media_type,
 )
+from kruntimes_core.lab.apiserver.http import protobuf
 from kruntimes_core.lab.apiserver.kinds.strategy import APPLY, Resource
 from kruntimes_core.lab.apiserver.objects import Object
 from kruntimes_core.lab.apiserver.requests import (
@@ -208,11 +208,11 @@ def _read_yaml(body: bytes) -> Any:
 
 def read_object(resource: Resource, content_type: str, body: bytes) -> Any:
     """What the body of a POST or PUT says. Raises `ApiError`: 400, 415."""
-    if content_type == PROTOBUF and resource.kind == "Namespace":
+    if content_type == PROTOBUF and resource.kind in protobuf.KINDS:
         try:
-            return read_namespace(body)
+            return protobuf.read(resource.kind, body)
         except ValueError as error:
-            raise bad_request(f"the body is not a Namespace in protocol buffers: {error}") from error
+            raise bad_request(f"the body is not a {resource.kind} in protocol buffers: {error}") from error
     return read_body(content_type, body)
 
 
@@ -224,63 +224,3 @@ def read_patch(resource: Resource, content_type: str, body: bytes) -> Patch:
     if content_type not in resource.patch_types:
         raise unsupported_media_type(resource.patch_types)
     return Patch(content_type, read_json(body))
-
-
-# Protocol buffers
-
-_MAGIC = b"k8s\x00"
-_TEXTS = {1: "name", 2: "generateName"}
-_MAPS = {11: "labels", 12: "annotations"}
-
-
-def read_namespace(body: bytes) -> Object:
-    """A Namespace as JSON would have it. Raises `ValueError` for anything else."""
-    if not body.startswith(_MAGIC):
-        raise ValueError("the envelope of protocol buffers is missing")
-    envelope = dict(_fields(body[len(_MAGIC) :]))
-    types = {number: value.decode() for number, value in _fields(envelope.get(1, b""))}
-    if types != {1: "v1", 2: "Namespace"}:
-        raise ValueError(f"only a v1 Namespace is read as protocol buffers, not {sorted(types.values())}")
-    namespace = dict(_fields(envelope.get(2, b"")))
-    return {"apiVersion": "v1", "kind": "Namespace", "metadata": _metadata(namespace.get(1, b""))}
-
-
-def _metadata(message: bytes) -> Object:
-    metadata: Object = {}
-    for number, value in _fields(message):
-        if number in _TEXTS and value:
-            metadata[_TEXTS[number]] = value.decode()
-        elif number in _MAPS:
-            entry = dict(_fields(value))
-            metadata.setdefault(_MAPS[number], {})[entry.get(1, b"").decode()] = entry.get(2, b"").decode()
-    return metadata
-
-
-def _fields(message: bytes) -> Iterator[tuple[int, bytes]]:
-    """The length-delimited fields of a message; numbers are passed over."""
-    place = 0
-    while place < len(message):
-        tag, place = _varint(message, place)
-        if tag & 7 == 0:
-            _, place = _varint(message, place)
-        elif tag & 7 == 2:
-            length, place = _varint(message, place)
-            if place + length > len(message):
-                raise ValueError("a field is longer than its message")
-            yield tag >> 3, message[place : place + length]
-            place += length
-        else:
-            raise ValueError(f"wire type {tag & 7} has no place in a Namespace")
-
-
-def _varint(message: bytes, place: int) -> tuple[int, int]:
-    """(value, next place) of a varint."""
-    value = shift = 0
-    while True:
-        if place >= len(message):
-            raise ValueError("the message ends in the middle of a number")
-        byte = message[place]
-        value |= (byte & 0x7F) << shift
-        place, shift = place + 1, shift + 7
-        if byte < 0x80:
-            return value, place

@@ -9,19 +9,23 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from kruntimes_core.lab.apiserver.errors import FieldError, forbidden_request, invalid
+from kruntimes_core.lab.apiserver.kinds.config_maps import ConfigMapStrategy
 from kruntimes_core.lab.apiserver.kinds.custom_resources import DEFINITIONS_TABLE, DefinitionStrategy
 from kruntimes_core.lab.apiserver.kinds.events import EventStrategy, NewEventStrategy, field_readers
+from kruntimes_core.lab.apiserver.kinds.nodes import NodeStrategy
 from kruntimes_core.lab.apiserver.kinds.pods import PodStrategy
 from kruntimes_core.lab.apiserver.kinds.strategy import Decoded, Resource
 from kruntimes_core.lab.apiserver.kinds.typed import TypedStrategy, read_schemas
 from kruntimes_core.lab.apiserver.metadata import NameProblems, problems_of_label
-from kruntimes_core.lab.apiserver.objects import Object, metadata_of, status_of, without
+from kruntimes_core.lab.apiserver.objects import Object, metadata_of, spec_of, status_of, without
 from kruntimes_core.lab.apiserver.schema import Node
 from kruntimes_core.lab.apiserver.selectors import METADATA, at
 from kruntimes_core.lab.apiserver.table_printers import (
+    CONFIG_MAP_COLUMNS,
     EVENT_COLUMNS,
     LEASE_COLUMNS,
     NAMESPACE_COLUMNS,
+    NODE_COLUMNS,
     POD_COLUMNS,
     custom_columns,
 )
@@ -130,16 +134,26 @@ _POD_FIELDS = {
     "status.nominatedNodeName": at("status", "nominatedNodeName"),
 }
 _NAMESPACE_FIELDS = {"metadata.name": METADATA["metadata.name"], "status.phase": at("status", "phase")}
+_NODE_FIELDS = {
+    "metadata.name": METADATA["metadata.name"],
+    "spec.unschedulable": lambda obj: "true" if spec_of(obj).get("unschedulable") else "false",
+}
 
 
 def builtin_resources() -> tuple[Resource, ...]:
-    """Pods, Namespaces, Leases, Events of both groups and CustomResourceDefinitions."""
+    """Pods, Nodes, ConfigMaps, Namespaces, Leases, Events of both groups and CustomResourceDefinitions."""
     schemas = read_schemas()
     return (*_core(schemas), *_groups(schemas))
 
 
 def _core(schemas: Mapping[str, Node]) -> tuple[Resource, ...]:
     return (
+        Resource(
+            *("", "v1", "configmaps", "configmap", "ConfigMap"),
+            ConfigMapStrategy("configmaps", schemas["ConfigMap"]),
+            CONFIG_MAP_COLUMNS,
+            short_names=("cm",),
+        ),
         Resource(
             *("", "v1", "events", "event", "Event"),
             EventStrategy("events", schemas["Event"]),
@@ -157,6 +171,15 @@ def _core(schemas: Mapping[str, Node]) -> tuple[Resource, ...]:
             short_names=("ns",),
             fields=_NAMESPACE_FIELDS,
             verbs=("create", "delete", "get", "list", "patch", "update", "watch"),
+        ),
+        Resource(
+            *("", "v1", "nodes", "node", "Node"),
+            NodeStrategy("nodes", schemas["Node"]),
+            NODE_COLUMNS,
+            namespaced=False,
+            has_status=True,
+            short_names=("no",),
+            fields=_NODE_FIELDS,
         ),
         Resource(
             *("", "v1", "pods", "pod", "Pod"),

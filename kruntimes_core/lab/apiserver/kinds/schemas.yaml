@@ -169,6 +169,70 @@ Namespace:
         phase: *text
         conditions: *list
 
+ConfigMap:
+  type: object
+  properties:
+    {apiVersion: *text, kind: *text, metadata: *anything, immutable: *flag, data: *texts, binaryData: *texts}
+
+text_or_empty: &text_or_empty {type: string, default: ""}
+
+Node:
+  type: object
+  properties:
+    apiVersion: *text
+    kind: *text
+    metadata: *anything
+    spec:
+      type: object
+      default: {}
+      properties:
+        podCIDR: *text
+        podCIDRs: {type: array, items: *text}
+        providerID: *text
+        unschedulable: *flag
+        taints:
+          type: array
+          items: {type: object, properties: {key: *text, value: *text, effect: *text, timeAdded: *time}}
+        configSource: *anything
+        externalID: *text
+    status:
+      type: object
+      default: {}
+      x-kubernetes-preserve-unknown-fields: true
+      properties:
+        conditions:
+          type: array
+          items:
+            type: object
+            properties:
+              type: *text
+              status: *text
+              lastHeartbeatTime: *time_or_null
+              lastTransitionTime: *time_or_null
+              reason: *text
+              message: *text
+        addresses: {type: array, items: {type: object, properties: {type: *text, address: *text}}}
+        daemonEndpoints:
+          type: object
+          default: {}
+          properties:
+            kubeletEndpoint: {type: object, default: {}, properties: {Port: {type: integer, default: 0}}}
+        nodeInfo:
+          type: object
+          default: {}
+          x-kubernetes-preserve-unknown-fields: true
+          properties:
+            machineID: *text_or_empty
+            systemUUID: *text_or_empty
+            bootID: *text_or_empty
+            kernelVersion: *text_or_empty
+            osImage: *text_or_empty
+            containerRuntimeVersion: *text_or_empty
+            kubeletVersion: *text_or_empty
+            kubeProxyVersion: *text_or_empty
+            operatingSystem: *text_or_empty
+            architecture: *text_or_empty
+
 Lease:
   type: object
   properties:

@@ -6,7 +6,7 @@ import pytest
 
 from embedded.api import Site, causes, refusal
 from embedded.bodies import Object, lease_body, namespace_body
-from kruntimes_core.lab.apiserver.http.negotiation import read_namespace
+from kruntimes_core.lab.apiserver.http import protobuf
 from kruntimes_core.lab.apiserver.server import ApiServer
 
 
@@ -76,7 +76,7 @@ def test_a_namespace_comes_as_protocol_buffers_from_kubectl() -> None:
     metadata = field(1, b"team-b") + b"\x38\x00" + labels
     kind = field(1, b"v1") + field(2, b"Namespace")
     body = b"k8s\x00" + field(1, kind) + field(2, field(1, metadata))
-    assert read_namespace(body) == namespace_body("team-b", labels={"a": "b"})
+    assert protobuf.read("Namespace", body) == namespace_body("team-b", labels={"a": "b"})
     for broken in (
         body[:-1],
         body[4:],
@@ -84,4 +84,4 @@ def test_a_namespace_comes_as_protocol_buffers_from_kubectl() -> None:
         body + b"\x0f",
     ):
         with pytest.raises(ValueError, match=r"\w"):
-            read_namespace(broken)
+            protobuf.read("Namespace", broken)

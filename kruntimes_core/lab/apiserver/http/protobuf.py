@@ -1,0 +1,77 @@
+"""Protocol buffers, as far as `kubectl create namespace` and `kubectl create configmap` need them.
+
+Both are built on a typed client, which sends this form whatever it is told.
+"""
+
+from __future__ import annotations
+
+from base64 import b64encode
+from collections.abc import Iterator, Mapping
+
+from kruntimes_core.lab.apiserver.objects import Object
+
+KINDS: Mapping[str, Mapping[int, str]] = {"Namespace": {}, "ConfigMap": {2: "data", 3: "binaryData"}}
+"""The maps of each kind, by the numbers of their fields."""
+_MAGIC = b"k8s\x00"
+_IMMUTABLE = 4
+
+
+def read(kind: str, body: bytes) -> Object:
+    """An object of one of `KINDS` as JSON would have it. Raises `ValueError` for anything else."""
+    if not body.startswith(_MAGIC):
+        raise ValueError("the envelope of protocol buffers is missing")
+    envelope = dict(_fields(body[len(_MAGIC) :]))
+    types = {number: value.decode() for number, value in _fields(envelope.get(1, b""))}
+    if types != {1: "v1", 2: kind}:
+        raise ValueError(f"only a v1 {kind} is read as protocol buffers, not {sorted(types.values())}")
+    message = envelope.get(2, b"")
+    fields = dict(_fields(message))
+    obj = {"apiVersion": "v1", "kind": kind, "metadata": _metadata(fields.get(1, b""))}
+    if kind == "ConfigMap" and _IMMUTABLE in fields:
+        return {**obj, **_maps(message, KINDS[kind]), "immutable": any(fields[_IMMUTABLE])}
+    return {**obj, **_maps(message, KINDS[kind])}
+
+
+def _metadata(message: bytes) -> Object:
+    fields = dict(_fields(message))
+    texts = {1: "name", 2: "generateName", 3: "namespace", 5: "uid", 6: "resourceVersion"}
+    found = {name: fields[number].decode() for number, name in texts.items() if fields.get(number)}
+    return {**found, **_maps(message, {11: "labels", 12: "annotations"})}
+
+
+def _maps(message: bytes, names: Mapping[int, str]) -> Object:
+    found: Object = {}
+    for number, value in _fields(message):
+        if number in names:
+            entry = dict(_fields(value))
+            content = b64encode(entry.get(2, b"")) if names[number] == "binaryData" else entry.get(2, b"")
+            found.setdefault(names[number], {})[entry.get(1, b"").decode()] = content.decode()
+    return found
+
+
+def _fields(message: bytes) -> Iterator[tuple[int, bytes]]:
+    """The fields of a message; a number stays encoded."""
+    place = 0
+    while place < len(message):
+        tag, start = _varint(message, place)
+        if tag & 7 not in (0, 2):
+            raise ValueError(f"wire type {tag & 7} has no place in this kind")
+        number, place = _varint(message, start)
+        if tag & 7 == 2:
+            start, place = place, place + number
+            if place > len(message):
+                raise ValueError("a field is longer than its message")
+        yield tag >> 3, message[start:place]
+
+
+def _varint(message: bytes, place: int) -> tuple[int, int]:
+    """(value, next place) of a varint."""
+    value = shift = 0
+    while True:
+        if place >= len(message):
+            raise ValueError("the message ends in the middle of a number")
+        byte = message[place]
+        value |= (byte & 0x7F) << shift
+        place, shift = place + 1, shift + 7
+        if byte < 0x80:
+            return value, place

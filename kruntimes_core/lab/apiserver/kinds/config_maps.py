@@ -1,0 +1,51 @@
+"""ConfigMaps, for plugins that watch them."""
+
+from __future__ import annotations
+
+import re
+from base64 import b64decode
+from collections.abc import Iterator
+
+from kruntimes_core.lab.apiserver.errors import FieldError, forbidden, invalid, too_long
+from kruntimes_core.lab.apiserver.kinds.strategy import Decoded
+from kruntimes_core.lab.apiserver.kinds.typed import TypedStrategy
+from kruntimes_core.lab.apiserver.metadata import Misshapen
+from kruntimes_core.lab.apiserver.objects import Object, without
+from kruntimes_core.model.bounded import MIB
+
+_DATA = ("data", "binaryData")
+_KEY = re.compile(r"(?!\.$|\.\.)[-._a-zA-Z0-9]{1,253}")
+
+
+class ConfigMapStrategy(TypedStrategy):
+    """Keys that can be names of files, at most 1 MiB of values, and `immutable`."""
+
+    updates_unconditionally = True
+
+    def decode(self, obj: Object, old: Object | None) -> Decoded:
+        """Without empty maps, which Go omits."""
+        decoded = super().decode(obj, old)
+        found = decoded.object
+        for key, value in found.get("binaryData", {}).items():
+            try:
+                b64decode(value, validate=True)
+            except ValueError:
+                raise Misshapen(f"binaryData.{key} must be base64") from None
+        return Decoded(without(found, *(name for name in _DATA if not found.get(name))), decoded.unknown)
+
+    def problems(self, obj: Object, old: Object | None) -> Iterator[FieldError]:
+        """Changes of an immutable one, bad keys and too much data."""
+        if old is not None and old.get("immutable"):
+            for name in ("immutable", *_DATA):
+                if obj.get(name) != old.get(name):
+                    yield forbidden(name, "field is immutable when `immutable` is set")
+        data, binary = (obj.get(name, {}) for name in _DATA)
+        for name in _DATA:
+            for key in obj.get(name, ()):
+                if not _KEY.fullmatch(key):
+                    yield invalid(f"{name}[{key}]", key, "must be a file name of letters, digits, -, _ and .")
+                if name == "data" and key in binary:
+                    yield invalid(f"data[{key}]", key, "is also a key of binaryData")
+        texts = (value.encode(errors="replace") for value in data.values())
+        if sum(map(len, (*texts, *map(b64decode, binary.values())))) > MIB:
+            yield too_long("[]", MIB)

@@ -1,0 +1,40 @@
+"""Nodes, for plugins that watch them. Their spec and status are read, but not validated."""
+
+from __future__ import annotations
+
+from kruntimes_core.lab.apiserver.kinds.strategy import Decoded
+from kruntimes_core.lab.apiserver.kinds.typed import TypedStrategy
+from kruntimes_core.lab.apiserver.objects import Object, without
+
+_NOT_READY = {"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}
+
+
+class NodeStrategy(TypedStrategy):
+    """Unlike other objects, a new Node keeps the status that it is sent with."""
+
+    updates_unconditionally = True
+    zero_fields: Object = {"spec": {}, "status": {}}  # noqa: RUF012
+
+    def decode(self, obj: Object, old: Object | None) -> Decoded:
+        """`allocatable` defaults to `capacity`, and Go omits what is false or empty."""
+        decoded = super().decode(obj, old)
+        spec, status = decoded.object["spec"], decoded.object["status"]
+        spec = without(spec, *(name for name, value in spec.items() if not value))
+        if "capacity" in status:
+            status = {"allocatable": status["capacity"], **status}
+        return Decoded({**decoded.object, "spec": spec, "status": status}, decoded.unknown)
+
+    def prepare_create(self, obj: Object) -> Object:
+        """With the taint of the admission plugin TaintNodesByCondition."""
+        taints = obj["spec"].get("taints", [])
+        if any(_NOT_READY.items() <= taint.items() for taint in taints):
+            return obj
+        return {**obj, "spec": {**obj["spec"], "taints": [*taints, _NOT_READY]}}
+
+    def prepare_update(self, obj: Object, old: Object) -> Object:
+        """Keep the stored status."""
+        return {**obj, "status": old["status"]}
+
+    def prepare_status(self, obj: Object, old: Object) -> Object:
+        """Keep the stored spec."""
+        return {**obj, "spec": old["spec"]}
