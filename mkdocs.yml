@@ -56,6 +56,7 @@ nav:
   - Write plugins:
       - plugins/first-plugin.md
       - plugins/writing.md
+      - plugins/reading-the-cluster.md
       - plugins/testing.md
       - plugins/packaging.md
       - plugins/from-kube-scheduler.md
