@@ -12,7 +12,7 @@ import click
 from kruntimes_core.cli.commands import Exit, LazyGroup, with_time_limit
 from kruntimes_core.cli.options import CONFIG, examples, output_option
 from kruntimes_core.cli.plugin_command import PluginCommand
-from kruntimes_core.model.messages import counted
+from kruntimes_core.model.messages import counted, quoted
 from kruntimes_core.output.screen import (
     Screen,
     note_waiting,
@@ -32,6 +32,8 @@ if TYPE_CHECKING:
 
 _SETTINGS = ("FIELD", "VALUE", "FROM")
 _PLUGINS = ("PROFILE", "RUNTIMES", "PLUGIN", "WEIGHT", "ARGUMENTS", "DISTRIBUTION", "VERSION", "FROM")
+_ACCOUNT = "kruntimes-system:kruntimes-scheduler-host"
+"""The ServiceAccount of `deploy/manifests`."""
 
 
 @click.group(cls=LazyGroup, epilog=examples("kruntimes config validate config.yaml", "kruntimes config show"))
@@ -119,6 +121,59 @@ def show(config: str | None, form: str) -> Exit:
         write(limited.call(lambda: effective_document(configuration, registry, defaults=True)))
     if hidden := [one.name for one in entries if one.masked]:
         print_note(f"secrets are masked (of {', '.join(hidden)}): a file with masks is refused")
+    return Exit.DONE
+
+
+def _account(_: click.Context, __: click.Parameter, given: str | None) -> tuple[str, str] | None:
+    if given is None:
+        return None
+    from kruntimes_core.model.fields import is_subdomain
+
+    namespace, _colon, name = given.partition(":")
+    if "." in namespace or not (is_subdomain(namespace) and is_subdomain(name)):
+        raise click.BadParameter(f"{quoted(given)} is not NAMESPACE:NAME, as in {_ACCOUNT}")
+    return namespace, name
+
+
+@config.command(
+    cls=PluginCommand,
+    epilog=examples(
+        "kruntimes config rbac --config config.yaml > rbac-values.yaml",
+        "kruntimes config rbac --config config.yaml -o manifests | kubectl apply -f -",
+    ),
+)
+@CONFIG
+@output_option(
+    ("values", "manifests"), "values: a file of values for the chart. manifests: roles and their bindings."
+)
+@click.option(
+    "--serviceaccount",
+    "account",
+    metavar="NAMESPACE:NAME",
+    callback=_account,
+    help=f"Whom the manifests give the permissions. Default: {_ACCOUNT}.",
+)
+def rbac(config: str | None, form: str, account: tuple[str, str] | None) -> Exit:
+    """Print the RBAC rules for what the active plugins watch.
+
+    They grant list and watch, and only in its namespace where a watch names one.
+
+    Exit codes: 0 success, 2 the scheduler would not start with this configuration.
+    """
+    from kruntimes_core.cluster.plugin_rbac import chart_values, grants_for, manifests
+    from kruntimes_core.framework.configuration import build_profiles, configuration_from
+    from kruntimes_core.framework.plugin_registry import PluginRegistry
+    from kruntimes_core.output.documents import write_yaml
+
+    if account is not None and form == "values":
+        raise click.UsageError("--serviceaccount needs -o manifests: the chart binds its own ServiceAccount")
+    configuration, registry = configuration_from(config), PluginRegistry()
+    profiles = with_time_limit(registry.current).call(lambda: build_profiles(configuration, registry))
+    grants = grants_for(profiles.sources)
+    namespace, name = account or _ACCOUNT.split(":")
+    write_yaml(chart_values(grants) if form == "values" else manifests(grants, namespace, name))
+    if not grants:
+        print_note("no active plugin watches anything: the scheduler needs no more permissions")
     return Exit.DONE
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Iterable
 from contextlib import aclosing
 from typing import NamedTuple
 
@@ -20,7 +20,9 @@ from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.observability.metrics import Samples
+from kruntimes_core.cluster.plugin_rbac import WATCH_VERBS
 from kruntimes_core.engine.clock import SECOND
+from kruntimes_core.model.watch import Source
 
 
 class Permission(NamedTuple):
@@ -89,6 +91,12 @@ class MissingPermissions:
         self._clock = clock
         self._log = log
         self._refused_at: dict[tuple[Permission, str], int] = {}
+        self._required = REQUIRED
+
+    def require_watches(self, sources: Iterable[Source]) -> None:
+        """Count the permissions for what plugins watch now among the required ones."""
+        watching = {Permission(verb, one.plural, one.group) for one in sources for verb in WATCH_VERBS}
+        self._required = (*REQUIRED, *sorted(watching))
 
     def answered(self, call: Call, response: Response) -> None:
         """Learn from an answer; it costs one comparison while nothing is missing."""
@@ -109,10 +117,10 @@ class MissingPermissions:
         """For each required permission, in how many namespaces it is refused."""
         self._forget()
         counts: dict[tuple[str, ...], float] = {
-            (permission.verb, permission.title): 0.0 for permission in REQUIRED
+            (permission.verb, permission.title): 0.0 for permission in self._required
         }
         for permission, _ in self._refused_at:
-            if permission in REQUIRED:
+            if permission in self._required:
                 counts[permission.verb, permission.title] += 1
         return counts
 

@@ -20,6 +20,7 @@ from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.profile import (
     ActivePlugin,
     CurrentCall,
+    Hook,
     HookWrapper,
     InterruptedCallError,
     PluginError,
@@ -85,7 +86,7 @@ class Runners:
             if self._rebuild and profile.build is not None:
                 own = replace(profile, plugins=profile.build(self._current))
             if self._wrap is not None:
-                (own,) = wrap_hooks(Profiles((own,)), self._wrap).all
+                (own,) = wrap_hooks(Profiles((own,)), self._wrap, keep=True).all
             runner = Runner(own, self._reuse)
             self._runners[profile.name] = (profile, runner)
         return runner
@@ -527,6 +528,10 @@ def plugins_of(work: PluginWork) -> tuple[ActivePlugin, ...]:
     """The plugins that a piece of work may call."""
     if isinstance(work, UnreserveWork | QueueKeyWork):
         return (work.plugin,)
+    if isinstance(work, KeepWork):
+        # A watchdog finds a hook by its code on the stack. `keep` may have none, so its caller counts.
+        hooks = {"keep": Hook(_kept, ())}
+        return tuple(replace(one, hooks=hooks) for one in work.profile.plugins if one.name == work.plugin)
     return work.profile.plugins
 
 

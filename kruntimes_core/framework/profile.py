@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar
 
-from kruntimes_core.model.watch import Watch
+from kruntimes_core.model.watch import Source, Watch
 
 T = TypeVar("T")
 
@@ -78,6 +78,11 @@ class ActivePlugin:
     def origin(self) -> str:
         """Distribution and version, as errors name them."""
         return f"{self.distribution} {self.version}"
+
+    @property
+    def called(self) -> tuple[str, ...]:
+        """The names under which errors and metrics show calls of it: its hooks, and `keep` if it watches."""
+        return (*self.hooks, "keep") if self.watches else tuple(self.hooks)
 
     def error(self, hook: str, problem: str, overtime: bool = False, place: str = "") -> PluginError:
         """The error that names this plugin. overtime, place: see `PluginError`."""
@@ -179,6 +184,12 @@ class Profiles:
         object.__setattr__(self, "queue_profile", ordering)
         object.__setattr__(self, "_by_runtime", owned)
 
+    @property
+    def sources(self) -> set[Source]:
+        """What their plugins watch."""
+        plugins = (plugin for profile in self.all for plugin in profile.plugins)
+        return {watch.source for plugin in plugins for watch in plugin.watches.values()}
+
     def of(self, runtime: str) -> Profile:
         """The profile that places the Runs of `runtime`."""
         return self._by_runtime.get(runtime, self.all[0])
@@ -187,15 +198,20 @@ class Profiles:
 HookWrapper = Callable[[ActivePlugin, str, Hook], Callable[..., Any]]
 
 
-def wrap_hooks(profiles: Profiles, wrap: HookWrapper) -> Profiles:
+def wrap_hooks(profiles: Profiles, wrap: HookWrapper, *, keep: bool = False) -> Profiles:
     """The same profiles with something around every hook, to watch, count or time the calls.
 
     wrap: gives the function that the host calls in the place of a hook's own, with the same arguments.
+    keep: whether the `keep` of each watch counts as a hook.
     """
 
     def wrapped(plugin: ActivePlugin) -> ActivePlugin:
         hooks = {name: Hook(wrap(plugin, name, hook), hook.names) for name, hook in plugin.hooks.items()}
-        return replace(plugin, hooks=hooks)
+        watches = {
+            name: replace(watch, keep=wrap(plugin, "keep", Hook(watch.keep, ("obj",)))) if keep else watch
+            for name, watch in plugin.watches.items()
+        }
+        return replace(plugin, hooks=hooks, watches=watches)
 
     def wrapped_profile(profile: Profile) -> Profile:
         build = profile.build

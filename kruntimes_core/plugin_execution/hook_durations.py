@@ -27,7 +27,7 @@ class HookDurations:
     def collect(self, plugins: Iterable[ActivePlugin]) -> Iterable[Metric]:
         """The histogram, with a series for each hook of these plugins even before its first call."""
         for plugin in plugins:
-            for name in plugin.hooks:
+            for name in plugin.called:
                 self._histogram.labels(plugin.name, name)
         return self._histogram.collect()
 

@@ -245,9 +245,7 @@ class SchedulerArguments:
     def require_descriptors(self) -> None:
         """Raise the limit of open files if need be. Raises `InputError` if that is not allowed."""
         beside = _LEASE_CONNECTIONS + _EVENT_CONNECTIONS + _PORTS * CONNECTIONS + _OTHER_DESCRIPTORS
-        plugins = [plugin for profile in self.profiles.all for plugin in profile.plugins]
-        sources = {watch.source for plugin in plugins for watch in plugin.watches.values()}
-        require_descriptors(self.connections + len(sources) + beside)
+        require_descriptors(self.connections + len(self.profiles.sources) + beside)
 
 
 def durations_of(options: SchedulerOptions) -> LeaseDurations:

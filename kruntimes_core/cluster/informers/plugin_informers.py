@@ -47,6 +47,15 @@ class PluginInformers:
         for source in list(self._tasks):
             self._end(source)
 
+    def following(self) -> dict[str, bool]:
+        """For the name of each plugin that watches, whether changes of all its objects arrive now."""
+        following: dict[str, bool] = {}
+        for store in self._watches.stores:
+            one, name = self.reflectors.get(store.watch.source), store.plugin.name
+            arrive = one is not None and one.following and not (one.forbidden or one.not_served)
+            following[name] = following.get(name, True) and arrive
+        return following
+
     def _end(self, source: Source) -> None:
         self._tasks.pop(source).cancel()
         del self.reflectors[source]

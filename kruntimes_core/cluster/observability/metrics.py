@@ -215,7 +215,7 @@ class Metrics(Collector):
             return none | counted(counters.filter_rejections)
 
         def errors() -> Samples:
-            none = {(one.name, hook): 0.0 for one in self.plugins.values() for hook in one.hooks}
+            none = {(one.name, hook): 0.0 for one in self.plugins.values() for hook in one.called}
             return none | counted(counters.plugin_errors)
 
         self.counter(

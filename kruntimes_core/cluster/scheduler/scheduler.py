@@ -89,6 +89,7 @@ class Scheduler:
         self._clock, self._log, self._wakeup = clock, log, asyncio.Event()
         self._election, self._plugin_worker = leadership, plugin_worker
         self._permissions = permissions or MissingPermissions(clock, log)
+        self._permissions.require_watches(profiles.sources)
         self.transport = PermissionTransport(transport, self._permissions)
         self.engine = Engine(profiles, settings, clock.now())
         self.metrics = Metrics(self.engine.counters, profiles, runtime_label=runtime_label)
@@ -216,6 +217,7 @@ class Scheduler:
             leadership=self.leadership,
             plugin_worker=self._plugin_worker,
             reflectors=self._reflectors,
+            plugin_informers=self._plugin_informers,
             clock=self._clock,
             permissions=self._permissions,
             log=self._log,
@@ -294,6 +296,7 @@ class Scheduler:
         """Decide by these profiles from now on: what waits is tried again."""
         self.engine.reload(profiles, self._clock.now())
         self._plugin_informers.reload()
+        self._permissions.require_watches(profiles.sources)
         self._end_former_profiles()
         self.metrics.know(profiles)
         self._wakeup.set()

@@ -8,6 +8,7 @@ from datetime import datetime
 
 from kruntimes_core.cluster.api_dispatcher import ApiDispatcher
 from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.informers.plugin_informers import PluginInformers
 from kruntimes_core.cluster.informers.reflector import Reflector
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.observability.metrics import Labels, Metrics, Samples, counted
@@ -27,6 +28,7 @@ from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.engine.counters import OTHER, Counters
 from kruntimes_core.engine.decisions import HOST, INSUFFICIENT_CAPACITY, PLUGIN_ERROR, WRITE_FAILED, Tier
 from kruntimes_core.engine.pending_runs import PendingGroup, PendingState
+from kruntimes_core.engine.watches import FORBIDDEN, NOT_LISTED, NOT_SERVED
 from kruntimes_core.framework.runtime import NO_RUNTIME_PODS
 from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
 
@@ -42,6 +44,7 @@ def register_scheduler_metrics(
     leadership: SchedulerLeadership,
     plugin_worker: PluginWorker,
     reflectors: Sequence[Reflector],
+    plugin_informers: PluginInformers,
     clock: Clock,
     permissions: MissingPermissions,
     log: Log,
@@ -51,6 +54,12 @@ def register_scheduler_metrics(
     _register_placing(metrics, oversold_pods, leadership)
     _register_plugin_worker(metrics, plugin_worker)
     _register_watches(metrics, reflectors, clock)
+    metrics.gauge(
+        "plugin_watch_following",
+        "Whether all that a plugin watches is listed and watched.",
+        ("plugin",),
+        lambda: {(name,): float(holds) for name, holds in plugin_informers.following().items()},
+    )
     metrics.gauge(
         "missing_permissions",
         "In how many namespaces the API server refuses a permission; all of them together count as one.",
@@ -119,6 +128,12 @@ def _by_reason(groups: Sequence[PendingGroup], metrics: Metrics) -> Samples:
             for tier in (Tier.NOW, Tier.NEVER)
         ],
         *[(name, PLUGIN_ERROR, Tier.ERROR) for name in (*metrics.plugins, HOST)],
+        *[
+            (one.name, reason, Tier.ERROR)
+            for one in metrics.plugins.values()
+            if one.watches
+            for reason in (NOT_LISTED, FORBIDDEN, NOT_SERVED)
+        ],
         (HOST, NO_RUNTIME_PODS, Tier.NOW),
         (HOST, WRITE_FAILED.reason, Tier.ERROR),
     ]
@@ -192,7 +207,7 @@ def _register_plugin_worker(metrics: Metrics, plugin_worker: PluginWorker) -> No
         "Pieces of work that took longer than a second, by the plugin and the hook that ran at that moment.",
         ("plugin", "hook"),
         lambda: {
-            **{(one.name, hook): 0.0 for one in metrics.plugins.values() for hook in one.hooks},
+            **{(one.name, hook): 0.0 for one in metrics.plugins.values() for hook in one.called},
             **counted(plugin_worker.slow_calls.counts),
         },
     )

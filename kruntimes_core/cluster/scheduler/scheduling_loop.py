@@ -6,6 +6,7 @@ import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Callable
 from functools import partial
+from weakref import WeakKeyDictionary
 
 from kruntimes_core.cluster.api_dispatcher import ApiDispatcher
 from kruntimes_core.cluster.clock import SLICE_TICKS, Clock
@@ -16,8 +17,11 @@ from kruntimes_core.cluster.scheduler.profile_turns import ProfileTurns
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.counters import Counters
 from kruntimes_core.engine.engine import Engine
-from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork, Work, WorkResult
+from kruntimes_core.engine.plugin_work import BatchRetryWork, KeepWork, PlanWork, Work, WorkResult
 from kruntimes_core.engine.scheduling_queue import SMALLEST_PAUSE
+from kruntimes_core.framework.profile import Profile
+from kruntimes_core.framework.runtime import PluginFailure
+from kruntimes_core.model.kept_values import KeepFailure
 from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
 
 # The timers of asyncio stop while the machine is suspended, but the engine's clock goes on. So the loop
@@ -45,6 +49,38 @@ class EarlyRetries:
                 called_again_after_seconds=SMALLEST_PAUSE / SECOND,
             )
         self._known = counts.copy()
+
+
+class KeepFailures:
+    """Logs the first object for which a `keep` fails for each cause; a reload begins anew."""
+
+    def __init__(self, log: Log) -> None:
+        self._log = log
+        self._said: WeakKeyDictionary[Profile, set[tuple[str, ...]]] = WeakKeyDictionary()
+
+    def finished(self, work: KeepWork, result: PluginFailure | None) -> None:
+        """Look at what came of some work."""
+        values = list(work.values)
+        if result is not None and work.begun and not values:
+            values = [KeepFailure(result.error.problem)]
+        for (key, _), value in zip(work.objects, values, strict=False):
+            if type(value) is KeepFailure:
+                self._failed(work, key, value)
+
+    def _failed(self, work: KeepWork, key: str, failure: KeepFailure) -> None:
+        # The first word is the class of an exception. The rest may differ for each object.
+        cause = (work.plugin, work.watch, failure.place, failure.problem.partition(" ")[0])
+        said = self._said.setdefault(work.profile, set())
+        if cause not in said:
+            said.add(cause)
+            plugin = next(one for one in work.profile.plugins if one.name == work.plugin)
+            self._log.warning(
+                str(plugin.error("keep", failure.problem)),
+                at=failure.place or None,
+                watch=work.watch,
+                object=key,
+                profile=work.profile.name,
+            )
 
 
 class SchedulingLoop:
@@ -81,6 +117,7 @@ class SchedulingLoop:
         self._clock = clock
         self._metrics = metrics
         self._early_retries = EarlyRetries(engine.counters, log, clock)
+        self._keep_failures = KeepFailures(log)
         self._wakeup = wakeup
         self._background_work = background_work
         self._timer: asyncio.TimerHandle | None = None
@@ -138,6 +175,8 @@ class SchedulingLoop:
         now = self._clock.now()
         if isinstance(work, (PlanWork, BatchRetryWork)):
             self._metrics.planned(now.ticks - began, work.run.runtime)
+        elif isinstance(work, KeepWork):
+            self._keep_failures.finished(work, result)
         self._turns.finished(work, began, now.ticks)
         self._engine.finish(work, result, now)
         self._early_retries.look()

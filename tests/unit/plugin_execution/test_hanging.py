@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
+import re
 import sys
 import threading
+from functools import partial
 from typing import Any
 
 import pytest
 
+from kruntimes_core import Reject, Watch
+from kruntimes_core.engine.events import ObjectsListed
 from kruntimes_core.engine.plugin_work import EvaluateWork, EvaluationInput
 from kruntimes_core.framework.runtime import PluginFailure, ScheduleResult
+from kruntimes_core.model.watch import Source
 from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWorker
 from kruntimes_core.testing.builders import make_pod, make_run, make_snapshot
+from kruntimes_core.testing.harness import Host
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 from tests.unit.plugin_execution.scene import executed, passing, planning, returned, work_of
 
@@ -59,6 +65,40 @@ def test_a_call_that_does_not_return_is_abandoned_and_its_profile_left_alone() -
     logged = planning(scene)
     assert "abandoned a call plugin=Hanger" in logged
     assert "an abandoned call returned plugin=Hanger" in logged
+
+
+@pytest.mark.parametrize("hook", ["keep", "group_key", "admit", "postfilter"])
+def test_the_watchdog_names_the_plugin_in_every_kind_of_call(hook: str) -> None:
+    release = threading.Event()
+
+    def hang() -> None:
+        release.wait(30)
+
+    hooks: dict[str, Any] = {
+        # A `keep` need not be a function.
+        "keep": {"watches": {"nodes": Watch("nodes", keep=partial(next, iter(hang, 0)))}},
+        "group_key": {"group_label": "tenant", "group_key": lambda group: hang()},
+        "admit": {"admit": lambda usage: hang()},
+        "postfilter": {"postfilter": lambda run: hang()},
+    }
+    full = fake_plugin("Full", reasons=["Full"], filter=lambda pod: Reject("Full"))
+    host = Host(profiles_of(full, fake_plugin("Hanger", **hooks[hook])))
+    host.pod("py-0")
+    host.run("r", labels={"tenant": "a"})
+    host.run("s", labels={"tenant": "b"})
+    host.observe()
+    host.tell(ObjectsListed(Source("nodes"), {"n": {}}))
+
+    async def scene(planner: ThreadPluginWorker) -> None:
+        while not planner.stuck:
+            work = host.take()
+            host.engine.finish(work, await executed(planner, work), host.now)
+        assert planner.stuck == {"Hanger": 1}
+        assert planner.slow_calls.counts["Hanger", hook] == 1
+        release.set()
+        await returned(planner)
+
+    assert re.search(f"abandoned a call plugin=Hanger .* hook={hook}", planning(scene, limit=0.25))
 
 
 def test_a_plugin_that_swallows_the_interruption_is_abandoned() -> None:

@@ -1,5 +1,6 @@
 """A running scheduler follows what its plugins watch, and does without what it cannot read."""
 
+import gc
 import json
 from dataclasses import replace
 
@@ -15,6 +16,8 @@ from kruntimes_core.framework.profile import Profile, Profiles
 from kruntimes_core.testing.plugins import fake_plugin, supplied_plugins
 
 FORBIDDEN = status(403, "Forbidden", 'User "u" cannot list resource "leases" in the namespace "team-a"')
+MISSING = 'missing_permissions{resource="leases.coordination.k8s.io",verb="list"}'
+FOLLOWING = 'plugin_watch_following{plugin="Gate"}'
 
 
 def holder(lease):
@@ -60,6 +63,12 @@ def set_gate(site, state):
 def note(site, names=False):
     lines = probe_text(site.host.ready(), verbose=True, names=names).splitlines()
     return next((line for line in lines if "plugin-watches" in line), None)
+
+
+def metric(site, series):
+    lines = site.host.metrics.exposition().decode().splitlines()
+    (line,) = (line for line in lines if line.startswith(f"kruntimes_scheduler_{series} "))
+    return float(line.split()[-1])
 
 
 def test_one_watch_serves_all_plugins_and_changes_and_deletions_arrive():
@@ -129,10 +138,18 @@ def test_a_source_that_cannot_be_read_stops_only_its_profile_until_it_can(verbs,
         assert "team-a" not in note(site)
         assert "in team-a" in note(site, names=True)
         assert site.log.count("cannot list leases.coordination.k8s.io in team-a") == 1
+        assert ("kruntimes config rbac" in note(site), "kruntimes config rbac" in site.log) == (
+            reason == "WatchForbidden",
+        ) * 2
+        assert metric(site, f'waiting_runs{{plugin="Gate",reason="{reason}",tier="error"}}') == 1
+        assert metric(site, MISSING) == (reason == "WatchForbidden")
+        assert metric(site, FOLLOWING) == 0
+        assert "team-a" not in site.host.metrics.exposition().decode()
         site.api.faults.clear()
         await site.passes(5.1)
         assert site.pod_of("r") == "py-0"
         assert note(site) == "[+]plugin-watches ok"
+        assert (metric(site, MISSING), metric(site, FOLLOWING)) == (0, 1)
 
     play(gated(gate(leases())), scene)
 
@@ -160,6 +177,51 @@ def test_a_resource_that_is_no_longer_served_is_not_taken_for_empty():
         assert [group.reason for group in site.host.pending_groups()] == ["WatchNotServed"]
 
     play(gated(gate(leases())), scene)
+
+
+def test_while_a_watch_is_down_the_last_values_hold_and_that_is_said():
+    async def scene(site):
+        begin(site)
+        await site.passes(1)
+        site.api.faults += [always((verb, "leases"), status(500)) for verb in ("list", "watch")]
+        site.api.stream_of("leases").cut()
+        await site.passes(200)
+        site.run("later")
+        await site.passes(1)
+        assert (site.pod_of("later"), site.why_not_ready(), metric(site, FOLLOWING)) == ("py-0", [], 0)
+        assert "does not answer as it should" in note(site)
+
+    play(gated(gate(leases())), scene)
+
+
+def test_a_failure_of_keep_is_counted_for_each_object_and_logged_once_for_each_cause():
+    def keep(lease):
+        return int(holder(lease)) and {1}
+
+    async def scene(site):
+        site.start()
+        assert metric(site, 'plugin_errors_total{hook="keep",plugin="Gate"}') == 0
+        for number, state in enumerate(["a", "b", "1", "2", "0"]):
+            send(site, "POST", body={"metadata": {"name": f"l{number}"}, "spec": {"holderIdentity": state}})
+            await site.passes(100)
+        first, second = [line for line in site.log.splitlines() if "failed in keep" in line]
+        assert all(word in first for word in ("ValueError", "object=team-a/l0", "test_plugin_informers.py:"))
+        assert "JSON has no set" in second
+        assert metric(site, 'plugin_errors_total{hook="keep",plugin="Gate"}') == 4
+
+    play(gated(gate(leases(keep))), scene)
+
+
+def test_no_object_outlives_its_keep():
+    listed = []
+
+    async def scene(site):
+        begin(site)
+        await site.passes(1)
+        (lease,) = listed
+        assert gc.get_referrers(lease) == [listed]
+
+    play(gated(gate(leases(listed.append))), scene)
 
 
 def test_a_reload_starts_lists_again_and_stops_watches():

@@ -1,0 +1,61 @@
+"""The least RBAC that lets a scheduler list and watch what its plugins watch."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import groupby
+from typing import Any, NamedTuple
+
+from kruntimes_core.model.watch import Source
+
+WATCH_VERBS = ("list", "watch")
+_RBAC = "rbac.authorization.k8s.io"
+
+
+class Grant(NamedTuple):
+    """`WATCH_VERBS` on one resource. RBAC knows neither versions nor selectors."""
+
+    namespace: str
+    """Empty for all."""
+    group: str
+    resource: str
+
+
+def grants_for(sources: Iterable[Source]) -> list[Grant]:
+    """Sorted, each once, and none for a namespace where one for all namespaces is needed too."""
+    grants = {Grant(source.namespace or "", source.group, source.plural) for source in sources}
+    return sorted(one for one in grants if not one.namespace or one._replace(namespace="") not in grants)
+
+
+def chart_values(grants: Iterable[Grant]) -> dict[str, Any]:
+    """A file of values for the chart."""
+    watches = [
+        {"apiGroup": group, "resource": resource} | ({"namespace": namespace} if namespace else {})
+        for namespace, group, resource in grants
+    ]
+    return {"rbac": {"pluginWatches": watches}}
+
+
+def manifests(grants: Iterable[Grant], account_namespace: str, account: str) -> dict[str, Any]:
+    """A `List` of roles, and of their bindings to a ServiceAccount."""
+    # Accounts of two namespaces may have one name, and must not replace each other's bindings.
+    name = f"{account_namespace}:{account}:plugins"
+    items = []
+    for namespace, granted in groupby(sorted(grants), key=lambda one: one.namespace):
+        kind = "Role" if namespace else "ClusterRole"
+        metadata = {"name": name} | ({"namespace": namespace} if namespace else {})
+        rules = [
+            {"apiGroups": [one.group], "resources": [one.resource], "verbs": list(WATCH_VERBS)}
+            for one in granted
+        ]
+        items += [
+            {"apiVersion": f"{_RBAC}/v1", "kind": kind, "metadata": metadata, "rules": rules},
+            {
+                "apiVersion": f"{_RBAC}/v1",
+                "kind": f"{kind}Binding",
+                "metadata": dict(metadata),
+                "roleRef": {"apiGroup": _RBAC, "kind": kind, "name": name},
+                "subjects": [{"kind": "ServiceAccount", "name": account, "namespace": account_namespace}],
+            },
+        ]
+    return {"apiVersion": "v1", "kind": "List", "items": items}
