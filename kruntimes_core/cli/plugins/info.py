@@ -1,4 +1,4 @@
-"""`kruntimes plugins info`: the hooks, reasons and arguments of one plugin, without building it."""
+"""`kruntimes plugins info`: the hooks, watches, reasons and arguments of a plugin, without building it."""
 
 from __future__ import annotations
 
@@ -83,11 +83,20 @@ def _document(loaded: LoadedPlugin) -> dict[str, Any]:
             {"hook": hook, "dependsOn": list(names), "called": _called(hook, names, declared.stateful)}
             for hook, names in hooks.items()
         ],
+        "watches": _watches(loaded),
         "reasons": [
             {"reason": str.__str__(key), "text": str(text)} for key, text in declared.reasons.items()
         ],
         "arguments": describe_arguments(declared.arguments) if declared.arguments else [],
     }
+
+
+def _watches(loaded: LoadedPlugin) -> list[dict[str, Any]] | None:
+    """None if only the constructor knows them."""
+    watches = loaded.declaration.watches
+    if not watches and any("watched" in hook.names for hook in loaded.hooks.values()):
+        return None
+    return [{"name": name, **watch.source._asdict()} for name, watch in watches.items()]
 
 
 def _summary(loaded: LoadedPlugin) -> str | None:
@@ -112,6 +121,9 @@ def _lines(document: Mapping[str, Any], screen: Screen) -> Iterator[str]:
     tables: dict[tuple[str, ...], list[tuple[object, ...]]] = {
         ("HOOK", "DEPENDS ON", "CALLED"): [
             (one["hook"], ", ".join(one["dependsOn"]), one["called"]) for one in document["hooks"]
+        ],
+        ("WATCH", "RESOURCE", "VERSION", "NAMESPACE", "SELECTOR"): [
+            tuple(one.values()) for one in document["watches"] or ()
         ],
         ("REASON", "WAITING FOR"): [tuple(one.values()) for one in document["reasons"]],
         ("ARGUMENT", "TYPE", "DEFAULT", "MEANING"): [
@@ -140,6 +152,7 @@ def _facts(document: Mapping[str, Any], screen: Screen) -> Iterator[str]:
         "Host API": document["hostAPI"] or "any",
         "Active": "by default" if document["onByDefault"] else "only if a configuration names it",
         "Declares": ", ".join(declares),
+        "Watches": "what its constructor sets; see plugins check" if document["watches"] is None else "",
     }
     width = max(map(len, facts)) + len(":  ")
     for key, text in ((key, printable(text)) for key, text in facts.items() if text):

@@ -18,7 +18,7 @@ from kruntimes_core.cli.options import examples
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.output.screen import write_output
 
-HOOKS = ("filter", "score", "queue_key", "reserve", "admit", "group_key", "postfilter")
+HOOKS = ("filter", "score", "queue_key", "reserve", "admit", "group_key", "postfilter", "watch")
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9]*([-_][A-Za-z0-9]+)*")
 _WORD = re.compile(r"[A-Z]{2,}(?:s|v?[0-9]+)?(?![a-z0-9])|[A-Z][a-z0-9]*|[a-z0-9]+")
 """An abbreviation, such as GPU, GPUs or IPv6; or a word, such as Zone or K8s."""
@@ -48,7 +48,8 @@ Next:
     type=click.Choice(HOOKS),
     default="filter",
     help="What the plugin does: reject Pods, rank Pods, order the queue, take something for a Run,"
-    " enforce a quota, order tenants by their use, or hold room. Default: filter.",
+    " enforce a quota, order tenants by their use, hold room, or reject Pods by their Node."
+    " Default: filter.",
 )
 def new(name: str, hook: str) -> Exit:
     """Create the package of a new plugin, with a working example rule and its tests.
@@ -80,13 +81,14 @@ def _values(given: str, hook: str) -> dict[str, str]:
         raise InputError(f"{name} is a name of Python or of kruntimes_core: choose another")
     if name in PluginRegistry().names or find_spec(f"kruntimes_{stem}") is not None:
         raise InputError(f"a plugin {name} or a module kruntimes_{stem} is installed: choose another name")
+    used = ["watched" if hook == "watch" else hook]
     return {
         "name": name,
         "stem": stem,
         "module": f"kruntimes_{stem}",
         "distribution": f"kruntimes-{stem.replace('_', '-')}",
-        "host_api": lowest_host_api([hook]),
-        "host_api_range": host_api_range([hook]),
+        "host_api": lowest_host_api(used),
+        "host_api_range": host_api_range(used),
         "hook": hook,
     }
 

@@ -139,14 +139,14 @@ def unmarked(plugin: object, hooks: Mapping[str, Hook]) -> Iterator[tuple[str, C
             yield name, attribute
 
 
-def lowest_host_api(hooks: Iterable[str]) -> str:
-    """The first version of the host API that has all of these hooks."""
-    return "1.0" if NEWER_HOOKS.isdisjoint(hooks) else "1.1"
+def lowest_host_api(names: Iterable[str]) -> str:
+    """The first version of the host API that has all of these hooks and arguments of hooks."""
+    return "1.0" if {*NEWER_HOOKS, "watched"}.isdisjoint(names) else "1.1"
 
 
-def host_api_range(hooks: Iterable[str]) -> str:
-    """What a plugin with these hooks declares as its `host_api`."""
-    return f">={lowest_host_api(hooks).removesuffix('.0')},<2"
+def host_api_range(names: Iterable[str]) -> str:
+    """What a plugin with these hooks and arguments declares as its `host_api`."""
+    return f">={lowest_host_api(names).removesuffix('.0')},<2"
 
 
 def accepts(plugin: object, version: str) -> bool:

@@ -85,4 +85,5 @@ def _described(error: BaseException) -> str:
 def _is_foreign(filename: str) -> bool:
     """Whether a frame is neither the import system's nor this host's own."""
     dotted = filename.replace("\\", "/").replace("/", ".")
-    return not filename.startswith("<") and "importlib" not in filename and __package__ not in dotted
+    own = __package__ in dotted or ".kruntimes_core.model." in dotted  # a value type refuses its arguments
+    return not filename.startswith("<") and "importlib" not in filename and not own

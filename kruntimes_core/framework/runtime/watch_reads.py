@@ -8,10 +8,22 @@ from typing import Any
 
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.model.kept_values import NO_VALUES, KeepFailure, KeptValues, Watched, same_value
+from kruntimes_core.model.messages import did_you_mean
 
 ReadKey = tuple[str, str, str | None]
 """The names of a plugin and of its watch, and the key of an object; None if the hook went through all."""
-NO_WATCHES: Mapping[str, Mapping[str, Any]] = MappingProxyType({})
+
+
+class _ByName(dict[str, Mapping[str, Any]]):
+    """The values of each watch of a plugin."""
+
+    __slots__ = ()
+
+    def __missing__(self, name: object) -> Mapping[str, Any]:
+        raise KeyError(f"the plugin has no watch {name!r}{did_you_mean(str(name), self)}")
+
+
+NO_WATCHES: Mapping[str, Mapping[str, Any]] = MappingProxyType(_ByName())
 """The argument for a plugin whose `watches` are empty."""
 
 
@@ -38,10 +50,10 @@ class WatchedArgument:
         self.reads = reads if reads is not None else WatchReads()
         self.open = True
         self.value: Mapping[str, Mapping[str, Any]] = MappingProxyType(
-            {
-                name: _Values(self, name, watched.values.get((plugin.name, name), NO_VALUES))
+            _ByName(
+                (name, _Values(self, name, watched.values.get((plugin.name, name), NO_VALUES)))
                 for name in plugin.watches
-            }
+            )
         )
 
     def close(self) -> None:

@@ -31,6 +31,7 @@ from kruntimes_core.testing.builders import (
     make_workspace,
     matching,
 )
+from kruntimes_core.testing.conformance.watched_objects import Texts
 
 _LARGEST = 2**63 - 1
 _VALUE = re.compile(r"[A-Za-z0-9]([-\w.]{0,61}[A-Za-z0-9])?", re.ASCII)
@@ -57,6 +58,13 @@ class Vocabulary:
     words: tuple[str, ...] = ()
     names: tuple[str, ...] = ()
     """Of namespaces, Runtimes and nodes."""
+    fields: tuple[str, ...] = ()
+    """The keys for the labels, annotations and data of watched objects."""
+
+    @property
+    def values(self) -> list[str]:
+        """What each key is tried with."""
+        return list(dict.fromkeys([*_ODD_VALUES, *self.words]))
 
     @classmethod
     def of(cls, keys: Collection[tuple[type, str]], texts: Sequence[str], attributes: set[str]) -> Vocabulary:
@@ -73,7 +81,10 @@ class Vocabulary:
         resources = looked_up_in(Request, Capacity, FrozenMap)
         words = _first(_MOST_WORDS, filter(_VALUE.fullmatch, texts))
         names = _names(texts) if attributes & {"namespace", "runtime", "node"} else ()
-        return cls(looked_up_in(LabelSet), looked_up_in(FrozenMap), resources, words if legal else (), names)
+        labels, annotations = looked_up_in(LabelSet), looked_up_in(FrozenMap)
+        # A `keep` may return all labels, in which a hook then looks.
+        fields = looked_up_in(Texts, FrozenMap)
+        return cls(labels, annotations, resources, words if legal else (), names, fields)
 
 
 def _names(texts: Iterable[str]) -> tuple[str, ...]:
@@ -97,6 +108,8 @@ class Case:
     snapshot: Snapshot
     about: str
     about_pods: Mapping[str, str]
+    about_objects: str = ""
+    """What the values of the plugin's watches were kept of; empty if there are none."""
 
     @property
     def arguments(self) -> dict[str, Any]:
@@ -115,7 +128,8 @@ class Case:
 
     def example(self, pod: RuntimePod | None = None) -> str:
         """The Run, and one of the Pods, in words."""
-        return f"a Run {self.about}" + (f"; a Pod {self.about_pods[pod.name]}" if pod else "")
+        parts = (f"a Run {self.about}", pod and f"a Pod {self.about_pods[pod.name]}", self.about_objects)
+        return "; ".join(part for part in parts if part)
 
 
 def make_cases(vocabulary: Vocabulary) -> list[Case]:
@@ -168,7 +182,7 @@ def _marked(vocabulary: Vocabulary, chance: Random) -> Iterator[_Variant]:
     keys = [("labels", key) for key in vocabulary.labels] + [
         ("annotations", key) for key in vocabulary.annotations
     ]
-    values = list(dict.fromkeys([*_ODD_VALUES, *vocabulary.words]))
+    values = vocabulary.values
     if keys:
         yield from (_with(dict.fromkeys(keys, value)) for value in values)
     if len(keys) > 1:

@@ -58,6 +58,7 @@ def check_cost(trial: Trial, played: Sequence[CaseAnswers]) -> None:
     snapshot = make_snapshot(
         *fleet, namespace=run.namespace, runtime=run.runtime, now=typical.case.snapshot.now
     )
+    snapshot = replace(snapshot, watched=typical.case.snapshot.watched)
     meter = _Meter(trial, holder.case)
     if not meter.decide(run, snapshot):
         return

@@ -19,8 +19,8 @@ from kruntimes_core.testing.conformance.situations import AT_ONCE, HOLDING, LATE
 from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial, brief
 
 _LATER = timedelta(days=3, hours=12)
-_CHANGING = frozenset({"workspace", "targets", "snapshot"})
-"""The arguments of `prefilter` that change while a Run waits."""
+_CHANGING = frozenset({"workspace", "targets", "snapshot", "watched"})
+"""The arguments of `prefilter` and `admit` that change while a Run waits."""
 _RESERVATIONS = 16
 """The most reservations held at once. A leak adds up across cases, so it hits higher limits too."""
 
@@ -79,15 +79,16 @@ def check_admissions(trial: Trial, answers: CaseAnswers) -> None:
     verdicts, plugin = list(_valid(answers, "admit").values()), trial.plugin
     if not verdicts or plugin.stateful:
         return
-    prefilter, example = plugin.hooks.get("prefilter"), answers.case.example()
+    names = {
+        name for hook in ("prefilter", "admit") if hook in plugin.hooks for name in plugin.hooks[hook].names
+    }
+    example = answers.case.example()
     if None in verdicts:
         if any(one is not None and one.permanent for one in verdicts):
             problem = "admit calls a rejection permanent, but admits the Run at another usage"
             advice = "give permanent=True only if the Run alone is too much"
             trial.report.fail(Check.ANSWERS, trial.place("admit"), problem, advice, example)
-    elif not any(one.permanent or one.retry_at for one in verdicts) and (
-        prefilter is None or _CHANGING.isdisjoint(prefilter.names)
-    ):
+    elif not any(one.permanent or one.retry_at for one in verdicts) and _CHANGING.isdisjoint(names):
         problem = "admit rejects a Run even if nothing is in use, and does not say that this is permanent"
         advice = "return Reject(reason, permanent=True), so that its owner learns that waiting does not help"
         trial.report.warn(Check.ANSWERS, trial.place("admit"), problem, advice, example)

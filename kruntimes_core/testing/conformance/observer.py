@@ -22,8 +22,10 @@ from typing import Any
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 from kruntimes_core.testing.conformance.own_code import OwnCode
+from kruntimes_core.testing.conformance.watched_objects import Texts
 
-_BEFOREHAND = "do that once in the constructor, or let a controller put the answer into a label of the Pod"
+WATCH_IT = "keep what changes in a ConfigMap or another object, declare it in `watches`, and take `watched`"
+_BEFOREHAND = f"{WATCH_IT}; do the rest once in the constructor"
 
 
 class Effect(Enum):
@@ -38,7 +40,7 @@ class Effect(Enum):
         "derive the value from the arguments, as in zlib.crc32(pod.uid.encode())",
     )
     HASH = ("takes a hash", "the hash of a string differs between replicas and restarts: use zlib.crc32")
-    FILE = ("uses a file", "read it once in the constructor, or take its values as Arguments")
+    FILE = ("uses a file", f"{WATCH_IT}; take fixed values as Arguments")
     NETWORK = ("uses the network", _BEFOREHAND)
     PROCESS = ("starts a program", _BEFOREHAND)
     THREAD = ("starts a thread", "compute the answer in the hook itself")
@@ -88,7 +90,11 @@ _HARMLESS = frozenset(
     {"logging", "warnings", "_py_warnings", "traceback", "structlog", "loguru", "prometheus_client"}
     | {"opentelemetry", "bdb", "pdb", "importlib", "_frozen_importlib", "zoneinfo", "kruntimes_core"}
 )
-_LOOKUPS = frozenset(one.__code__ for one in (FrozenMap.get, FrozenMap.__getitem__, FrozenMap.__contains__))
+_LOOKUPS = frozenset(
+    vars(kind)[name].__code__
+    for kind in (FrozenMap, Texts)
+    for name in ("get", "__getitem__", "__contains__")
+)
 
 
 class CallObserver:

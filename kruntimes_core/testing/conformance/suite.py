@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import Any
 
 from kruntimes_core.framework.configuration.arguments import masked
-from kruntimes_core.framework.hookspecs import NEWER_HOOKS, hook_names
+from kruntimes_core.framework.hookspecs import hook_names
 from kruntimes_core.framework.plugin_registry import (
     LoadedPlugin,
     LoadError,
@@ -27,11 +27,11 @@ from kruntimes_core.framework.plugin_registry import (
 from kruntimes_core.framework.profile import ActivePlugin, CurrentCall
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.selectors import LabelSet
-from kruntimes_core.testing.conformance import hook_rules
+from kruntimes_core.testing.conformance import hook_rules, watch_rules
 from kruntimes_core.testing.conformance.cases import Case, Vocabulary, make_cases
 from kruntimes_core.testing.conformance.cost import REUSED_HOOKS, check_cost
 from kruntimes_core.testing.conformance.determinism import check_determinism, check_threads
-from kruntimes_core.testing.conformance.observer import CallObserver
+from kruntimes_core.testing.conformance.observer import WATCH_IT, CallObserver
 from kruntimes_core.testing.conformance.own_code import OwnCode, texts_in
 from kruntimes_core.testing.conformance.report import Check, ConformanceReport
 from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial, TrialAbortedError
@@ -117,7 +117,10 @@ class _Suite:
 
     def _check_source(self) -> None:
         report = self._report
-        report.done(Check.LOAD, ", ".join(hook for hook in hook_names() if hook in self._plugin.hooks))
+        hooks = ", ".join(hook for hook in hook_names() if hook in self._plugin.hooks)
+        sources = ", ".join(watch.source.title for watch in self._plugin.watches.values())
+        report.done(Check.LOAD, f"{hooks}; watches {sources}" if sources else hooks)
+        watch_rules.check_declaration(self._watched, self._loaded.value)
         self._check_host_api()
         for name, function in unmarked(self._loaded.value, self._plugin.hooks):
             problem = f"{name} is not marked as a hook, so the host never calls it"
@@ -138,11 +141,14 @@ class _Suite:
 
     def _check_host_api(self) -> None:
         hooks, plugin = self._plugin.hooks, self._loaded.value
-        advice = f'declare host_api = "{host_api_range(hooks)}", so that a host with other hooks refuses it'
+        used = sorted({*hooks, *(name for hook in hooks.values() for name in hook.names)})
+        advice = f'declare host_api = "{host_api_range(used)}", so that a host with other hooks refuses it'
         if getattr(plugin, "host_api", None) is None:
             if self._loaded.file is None:
                 self._report.warn(Check.LOAD, "", "it does not say which host API it works with", advice)
-        elif (newer := sorted(hooks.keys() & NEWER_HOOKS)) and accepts(plugin, "1.0"):
+        elif (newer := [name for name in used if lowest_host_api([name]) != "1.0"]) and accepts(
+            plugin, "1.0"
+        ):
             problem = f"host_api includes 1.0, but {newer[0]} needs {lowest_host_api(newer)}"
             self._report.warn(Check.LOAD, "", problem, advice)
 
@@ -154,11 +160,13 @@ class _Suite:
         if label is not None:
             self._observer.keys[LabelSet, label] = None  # the host looks it up for the plugin
         for _ in range(_ROUNDS):
-            played = self._play(make_cases(vocabulary))
+            cases, reads = make_cases(vocabulary), len(self._watched.reads)
+            played = self._play([*cases, *watch_rules.with_objects(self._watched, cases, vocabulary)])
             attributes = {name for code in self._observer.executed for name in code.co_names}
             known, vocabulary = vocabulary, Vocabulary.of(self._observer.keys, self._texts(), attributes)
-            if vocabulary == known:
+            if vocabulary == known and len(self._watched.reads) == reads:
                 break
+        watch_rules.check_keys(self._watched)
         return played
 
     def _texts(self) -> list[str]:
@@ -234,7 +242,7 @@ class _Suite:
         for place in sorted(map(self._own.place_of_thread, started)):
             if place and self._answers_are_reused:
                 problem = "this runs on a thread of its own, but the host reuses the answers of the hooks"
-                advice = "if the thread changes what a hook reads, declare stateful = True"
+                advice = f"{WATCH_IT}; if the thread must change what a hook reads, declare stateful = True"
                 self._report.warn(Check.DETERMINISM, place, problem, advice)
 
     @property

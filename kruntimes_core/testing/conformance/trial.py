@@ -6,6 +6,7 @@ import re
 import time
 import traceback
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
@@ -14,6 +15,8 @@ from kruntimes_core.engine.scheduling_queue.queue_sort import check_key
 from kruntimes_core.framework.hookspecs import InvalidRun, Nomination, Reject
 from kruntimes_core.framework.profile import ActivePlugin, CurrentCall, InterruptedCallError, PluginError
 from kruntimes_core.framework.runtime import plugin_calls
+from kruntimes_core.framework.runtime.watch_reads import WatchedArgument, WatchReads
+from kruntimes_core.model.kept_values import frozen_value
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.testing.conformance import situations
@@ -36,6 +39,7 @@ _IMMUTABLE = re.compile(
     r"^FrozenInstanceError|support item (assignment|deletion)|'tuple' .* '(sort|reverse)'"
 )
 _COPY = "the host shares the arguments of a hook with other calls: change a copy"
+_KEEP_TIMES = "keep the times that the object has, and compare them with snapshot.now in a hook"
 
 
 class TrialAbortedError(Exception):
@@ -67,6 +71,10 @@ class Trial:
     observer: CallObserver | None = None
     blamed: Check = Check.OBJECTS
     """The check that fails if a hook raises."""
+    lenient: bool = False
+    """Whether a missing field is only a warning, because the check does not know the fields of the object."""
+    reads: WatchReads = field(default_factory=WatchReads)
+    """What all calls read of `watched`."""
     _calls: int = 0
     _seconds: float = 0.0
 
@@ -118,10 +126,16 @@ class Trial:
         """
         if hook not in self.plugin.hooks:
             return None
-        given = case.arguments | {"pod": pod} | more
+        watched = WatchedArgument(self.plugin, case.snapshot.watched, self.reads)
+        given = case.arguments | {"pod": pod, "watched": watched.value} | more
         arguments = [given[name] for name in self.plugin.hooks[hook].names]
         example = f"the scores {brief(list(more['scores']))}" if "scores" in more else case.example(pod)
         example += f"; {more['situation']}" if "situation" in more else ""
+        with closing(watched):
+            return self.call_with(hook, arguments, more, example)
+
+    def call_with(self, hook: str, arguments: Sequence[object], more: dict[str, Any], example: str) -> Any:
+        """As `call`, with all arguments given. example: they, in words."""
         attempt = partial(self._attempt, hook, arguments, more, example)
         answer = (
             self._watch(self.observer, hook, attempt, more.get("state"), example)
@@ -179,9 +193,18 @@ class Trial:
             return plugin_calls.check_scores(self.plugin, [answer])[0]
         if hook == "normalize":
             return plugin_calls.check_normalized_scores(self.plugin, answer, len(more["scores"]))
+        if hook == "keep":
+            return self._valid_value(answer)
         if hook == "queue_key":
             check_key(self.plugin, answer, *more["others"])
         return answer
+
+    def _valid_value(self, answer: Any) -> Any:
+        try:
+            return frozen_value(answer)
+        except (TypeError, ValueError) as error:
+            problem = f"returned {brief(answer)}, but {error}; return a small JSON value"
+            raise self.plugin.error("keep", problem) from None
 
     def _valid_nomination(self, answer: Any, candidates: Sequence[str]) -> Nomination:
         name, retry_at = plugin_calls.check_nomination(self.plugin, answer)
@@ -191,7 +214,7 @@ class Trial:
         return Nomination(name, retry_at)
 
     def _report_raised(self, hook: str, error: BaseException, example: str) -> None:
-        frames = traceback.walk_tb(error.__traceback__)
+        frames = list(traceback.walk_tb(error.__traceback__))
         own = [(frame.f_code.co_filename, line) for frame, line in frames if self.own.has(frame.f_code)]
         place = self.own.place(*own[-1]) if own else self.place(hook)
         check, described = self.blamed, plugin_calls.describe(error)
@@ -202,9 +225,16 @@ class Trial:
             advice = "each profile has its own thread: create what the hooks use in the constructor"
         elif isinstance(error, InvalidRun):
             advice = "only prefilter may raise InvalidRun"
+        elif hook == "keep":
+            advice = (
+                "use get for a field that may be missing, and return None for an object that is of no use"
+            )
+        elif isinstance(error, KeyError) and frames[-1][0].f_globals["__name__"] == WatchReads.__module__:
+            advice = "write watched[NAME].get(KEY): NAME is one in `watches`, and an object may be missing"
         elif "'Candidates'" in described:
             advice = "candidates can only be iterated: take the first with next(iter(candidates), None)"
-        self.report.fail(check, place, f"{hook} raises {described}", advice, example)
+        add = self.report.warn if self.lenient and isinstance(error, KeyError) else self.report.fail
+        add(check, place, f"{hook} raises {described}", advice, example)
 
     def _watch(
         self, observer: CallObserver, hook: str, attempt: Callable[[], Any], state: Any, example: str
@@ -220,11 +250,14 @@ class Trial:
 
     def _report_effects(self, hook: str, effects: Sequence[SideEffect], example: str) -> None:
         # The host never reuses these answers.
-        fresh = hook in _RESERVING or (self.plugin.stateful and hook not in ("queue_key", "group_key"))
+        fresh = hook in _RESERVING or (
+            self.plugin.stateful and hook not in ("queue_key", "group_key", "keep")
+        )
         for one in sorted(effects, key=lambda one: one.effect not in _BLOCKING):
             if hook in _RESERVING and one.effect in _OF_RESERVING:
                 continue
             does, advice = one.effect.value
+            advice = _KEEP_TIMES if hook == "keep" and one.effect is Effect.CLOCK else advice
             add = self.report.warn if fresh or one.effect is Effect.HASH else self.report.fail
             add(Check.PURITY, one.place or self.place(hook), f"{hook} {does} ({one.by})", advice, example)
         if not fresh and any(one.effect in _BLOCKING for one in effects):

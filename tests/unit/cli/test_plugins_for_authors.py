@@ -155,12 +155,25 @@ def test_a_new_package_has_no_finding_but_its_mark(plugins: Plugins, hook: str) 
     assert (code, [one["check"] for one in json.loads(out)["plugins"][0]["findings"]]) == (1, ["template"])
 
 
-@pytest.mark.parametrize(("hook", "declared"), [("filter", ">=1,<2"), ("admit", ">=1.1,<2")])
+@pytest.mark.parametrize(
+    ("hook", "declared"), [("filter", ">=1,<2"), ("admit", ">=1.1,<2"), ("watch", ">=1.1,<2")]
+)
 def test_a_new_package_asks_for_no_later_host_than_it_needs(
     plugins: Plugins, hook: str, declared: str
 ) -> None:
     plugins("new", f"least-{hook}", "--hook", hook)
     assert json.loads(plugins("info", f"kruntimes-least-{hook}", "-o", "json")[1])["hostAPI"] == declared
+
+
+def test_info_shows_what_a_plugin_watches(plugins: Plugins) -> None:
+    plugins("new", "shown-watch", "--hook", "watch")
+    assert json.loads(plugins("info", "kruntimes-shown-watch", "-o", "json")[1])["watches"] == [
+        {"name": "gpus", "resource": "nodes", "version": "v1", "namespace": None, "selector": ""}
+    ]
+    assert "gpus nodes v1" in " ".join(plugins("info", "kruntimes-shown-watch")[1].split())
+    assert "Watches:" not in plugins("info", "rule.py")[1]
+    Path("later.py").write_text(RULE.replace("pod, run", "pod, watched"))
+    assert "what its constructor sets" in plugins("info", "later.py")[1]
 
 
 def test_the_tests_of_new_packages_pass_inside_another_project(plugins: Plugins, tmp_path: Path) -> None:
@@ -184,7 +197,7 @@ def test_the_tests_of_new_packages_pass_inside_another_project(plugins: Plugins,
         text=True,
         check=False,
     )
-    assert "= 126 passed in " in done.stdout, done.stdout + done.stderr
+    assert "= 144 passed in " in done.stdout, done.stdout + done.stderr
     assert done.stdout.partition("::")[2].startswith("test_the_host_lists_it PASSED")
 
 

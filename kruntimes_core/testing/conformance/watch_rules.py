@@ -1,0 +1,118 @@
+"""The rules of watches: what `keep` may do, and cases in which the hooks find what it kept."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+from immutables import Map
+
+from kruntimes_core.framework.profile import Hook
+from kruntimes_core.model.kept_values import KeptValues, Watched, plain_value, same_value
+from kruntimes_core.model.watch import Watch, object_key
+from kruntimes_core.testing.conformance.cases import Case, Vocabulary
+from kruntimes_core.testing.conformance.report import Check, ConformanceReport
+from kruntimes_core.testing.conformance.trial import NO_ANSWER, Trial, brief
+from kruntimes_core.testing.conformance.watched_objects import (
+    Sample,
+    has_known_fields,
+    is_namespaced,
+    samples,
+)
+
+_Kept = list[tuple[Sample, Any]]
+"""The samples of which `keep` kept something, each with its value."""
+_LITTLE = "return only the fields that the hooks need: each change of the value wakes the Runs that read it"
+
+
+def check_declaration(trial: Trial, declared_by: object) -> None:
+    """The host ignores `watches` unless a hook takes `watched`. declared_by: the class, module or object."""
+    hooks = trial.plugin.hooks
+    owner = getattr(next(iter(hooks.values())).function, "__self__", declared_by)
+    declared = inspect.getattr_static(owner, "watches", None)
+    members = declared.values() if isinstance(declared, dict) else declared
+    found = list(members) if isinstance(declared, dict | list | tuple) else [declared]
+    if any(type(one) is Watch for one in found) and not trial.plugin.watches:
+        problem = "it declares watches, but no hook takes `watched`, so nothing is watched"
+        advice = "add the argument `watched` to prefilter, admit, filter or score, or remove watches"
+        trial.report.warn(Check.LOAD, "", problem, advice)
+
+
+def check_keys(trial: Trial) -> None:
+    """Objects with a namespace are looked up with it."""
+    for name, watch in trial.plugin.watches.items():
+        keys = _keys_read(trial, name)
+        if keys and is_namespaced(watch) and not any("/" in key for key in keys):
+            problem = f"a hook looks up {brief(keys[0])} in the watch {name}, where no key is a bare name"
+            advice = f"write the key as namespace/name, such as {watch.namespace or 'ops'}/{keys[0]}"
+            place = trial.own.place_of(watch.keep)
+            trial.report.warn(Check.OBJECTS, place, problem, advice)
+
+
+def with_objects(trial: Trial, cases: Sequence[Case], vocabulary: Vocabulary) -> Iterator[Case]:
+    """Check each `keep`. Yields the cases again, with a value for each key that the hooks have looked up."""
+    kept = {name: _check_keep(trial, watch, vocabulary) for name, watch in trial.plugin.watches.items()}
+    kept = {name: values for name, values in kept.items() if values}
+    if not kept:
+        return
+    # Each value for the plain Run; then each Run with the value that equals its label, as filters compare.
+    plain = [(cases[1], turn, None) for turn in range(max(map(len, kept.values())))]
+    others = [(case, case.number, next(iter(case.run.labels.values()), None)) for case in cases]
+    for number, (case, turn, text) in enumerate([*plain, *others], len(cases)):
+        chosen = {name: _choose(values, turn, text) for name, values in kept.items()}
+        about = " and ".join(sample.about for sample, _ in chosen.values())
+        snapshot = replace(case.snapshot, watched=_watched(trial, chosen))
+        yield replace(case, number=number, snapshot=snapshot, about_objects=about)
+
+
+def _choose(values: _Kept, turn: int, text: str | None) -> tuple[Sample, Any]:
+    equal = (one for one in values if text is not None and one[0].text == text)
+    return next(equal, values[turn % len(values)])
+
+
+def _watched(trial: Trial, chosen: Mapping[str, tuple[Sample, Any]]) -> Watched:
+    values = {}
+    for name, (sample, value) in chosen.items():
+        keys = [object_key(sample.decoded()), *_keys_read(trial, name)]
+        values[trial.plugin.name, name] = KeptValues(Map(dict.fromkeys(keys, value)))
+    return Watched(values)
+
+
+def _keys_read(trial: Trial, watch: str) -> list[str]:
+    return [key for _, name, key in trial.reads if name == watch and key is not None]
+
+
+def _check_keep(trial: Trial, watch: Watch, vocabulary: Vocabulary) -> _Kept:
+    plugin = replace(trial.plugin, hooks={"keep": Hook(watch.keep, ("obj",))})
+    keeping = replace(trial, plugin=plugin, lenient=not has_known_fields(watch))
+    kept = []
+    for sample in samples(watch, vocabulary.fields, vocabulary.values):
+        obj = sample.decoded()
+        value = keeping.call_with("keep", [obj], {}, sample.about)
+        if value is not NO_ANSWER and value is not None:
+            kept.append((sample, value))
+        if obj != sample.decoded():
+            advice = "build a new value from the fields that the hooks need"
+            trial.report.fail(Check.MUTATION, keeping.place("keep"), "keep changes its object", advice)
+        elif value is not NO_ANSWER:
+            _check_stability(keeping, sample, value, trial.report)
+    return kept
+
+
+def _check_stability(keeping: Trial, sample: Sample, value: Any, report: ConformanceReport) -> None:
+    """The value stays the same for an equal object, and after a heartbeat."""
+    again, later = (
+        keeping.call_with("keep", [sample.decoded(later=later)], {}, sample.about) for later in (False, True)
+    )
+    place = keeping.place("keep")
+    if not same_value(value, again):
+        if report.passes(Check.PURITY):
+            problem = f"keep answers {brief(value)}, then {brief(again)}, for equal objects"
+            report.fail(Check.DETERMINISM, place, problem, "compute it from the object alone", sample.about)
+    elif plain_value(value) == sample.decoded():
+        report.warn(Check.REUSE, place, "keep returns the whole object", _LITTLE)
+    elif not same_value(value, later):
+        problem = "what keep returns changes with each heartbeat or resourceVersion of the object"
+        report.warn(Check.REUSE, place, problem, _LITTLE, sample.about)

@@ -1,0 +1,134 @@
+"""Plugins that watch, with one mistake each, which `check` names with its line; and honest ones."""
+
+import pytest
+
+from kruntimes_core.testing.conformance import Check, CheckStatus
+from tests.testing.test_bad_plugins import HERE, checked, source  # noqa: F401 - a fixture
+
+LABELS = 'obj["metadata"].get("labels", {})'
+GPU = f'return {LABELS}.get("gpu")'
+READS = 'return None if watched["it"].get(pod.node) else NO'
+
+
+def rule(keep=GPU, hook=READS, watch='"nodes"', more=""):
+    return f"""
+        from kruntimes_core import Watch
+        def keep(obj): {keep}
+        watches = {{"it": Watch({watch}, keep=keep)}}
+        {more}
+        hook filter(self, pod, watched): {hook}
+        """
+
+
+SWITCH = '"configmaps", namespace="ops"'
+BAD = {
+    "a Node without labels": (
+        "failed (objects): keep raises KeyError: 'labels'\n  with: a Node without labels",
+        rule('return obj["metadata"]["labels"].get("gpu")  # here'),
+    ),
+    "a ConfigMap without data": (
+        "failed (objects): keep raises KeyError: 'data'",
+        rule('return obj["data"].get("on")  # here', 'watched["it"].get("ops/a")', SWITCH),
+    ),
+    "a label that is no number": (
+        "failed (objects): keep raises ValueError",
+        rule(f'return int({LABELS}.get("gpus", 0))  # here'),
+    ),
+    "a field of a kind that the check does not know": (
+        "warning (objects): keep raises KeyError: 'open'",
+        rule('return obj["spec"]["open"]  # here', watch='"racks.example.com"'),
+    ),
+    "a set": ("failed (answers): keep returned {", rule(f"return set({LABELS})  # here")),
+    "a changed object": ("failed (mutation): keep changes its object", rule('obj.pop("spec")  # here')),
+    "a clock, though stateful": (
+        "failed (purity): keep reads the clock",
+        rule("return time.time()  # here", more="stateful = True"),
+    ),
+    "a counter": (
+        "failed (determinism): keep answers",
+        rule().replace("keep(obj): " + GPU, "keep(obj, seen=[]): return seen.append(1) or len(seen)  # here"),
+    ),
+    "conditions with their heartbeats": (
+        "warning (reuse): what keep returns changes with each heartbeat",
+        rule('return obj["status"].get("conditions")  # here'),
+    ),
+    "the whole object": ("warning (reuse): keep returns the whole object", rule("return obj  # here")),
+    "an object that is taken for granted": (
+        "failed (objects): filter raises KeyError: 'node-1'",
+        rule(hook='return None if watched["it"][pod.node] else NO  # here'),
+    ),
+    "a mistake that shows only with a value": (
+        "failed (objects): filter raises TypeError",
+        rule(hook='return None if watched["it"].get(pod.node, 0) > 1 else NO  # here'),
+    ),
+    "a mistake behind a key of the kept labels": (
+        "failed (objects): filter raises ValueError",
+        rule(f"return {LABELS}", 'int(watched["it"].get(pod.node, {}).get("gpus", 0))  # here'),
+    ),
+    "a misspelt watch": (
+        "the plugin has no watch 'its': did you mean it?",
+        rule(hook='watched["its"].get(pod.node)  # here'),
+    ),
+    "a key without its namespace": (
+        "help: write the key as namespace/name, such as ops/switches",
+        rule('return obj.get("data")', 'watched["it"].get("switches") and None', SWITCH),
+    ),
+    "watches that no hook takes": (
+        "warning (load): it declares watches, but no hook takes `watched`",
+        rule(hook="pass").replace(", watched", ""),
+    ),
+    "watched without watches": (
+        "failed (load): a hook takes watched, but watches is None",
+        "hook filter(self, watched): pass",
+    ),
+    "a range with hosts that lack watches": (
+        "warning (load): host_api includes 1.0, but watched needs 1.1",
+        rule(more='host_api = ">=1,<2"'),
+    ),
+    "Secrets": ("Secrets cannot be watched", rule(watch='"secrets"').replace("keep)}", "keep)}  # here")),
+    "a kind as the resource": ("write the plural in lower case", rule(watch='"Node"')),
+    "a file in the place of a watch": (
+        "declare it in `watches`",
+        "hook filter(self): open(__file__).close()  # here",
+    ),
+}
+HONEST = {
+    "a label": rule(),
+    "a label that the selector demands": rule(
+        'return obj["metadata"]["labels"]["gpu"]', watch='"nodes", selector="gpu,tier in (a,b),!old"'
+    ),
+    "the status of a condition": rule(
+        'return [one["status"] for one in obj["status"].get("conditions", ()) if one["type"] == "Ready"]'
+    ),
+    "all values": rule(hook='return None if any(watched["it"].values()) else NO'),
+    "a switch that closes the cluster": rule(
+        'return obj.get("data")',
+        "pass",
+        SWITCH,
+        'hook admit(self, watched): return NO if watched["it"].get("ops/a", {}).get("off") else None',
+    ),
+    "watches of its own, from before the host had any": """
+        host_api = ">=1,<2"
+        watches = ["a", "b"]
+        hook filter(self, pod): return NO if pod.name in self.watches else None
+        """,
+    "a property of its own": """
+        watches = property(lambda self: 1 / 0)
+        hook score(self): return 0
+        """,
+}
+
+
+@pytest.mark.parametrize(("expected", "body"), BAD.values(), ids=BAD)
+def test_a_mistake_is_named_once_with_its_line(checked, expected, body):  # noqa: F811
+    (finding,) = checked(body).findings()
+    assert expected in "\n".join(finding.lines)
+    if HERE in body:
+        assert finding.place == f"rule.py:{source(body).partition(HERE)[0].count(chr(10)) + 1}"
+
+
+@pytest.mark.parametrize("body", HONEST.values(), ids=HONEST)
+def test_an_honest_plugin_raises_no_alarm(checked, body):  # noqa: F811
+    report = checked(body)
+    assert report.findings() == []
+    assert report.outcome(Check.THREADS)[0] is CheckStatus.OK
