@@ -58,7 +58,7 @@ class _Cursor:
     """While the watch is held: the version up to which changes are still delivered."""
 
 
-class Watches:
+class WatchStreams:
     """Delivers the changes of each kind in order. A test can hold kinds back, and deliver their changes
     later.
     """
@@ -148,7 +148,7 @@ class Host(SimulatedCluster, VirtualTimeDriver):
         """All that was handed to the transport."""
         self.works: Counter[str] = Counter()
         """How often each kind of work was done."""
-        self.watches = Watches(self.server, self.tell)
+        self.watches = WatchStreams(self.server, self.tell)
         self._write_faults: defaultdict[str, deque[WriteFault]] = defaultdict(deque)
         self._unreserve_errors: list[PluginError] = []
         self.later(_BEAT_SECONDS, self._beat)
