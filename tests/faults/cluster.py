@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
+from datetime import datetime
 from itertools import count
 
 from virtual.site import Backup, VirtualCluster
@@ -15,7 +16,6 @@ from tests.faults.record import Record
 from tests.faults.scenario import NAMESPACES, PodSpec, RunSpec
 
 _BEAT_SECONDS = 5.0
-_MOST_ATTEMPTS = 2
 
 
 class _OrderedSet(dict):
@@ -82,6 +82,7 @@ class Cluster(VirtualCluster):
         self.specs[uid] = spec
         near, away = ([term_object({"app": app})] if app else [] for app in (spec.near, spec.away))
         finalizers = {"finalizers": ["example.com/audit"]} if spec.finalizer else {}
+        retries = {"maxAttempts": spec.attempts, "backoff": f"{spec.retry_seconds}s"}
         self.run(
             spec.name,
             namespace=spec.namespace,
@@ -92,7 +93,7 @@ class Cluster(VirtualCluster):
             affinity=affinity_object(required=near, required_anti=away) or None,
             workspace="ws" if spec.workspace else None,
             metadata={"creationTimestamp": time_text(self._wall()), **finalizers},
-            spec={"retryPolicy": {"maxAttempts": _MOST_ATTEMPTS, "backoff": f"{spec.retry_seconds}s"}},
+            spec={"retryPolicy": retries, **({"timeout": f"{spec.timeout}s"} if spec.timeout else {})},
             status={"conditions": [condition_object("Audited")]},
         )
 
@@ -168,22 +169,28 @@ class Cluster(VirtualCluster):
         elif status["phase"] == "Scheduled":
             if pod_lives and self._random.random() < 0.5:
                 self.change(*place, status={"phase": "Running", "startTime": time_text(self._wall())})
+        elif status["phase"] == "Running" and pod_lives and self._timed_out(spec, status):
+            self._fail(spec, status)
         # The reaper is slow, so that a Run outlives its Pod and meets the next one of that name.
         elif status["phase"] == "Running" and self._random.random() < (0.25 if pod_lives else 0.08):
             if run["spec"].get("cancelRequested"):
                 self.end(*place, phase="Cancelled")
             elif not pod_lives:
-                self._fail(place, status)
-            elif spec.stays:
+                self._fail(spec, status)
+            elif spec.stays or spec.slow:
                 return
             elif self._random.random() < 0.15:
-                self._fail(place, status)
+                self._fail(spec, status)
             else:
                 self.end(*place)
 
-    def _fail(self, place: tuple[str, str], status: Object) -> None:
-        attempt = status.get("attempt", 1)
-        if attempt >= _MOST_ATTEMPTS:
+    def _timed_out(self, spec: RunSpec, status: Object) -> bool:
+        ran = self._wall() - datetime.fromisoformat(status["startTime"])
+        return spec.timeout is not None and not spec.stays and ran.total_seconds() >= spec.timeout
+
+    def _fail(self, spec: RunSpec, status: Object) -> None:
+        place, attempt = (spec.name, spec.namespace), status.get("attempt", 1)
+        if attempt >= spec.attempts:
             self.end(*place, phase="Failed")
             return
         conditions = [one for one in status["conditions"] if one["type"] != "Running"]

@@ -43,7 +43,10 @@ _PERMISSIONS = (
     (("put", "leases"),),
     (("post", "events"), ("patch", "events")),
 )
-_HOOKS = (None, ("filter",), ("score",), ("reserve", "unreserve"), ("prefilter", "queue_key"))
+_HOOKS = (
+    *(None, ("filter",), ("score",), ("reserve", "unreserve")),
+    *(("group_key",), ("admit", "postfilter"), ("prefilter", "queue_key")),
+)
 _LASTING = {
     **dict.fromkeys(FAMILIES["writes"], _REQUESTS),
     "watch late": (None,),

@@ -1,7 +1,8 @@
 """Deliberate mistakes, which show that the simulation can fail.
 
-This scheduler once had the first five, and the Go scheduler has the other four. Each is a patch that a test
-applies; `MonkeyPatch.setattr` raises if its target does not exist any more.
+This scheduler once had the first five, the Go scheduler has the next four, and the others each leave out a
+part of holds, shares or limits. Each is a patch that a test applies; `MonkeyPatch.setattr` raises if its
+target does not exist any more.
 """
 
 from __future__ import annotations
@@ -18,9 +19,13 @@ from kruntimes_core.engine.api_calls import Applied, OutcomeUnknown, Refused
 from kruntimes_core.engine.binding_cycle import BindingCycle
 from kruntimes_core.engine.cache import Cache, cache, pods
 from kruntimes_core.engine.current_profiles import CurrentProfiles, ProfileDependencies
+from kruntimes_core.engine.engine import Engine
+from kruntimes_core.engine.holds import Holds
+from kruntimes_core.engine.scheduling_cycle import SchedulingCycle
+from kruntimes_core.engine.scheduling_queue import SchedulingQueue
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
 from kruntimes_core.engine.stranded_runs import StrandedRuns
-from kruntimes_core.framework.runtime import prefilter
+from kruntimes_core.framework.runtime import NO_HOLDS, ScheduleResult, prefilter
 
 Mistake = Callable[[pytest.MonkeyPatch], None]
 
@@ -98,6 +103,61 @@ def targets_wake_nobody(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(UnschedulableRuns, "targets_changed", lambda self, *change: None)
 
 
+def holds_unchecked_at_commit(patch: pytest.MonkeyPatch) -> None:
+    """A Run that could not delay the holder when its plan began is placed, whatever happened since."""
+    view, see_holds = Holds.view, SchedulingCycle._see_holds
+
+    def for_a_plan(self, cycle):
+        see_holds(self, cycle)
+        if cycle.holds is not None:
+            cycle.see(view(self._holds, cycle.entry), cycle.holds_version)
+
+    patch.setattr(Holds, "view", lambda self, entry: NO_HOLDS)
+    patch.setattr(SchedulingCycle, "_see_holds", for_a_plan)
+
+
+def usage_unchecked_at_commit(patch: pytest.MonkeyPatch) -> None:
+    """Two profiles both give a tenant the last of its limit."""
+    still_holds = SchedulingCycle.still_holds
+
+    def without_usage(self, cycle, outcome):
+        chosen = isinstance(outcome, ScheduleResult)
+        return still_holds(self, cycle, replace(outcome, usage_reads=None) if chosen else outcome)
+
+    patch.setattr(SchedulingCycle, "still_holds", without_usage)
+
+
+def end_of_a_hold_wakes_nobody(patch: pytest.MonkeyPatch) -> None:
+    """When a holder is deleted, or moves on, no other Run gets the Pod or the hold."""
+    drop = Holds._drop
+
+    def quietly(self, entry, runtime):
+        with pytest.MonkeyPatch.context() as meanwhile:
+            meanwhile.setattr(UnschedulableRuns, "pod_changed", lambda self, *change: None)
+            drop(self, entry, runtime)
+
+    patch.setattr(Holds, "_drop", quietly)
+
+
+def retry_at_sets_no_timer(patch: pytest.MonkeyPatch) -> None:
+    """A Run gets its hold only when something else changes."""
+    patch.setattr(SchedulingQueue, "retry_class_at", lambda self, waiting, moment: None)
+
+
+def passed_runs_go_unnoticed(patch: pytest.MonkeyPatch) -> None:
+    """A tenant's small Runs keep its share so high that its large Run never gets a hold."""
+    patch.setattr(Holds, "placed", Holds.end)
+
+
+def usage_counted_again_at_a_reload(patch: pytest.MonkeyPatch) -> None:
+    """The groups keep what they have counted, and are told of each active Run once more."""
+
+    def count_usage(self):
+        self.cache.count_usage(self.groups if self._profiles.counts_usage else None)
+
+    patch.setattr(Engine, "_count_usage", count_usage)
+
+
 MISTAKES: dict[str, Mistake] = {
     mistake.__name__: mistake
     for mistake in (
@@ -110,5 +170,11 @@ MISTAKES: dict[str, Mistake] = {
         room_freed_at_a_timeout,
         no_list_after_winning_the_lease,
         targets_wake_nobody,
+        holds_unchecked_at_commit,
+        usage_unchecked_at_commit,
+        end_of_a_hold_wakes_nobody,
+        retry_at_sets_no_timer,
+        passed_runs_go_unnoticed,
+        usage_counted_again_at_a_reload,
     )
 }

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
 
 from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.engine import Engine
@@ -11,10 +12,11 @@ from kruntimes_core.engine.state_dump import RunProgress
 from kruntimes_core.lab.invariants import pod_version
 from kruntimes_core.testing.harness import PODS, RUNS
 from tests.faults.cluster import Cluster
-from tests.faults.plugins import BUDGET
+from tests.faults.plugins import BUDGET, EMBARGO_ENDS
 from tests.faults.scenario import Rules, RunSpec
 
 ACTIVE = ("Scheduled", "Running")
+_AT_ONCE = datetime.min.replace(tzinfo=UTC)
 
 
 @dataclass(frozen=True)
@@ -30,8 +32,16 @@ class Pod:
 @dataclass(frozen=True)
 class Placed:
     pod_uid: str
-    cpu: int
-    app: str
+    run: RunSpec
+    labels: Mapping[str, str]
+    since: datetime | None
+    """From when its timeout counts."""
+
+    @property
+    def end(self) -> datetime | None:
+        """At the latest. A Run that may be tried again has none."""
+        known = self.since and self.run.timeout and self.run.attempts == 1
+        return self.since + timedelta(seconds=self.run.timeout) if known else None
 
 
 @dataclass(frozen=True)
@@ -41,43 +51,91 @@ class View:
     pods: list[Pod]
     placed: list[Placed]
     workspace_pod: str | None
+    now: datetime
 
     def objections(self, run: RunSpec, labels: Mapping[str, str], pod: Pod, rules: Rules) -> list[str]:
         """The filters that reject the Pod."""
         here = [one for one in self.placed if one.pod_uid == pod.uid]
-        apps_here, apps = [one.app for one in here], [one.app for one in self.placed]
+        apps_here, apps = ([one.labels["app"] for one in some] for some in (here, self.placed))
         app, after = labels["app"], labels.get("after")
         passes = {
             "runtime": pod.runtime == run.runtime,
             "availability": pod.available,
-            "slots": len(here) < pod.capacity["runs"],
-            "cpu": not run.cpu or sum(one.cpu for one in here) + run.cpu <= pod.capacity["cpu"],
+            "room": _fits(run, pod, [one.run for one in here]),
             "affinity": run.near in (None, *apps_here) or (run.near == app and app not in apps),
             "anti-affinity": run.away not in apps_here,
             "workspace": not run.workspace or self.workspace_pod == pod.name,
             "Zone": labels.get("zone") in (None, pod.zone),
             "LateTargets": "LateTargets" not in rules.plugins or after in (None, *apps),
             "Budget": "Budget" not in rules.plugins or app != "a" or apps.count("a") < BUDGET,
+            "Embargo": "Embargo" not in rules.plugins
+            or (app, pod.zone) != ("c", "west")
+            or self.now >= EMBARGO_ENDS,
+            "limit": self._within_limits(run, labels.get("tenant", ""), rules.of(run.runtime)),
         }
         return [name for name, passed in passes.items() if not passed]
 
+    def lacks_only_room(self, run: RunSpec, labels: Mapping[str, str], pod: Pod, rules: Rules) -> bool:
+        """Whether the Pod is one that the Run may hold."""
+        return self.objections(run, labels, pod, rules) == ["room"] and _fits(run, pod, [])
 
-def shown_to(engine: Engine, namespace: str, now: Now, specs: Mapping[str, RunSpec]) -> View:
-    """From the last observations and the reservations, not from the usage that the engine has counted."""
+    def is_due_a_hold(self, run: RunSpec, labels: Mapping[str, str], pod: Pod, rules: Rules) -> bool:
+        """With FairShare only where smaller Runs take its cpu: elsewhere the shares decide."""
+        cpus = [one.run.cpu for one in self.placed if one.pod_uid == pod.uid]
+        crowded_out = run.cpu + sum(cpus) > pod.capacity["cpu"] and min(cpus, default=0) < run.cpu
+        needs_one = crowded_out if rules.of(run.runtime).fair_share else run.cpu > 0
+        return needs_one and self.lacks_only_room(run, labels, pod, rules)
+
+    def delays(self, run: RunSpec, holder: RunSpec, pod: Pod) -> bool:
+        """Whether the holder could start later if the Run went to the Pod now."""
+        here = [one for one in self.placed if one.pod_uid == pod.uid]
+        start = _start(holder, pod, here)
+        if start is None:
+            return not _fits(run, pod, [holder, *(one.run for one in here)])
+        return _start(holder, pod, [*here, Placed(pod.uid, run, {}, self.now)]) != start
+
+    def _within_limits(self, run: RunSpec, tenant: str, rules: Rules) -> bool:
+        runs = [run, *(one.run for one in self.placed if one.labels.get("tenant", "") == tenant)]
+        used = {"runs": len(runs), "cpu": sum(one.cpu for one in runs) if run.cpu else 0}
+        limits = rules.fair_share.limits if rules.fair_share else ()
+        return all(used[resource] <= most for whose, resource, most in limits if whose == tenant)
+
+
+def _fits(run: RunSpec, pod: Pod, others: list[RunSpec]) -> bool:
+    cpu = run.cpu + sum(one.cpu for one in others)
+    return len(others) < pod.capacity["runs"] and (not run.cpu or cpu <= pod.capacity["cpu"])
+
+
+def _start(run: RunSpec, pod: Pod, here: list[Placed]) -> datetime | None:
+    """When the Run fits if all others end by their timeouts."""
+    for moment in sorted([_AT_ONCE, *(one.end for one in here if one.end)]):
+        if _fits(run, pod, [one.run for one in here if one.end is None or one.end > moment]):
+            return moment
+    return None
+
+
+def shown_to(
+    engine: Engine, namespace: str, now: Now, specs: Mapping[str, RunSpec], since: Mapping[str, datetime]
+) -> View:
+    """From the last observations and the reservations, not from the usage that the engine has counted.
+
+    since: when each Run that has not started got its Pod, as far as this scheduler knows.
+    """
     dump, placed = engine.dump(now), []
     for one in dump.runs:
         seen, assumed = (one.observation, one.assumed_on) if isinstance(one, RunProgress) else (one, None)
         if seen.run.namespace != namespace:
             continue
+        spec, began = specs[seen.run.uid], seen.started_at or since.get(seen.run.uid)
         if seen.phase.value in ACTIVE:
-            placed.append(Placed(seen.assigned_pod_uid, specs[seen.run.uid].cpu, seen.run.labels["app"]))
+            placed.append(Placed(seen.assigned_pod_uid, spec, seen.run.labels, began))
         elif assumed is not None:
             labels = engine.find(seen.run.namespace, seen.run.name).assumption.run.labels
-            placed.append(Placed(assumed.uid, specs[seen.run.uid].cpu, labels["app"]))
+            placed.append(Placed(assumed.uid, spec, labels, began))
     values = (cached.value for cached in dump.pods if cached.value.namespace == namespace)
     pods = [Pod(p.name, p.uid, p.runtime, p.labels["zone"], p.capacity, p.available) for p in values]
     workspaces = {one.workspace.namespace: one.workspace.bound_pod for one in dump.workspaces}
-    return View(pods, placed, workspaces.get(namespace))
+    return View(pods, placed, workspaces.get(namespace), now.wall)
 
 
 def _stored(cluster: Cluster, namespace: str) -> View:
@@ -86,29 +144,43 @@ def _stored(cluster: Cluster, namespace: str) -> View:
         pod = pod_version(obj)
         zone = obj["metadata"]["labels"]["zone"]
         pods.append(Pod(pod.name, pod.uid, pod.runtime, zone, pod.capacity, pod.ready))
-    placed = [
-        Placed(run["status"]["assignedPodUID"], cluster.specs[meta["uid"]].cpu, meta["labels"]["app"])
-        for run in cluster.objects(RUNS, namespace)
-        for meta in [run["metadata"]]
-        if run["status"]["phase"] in ACTIVE
-    ]
-    return View(pods, placed, cluster.bound_pod(namespace))
+    placed, now = [], cluster.clock.now().wall
+    for run in cluster.objects(RUNS, namespace):
+        meta, status = run["metadata"], run["status"]
+        if status["phase"] in ACTIVE:
+            since = datetime.fromisoformat(status["startTime"]) if "startTime" in status else now
+            placed.append(Placed(status["assignedPodUID"], cluster.specs[meta["uid"]], meta["labels"], since))
+    return View(pods, placed, cluster.bound_pod(namespace), now)
 
 
-def duties(cluster: Cluster, namespace: str, rules: Rules) -> Iterator[str]:
-    """What a scheduler has yet to do, given that all Pods send heartbeats."""
+def duties(cluster: Cluster, namespace: str, rules: Rules, holders: Mapping[str, str]) -> Iterator[str]:
+    """What a scheduler has yet to do, given that all Pods send heartbeats. holders: Run UIDs by Pod UID."""
     view = _stored(cluster, namespace)
     closed = rules.closed_zone if "Ledger" in rules.plugins else None
+    pending = {run["metadata"]["uid"]: run["metadata"]["labels"] for run in cluster.pending()}
+
     open_pods = [pod for pod in view.pods if pod.zone != closed]
+
+    def has_a_place(uid: str, kept_waiting: tuple[str, ...] = ()) -> bool:
+        run, waiting = cluster.specs[uid], (*kept_waiting, uid)
+        fitting = (pod for pod in open_pods if not view.objections(run, pending[uid], pod, rules))
+        return any(not is_kept(pod, run, waiting) for pod in fitting)
+
+    def is_kept(pod: Pod, run: RunSpec, waiting: tuple[str, ...]) -> bool:
+        """A hold counts only if its own Run must wait, so holders may not wait for each other."""
+        holder = holders.get(pod.uid)
+        held = holder in pending and holder not in waiting
+        return held and view.delays(run, cluster.specs[holder], pod) and not has_a_place(holder, waiting)
+
     for run in cluster.objects(RUNS, namespace):
-        uid, labels, status = run["metadata"]["uid"], run["metadata"]["labels"], run["status"]
+        uid, status = run["metadata"]["uid"], run["status"]
         if status["phase"] == "Scheduled" and all(pod.uid != status["assignedPodUID"] for pod in view.pods):
             yield f"take back {uid}"
         elif status["phase"] != "Pending" or "deletionTimestamp" in run["metadata"]:
             continue
         elif run["spec"].get("cancelRequested"):
             yield f"cancel {uid}"
-        elif any(not view.objections(cluster.specs[uid], labels, pod, rules) for pod in open_pods):
+        elif has_a_place(uid):
             yield f"place {uid}"
         elif not status.get("message", "").startswith("waiting for"):
             yield f"say why {uid} waits"

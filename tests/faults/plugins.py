@@ -3,26 +3,39 @@
 from __future__ import annotations
 
 from collections import Counter
-from functools import cache
+from dataclasses import replace
+from datetime import timedelta
+from functools import cache, lru_cache, partial
 
-from kruntimes_core import LabelSelector, Reject
+from kruntimes_core import LabelSelector, Nomination, Reject
 from kruntimes_core.framework.profile import (
     ActivePlugin,
     CurrentCall,
+    Hook,
     InterruptedCallError,
     PluginError,
     Profile,
     Profiles,
 )
-from kruntimes_core.testing.plugins import fake_plugin, supplied_plugins
+from kruntimes_core.testing.builders import NOW
+from kruntimes_core.testing.plugins import active_plugin, fake_plugin, supplied_plugins
 from tests.faults.record import Record
-from tests.faults.scenario import RUNTIMES, Rules
+from tests.faults.scenario import RUNTIMES, BackfillArguments, FairShareArguments, Rules
 from tests.faults.threads import in_plugin
 
 BUDGET = 2
 """How many Runs of the app `a` the plugin Budget lets be active."""
+EMBARGO_ENDS = NOW + timedelta(seconds=11.3)
+"""Until then the plugin Embargo keeps the app `c` out of the west."""
 _NO = Reject("No")
-_JUNK = {"filter": "no", "score": None, "reserve": 1}
+_JUNK = {
+    "filter": "no",
+    "score": None,
+    "reserve": 1,
+    "group_key": float("nan"),
+    "admit": 1,
+    "postfilter": Nomination("no-such-pod"),
+}
 
 _supplied = cache(supplied_plugins)
 
@@ -30,6 +43,20 @@ _supplied = cache(supplied_plugins)
 @cache
 def _app(name: str) -> LabelSelector:
     return LabelSelector.parse(f"app={name}")
+
+
+@cache
+def _backfill(given: BackfillArguments) -> ActivePlugin:
+    times = {"afterSeconds": given.after_seconds, "giveUpSeconds": given.give_up_seconds}
+    return active_plugin("Backfill", {"maxHolds": given.max_holds, **times})
+
+
+@lru_cache(maxsize=8)
+def _fair_share(given: FairShareArguments) -> ActivePlugin:
+    limits: dict[str, dict[str, int]] = {}
+    for tenant, resource, amount in given.limits:
+        limits.setdefault(tenant, {})[resource] = amount
+    return active_plugin("FairShare", {"weights": dict(given.weights), "limits": limits})
 
 
 class Plugins:
@@ -51,9 +78,21 @@ class Plugins:
             "Sticky": {"stateful": True, "score": self._sticky_score, "reserve": self._stick},
             "Budget": {"filter": self._within_budget},
             "Order": {"queue_key": self._queue_key},
+            "Embargo": {"filter": self._embargo},
         }
         active = [name for name in hooks if name == "Zone" or name in self._rules.plugins]
-        return (*_supplied(), *(fake_plugin(name, reasons=["No"], **hooks[name]) for name in active))
+        fakes = [fake_plugin(name, reasons=["No"], **hooks[name]) for name in active]
+        real = ((_backfill, self._rules.backfill), (_fair_share, self._rules.fair_share))
+        return (*_supplied(), *fakes, *(self._faulty(build(given)) for build, given in real if given))
+
+    def _faulty(self, plugin: ActivePlugin) -> ActivePlugin:
+        def call(name, function, *arguments):
+            return self._answer(name, function(*arguments))
+
+        hooks = {
+            name: Hook(partial(call, name, one.function), one.names) for name, one in plugin.hooks.items()
+        }
+        return replace(plugin, hooks=hooks)
 
     def rebuild(self, current: CurrentCall) -> tuple[ActivePlugin, ...]:
         """After a timeout. Ledger keeps its accounts outside of its instance, and Sticky forgets."""
@@ -109,13 +148,19 @@ class Plugins:
     def _within_budget(self, run, snapshot):
         return _NO if run.labels["app"] == "a" and snapshot.targets.count(_app("a")) >= BUDGET else None
 
+    def _embargo(self, pod, run, snapshot):
+        if (run.labels["app"], pod.labels["zone"]) != ("c", "west") or snapshot.now >= EMBARGO_ENDS:
+            return None
+        self._record.count("a filter names a time")
+        return Reject("No", retry_at=EMBARGO_ENDS)
+
     def _queue_key(self, run):
         return self._answer("queue_key", run.labels["app"])
 
 
 def build_profiles(rules: Rules, replica: str, record: Record) -> tuple[Profiles, dict[str, Plugins]]:
     """The profiles, and the instances that serve each Runtime."""
-    first, second = Plugins(rules, replica, record), Plugins(rules, replica, record)
+    first, second = (Plugins(rules.of(runtime), replica, record) for runtime in RUNTIMES)
     default = Profile(plugins=first.build(), build=first.rebuild)
     if not rules.two_profiles:
         return Profiles((default,)), dict.fromkeys(RUNTIMES, first)

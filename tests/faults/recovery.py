@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 
 from kruntimes_core.cluster.informers.event_handler import resource_event_handlers
@@ -16,7 +17,8 @@ from tests.faults.loop import now
 from tests.faults.oracle import ACTIVE, duties
 from tests.faults.record import Record
 from tests.faults.replica import BACKOFF_SECONDS, Replica
-from tests.faults.scenario import RUNTIMES
+from tests.faults.scenario import RUNTIMES, TENANTS
+from tests.faults.stream import large_run_starts
 
 RECOVERY_SECONDS = 90.0
 """The longest that anything may be due. A silent watch is noticed after 50 s, a rewound server after 60 s."""
@@ -35,12 +37,14 @@ class Recovery:
 
     async def check(self) -> None:
         self._record.plugin_seconds = min(self._record.plugin_seconds, _PLUGIN_SECONDS)
-        for step in (self._catch_up, self._rest, self._list_pending, self._shrink):
+        for step in (self._catch_up, self._rest, self._list_pending, self._stream, self._shrink):
             if not self._record.result.violations:
                 await step()
         for replica in self._deployment.all.values():
             counters = replica.engine.counters
-            if counters.rescues:
+            if counters.rescues and replica.timed and self._record.result.counters["clock jump"]:
+                self._record.count("apart: clock jump")
+            elif counters.rescues:
                 self._record.broken("rescued", f"{replica.name}: only the sweep placed a Run")
             if counters.recoveries:
                 self._record.broken("stuck", f"{replica.name}: {dict(counters.recoveries)}")
@@ -64,10 +68,11 @@ class Recovery:
             differences = {one: self._differences(one) for one in self._deployment.living}
             if leader is None or not leader.host.deciding or differences[leader] - {"allocations"}:
                 informed_since = now()
+            holders = leader.holds.holders if leader else {}
             due = [
                 ("late", duty)
                 for namespace in self._record.scenario.namespaces
-                for duty in duties(self._cluster, namespace, self._deployment.rules)
+                for duty in duties(self._cluster, namespace, self._deployment.rules, holders)
             ]
             due += [
                 ("cache", f"{one.name}: {kind}") for one in differences for kind in sorted(differences[one])
@@ -153,10 +158,21 @@ class Recovery:
         if listed != pending:
             yield f"{leader.name} lists {listed}, not {pending}"
 
-    async def _shrink(self) -> None:
-        """Nothing remains of Runs that are gone."""
+    async def _stream(self) -> None:
+        """With Backfill, later Runs starve nobody. A Run that `reserve` turns down holds nothing."""
+        rules = self._deployment.rules
+        turned_down = "Ledger" in rules.plugins and rules.closed_zone
+        if self._record.scenario.stream and rules.backfill and not turned_down:
+            self._delete_runs()
+            await large_run_starts(self._record, self._cluster, rules)
+
+    def _delete_runs(self) -> None:
         for run in self._runs():
             self._cluster.delete(run["metadata"]["name"], run["metadata"]["namespace"])
+
+    async def _shrink(self) -> None:
+        """Nothing remains of Runs that are gone."""
+        self._delete_runs()
         await self._until_none("leak", self._remains)
 
     def _remains(self) -> Iterator[str]:
@@ -165,14 +181,25 @@ class Recovery:
             queue = replica.engine._queue.active
             queue._without = frozenset()  # a former leader remembers which profiles were busy
             queue.peek()
+            replica.engine._timers._drop_void()  # also dropped in batches, and a hold's may be minutes ahead
             sizes = replica.engine.sizes
             sizes["timers"] -= 1  # the sweep
             sizes["reservations of plugins"] = sum(one.reserved.total() for one in replica.all_plugins)
             worker, current = replica.worker, replica.engine.profiles.all
             sizes["calls of plugins"] = len(worker.under_way) + sum(worker.stuck.values())
             sizes["threads of former profiles"] = sum(one.profile not in current for one in worker._threads)
+            sizes |= self._sizes_of_competition(replica.engine)
             sizes["requests"] = replica.host.dispatcher.in_flight
             yield from (f"{replica.name}: {size} in {table}" for table, size in sizes.items() if size)
+
+    def _sizes_of_competition(self, engine: Engine) -> dict[str, int]:
+        namespaces = self._record.scenario.namespaces
+        return {
+            "usage": sum(len(engine.cache.usage(namespace)._totals) for namespace in namespaces),
+            "readers of usage": len(engine._queue.unschedulable._reading_usage),
+            "groups with usage or Runs": sum(bool(group.used or group.heap) for group in engine.groups),
+            "passed Runs": len(engine.holds._passed),
+        }
 
     async def _until_none(self, rule: str, problems: Callable[[], Iterable[str]]) -> None:
         end = now() + RECOVERY_SECONDS
@@ -191,5 +218,12 @@ def _state(engine: Engine, namespace: str, moment: Now) -> Iterator[tuple[str, o
     )
     yield "workspaces", (dict(snapshots[0].workspaces), snapshots[0].workspaces_forbidden)
     yield "runs", {entry.run.uid: (entry.run, entry.observation.phase) for entry in engine._runs}
-    loads = {pod.uid: (pod.usage, pod.targets) for one in snapshots for pod in one.pods.values()}
-    yield "allocations", (loads, snapshots[0].targets)
+    yield "capacity of groups", [engine.groups.capacity(namespace, runtime) for runtime in RUNTIMES]
+    pending = {entry.run.uid for entry in engine._runs if entry.observation.phase == "Pending"}
+    yield "holds", {hold.run.uid for hold in engine.holds.all()} - pending
+    pods = [pod for one in snapshots for pod in one.pods.values()]
+    loads = {pod.uid: (pod.usage, pod.targets, Counter(pod.latest_ends)) for pod in pods}
+    usage = [dict(snapshots[0].usage.of("tenant", tenant)) for tenant in TENANTS]
+    groups = (group for group in engine.groups if group.namespace == namespace and group.used)
+    shares = {(group.runtime, group.name): (group.used, group.share) for group in groups}
+    yield "allocations", (loads, snapshots[0].targets, usage, shares)

@@ -17,10 +17,12 @@ from kruntimes_core.engine.decisions import Decision, Outcome
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.plugin_work import BatchRetryWork, ReserveWork
 from kruntimes_core.engine.runs import Stage
+from kruntimes_core.engine.scheduling_queue import SMALLEST_PAUSE
 from tests.faults.cluster import Cluster
+from tests.faults.holds import HoldWatch
 from tests.faults.loop import Process, WatchfulClock
 from tests.faults.network import Network, Sent
-from tests.faults.oracle import shown_to
+from tests.faults.oracle import View, shown_to
 from tests.faults.plugins import build_profiles
 from tests.faults.record import Record
 from tests.faults.scenario import Rules
@@ -56,6 +58,8 @@ class Replica:
     ) -> None:
         scenario = record.scenario
         self.name, self.rules = name, rules
+        self.timed = rules.timed
+        """Whether any of its plugins so far went by the wall clock."""
         self.stopping = False
         self.decided: dict[tuple[str, str], int] = {}
         """The binds that it decided, by the UIDs of Run and Pod, each with the `epoch` of that moment."""
@@ -94,6 +98,7 @@ class Replica:
             events=EventSink(transport=self.network, instance=name) if scenario.events else None,
         )
         self.engine = self.host.engine
+        self.holds = HoldWatch(name, self.engine, record, cluster.specs)
         self._watch_engine()
         self.running = asyncio.create_task(self.host.run(), context=self.process.context)
 
@@ -117,6 +122,7 @@ class Replica:
             if any(isinstance(work, kind) for work in self.worker.under_way):
                 self._record.count(f"reload during a {name}")
         self.rules = rules
+        self.timed |= rules.timed
         profiles, self._plugins = build_profiles(rules, self.name, self._record)
         self.all_plugins += self._plugins.values()
         self.host.reload(profiles)
@@ -148,20 +154,30 @@ class Replica:
 
         def assumed(entry, chosen, profile):
             run = entry.run
-            view = shown_to(self.engine, run.namespace, self.clock.now(), self._cluster.specs)
+            view = self._view(run.namespace)
             assumption = assume(entry, chosen, profile)
             if assumption is not None:
                 self._assumed_in[run.uid] = self.epoch
                 self._knows_its_inheritance()
                 (pod,) = (pod for pod in view.pods if pod.uid == assumption.pod.uid)
-                if objections := view.objections(self._cluster.specs[run.uid], run.labels, pod, self.rules):
-                    self._record.broken("filters", f"{self.name} put {run.uid} on {pod.uid}: {objections}")
+                for one in view.objections(self._cluster.specs[run.uid], run.labels, pod, self.rules):
+                    if one != "Embargo" or not self._clock_jumped:
+                        rule = "limit" if one == "limit" else "filters"
+                        self._record.broken(rule, f"{self.name} put {run.uid} on {pod.uid}: {one}")
+                self.holds.judge_placement(entry, pod, view)
             return assumption
 
         self._assumed_in: dict[str, int] = {}
-        self._idle_at_version: dict[str, int] = {}
+        self._idle_in: dict[str, tuple[int, ...]] = {}
         self.engine.handle, self.engine.take, self.engine._assumed.assume = handled, taken, assumed
         self.engine.journal.listeners.append(self._decision)
+
+    def _view(self, namespace: str) -> View:
+        return shown_to(self.engine, namespace, self.clock.now(), self._cluster.specs, self.holds.placed_at)
+
+    @property
+    def _clock_jumped(self) -> bool:
+        return self._record.result.counters["clock jump"] > 0
 
     def _knows_its_inheritance(self) -> None:
         """Overselling alone would seldom tell: a new leader tends to repeat the former one's decisions."""
@@ -173,16 +189,27 @@ class Replica:
 
     def _idle(self, namespace: str) -> None:
         """No wakeup was lost. The sweep alone would seldom tell: the next change of a Pod hides the loss."""
-        version, before = self.engine.cache.version(namespace), self._idle_at_version.get(namespace)
-        self._idle_at_version[namespace] = version
+        timed = self.rules.timed
+        second = self.clock.now().ticks // ticks(1) if timed else 0
+        state = (self.engine.cache.version(namespace), self.engine.holds.version, second)
+        before, self._idle_in[namespace] = self._idle_in.get(namespace), state
         entries = (entry for entry in self.engine._runs if entry.run.namespace == namespace)
         asleep = [entry.run for entry in entries if entry.stage is Stage.UNSCHEDULABLE]
-        if version == before or not asleep:
+        if state == before or not (asleep or self.engine.holds) or (timed and self._clock_jumped):
             return
-        view = shown_to(self.engine, namespace, self.clock.now(), self._cluster.specs)
+        if timed and self._pauses():
+            return
+        view = self._view(namespace)
+        self.holds.judge_holds(namespace, asleep, view, self.rules)
         for run, pod in product(asleep, view.pods):
-            if not view.objections(self._cluster.specs[run.uid], run.labels, pod, self.rules):
+            objections = view.objections(self._cluster.specs[run.uid], run.labels, pod, self.rules)
+            if not objections and not self.holds.keeps_out(run, pod, view):
                 self._record.broken("asleep", f"{self.name} is idle, though {run.uid} fits on {pod.uid}")
+
+    def _pauses(self) -> bool:
+        """Whether a `retry_at` may have come, and its class is waiting out the smallest pause."""
+        now, classes = self.clock.now().ticks, self.engine._queue.unschedulable.classes()
+        return any(one.retry_at is not None and abs(one.retry_at - now) <= SMALLEST_PAUSE for one in classes)
 
     def _decision(self, decision: Decision) -> None:
         if decision.outcome is not Outcome.SCHEDULED:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from random import Random
 from typing import TypeVar
 
@@ -17,8 +17,9 @@ NAMESPACES = (NAMESPACE, "team-b")
 RUNTIMES = ("python", "sql")
 APPS = ("a", "b", "c")
 ZONES = ("east", "west")
-PLUGINS = ("LateTargets", "Ledger", "Sticky", "Budget", "Order")
-"""Those of `plugins.py` that a profile may have or not."""
+TENANTS = ("", "red", "blue")
+PLUGINS = {"LateTargets": 0.5, "Ledger": 0.5, "Sticky": 0.5, "Budget": 0.25, "Order": 0.5, "Embargo": 0.15}
+"""Those of `plugins.py` that a profile may have or not, and how often it has them."""
 MOMENTS = ("plan", "batch", "reserve", "bind")
 
 FAMILIES = {
@@ -106,6 +107,25 @@ class RunSpec:
     finalizer: bool
     retry_seconds: int
     """The delay before its second attempt."""
+    attempts: int
+    timeout: int | None
+    """In seconds. A Run that `stays` ignores it."""
+    slow: bool
+    """It goes on until its timeout."""
+
+
+@dataclass(frozen=True)
+class BackfillArguments:
+    after_seconds: float
+    max_holds: int
+    give_up_seconds: float
+
+
+@dataclass(frozen=True)
+class FairShareArguments:
+    weights: tuple[tuple[str, float], ...]
+    limits: tuple[tuple[str, str, int], ...]
+    """Tenant, resource and amount."""
 
 
 @dataclass(frozen=True)
@@ -116,6 +136,28 @@ class Rules:
     closed_zone: str | None
     """Where the `reserve` of Ledger turns Runs down."""
     two_profiles: bool
+    backfill: BackfillArguments | None
+    fair_share: FairShareArguments | None
+    only_first: bool
+    """Whether the second profile has neither of these two."""
+
+    @property
+    def timed(self) -> bool:
+        """Whether a plugin goes by the wall clock."""
+        return self.backfill is not None or "Embargo" in self.plugins
+
+    def of(self, runtime: str) -> Rules:
+        lacks = self.two_profiles and self.only_first and runtime != RUNTIMES[0]
+        return replace(self, backfill=None, fair_share=None) if lacks else self
+
+
+@dataclass(frozen=True)
+class Stream:
+    """The Runs that a large one meets in the end, if Backfill is on then."""
+
+    timeouts: tuple[int | None, ...]
+    large_rivals: bool
+    """Whether the other tenant has only large Runs."""
 
 
 @dataclass(frozen=True)
@@ -137,6 +179,7 @@ class Scenario:
     """These two are the means of the delays."""
     runs_lag_seconds: float
     """How far the watch of Runs is always behind."""
+    stream: Stream | None
     pods: tuple[PodSpec, ...]
     runs: tuple[RunSpec, ...]
     faults: tuple[Fault, ...]
@@ -145,6 +188,8 @@ class Scenario:
 def draw(seed: int) -> Scenario:
     choices = Choices(seed)
     namespaces = NAMESPACES[: 1 + choices.chance("second namespace", 0.3)]
+    timeouts = choices.one("stream timeouts", ((None,), (2, 30), (1, 4, 8, None)))
+    stream = Stream(timeouts, choices.chance("large rivals", 0.5))
     return Scenario(
         seed=seed,
         replicas=choices.one("replicas", (1, 1, 2, 2, 3)),
@@ -159,6 +204,7 @@ def draw(seed: int) -> Scenario:
         network_seconds=choices.one("network", (0.002, 0.02, 0.05)),
         plugin_seconds=choices.one("plugin seconds", (0.001, 0.02, 0.08)),
         runs_lag_seconds=choices.one("lag", (0.0, 0.0, 0.7, 2.0)),
+        stream=stream if choices.chance("stream", 0.3) else None,
         pods=tuple(
             _pod(choices.of(f"{namespace}/pod {number}"), namespace, number)
             for namespace, numbers in zip(namespaces, ((2, 3, 4), (1, 2)), strict=False)
@@ -174,8 +220,28 @@ def draw(seed: int) -> Scenario:
 
 
 def draw_rules(choices: Choices) -> Rules:
-    plugins = frozenset(name for name in PLUGINS if choices.chance(name, 0.25 if name == "Budget" else 0.5))
-    return Rules(plugins, choices.sometimes("closed zone", 0.3, ZONES), choices.chance("two profiles", 0.4))
+    backfill = BackfillArguments(
+        after_seconds=choices.one("after", (0, 0, 1, 3)),
+        max_holds=choices.one("holds", (1, 1, 2)),
+        give_up_seconds=choices.one("give up", (2, 5, 300)),
+    )
+    fair_share = FairShareArguments(
+        weights=tuple((tenant, choices.one(f"weight {tenant}", (1, 1, 0.5, 3))) for tenant in TENANTS),
+        limits=tuple(
+            (tenant, resource, choices.one(f"most {tenant} {resource}", (1, 2, 3)))
+            for tenant in TENANTS
+            for resource in ("runs", "cpu")
+            if choices.chance(f"limit {tenant} {resource}", 0.3)
+        ),
+    )
+    return Rules(
+        plugins=frozenset(name for name, chance in PLUGINS.items() if choices.chance(name, chance)),
+        closed_zone=choices.sometimes("closed zone", 0.3, ZONES),
+        two_profiles=choices.chance("two profiles", 0.4),
+        backfill=backfill if choices.chance("Backfill", 0.55) else None,
+        fair_share=fair_share if choices.chance("FairShare", 0.5) else None,
+        only_first=choices.chance("only first", 0.4),
+    )
 
 
 def draw_labels(choices: Choices) -> dict[str, str | None]:
@@ -184,6 +250,7 @@ def draw_labels(choices: Choices) -> dict[str, str | None]:
         "app": choices.one("app", APPS),
         "zone": choices.sometimes("zone", 0.2, ZONES),
         "after": choices.sometimes("after", 0.25, APPS),
+        "tenant": choices.one("tenant", TENANTS) or None,
     }
 
 
@@ -202,6 +269,7 @@ def _run(choices: Choices, namespace: str, number: int) -> RunSpec:
     runtime = RUNTIMES[choices.chance("runtime", 0.2)]
     # Bursts, so that Runs compete.
     late = choices.random("late").uniform(0, choices.one("spread", (0.1, 4.0)))
+    timeout = choices.sometimes("timeout", 0.6, (1, 2, 4, 8))
     return RunSpec(
         namespace=namespace,
         name=f"run-{number}",
@@ -215,6 +283,9 @@ def _run(choices: Choices, namespace: str, number: int) -> RunSpec:
         stays=choices.chance("stays", 0.12),
         finalizer=choices.chance("finalizer", 0.6),
         retry_seconds=choices.one("retry", (1, 3)),
+        attempts=1 if timeout and choices.chance("one attempt", 0.8) else 2,
+        timeout=timeout,
+        slow=timeout is not None and timeout <= 4 and choices.chance("slow", 0.6),
     )
 
 

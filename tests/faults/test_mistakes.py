@@ -10,7 +10,7 @@ import pytest
 
 from tests.faults.mistakes import MISTAKES
 from tests.faults.record import Result
-from tests.faults.scenario import Scenario, draw
+from tests.faults.scenario import NAMESPACES, RUNTIMES, Choices, Scenario, draw, draw_rules
 from tests.faults.simulation import report, run
 
 MOST_SIMULATIONS = 150
@@ -21,29 +21,84 @@ def has(*kinds: str) -> Callable[[Scenario], bool]:
 
 
 def reloads_during_a_batch(scenario: Scenario) -> bool:
-    return any((fault.kind, fault.moment) == ("reloaded", "batch") for fault in scenario.faults)
+    """Sticky and Ledger have a `reserve`."""
+    faults = [fault for fault in scenario.faults if (fault.kind, fault.moment) == ("reloaded", "batch")]
+    ledger_comes = any("Ledger" in draw_rules(Choices(fault.pick)).plugins for fault in faults)
+    return ledger_comes and not scenario.rules.plugins & {"Sticky", "Ledger", "Budget", "Embargo"}
 
 
 def reads_targets_late(scenario: Scenario) -> bool:
     return "LateTargets" in scenario.rules.plugins
 
 
+def nothing_else_wakes(scenario: Scenario) -> bool:
+    rules = scenario.rules
+    quiet = not rules.timed and "Budget" not in rules.plugins
+    return quiet and reads_targets_late(scenario) and len({pod.runtime for pod in scenario.pods}) > 1
+
+
 def hands_over_to_a_lagging_standby(scenario: Scenario) -> bool:
     return scenario.replicas > 1 and scenario.runs_lag_seconds > 1 and has("stopped")(scenario)
+
+
+def streams(scenario: Scenario) -> bool:
+    rules = scenario.rules
+    return bool(
+        scenario.stream and rules.backfill and not rules.closed_zone and not has("reloaded")(scenario)
+    )
+
+
+def backfills_with_slow_plugins(scenario: Scenario) -> bool:
+    slow = scenario.plugin_seconds > 0.05 and not scenario.runs_lag_seconds
+    roomy = all(pod.slots > 1 for pod in scenario.pods[:2])
+    return streams(scenario) and scenario.stream.timeouts == (2, 30) and slow and roomy
+
+
+def limits_two_slow_profiles(scenario: Scenario) -> bool:
+    rules = scenario.rules
+    shares = rules.two_profiles and rules.of(RUNTIMES[1]).fair_share
+    both = len({pod.runtime for pod in scenario.pods}) > 1
+    return bool(shares) and len(shares.limits) > 2 and both and scenario.plugin_seconds > 0.05
+
+
+def holds_two_pods(scenario: Scenario) -> bool:
+    backfill = scenario.rules.backfill
+    return backfill is not None and backfill.max_holds > 1 and streams(scenario)
+
+
+def holds_come_late(scenario: Scenario) -> bool:
+    return scenario.rules.backfill is not None and scenario.rules.backfill.after_seconds > 1
+
+
+def tenants_stream_on_unequal_pods(scenario: Scenario) -> bool:
+    rivals = streams(scenario) and scenario.stream.large_rivals and bool(scenario.rules.fair_share)
+    pods = (pod for pod in scenario.pods if (pod.namespace, pod.runtime) == (NAMESPACES[0], RUNTIMES[0]))
+    return rivals and len({pod.cpu for pod in pods}) > 1
+
+
+def reloads_fair_share(scenario: Scenario) -> bool:
+    reloads = [draw_rules(Choices(fault.pick)) for fault in scenario.faults if fault.kind == "reloaded"]
+    return len(reloads) == 1 and all(rules.fair_share for rules in (scenario.rules, *reloads))
 
 
 # The rule that finds a mistake, which seeds are worth simulating, and a seed that once found it. After a
 # change to the workload that seed may pass; the search then goes on from there.
 SEARCHES = {
-    "dependencies_kept_by_profile_name": ("reserve", reloads_during_a_batch, 262),
+    "dependencies_kept_by_profile_name": ("reserve", reloads_during_a_batch, 1284),
     "kept_targets_go_unnoticed": ("filters", reads_targets_late, 13),
     "status_200_counts_as_applied": ("late", has("write undone"), 29),
     "list_does_not_overrule_the_cache": ("cache", has("server restored"), 1),
     "stranded_runs_stay_scheduled": ("late", has("pod replaced", "pod failed"), 4),
-    "usage_keyed_by_pod_name": ("asleep", has("pod replaced", "pod failed"), 35),
+    "usage_keyed_by_pod_name": ("asleep", has("pod replaced", "pod failed"), 38),
     "room_freed_at_a_timeout": ("overcommitted", has("answer lost", "write 5xx"), 202),
-    "no_list_after_winning_the_lease": ("outdated", hands_over_to_a_lagging_standby, 171),
-    "targets_wake_nobody": ("asleep", reads_targets_late, 81),
+    "no_list_after_winning_the_lease": ("outdated", hands_over_to_a_lagging_standby, 255),
+    "targets_wake_nobody": ("asleep", nothing_else_wakes, 384),
+    "holds_unchecked_at_commit": ("delayed", backfills_with_slow_plugins, 10968),
+    "usage_unchecked_at_commit": ("limit", limits_two_slow_profiles, 85),
+    "end_of_a_hold_wakes_nobody": ("hold", holds_two_pods, 458),
+    "retry_at_sets_no_timer": ("hold", holds_come_late, 171),
+    "passed_runs_go_unnoticed": ("starved", tenants_stream_on_unequal_pods, 351),
+    "usage_counted_again_at_a_reload": ("cache", reloads_fair_share, 1),
 }
 
 

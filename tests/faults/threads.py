@@ -63,6 +63,7 @@ class VirtualThread:
 
     def unwind(self) -> None:
         """At the end of a simulation: the garbage collector cannot free a greenlet that sleeps."""
+        self._alarm = None
         if self._job is not None:
             self._job.throw()
 

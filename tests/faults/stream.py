@@ -1,0 +1,72 @@
+"""A large Run beside an endless stream of others, which fill each slot as soon as it is free."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import astuple, replace
+from itertools import count
+
+from kruntimes_core.lab.invariants import pod_version
+from kruntimes_core.testing.harness import PODS, RUNS
+from tests.faults.cluster import Cluster
+from tests.faults.oracle import ACTIVE
+from tests.faults.record import Record
+from tests.faults.scenario import NAMESPACES, RUNTIMES, Rules
+
+MOST_STEPS = 80
+"""The large Run may wait so long. In each step one or two Runs end; the Pods have 9 slots at most."""
+_STEP_SECONDS = (0.02, 0.3)
+_BACKLOG = 4
+
+
+def _rivals(rules: Rules) -> tuple[str, str]:
+    """Two tenants without limits: the lightest, who has the large Run, and the heaviest."""
+    weights, limits = astuple(rules.fair_share) if rules.fair_share else ((), ())
+    limited = {tenant for tenant, _, _ in limits}
+    free = [one for one in (*weights, ("green", 1), ("grey", 1)) if one[0] not in limited]
+    lightest, *_, heaviest = sorted(free, key=lambda one: one[1])
+    return lightest[0], heaviest[0]
+
+
+async def large_run_starts(record: Record, cluster: Cluster, rules: Rules) -> None:
+    random, namespace, numbers = record.random("stream"), NAMESPACES[0], count()
+    pods = [pod for pod in map(pod_version, cluster.objects(PODS, namespace)) if pod.runtime == RUNTIMES[0]]
+    largest = max(pod.capacity["cpu"] for pod in pods)
+    tenants = _rivals(rules)
+    free = {"near": None, "away": None, "workspace": False, "finalizer": False}
+    plain = replace(record.scenario.runs[0], runtime=RUNTIMES[0], stays=True, attempts=1, **free)
+    timeouts, large_rivals = astuple(record.scenario.stream)
+    rivals_sizes = (largest,) if large_rivals else (1, 2, largest)
+
+    def add(name: str, tenant: str, cpu: int) -> None:
+        labels = {"app": "b", "tenant": tenant} if tenant else {"app": "b"}
+        cluster.add_run(replace(plain, name=name, labels=labels, cpu=cpu, timeout=random.choice(timeouts)))
+
+    for _ in range(sum(pod.capacity["runs"] for pod in pods)):
+        add(f"stream-{next(numbers)}", random.choice(tenants), 1)
+    add("large", tenants[0], largest)
+    record.plugin_seconds, steps = record.scenario.plugin_seconds, 0
+    while cluster.server.get(RUNS, namespace, "large")["status"]["phase"] == "Pending":
+        if steps == MOST_STEPS:
+            record.broken("starved", f"a Run of {largest} cpu still waits after {steps} steps")
+            return
+        # Each tenant has Runs waiting, and the other tenant wants holds too.
+        waiting = [run["metadata"]["labels"].get("tenant", "") for run in cluster.pending()]
+        for tenant, sizes in zip(tenants, ((1,), rivals_sizes), strict=True):
+            for _ in range(_BACKLOG // 2 + (tenant == tenants[0]) - waiting.count(tenant)):
+                add(f"stream-{next(numbers)}", tenant, min(random.choice(sizes), largest))
+        await asyncio.sleep(random.uniform(*_STEP_SECONDS))
+        _delete_oldest(cluster, ("Pending",) if random.random() < 0.1 else ACTIVE)
+        if random.random() < 0.4:  # the Pod may change again while the first end is being planned for
+            await asyncio.sleep(random.uniform(0, 3 * record.plugin_seconds))
+            _delete_oldest(cluster, ACTIVE)
+        await asyncio.sleep(random.uniform(*_STEP_SECONDS))
+        steps += 1
+    record.count("a large Run starts beside a stream")
+
+
+def _delete_oldest(cluster: Cluster, phases: tuple[str, ...]) -> None:
+    runs = [run["metadata"] for run in cluster.objects(RUNS) if run["status"]["phase"] in phases]
+    others = [meta for meta in runs if meta["name"] != "large"]
+    if oldest := min(others, key=lambda meta: int(meta["resourceVersion"]), default=None):
+        cluster.delete(oldest["name"], oldest["namespace"])
