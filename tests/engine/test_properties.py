@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 import pytest
 from hypothesis import example, given, settings
@@ -14,7 +15,8 @@ from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.harness import RUNS, Host
 from tests.engine.properties.history import History, placements
 from tests.engine.properties.plugins import COMPETITION, UNUSUAL, with_plugin
-from tests.engine.properties.steps import Step, histories
+from tests.engine.properties.steps import Step, histories, watch_steps
+from tests.engine.properties.watching import READERS, WatchHistory
 
 # The histories are eventful: a property that holds because nothing happens says nothing.
 
@@ -87,8 +89,32 @@ def test_so_they_do_with_holds_shares_and_limits(profiles: Profiles, kind: str, 
     assert_reuse_changes_nothing(lambda: with_plugin(profiles, *COMPETITION[kind]()), history)
 
 
-def assert_reuse_changes_nothing(build: Callable[[], Profiles], history: list[Step]) -> None:
-    reusing, asking = (History(Host(build(), reuse=reuse)) for reuse in (True, False))
+# Runs wait for keys that are absent, come, go and come again, also while nobody may watch them.
+NODES_COME_AND_GO = [
+    *(("pod", "py-0", 1), ("pod", "py-1", 3), _run("r0", "b"), _run("r1", "c")),
+    *(("node", "n1", {"pool": "b", "tier": "c"}), ("node", "n0", {"pool": "a"}), _run("r2", "a")),
+    *(
+        ("node", "n1", None),
+        _run("r3", "b"),
+        ("permission", False),
+        ("node", "n1", {"pool": "bad", "tier": "c"}),
+    ),
+    *(("permission", True), ("keep", "tier"), ("end", "r0"), ("advance", 20.0)),
+]
+
+
+@pytest.mark.parametrize("kind", READERS)
+@example(history=NODES_COME_AND_GO)
+@settings(max_examples=6)
+@given(histories(watch_steps))
+def test_so_they_do_with_watched_objects(profiles: Profiles, kind: str, history: list[Step]) -> None:
+    assert_reuse_changes_nothing(lambda: profiles, history, partial(WatchHistory, kind=kind))
+
+
+def assert_reuse_changes_nothing(
+    build: Callable[[], Profiles], history: list[Step], player: Callable[[Host], History] = History
+) -> None:
+    reusing, asking = (player(Host(build(), reuse=reuse)) for reuse in (True, False))
     for step in history:
         for one in (reusing, asking):
             one.play(step)
@@ -144,7 +170,21 @@ class Exhaustive(Host):
 def test_waking_by_classes_places_what_trying_every_run_after_each_change_would(
     profiles: Profiles, history: list[Step]
 ) -> None:
-    by_classes, by_trying = History(Host(profiles)), History(Exhaustive(profiles))
+    assert_nobody_is_forgotten(History(Host(profiles)), History(Exhaustive(profiles)), history)
+
+
+@pytest.mark.parametrize("kind", ["prefilter", "admit", "filter", "all keys"])
+@example(history=NODES_COME_AND_GO)
+@settings(max_examples=3)
+@given(histories(watch_steps))
+def test_so_it_does_with_watched_objects(profiles: Profiles, kind: str, history: list[Step]) -> None:
+    """Without a `keep` that fails: after an error a Run backs off, and when that began differs."""
+    history = [step for step in history if step[0] != "node" or "bad" not in (step[2] or {}).values()]
+    by_classes, by_trying = (WatchHistory(host(profiles), kind) for host in (Host, Exhaustive))
+    assert_nobody_is_forgotten(by_classes, by_trying, history)
+
+
+def assert_nobody_is_forgotten(by_classes: History, by_trying: History, history: list[Step]) -> None:
     for step in history:
         for one in (by_classes, by_trying):
             one.play(step)

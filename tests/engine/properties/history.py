@@ -64,7 +64,8 @@ class History:
     def pod(self, name: str, runs: int) -> None:
         self.made += 1
         runtime = name.split("-")[0]
-        self.host.pod(name, uid=f"{name}-{self.made}", runtime=runtime, runs=runs, capacity={"gpu": "1"})
+        uid, node = f"{name}-{self.made}", f"n{int(name[-1]) % 2}"
+        self.host.pod(name, uid=uid, runtime=runtime, runs=runs, capacity={"gpu": "1"}, node=node)
 
     def grow(self, name: str, runs: int) -> None:
         """More room only: the API server lets an owner take room away that is in use."""

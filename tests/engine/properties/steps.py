@@ -61,7 +61,25 @@ steps: st.SearchStrategy[Step] = st.one_of(
 )
 
 
-def histories() -> st.SearchStrategy[list[Step]]:
+node_names = st.sampled_from(["n0", "n1"])
+node_changes: st.SearchStrategy[Step] = st.tuples(
+    st.just("node"),
+    node_names,
+    st.none() | st.dictionaries(st.sampled_from(["pool", "tier"]), st.sampled_from(["a", "b", "c", "bad"])),
+)
+"""None deletes the Node."""
+watch_steps: st.SearchStrategy[Step] = st.one_of(
+    steps.map(tuple),  # `one_of` would give each kind of these steps a share of its own
+    creations,
+    node_changes,
+    node_changes,
+    node_changes,
+    st.tuples(st.just("permission"), st.sampled_from([True, True, False])),
+    st.tuples(st.just("keep"), st.sampled_from(["pool", "tier"])),
+)
+
+
+def histories(steps: st.SearchStrategy[Step] = steps) -> st.SearchStrategy[list[Step]]:
     """Histories of a cluster that has some Pods and Runs to begin with.
 
     Without that beginning, and with short histories, hardly any of them would place a Run.
