@@ -21,6 +21,7 @@ from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.lab.apiserver.http.embedded import EmbeddedServer
+from kruntimes_core.lab.dev.nodes import create_nodes
 from kruntimes_core.lab.dev.overview import RunCounts
 from kruntimes_core.lab.dev.workload import NAMESPACE, Submission, feed, runtime
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
@@ -152,6 +153,8 @@ async def dev_cluster(
             raise InputError(f"cannot listen on {where}: {why}: choose another --port") from error
         transports = [await stack.enter_async_context(_transport(server)) for _ in range(3)]
         for_scheduler, for_events, for_pods = transports
+        # Each watch of a plugin keeps a connection, so 0: any number.
+        for_plugins = await stack.enter_async_context(_transport(server, connections=0))
         scheduler = Scheduler(
             profiles=placing.profiles,
             settings=placing.engine,
@@ -163,10 +166,12 @@ async def dev_cluster(
             log=log,
             in_flight=_IN_FLIGHT,
             events=events_to(for_events, new_identity(), placing.events),
+            watch_transport=for_plugins,
         )
         runtimes = SimulatedRuntimes(
             behaviour=settings.behaviour, transport=for_pods, clock=clock, random=random, log=log
         )
+        create_nodes(server.api)
         _create_runtimes(server, settings)
         yield DevCluster(server, scheduler, runtimes, counts, settings.stall_seconds)
 
@@ -177,9 +182,9 @@ def _create_runtimes(server: EmbeddedServer, settings: DevSettings) -> None:
         server.api.create(resource, NAMESPACE, runtime(name, settings.pods, settings.capacity))
 
 
-def _transport(server: EmbeddedServer) -> HttpTransport:
+def _transport(server: EmbeddedServer, connections: int = _IN_FLIGHT + _SPARE_CONNECTIONS) -> HttpTransport:
     return HttpTransport(
         Connection(server=server.url, credentials=_NoCredentials(), origin="kruntimes dev"),
         user_agent=f"kruntimes-dev/{__version__}",
-        connections=_IN_FLIGHT + _SPARE_CONNECTIONS,
+        connections=connections,
     )

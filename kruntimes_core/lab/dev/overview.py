@@ -9,7 +9,7 @@ from datetime import datetime
 
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.engine.clock import SECOND
-from kruntimes_core.engine.decisions import Decision, Outcome
+from kruntimes_core.engine.decisions import Outcome
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.lab.apiserver.objects import Object, metadata_of
 from kruntimes_core.lab.apiserver.requests import AcceptedWrite
@@ -151,15 +151,13 @@ class ClusterObserver:
         self._engine = engine
         self._counts = counts
         self._clock = clock
-        self._decisions: deque[PastDecision] = deque(maxlen=_KEPT_DECISIONS)
-        engine.journal.listeners.append(self._decided)
 
     def overview(self) -> Overview:
         """The cluster as it is now."""
         return Overview(
             phases=tuple(self._phases()),
             pods=tuple(self._pods()),
-            decisions=tuple(self._decisions),
+            decisions=tuple(self._decisions()),
             placements=self._counts.placements,
             rate=round(self._counts.rate(), 1),
         )
@@ -176,15 +174,17 @@ class ClusterObserver:
             pods = self._engine.cache.snapshot(namespace, runtime, wall).pods
             yield from (pods[name] for name in sorted(pods, key=_by_number))
 
-    def _decided(self, decision: Decision) -> None:
-        pod = decision.pod.name if decision.pod and decision.outcome is Outcome.SCHEDULED else None
-        text = "" if pod is not None else decision.message or decision.reason
-        if decision.error is not None:
-            # The Run's own message stays what it was before.
-            text = str(decision.error)
-        run = short_name(decision.run.namespace, decision.run.name)
-        error = decision.error.with_place if decision.error is not None else ""
-        self._decisions.append(PastDecision(self._clock.now().wall, run, pod, text, error))
+    def _decisions(self) -> Iterator[PastDecision]:
+        """From the journal, which corrects a decision whose write was refused."""
+        for decision, at in self._engine.journal.with_times()[-_KEPT_DECISIONS:]:
+            pod = decision.pod.name if decision.pod and decision.outcome is Outcome.SCHEDULED else None
+            text = "" if pod is not None else decision.message or decision.reason
+            if decision.error is not None:
+                # The Run's own message stays what it was before.
+                text = str(decision.error)
+            run = short_name(decision.run.namespace, decision.run.name)
+            error = decision.error.with_place if decision.error is not None else ""
+            yield PastDecision(at or self._clock.now().wall, run, pod, text, error)
 
 
 def short_name(namespace: str, name: str) -> str:

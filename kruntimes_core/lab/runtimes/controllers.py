@@ -115,7 +115,8 @@ def _running(container: Object, moment: str) -> Object:
     }
 
 
-_NODE = "simulated"
+NODES = ("worker-0", "worker-1", "worker-2")
+"""The Pods of each Runtime go to them in turn."""
 
 
 def runtime_stage(runtime: Object) -> Hashable:
@@ -137,9 +138,9 @@ def _next_request(runtime: Object, world: ObjectIndex) -> WriteRequest | None:
     if "deletionTimestamp" in metadata:
         return None
     wanted = [f"{metadata['name']}-{number}" for number in range(runtime["spec"].get("replicas", 1))]
-    for name in wanted:
+    for number, name in enumerate(wanted):
         if world.object(PODS, metadata["namespace"], name) is None:
-            return _creation(runtime, name)
+            return _creation(runtime, name, NODES[number % len(NODES)])
     for name in sorted(set(owned) - set(wanted)):
         if "deletionTimestamp" not in owned[name]["metadata"]:
             return delete(PODS, owned[name])
@@ -154,7 +155,7 @@ def _owns(runtime: Object, pod: Object) -> bool:
     return any(owner["uid"] == runtime["metadata"]["uid"] for owner in owners)
 
 
-def _creation(runtime: Object, name: str) -> WriteRequest:
+def _creation(runtime: Object, name: str, node: str) -> WriteRequest:
     template = runtime["spec"]["template"]
     metadata = template.get("metadata", {})
     owner = {
@@ -173,7 +174,7 @@ def _creation(runtime: Object, name: str) -> WriteRequest:
             "annotations": metadata.get("annotations", {}),
             "ownerReferences": [owner],
         },
-        "spec": {"nodeName": _NODE, **_with_images(template["spec"])},
+        "spec": {"nodeName": node, **_with_images(template["spec"])},
     }
     return WriteRequest(method="POST", resource=PODS, namespace=runtime["metadata"]["namespace"], body=body)
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+from pathlib import Path
 
+from devcluster import running
 from tests.e2e.dev.conftest import Client
 
 RUNS = """
@@ -76,3 +78,50 @@ def test_pods_come_back_and_a_runtime_grows(kubectl: Client) -> None:
 def test_what_the_api_refuses_is_refused(kubectl: Client) -> None:
     wrong = RUNS.partition("---")[0].replace("task: {entrypoint: embed.py}", "task: {entrypoint: [embed.py]}")
     assert "spec.mode.task.entrypoint" in kubectl("apply", "-f", "-", given=wrong, code=1)
+
+
+PLUGIN = """
+from kruntimes_core import Reject, Watch, hookimpl
+
+reasons = {"OtherRack": "a runtime pod in the open rack"}
+watches = {
+    "racks": Watch("nodes", keep=lambda node: node["metadata"]["labels"].get("rack")),
+    "open": Watch("configmaps", namespace="default", keep=lambda one: one.get("data", {}).get("rack")),
+}
+
+@hookimpl
+def filter(pod, watched):
+    if watched["racks"].get(pod.node, "none") != watched["open"].get("default/open"):
+        return Reject("OtherRack")
+"""
+
+
+def test_a_plugin_reads_nodes_and_config_maps_also_after_a_reload(kubectl_path: str, tmp_path: Path) -> None:
+    def pod_of(name: str) -> str:
+        wait(kubectl, name, "Running")
+        return kubectl("get", "run", name, "-o", "jsonpath={.status.assignedPod}")
+
+    def submit(name: str) -> None:
+        kubectl("apply", "-f", "-", given=RUNS.partition("---")[0].replace("name: embed", f"name: {name}"))
+        kubectl("wait", f"runs/{name}", "--for=jsonpath={.status.message}", "--timeout=20s")
+
+    kubectl, file = Client(kubectl_path, tmp_path), tmp_path / "racks.py"
+    file.write_text(PLUGIN)
+    options = ("--plugin", str(file), "--duration", "1h", "--kubeconfig-out", str(tmp_path / "kubeconfig"))
+    with running(tmp_path, *options) as dev:
+        dev.url()
+        assert kubectl("get", "nodes", "--no-headers").split()[:2] == ["worker-0", "Ready"]
+        kubectl("create", "configmap", "open", "--from-literal=rack=r7")
+        submit("first")
+        kubectl("label", "node", "worker-1", "rack=r7")
+        assert pod_of("first") == "py-1"
+        closed = {
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": {"name": "open"},
+            "data": {"rack": "b"},
+        }
+        kubectl("apply", "-f", "-", given=json.dumps(closed))
+        submit("second")
+        file.write_text(PLUGIN.replace('["labels"].get("rack")', '["labels"]["topology.kubernetes.io/zone"]'))
+        assert pod_of("second") == "py-2"

@@ -1,9 +1,13 @@
-"""The counts counts what the API server accepted."""
+"""The counts and the overview show what the API server accepted."""
 
 from __future__ import annotations
 
-from kruntimes_core.lab.dev.overview import RunCounts
+from virtual import site as virtual
+from virtual.calls import always, status
+
+from kruntimes_core.lab.dev.overview import ClusterObserver, RunCounts
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
+from kruntimes_core.testing.plugins import installed_profiles
 from tests.unit.lab.runtimes.scene import TASK_SECONDS, Site, passes, play
 
 BEHAVIOUR = Behaviour(run=(TASK_SECONDS, TASK_SECONDS))
@@ -74,3 +78,22 @@ def test_the_rate_is_that_of_the_last_ten_seconds() -> None:
         assert counts.rate() == 0.0
 
     play(scene)
+
+
+def test_a_bind_is_shown_as_placed_only_if_it_took_effect() -> None:
+    async def scene(site: virtual.Site) -> None:
+        observer = ClusterObserver(site.host.engine, RunCounts(site.clock), site.clock)
+        site.pod("py-0")
+        site.api.faults.append(
+            always(("patch", "runs"), status(400, message='admission webhook "a" denied it'))
+        )
+        site.run("r1")
+        site.start()
+        await site.passes(10)
+        shown = [(one.pod, one.text) for one in observer.overview().decisions]
+        assert shown == [(None, "the API server did not take the bind to py-0")]
+        site.api.faults.clear()
+        await site.passes(20)
+        assert observer.overview().decisions[-1].pod == "py-0"
+
+    virtual.play(installed_profiles(), scene)

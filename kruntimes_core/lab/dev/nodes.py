@@ -1,0 +1,26 @@
+"""The Nodes of a development cluster, with labels for plugins to read."""
+
+from __future__ import annotations
+
+from kruntimes_core.lab.apiserver.objects import Object
+from kruntimes_core.lab.apiserver.server import ApiServer
+from kruntimes_core.lab.runtimes.controllers import NODES
+
+_ZONE = "topology.kubernetes.io/zone"
+_LABELS = (
+    {_ZONE: "a", "nvidia.com/gpu.product": "A100"},
+    {_ZONE: "a"},
+    {_ZONE: "b", "karpenter.sh/capacity-type": "spot"},
+)
+
+
+def create_nodes(api: ApiServer) -> None:
+    """Create them, ready."""
+    resource = api.resources.named("nodes")
+    for name, labels in zip(NODES, _LABELS, strict=True):
+        node: Object = {
+            "metadata": {"name": name, "labels": {"kubernetes.io/hostname": name, **labels}},
+            "status": {"conditions": [{"type": "Ready", "status": "True"}]},
+        }
+        api.create(resource, None, node)
+        api.update(resource, None, name, node)  # takes off the taint that every new Node gets
