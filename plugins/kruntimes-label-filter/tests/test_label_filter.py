@@ -5,11 +5,12 @@ from typing import Any
 import pytest
 
 from kruntimes_core.testing import Cluster, InputError, PluginContract
+from kruntimes_label_filter import LabelFilter
 
 pytest_plugins = ["kruntimes_core.testing.fixtures"]
 
-MISMATCH, RESERVED = "PodLabelsMismatch", "PodReserved"
-ARGUMENTS = {
+MISMATCH, OTHER_NODE, RESERVED = "PodLabelsMismatch", "NodeLabelsMismatch", "PodReserved"
+ARGUMENTS: dict[str, Any] = {
     "rules": [
         {"pods": "!draining"},
         {"runs": "tier in (gold,silver)", "pods": "pool=fast", "exclusive": True},
@@ -56,7 +57,8 @@ def test_new_labels_of_a_pod_or_of_the_run_end_the_wait(cluster: Cluster) -> Non
     ("arguments", "said"),
     [
         ({"rules": [{"pods": "pool is fast"}]}, r"rules\[0\].pods: .*cannot read"),
-        ({"rules": [{"runs": "a"}]}, r"rules\[0\].pods: is required"),
+        ({"rules": [{"runs": "a"}]}, r"rules\[0\]: .*needs pods, nodes or both"),
+        ({"rules": [{"nodes": "gpu is a100"}]}, r"rules\[0\].nodes: .*cannot read"),
         ({"rules": [{"run": "a", "pods": "b"}]}, "did you mean runs"),
         ({"matchLabelKeys": ["zone=a"]}, "must be a label key"),
     ],
@@ -66,8 +68,56 @@ def test_a_mistake_is_refused_at_the_start(cluster: Cluster, arguments: dict[str
         cluster.enable("LabelFilter", arguments=arguments)
 
 
+NODE_RULES = {
+    "rules": [
+        {"runs": "gpu", "nodes": "gpu in (a100,h100)", "exclusive": True},
+        {"runs": "careful", "pods": "zone=b", "nodes": "!spot"},
+    ]
+}
+
+
+@pytest.fixture
+def on_nodes(cluster: Cluster) -> Cluster:
+    """`fast` and `slow` are on node-1, which has no labels."""
+    cluster.enable("LabelFilter", arguments=NODE_RULES)
+    cluster.node("node-1", {})
+    cluster.node("large", {"gpu": "a100", "spot": "true"})
+    cluster.pods("gpu", node="large", labels={"zone": "b"})
+    cluster.pods("lost", node="gone", labels={"zone": "b"})
+    cluster.pods("nowhere", node="", labels={"zone": "b"})
+    return cluster
+
+
+@pytest.mark.parametrize(
+    ("labels", "rejections"),
+    [
+        ({}, {"gpu": RESERVED}),
+        ({"gpu": ""}, {"fast": OTHER_NODE, "slow": OTHER_NODE}),
+        ({"careful": ""}, {"fast": MISMATCH, "gpu": OTHER_NODE}),
+    ],
+)
+def test_rules_for_nodes(on_nodes: Cluster, labels: dict[str, str], rejections: dict[str, str]) -> None:
+    unknown = {"lost": "NodeUnknown", "nowhere": "NodeUnknown"}
+    assert on_nodes.place("a", labels=labels).rejections == rejections | unknown
+
+
+def test_a_new_label_of_a_node_ends_the_wait(on_nodes: Cluster) -> None:
+    on_nodes.node("large", {})
+    on_nodes.submit("a", labels={"gpu": ""})
+    assert on_nodes.waiting == ["a"]
+    on_nodes.node("gone", {"gpu": "h100"})
+    assert on_nodes.run("a").pod == "lost"
+
+
+def test_only_what_the_rules_mention_is_watched() -> None:
+    assert LabelFilter(LabelFilter.Arguments.model_validate(ARGUMENTS)).watches == {}
+    (watch,) = LabelFilter(LabelFilter.Arguments.model_validate(NODE_RULES)).watches.values()
+    assert watch.keep({"metadata": {"labels": {"spot": "", "os": "linux"}}}) == {"spot": ""}
+    assert watch.keep({"metadata": {}}) == {}
+
+
 class TestContract(PluginContract):
     plugin = "LabelFilter"
-    arguments = ARGUMENTS
-    host_api = "1.0"
+    arguments = ARGUMENTS | {"rules": [*ARGUMENTS["rules"], *NODE_RULES["rules"]]}
+    host_api = "1.1"
     strict = True

@@ -1,15 +1,16 @@
 """LabelFilter: rules that send Runs with some labels to Pods with some labels, and keep other Runs off them.
 
 A rule does for Runs what a node selector does for Pods; an exclusive rule adds the taint.
+It may also ask for labels of the Pod's Node. Only then are Nodes watched.
 """
 
 from collections.abc import Mapping
 from types import MappingProxyType
-from typing import Annotated, ClassVar, NamedTuple
+from typing import Annotated, Any, ClassVar, NamedTuple, Self
 
-from pydantic import AfterValidator, BaseModel, Field
+from pydantic import AfterValidator, BaseModel, Field, model_validator
 
-from kruntimes_core import LabelSelector, LabelSet, Reject, RuntimePod, hookimpl
+from kruntimes_core import LabelSelector, LabelSet, Reject, RuntimePod, Watch, hookimpl
 
 
 def _selector(text: str) -> str:
@@ -24,18 +25,38 @@ def _key(text: str) -> str:
 
 
 class LabelRule(BaseModel):
-    """Runs that match `runs` go only to Pods that match `pods`; both are written as for `kubectl -l`."""
+    """Runs that match `runs` go only to Pods that match `pods`, on `nodes`; all as for `kubectl -l`."""
 
     runs: Annotated[str, AfterValidator(_selector)] = Field(default="", description="Empty: all Runs.")
-    pods: Annotated[str, AfterValidator(_selector)]
+    pods: Annotated[str, AfterValidator(_selector)] | None = None
+    nodes: Annotated[str, AfterValidator(_selector)] | None = None
     exclusive: bool = Field(default=False, description="Keep all other Runs off these Pods.")
+
+    @model_validator(mode="after")
+    def _selects(self) -> Self:
+        if self.pods is None and self.nodes is None:
+            raise ValueError("needs pods, nodes or both")
+        return self
+
+
+class Pool(NamedTuple):
+    """The Pods that a rule selects."""
+
+    pods: LabelSelector
+    nodes: LabelSelector | None = None
+
+    @classmethod
+    def of(cls, rule: LabelRule) -> Self:
+        """With parsed selectors."""
+        parse = LabelSelector.parse
+        return cls(parse(rule.pods or ""), None if rule.nodes is None else parse(rule.nodes))
 
 
 class PodSelectors(NamedTuple):
     """What a Pod must match, and must not. Runs to which the same rules apply share it."""
 
-    required: tuple[LabelSelector, ...]
-    reserved: tuple[LabelSelector, ...]
+    required: tuple[Pool, ...]
+    reserved: tuple[Pool, ...]
 
 
 class LabelFilter:
@@ -51,36 +72,69 @@ class LabelFilter:
             description="A Run that has one of these labels goes only to a Pod with the same value.",
         )
 
-    host_api: ClassVar[str] = ">=1,<2"
+    host_api: ClassVar[str] = ">=1.1,<2"
     on_by_default: ClassVar[bool] = False
     reasons: ClassVar[Mapping[str, str]] = MappingProxyType(
         {
             "PodReserved": "an available runtime pod that is not reserved for other runs",
             "PodLabelsMismatch": "an available runtime pod with the labels that its own labels require",
+            "NodeLabelsMismatch": "an available runtime pod on a node with the labels that it requires",
+            "NodeUnknown": "an available runtime pod on a node that the scheduler knows",
         }
     )
 
     def __init__(self, arguments: Arguments) -> None:
-        parse = LabelSelector.parse
-        self._rules = [(parse(rule.runs), parse(rule.pods), rule.exclusive) for rule in arguments.rules]
+        self._rules = [
+            (LabelSelector.parse(rule.runs), Pool.of(rule), rule.exclusive) for rule in arguments.rules
+        ]
         self._keys = arguments.match_label_keys
+        nodes = [pool.nodes for _, pool, _ in self._rules if pool.nodes is not None]
+        self._node_keys = {one.key for selector in nodes for one in selector.requirements}
+        self.watches = {"nodes": Watch("nodes", keep=self._node_labels)} if nodes else {}
+
+    def _node_labels(self, node: Mapping[str, Any]) -> dict[str, str]:
+        labels = node["metadata"].get("labels") or {}
+        return {key: value for key, value in labels.items() if key in self._node_keys}
 
     @hookimpl
     def prefilter(self, labels: LabelSet) -> PodSelectors:
         """What the rules ask of a Pod for a Run with these labels."""
-        required = [pods for runs, pods, _ in self._rules if labels.satisfies(runs)]
-        owned = [pods for runs, pods, exclusive in self._rules if exclusive and labels.satisfies(runs)]
-        reserved = [pods for _, pods, exclusive in self._rules if exclusive and pods not in owned]
-        required += [LabelSelector.of({key: labels[key]}) for key in self._keys if key in labels]
+        required = [pool for runs, pool, _ in self._rules if labels.satisfies(runs)]
+        owned = [pool for runs, pool, exclusive in self._rules if exclusive and labels.satisfies(runs)]
+        reserved = [pool for _, pool, exclusive in self._rules if exclusive and pool not in owned]
+        required += [Pool(LabelSelector.of({key: labels[key]})) for key in self._keys if key in labels]
         return PodSelectors(tuple(required), tuple(reserved))
 
     @hookimpl
-    def filter(self, pod: RuntimePod, state: PodSelectors) -> Reject | None:
-        """None, or the first selector that the Pod fails."""
-        for selector in state.required:
-            if not pod.labels.satisfies(selector):
-                return Reject("PodLabelsMismatch", f"needs {selector!s}")
-        for selector in state.reserved:
-            if pod.labels.satisfies(selector):
-                return Reject("PodReserved", f"has {selector!s}")
+    def filter(
+        self, pod: RuntimePod, state: PodSelectors, watched: Mapping[str, Mapping[str, Any]]
+    ) -> Reject | None:
+        """None, or the first selector that the Pod or its Node fails."""
+        for pods, nodes in state.required:
+            if not pod.labels.satisfies(pods):
+                return Reject("PodLabelsMismatch", f"needs {pods!s}")
+            if nodes is not None and not (found := _on_node(pod, nodes, watched)):
+                return (
+                    _unknown_node(pod)
+                    if found is None
+                    else Reject("NodeLabelsMismatch", f"needs a Node with {nodes!s}")
+                )
+        for pods, nodes in state.reserved:
+            if not pod.labels.satisfies(pods):
+                continue
+            if nodes is None:
+                return Reject("PodReserved", f"has {pods!s}")
+            # An unknown Node may be a reserved one.
+            if (found := _on_node(pod, nodes, watched)) is not False:
+                return Reject("PodReserved", f"is on a Node with {nodes!s}") if found else _unknown_node(pod)
         return None
+
+
+def _on_node(pod: RuntimePod, nodes: LabelSelector, watched: Mapping[str, Mapping[str, Any]]) -> bool | None:
+    """Whether the Pod's Node matches; None if it is unknown."""
+    labels = watched["nodes"].get(pod.node or "")
+    return None if labels is None else nodes.matches(labels)
+
+
+def _unknown_node(pod: RuntimePod) -> Reject:
+    return Reject("NodeUnknown", f"there is no Node {pod.node}" if pod.node else "is on no Node")
