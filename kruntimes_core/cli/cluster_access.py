@@ -7,6 +7,7 @@ import json
 import os
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import ExitStack, closing
+from dataclasses import replace
 from functools import cached_property
 from http.client import HTTPConnection, HTTPException
 from typing import Any, Self, TypeVar
@@ -28,8 +29,10 @@ from kruntimes_core.cluster.leader_election.leader_lookup import (
     SchedulerUnreachableError,
 )
 from kruntimes_core.cluster.observability.endpoints import NO_SUCH_PAGE, PageError
-from kruntimes_core.lab.offline_plan.live_objects import list_runs, read_live
+from kruntimes_core.framework.profile import Profiles
+from kruntimes_core.lab.offline_plan.live_objects import list_runs, needed_sources, read_live, read_watched
 from kruntimes_core.lab.offline_plan.manifest_reader import Reading
+from kruntimes_core.lab.offline_plan.planner import PlanInput
 from kruntimes_core.model.messages import InputError
 
 __all__ = ["ClusterAccess", "PageError", "SchedulerUnreachableError"]
@@ -72,6 +75,12 @@ class ClusterAccess:
     def read(self, namespace: str | None) -> Reading:
         """The live objects of a namespace (None: of all), as input of a plan. Raises `InputError`."""
         return self._listed(lambda transport: read_live(transport, namespace, self._clock))
+
+    def with_watched(self, world: PlanInput, profiles: Profiles) -> PlanInput:
+        """What `read` gave, and the live objects that these plugins watch. Raises `InputError`."""
+        if not (sources := needed_sources(world, profiles)):
+            return world
+        return replace(world, watched=self._listed(lambda api: read_watched(api, sources, self._clock)))
 
     def list_runs(self, namespace: str | None, decode: Callable[[Mapping[str, Any]], T]) -> list[T]:
         """What `decode` makes of each Run of a namespace (None: of all). Raises `InputError`."""

@@ -78,7 +78,7 @@ class ClusterAnswers:
         # Plugins may change the working directory and more, so read the cluster before loading them.
         world = self._access.read(namespace).world
         run = world.find(namespace, name)
-        planner = self._here.planned(world, namespace)
+        planner = self._here.planned(self._access, world, namespace)
         return self._here.calls.call(lambda: planner.answer(run, self._options, BasisSource.LIVE))
 
     def _theirs(self) -> _Setup | None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from kruntimes_core.cli.cluster_access import ClusterAccess
 from kruntimes_core.cli.commands import with_time_limit
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.framework.configuration import build_profiles, configuration_from
@@ -20,9 +21,10 @@ class LivePlanner:
         self.registry = PluginRegistry(files=files)
         self.calls = with_time_limit(self.registry.current)
 
-    def planned(self, world: PlanInput, namespace: str | None) -> Planner:
+    def planned(self, access: ClusterAccess, world: PlanInput, namespace: str | None) -> Planner:
         """A planner that has decided, with new instances of the plugins. Raises `InputError`."""
         profiles = self.calls.call(lambda: build_profiles(self.configuration, self.registry))
+        world = access.with_watched(world, profiles)
         now = world.time.at(Settings.of(self.configuration).heartbeat_staleness)
         planner = Planner(world, profiles, self.configuration, now, namespace, self.registry.current)
         self.calls.call(lambda: list(planner.decisions()))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import nullcontext
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -31,6 +32,7 @@ from kruntimes_core.output.screen import follow, note_waiting, print_note, print
 from kruntimes_core.server.answer_query import QuestionOptions
 
 if TYPE_CHECKING:
+    from kruntimes_core.cli.cluster_access import ClusterAccess
     from kruntimes_core.engine.answers import AnswerDocument, AnswerOptions, WhatIf
     from kruntimes_core.framework.plugin_registry import PluginFile
     from kruntimes_core.lab.offline_plan.manifest_reader import Reader, Reading
@@ -147,9 +149,11 @@ def plan(
     options = question.parsed()
     named = [run_reference(run, namespace) for run in dict.fromkeys(runs)]
     # Nearly every object lives until the plan ends; collections took a fifth of the time of 10,000 Runs.
-    with no_garbage_collection():
-        read = partial(_read_live, cluster, all_namespaces) if live else partial(_read, filenames, recursive)
-        reading, planner, calls = _planned(read, namespace, now, config, plugin_files, options.what_if, named)
+    with no_garbage_collection(), _cluster_access(cluster) if live else nullcontext() as access:
+        read = partial(_read_live, access, all_namespaces) if access else partial(_read, filenames, recursive)
+        reading, planner, calls = _planned(
+            read, access, namespace, now, config, plugin_files, options.what_if, named
+        )
         decisions = list(planner.decision_documents(explain=False))
     states = planner.pod_states
     stale = list(plan_output.stale(states))
@@ -209,6 +213,7 @@ def _check_source(filenames: Sequence[str], live: bool, cluster: ClusterOptions)
 
 def _planned(
     read: Callable[[str | None], Reading],
+    access: ClusterAccess | None,
     namespace: str | None,
     now: str | None,
     config: str | None,
@@ -245,6 +250,11 @@ def _planned(
             profiles.all, {seen.pod.name for seen in world.pods if namespace in (None, seen.pod.namespace)}
         )
         world, profiles = changed_objects(world, what_if, runs, at), changed_profiles(profiles, what_if)
+    if access is not None:
+        world = access.with_watched(world, profiles)
+    else:
+        print_notes(world.watched.absent(profiles))
+        reading = replace(reading, skipped=reading.skipped - world.watched.used(profiles))
     planner = Planner(world, profiles, configuration, at, namespace, registry.current)
     follow(calls.values(planner.decisions()), "planning", pending)
     return reading, planner, calls
@@ -260,12 +270,15 @@ def _given_time(text: str | None) -> datetime | None:
     return moment
 
 
-def _read_live(cluster: ClusterOptions, all_namespaces: bool, namespace: str | None) -> Reading:
+def _cluster_access(cluster: ClusterOptions) -> ClusterAccess:
     from kruntimes_core.cli.cluster_access import ClusterAccess
 
-    with ClusterAccess(cluster) as access:
-        namespace = None if all_namespaces else namespace or access.namespace
-        reading = access.read(namespace)
+    return ClusterAccess(cluster)
+
+
+def _read_live(access: ClusterAccess, all_namespaces: bool, namespace: str | None) -> Reading:
+    namespace = None if all_namespaces else namespace or access.namespace
+    reading = access.read(namespace)
     if namespace and not reading.world.runs:
         print_note(f"the namespace {namespace} has no Runs: choose another with -n, or all with -A")
     return reading

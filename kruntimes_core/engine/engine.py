@@ -342,8 +342,8 @@ class Engine:
         return self._runs.named(namespace, name)
 
     def dump(self, now: Now) -> StateDump:
-        """All Runs, Pods and workspaces as they are now; it costs a reference or a tuple for each."""
-        return StateDump.of(self._runs, self.cache, now)
+        """All Runs, Pods, workspaces and kept values as they are now, at a reference or a tuple for each."""
+        return StateDump.of(self._runs, self.cache, self.watches, now)
 
     def knows(self, key: RunKey) -> bool:
         """Whether the engine has a Run of that namespace and UID."""

@@ -108,6 +108,8 @@ class ObjectsUnavailable:
 
     source: Source
     forbidden: bool
+    for_user: bool = False
+    """Whether a command asked, with the permissions of its user."""
 
 
 @dataclass(frozen=True, slots=True)

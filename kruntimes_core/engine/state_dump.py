@@ -6,12 +6,14 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime, timedelta
+from operator import attrgetter
 from typing import NamedTuple
 
 from kruntimes_core.engine.cache import Cache, CachedPod
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.decisions import Decision
 from kruntimes_core.engine.runs import RunEntry, Stage
+from kruntimes_core.engine.watches import Watches
 from kruntimes_core.model.encode import (
     Object,
     encode_pod,
@@ -20,6 +22,7 @@ from kruntimes_core.model.encode import (
     encode_workspace,
     omit_empty,
 )
+from kruntimes_core.model.kept_values import NO_VALUES, KeepFailure, KeptValues, plain_value
 from kruntimes_core.model.pod import PodObservation, RuntimePod
 from kruntimes_core.model.run import Phase, RunObservation
 from kruntimes_core.model.workspace import WorkspaceObservation
@@ -41,6 +44,13 @@ class RunProgress(NamedTuple):
     outcome_unknown: bool = False
 
 
+class WatchState(NamedTuple):
+    """One watch of one plugin in one profile. head: all but its values, as the document has it."""
+
+    head: Mapping[str, object]
+    values: KeptValues
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StateDump:
     """References to immutable values: any thread may render them while the engine goes on."""
@@ -51,9 +61,10 @@ class StateDump:
     workspaces_forbidden_in: frozenset[str | None]
     runs: list[RunObservation | RunProgress]
     """Most Runs need no scheduling, and cost one reference each."""
+    watches: list[WatchState]
 
     @classmethod
-    def of(cls, runs: Iterable[RunEntry], cache: Cache, now: Now) -> StateDump:
+    def of(cls, runs: Iterable[RunEntry], cache: Cache, watches: Watches, now: Now) -> StateDump:
         """Take the references, between two calls of the engine."""
         idle = Stage.IDLE
         return cls(
@@ -64,6 +75,14 @@ class StateDump:
             runs=[
                 one.observation if one.stage is idle and not one.assumption else _progress(one)
                 for one in runs
+            ],
+            watches=[
+                WatchState(
+                    {"profile": one.profile.name, "plugin": one.plugin.name, "name": one.name}
+                    | {**one.watch.source._asdict(), "missing": one.missing},
+                    NO_VALUES if one.missing else one.values,
+                )
+                for one in sorted(watches.stores, key=attrgetter("profile.name", "plugin.name", "name"))
             ],
         )
 
@@ -82,7 +101,11 @@ class StateDump:
             "workspacesForbiddenIn": sorted(one or ALL_NAMESPACES for one in self.workspaces_forbidden_in),
             **about,
         }
-        yield json.dumps(head, default=str).removesuffix("}") + ', "items": ['
+        yield json.dumps(head, default=str).removesuffix("}") + ', "watches": ['
+        for number, watch in enumerate(self.watches):
+            yield ",\n" if number else "\n"
+            yield from _watch_pieces(watch)
+        yield '], "items": ['
         for number, item in enumerate(self._items()):
             yield (",\n" if number else "\n") + json.dumps(item, separators=(",", ":"))
         yield "\n]}\n"
@@ -121,6 +144,18 @@ class StateDump:
             invalid=seen.invalid and asdict(seen.invalid),
         )
         return {**encode_run(seen, self.now.wall), "scheduler": notes}
+
+
+def _watch_pieces(watch: WatchState) -> Iterator[str]:
+    yield json.dumps(watch.head).removesuffix("}") + ', "values": {'
+    failures, separator = {}, "\n"
+    for key in sorted(watch.values.by_key):
+        if type(value := watch.values.by_key[key]) is KeepFailure:
+            failures[key] = value._asdict()
+        else:
+            yield f"{separator}{json.dumps(key)}: {json.dumps(plain_value(value))}"
+            separator = ",\n"
+    yield f'}}, "failures": {json.dumps(failures)}}}'
 
 
 def _progress(entry: RunEntry) -> RunProgress:

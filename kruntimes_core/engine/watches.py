@@ -27,6 +27,7 @@ _COMPLETIONS = {
     FORBIDDEN: "the scheduler's permission to list and watch {what}",
     NOT_SERVED: "the API server to serve {what} in version {version}",
 }
+_FORBIDDEN_TO_USER = "your permission to list {what} (the scheduler may have it)"
 _OBJECTS_AT_ONCE = 256
 
 
@@ -47,6 +48,8 @@ class Store:
     """The objects for which `keep` is due, by key; None for one that is gone."""
     at_work: KeepWork | None = None
     paused_until: int = 0
+    for_user: bool = False
+    """See `ObjectsUnavailable`."""
 
     @property
     def missing_objects(self) -> MissingObjects | None:
@@ -54,7 +57,10 @@ class Store:
         if self.missing is None:
             return None
         source = self.watch.source
-        completion = _COMPLETIONS[self.missing].format(what=source.title, version=source.version)
+        mine = self.for_user and self.missing == FORBIDDEN
+        completion = (_FORBIDDEN_TO_USER if mine else _COMPLETIONS[self.missing]).format(
+            what=source.title, version=source.version
+        )
         return MissingObjects(self.plugin.name, self.missing, f"{completion}, for plugin {self.plugin.name}")
 
 
@@ -133,6 +139,7 @@ class Watches:
             elif isinstance(event, events.ObjectsListed):
                 self._listed(store, event.objects)
             elif isinstance(event, events.ObjectsUnavailable):
+                store.for_user = event.for_user
                 self._lost(store, FORBIDDEN if event.forbidden else NOT_SERVED)
             elif store.listed:
                 store.pending[event.key] = event.object
@@ -225,5 +232,6 @@ class Watches:
         stores = [store for store in self.stores if store.profile is profile]
         lacking = [missing for store in stores if (missing := store.missing_objects) is not None]
         # What needs an operator comes before a list that is merely under way.
-        first = min(lacking, key=lambda missing: (missing.reason == NOT_LISTED, missing), default=None)
-        return Watched({(store.plugin.name, store.name): store.values for store in stores}, first)
+        lacking.sort(key=lambda missing: (missing.reason == NOT_LISTED, missing))
+        values = {(store.plugin.name, store.name): store.values for store in stores}
+        return Watched(values, lacking[0] if lacking else None, tuple(lacking[1:]))

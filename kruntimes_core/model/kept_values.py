@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
@@ -101,6 +101,20 @@ class Watched:
     """By the names of the plugin and of its watch."""
     missing: MissingObjects | None = None
     """If set, the profile decides nothing."""
+    also_missing: tuple[MissingObjects, ...] = ()
+    """What its Runs would wait for next."""
+
+    @property
+    def all_missing(self) -> tuple[MissingObjects, ...]:
+        """One for each watch whose values are not known."""
+        return () if self.missing is None else (self.missing, *self.also_missing)
+
+    def without(self, plugins: Container[str]) -> Watched:
+        """As if these plugins were disabled: nobody waits for their objects."""
+        left = tuple(one for one in self.all_missing if one.plugin not in plugins)
+        if left == self.all_missing:
+            return self
+        return Watched(self.values, left[0] if left else None, left[1:])
 
 
 NOTHING_WATCHED = Watched()

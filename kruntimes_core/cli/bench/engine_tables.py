@@ -14,6 +14,7 @@ from kruntimes_core.lab.bench.engine.measurement import Document, EngineBench
 from kruntimes_core.lab.bench.engine.shape import Shape
 from kruntimes_core.lab.bench.engine.workloads import WHOLE, WORKLOADS, Timed
 from kruntimes_core.lab.bench.figures import MICROSECONDS
+from kruntimes_core.lab.offline_plan.watched_input import declared_watches
 from kruntimes_core.model.messages import counted
 from kruntimes_core.output.documents import write_json
 from kruntimes_core.output.screen import Screen, follow, print_lines, print_notes, standard_output
@@ -52,6 +53,12 @@ def measure_and_show(
     profiles = calls.call(lambda: build_profiles(configuration, registry))
     setup = EngineSetup(
         profiles, Settings.of(configuration), processor_clock, fine_clock, config, registry.current
+    )
+    print_notes(
+        dict.fromkeys(
+            f"the plugin {one.plugin} sees no {one.watch.source.title} here, and no Pod is on a Node"
+            for one in declared_watches(profiles)
+        )
     )
     chosen = [one for one in WORKLOADS if not workloads or one.name in workloads]
     bench = EngineBench(chosen, shape, setup, repeat, growth)

@@ -42,7 +42,7 @@ class ClusterQueue:
 
     def by_plan(self) -> QueueDocument:
         """The queue according to the local plugins and configuration. Raises `InputError`."""
-        planner = self.planner.planned(self.access.read(self.namespace).world, self.namespace)
+        planner = self.planner.planned(self.access, self.access.read(self.namespace).world, self.namespace)
         document = self.planner.calls.call(lambda: planner.queue(self.runs))
         notes = document["basis"]["notes"]
         notes.append("planned on live objects: the scheduler may have other plugins or settings")

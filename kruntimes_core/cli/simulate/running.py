@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 
+import click
+
 from kruntimes_core.cli.commands import with_time_limit
-from kruntimes_core.framework.configuration import Configuration, build_profiles
+from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
+from kruntimes_core.lab.offline_plan.watched_input import declared_watches
 from kruntimes_core.lab.simulation.simulator import Simulator
 from kruntimes_core.lab.simulation.workload import Workload
-from kruntimes_core.output.screen import follow
+from kruntimes_core.output.screen import follow, print_notes
 
 
 def simulate_once(
@@ -30,5 +33,23 @@ def started(
     registry = PluginRegistry(files=plugin_files)
     with closing(with_time_limit(registry.current)) as calls:
         profiles = calls.call(lambda: build_profiles(configuration, registry))
+        _say_once(_lacking(workload, profiles))
         simulator = calls.call(lambda: Simulator(workload, profiles, configuration, registry.current))
         yield simulator, calls.values(simulator.steps())
+
+
+def _lacking(workload: Workload, profiles: Profiles) -> Iterator[str]:
+    """A line for what a plugin watches, and the workload does not have."""
+    yield from workload.watched.absent(profiles)
+    plugins = [one.plugin for one in declared_watches(profiles) if one.watch.resource == "nodes"]
+    if plugins and not any(one.pod.node for one in workload.pods):
+        remedy = "give nodes in the scenario's fleet, or Pods with -f"
+        yield f"the plugin {plugins[0]} watches nodes, but no Pod is on a Node: {remedy}"
+
+
+def _say_once(lines: Iterable[str]) -> None:
+    """A command may simulate many times."""
+    said: set[str] = click.get_current_context().meta.setdefault(__name__, set())
+    new = [line for line in lines if line not in said]
+    said.update(new)
+    print_notes(new)

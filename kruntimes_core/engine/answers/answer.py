@@ -44,6 +44,7 @@ from kruntimes_core.engine.queue_document import selector_text
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.framework.runtime import BASE_COMPLETION, waiting_text
+from kruntimes_core.model.kept_values import Watched
 from kruntimes_core.model.messages import InputError, object_hint, similar_object
 from kruntimes_core.model.run import DISCARDED_AFFINITY, Phase
 from kruntimes_core.model.times import format_time
@@ -102,7 +103,11 @@ class Answer(Sliced):
         if options.pod is not None:
             check_known(options.pod, changed.snapshot.pods, f"the Runtime {changed.run.runtime} has no Pod")
         self._stateful = [name for name in stateful_plugins(question.profile) if name not in changed.without]
-        self._unasked = holding_back_unasked(question.profile, self._stateful)
+        self._watched = changed.snapshot.watched.without(changed.without)
+        self._lacking = list(dict.fromkeys(one.plugin for one in self._watched.all_missing))
+        """The plugins whose objects are missing. No Run is placed until these come, or they are disabled."""
+        self._unasked = holding_back_unasked(question.profile, self._stateful).difference(self._lacking)
+        changed = _with_watched(changed, self._watched)
         self._situation = changed.after(*map(WithoutPlugin, self._stateful))
         if self._changes and not self._asks_plugins:
             invalid = question.seen.invalid
@@ -129,7 +134,11 @@ class Answer(Sliced):
             found.decision = self._decide(found, errors)
             if found.decision.outcome in (Outcome.WAITING, Outcome.BACKOFF):
                 yield from self._search(replays, found, errors)
-            if found.decision.outcome is Outcome.WAITING and found.decision.reason != QUEUED:
+            if (
+                found.decision.outcome is Outcome.WAITING
+                and found.decision.reason != QUEUED
+                and not self._lacking
+            ):
                 yield from self._count_pods(Replays(replays.surveyor, replays.hurried), found)
             chosen = found.decision.pod.name if found.decision.pod is not None else None
             found.candidates = yield from surveyed_candidates(found.survey, chosen)
@@ -184,10 +193,12 @@ class Answer(Sliced):
         )
 
     def _survey(self, surveyor: Surveyor, found: _Findings) -> Pausing[list[PluginError]]:
-        """Survey the Pods, leaving out plugins that fail. Returns their errors."""
+        """Survey the Pods, leaving out plugins that fail or lack objects. Returns their errors."""
         error = found.decision.error
         errors = [error] if error and error.plugin not in self._options.what_if.without else []
-        recorded, start = {} if self._changes else self._question.recorded, found.situation
+        recorded = {} if self._changes else self._question.recorded
+        start = _with_watched(found.situation, self._watched.without(self._lacking))
+        start = start.after(*map(WithoutPlugin, self._lacking))
         for _ in range(len(surveyor.profile.plugins) + 1):
             found.situation = start.after(*(WithoutPlugin(one.plugin) for one in errors))
             try:
@@ -205,6 +216,12 @@ class Answer(Sliced):
         survey = found.survey
         open_now = bool(self._changes) or made.outcome is Outcome.WAITING
         new = Decision(run=run, snapshot=snapshot, outcome=Outcome.WAITING, reason=QUEUED)
+        if open_now and (missing := self._watched.missing):
+            text, snapshot = (
+                waiting_text(missing.completion, run.runtime),
+                replace(snapshot, watched=self._watched),
+            )
+            return replace(new, snapshot=snapshot, reason=missing.reason, message=text, plugin=missing.plugin)
         if (no := survey.invalid) and (open_now or made.outcome is Outcome.FAILED):
             return replace(
                 new, outcome=Outcome.FAILED, reason=no.reason, message=no.message, plugin=no.plugin
@@ -232,14 +249,15 @@ class Answer(Sliced):
     def _search(self, replays: Replays, found: _Findings, errors: list[PluginError]) -> Pausing[None]:
         made, plugins = found.decision, replays.surveyor.profile.plugins
         dispensable = {plugin.name for plugin in plugins if CAPACITY not in plugin.provides}
-        if made.reason == WRITE_FAILED.reason or any(error.plugin not in dispensable for error in errors):
+        broken = dict.fromkeys([*self._lacking, *(error.plugin for error in errors)])
+        if made.reason == WRITE_FAILED.reason or not dispensable.issuperset(broken):
             return
-        first: list[Change] = [WithoutPlugin(error.plugin) for error in errors]
+        first: list[Change] = [*map(WithoutPlugin, broken)]
         if made.until is not None and made.error is None:
             first.append(WaitUntil(made.until))
         question, situation = self._question, found.situation.after(*first)
         allocations = (*question.allocations, *found.first)
-        backlog = found.backlog.after_reload() if errors else found.backlog
+        backlog = found.backlog.after_reload() if broken else found.backlog
         search = HelpSearch(replays, backlog, situation, found.survey, allocations, question.ended)
         suggestions = yield from search.suggestions()
         whole = (replace(one, changes=(*first, *one.changes)) for one in suggestions)
@@ -365,12 +383,21 @@ class Answer(Sliced):
         elif made.outcome is Outcome.SCHEDULED and made.profile is not question.profile:
             yield "placed before the configuration was reloaded: filters and scores are the present ones"
         if made.outcome is Outcome.SCHEDULED and (
-            failing := found.situation.without - self._situation.without
+            failing := found.situation.without - self._situation.without - set(self._lacking)
         ):
             yield f"not shown, because of an error in this answer: {', '.join(sorted(failing))}"
+        for missing in self._watched.all_missing if found.candidates else ():
+            if missing.plugin != made.plugin or missing is not self._watched.missing:
+                yield f"not asked: {missing.plugin}, which waits for {missing.completion.rpartition(', ')[0]}"
         if question.write_failure and made.reason != WRITE_FAILED.reason:
             yield f"the last write of its status failed: {question.write_failure}"
         if found.situation.run.workspace and found.situation.snapshot.workspaces_forbidden:
             yield "an operator must let the scheduler list and watch persistentworkspaces"
         if self._situation.run.affinity is DISCARDED_AFFINITY:
             yield "no plugin was asked: an affinity this large is kept only while the Run is Pending"
+
+
+def _with_watched(situation: Situation, watched: Watched) -> Situation:
+    if watched is situation.snapshot.watched:
+        return situation
+    return replace(situation, snapshot=replace(situation.snapshot, watched=watched))

@@ -9,11 +9,18 @@ from typing import Any
 from kruntimes_core.engine.answers.changes import Job
 from kruntimes_core.engine.answers.question import QUEUED, BasisSource
 from kruntimes_core.engine.decisions import WRITE_FAILED, Outcome, Tier
+from kruntimes_core.engine.watches import FORBIDDEN, NOT_LISTED, NOT_SERVED
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.run import Phase
 from kruntimes_core.model.times import format_duration
+from kruntimes_core.model.watch import RBAC_COMMAND
 
 _Document = Mapping[str, Any]
+_FOR_MISSING_OBJECTS = {
+    FORBIDDEN: f"Ask the scheduler instead, or get that permission ({Job.OPERATOR})",
+    NOT_SERVED: f"Install the resource, or correct the plugin's watch ({Job.OPERATOR})",
+    NOT_LISTED: f"If that lasts, see the scheduler's log ({Job.WAIT})",
+}
 
 
 def summary(answer: _Document, doubt: str | None = None) -> str:
@@ -90,6 +97,10 @@ def _remedy(answer: _Document) -> Iterator[str]:
         yield f"Correct or upgrade the plugin ({Job.OPERATOR})"
     elif answer["reason"] == WRITE_FAILED.reason:
         yield f"Let the API server accept the scheduler's writes of runs/status ({Job.OPERATOR})"
+    elif answer["reason"] == FORBIDDEN and answer["basis"]["source"] != BasisSource.LIVE:
+        yield f"Grant the rules that {RBAC_COMMAND} prints ({Job.OPERATOR})"
+    elif answer["tier"] == Tier.ERROR and answer["reason"] in _FOR_MISSING_OBJECTS:
+        yield _FOR_MISSING_OBJECTS[answer["reason"]]
     elif found["suggestions"]:
         best = found["suggestions"][0]
         yield f"It fits if {best['text']} ({', '.join(best['jobs'])})"

@@ -5,16 +5,18 @@ The decoder trusts the server and takes a field of a wrong type as missing. No s
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from datetime import datetime
 from typing import Any
 
-from kruntimes_core.lab.offline_plan.field_lines import Place, Step
-from kruntimes_core.lab.offline_plan.manifests import POD, RUN, WORKSPACE, Manifest
+from kruntimes_core.lab.offline_plan.field_lines import Place, Step, name_place
+from kruntimes_core.lab.offline_plan.manifests import GROUP, POD, RUN, WORKSPACE, Manifest, identify
 from kruntimes_core.model.fields import members
-from kruntimes_core.model.messages import quoted
+from kruntimes_core.model.messages import InputError, quoted
 from kruntimes_core.model.pod import RUNTIME_LABEL
 from kruntimes_core.model.times import parse_time
+from kruntimes_core.model.watch import object_key
 
 _ANY_KEY = object()
 _TEXTS = {_ANY_KEY: str}
@@ -38,6 +40,18 @@ _SHAPES: dict[str, dict[str, Any]] = {
         },
     },
 }
+_WATCHED_SHAPE: dict[str, Any] = {"metadata": {"labels": _TEXTS, "annotations": _TEXTS}}
+_WITHOUT_NAMESPACE = re.compile(
+    "Node|Namespace|PersistentVolume|ComponentStatus|CSI(Driver|Node)|VolumeAttachment|ResourceSlice"
+    "|APIService|CustomResourceDefinition|CertificateSigningRequest|IPAddress|ServiceCIDR|FlowSchema"
+    "|StorageVersion|DeviceTaintRule|Cluster.+|.+Class|.+Configuration|.+AdmissionPolicy(Binding)?"
+)
+"""Of the kinds that Kubernetes itself has."""
+_BUILT_IN_GROUP = re.compile(
+    r"[a-z]*|(admissionregistration|apiextensions|apiregistration|certificates|coordination|discovery|events"
+    r"|(flowcontrol|internal)\.apiserver|networking|node|rbac\.authorization|resource|scheduling|storage)"
+    r"\.k8s\.io"
+)
 _WANTED = {
     str: "text: put it in quotes",
     bool: "true or false: write one of them without quotes",
@@ -55,10 +69,8 @@ def store(manifest: Manifest) -> tuple[Place, str] | None:
     labels = metadata.get("labels")
     if manifest.kind == POD and isinstance(labels, dict | None) and RUNTIME_LABEL not in members(labels):
         return None
-    # Go reads a null in a map of strings as "". In a custom resource, the server prunes other nulls.
-    for name in ("labels", "annotations"):
-        if None in members(metadata.get(name)).values():
-            metadata[name] = {key: "" if value is None else value for key, value in metadata[name].items()}
+    _nulls_as_text(metadata, "labels", "annotations")
+    # In a custom resource, the server prunes other nulls.
     if manifest.kind == RUN and isinstance(spec := content.get("spec"), dict):
         content["spec"] = {
             **spec,
@@ -66,12 +78,48 @@ def store(manifest: Manifest) -> tuple[Place, str] | None:
         }
     if manifest.kind == RUN and "attempt" in members(status := content.get("status")):
         content["status"] = {**members(status), "attempt": _pruned(members(status)["attempt"])}
-    for key, shape in _SHAPES[manifest.kind].items():
+    return _refused(manifest, _SHAPES[manifest.kind], f"{metadata['namespace']}/{metadata['name']}")
+
+
+def store_watched(manifest: Manifest, namespace: str, namespaced: bool) -> None:
+    """Complete an object of any kind in place. Raises `InputError` for one that a server would refuse.
+
+    namespace: for an object that names none. namespaced: whether its kind has namespaces, if that is unknown.
+    """
+    content, group = manifest.content, manifest.content["apiVersion"].rpartition("/")[0]
+    if _BUILT_IN_GROUP.fullmatch(group):
+        namespaced = not _WITHOUT_NAMESPACE.fullmatch(manifest.kind)
+    identity, metadata, shapes = identify(manifest, namespace), content["metadata"], _WATCHED_SHAPE
+    metadata.pop("managedFields", None)  # as the scheduler does
+    if identity.invented:
+        del metadata["uid"]
+    if not namespaced and group != GROUP:
+        del metadata["namespace"]
+    _nulls_as_text(metadata, "labels", "annotations")
+    if (group, manifest.kind) == ("", "ConfigMap"):
+        _nulls_as_text(content, "data")
+        shapes = {**shapes, "data": _TEXTS}
+    if refused := _refused(manifest, shapes, object_key(content)):
+        raise InputError(f"{name_place(refused[0])}: {refused[1]}")
+    if (group, manifest.kind) == ("", "Namespace"):
+        metadata["labels"] = {**members(metadata.get("labels")), "kubernetes.io/metadata.name": identity.name}
+
+
+def _nulls_as_text(fields: dict[str, Any], *names: str) -> None:
+    """Go reads a null in a map of strings as empty text."""
+    for name in names:
+        if None in members(fields.get(name)).values():
+            fields[name] = {key: "" if value is None else value for key, value in fields[name].items()}
+
+
+def _refused(manifest: Manifest, shapes: dict[str, Any], name: str) -> tuple[Place, str] | None:
+    content = manifest.content
+    for key, shape in shapes.items():
         if manifest.kind == RUN and not isinstance(content.get(key), dict):
             continue
         for path, value, wanted in _misfits(content.get(key), shape, (key,)):
             field = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in path)[1:]
-            title = f"{manifest.kind} {metadata['namespace']}/{metadata['name']}"
+            title = f"{manifest.kind} {name}"
             return manifest.place.at(*path), f"{title}: {field}: {quoted(value)} is not {_WANTED[wanted]}"
     return None
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
@@ -13,13 +13,21 @@ from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind
 from kruntimes_core.cluster.client.resources import PODS, RUNS, WORKSPACES, ApiResource
 from kruntimes_core.cluster.client.transport import Call, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock
-from kruntimes_core.cluster.informers.event_handler import Object, resource_event_handlers
+from kruntimes_core.cluster.informers.event_handler import (
+    Object,
+    resource_event_handlers,
+    watched_object_handler,
+)
 from kruntimes_core.cluster.informers.lister_watcher import ListerWatcher
+from kruntimes_core.engine import events
+from kruntimes_core.framework.profile import Profiles
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime
 from kruntimes_core.lab.offline_plan.manifest_reader import Reading, Unreadable
 from kruntimes_core.lab.offline_plan.planner import PlanInput
+from kruntimes_core.lab.offline_plan.watched_input import WatchedInput, declared_watches
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.run import Phase, RunObservation
+from kruntimes_core.model.watch import Source, object_key
 
 T = TypeVar("T")
 _CALL_SECONDS = 10.0
@@ -55,6 +63,31 @@ async def read_live(transport: Transport, namespace: str | None, clock: Clock) -
         skipped=Counter(),
         namespaces=frozenset({seen.run.namespace for seen in runs} | {seen.pod.namespace for seen in pods}),
     )
+
+
+def needed_sources(world: PlanInput, profiles: Profiles) -> list[Source]:
+    """What the plugins watch in the profiles that have Runs."""
+    needed = {profiles.of(runtime).name for runtime in {seen.run.runtime for seen in world.runs}}
+    return list(
+        dict.fromkeys(one.watch.source for one in declared_watches(profiles) if one.profile in needed)
+    )
+
+
+async def read_watched(transport: Transport, sources: Iterable[Source], clock: Clock) -> WatchedInput:
+    """List what plugins watch. Raises `ApiFailure`, except for what is forbidden or not served."""
+    told: list[events.WatchEvent] = []
+    for source in sources:
+        handler = watched_object_handler(source, lambda _: None)
+        try:
+            listed = await ListerWatcher(transport, handler, clock).list()
+            told.append(events.ObjectsListed(source, {object_key(one): one for one in listed.observations}))
+        except ApiFailure as failure:
+            if failure.kind not in (FailureKind.FORBIDDEN, FailureKind.MISSING):
+                raise
+            told.append(
+                events.ObjectsUnavailable(source, failure.kind is FailureKind.FORBIDDEN, for_user=True)
+            )
+    return WatchedInput(listed=tuple(told))
 
 
 async def list_runs(

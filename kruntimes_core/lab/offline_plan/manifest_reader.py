@@ -15,6 +15,7 @@ from kruntimes_core.lab.offline_plan.field_lines import Place, name_place, name_
 from kruntimes_core.lab.offline_plan.manifests import POD, RUN, Identity, Manifest, identify, manifests_in
 from kruntimes_core.lab.offline_plan.planner import PlanInput
 from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND, Source
+from kruntimes_core.lab.offline_plan.watched_input import WatchedInput
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.fields import members, text
 from kruntimes_core.model.messages import InputError
@@ -123,6 +124,7 @@ class Reader:
         self._skipped: Counter[str] = Counter()
         self._namespaces: set[str] = set()
         self._documents = 0
+        self._sources: list[Source] = []
         self._taken: datetime | None = None
         self._forbidden: list[str | None] = []
 
@@ -131,6 +133,7 @@ class Reader:
 
         Raises: `InputError` with file and line, for what cannot be read and for contradictions.
         """
+        self._sources.append(source)
         for number, (line, content) in enumerate(load_documents(source.content, source.name)):
             if content is None:
                 continue
@@ -163,6 +166,7 @@ class Reader:
                 self._taken,
             ),
             invented_uids=frozenset(known.identity.uid for known in self._known if known.identity.invented),
+            watched=WatchedInput(tuple(self._sources), self._namespace),
         )
         names = name_places(
             [*(place for _, place in self._unreadable), *(place for place, _ in self._refused)]

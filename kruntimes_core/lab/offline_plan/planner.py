@@ -38,6 +38,7 @@ from kruntimes_core.engine.queue_document import QueueDocument, queue_document
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import CurrentCall, PluginError, Profile
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, PodStates, pod_states
+from kruntimes_core.lab.offline_plan.watched_input import WatchedInput
 from kruntimes_core.lab.virtual_time import VirtualTimeDriver
 from kruntimes_core.model.messages import InputError, object_hint, quoted
 from kruntimes_core.model.pod import PodObservation
@@ -58,6 +59,7 @@ class PlanInput:
     time: DumpTime = field(default_factory=DumpTime)
     invented_uids: frozenset[str] = frozenset()
     """UIDs that replace a missing `metadata.uid`, as in files written by hand. They must never be shown."""
+    watched: WatchedInput = field(default_factory=WatchedInput, compare=False)
 
     def find(self, namespace: str | None, name: str) -> Run:
         """The Run of this name. namespace: None for any. Raises `InputError` unless there is exactly one."""
@@ -114,6 +116,7 @@ class Planner:
         driver.engine.journal.listeners.append(self._collect)
         for event in self._lists():
             driver.tell(event)
+        driver.work()  # `keep` sees every object before the first decision
         driver.engine.lead(now)
         decided = 0
         while driver.step():
@@ -205,6 +208,7 @@ class Planner:
     def _lists(self) -> tuple[events.Event, ...]:
         world, inside = self._world, self._inside
         return (
+            *world.watched.events(self._profiles),
             events.PodsListed(observations=self._pods()),
             events.WorkspacesListed(
                 observations=tuple(o for o in world.workspaces if inside(o.workspace.namespace))

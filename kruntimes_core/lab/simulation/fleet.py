@@ -5,11 +5,13 @@ from __future__ import annotations
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from fractions import Fraction
+from itertools import cycle
 
 from kruntimes_core.lab.offline_plan.manifest_reader import Reader
 from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND, read_sources
+from kruntimes_core.lab.offline_plan.watched_input import WatchedInput
 from kruntimes_core.lab.simulation.workload import (
     DEFAULT_NAMESPACE,
     DEFAULT_RUNTIME,
@@ -34,11 +36,12 @@ _USUAL_CAPACITY = {"runs": 4, "cpu": 8}
 
 @dataclass(frozen=True, slots=True)
 class Fleet:
-    """Idle Pods, the workspaces that came with them, and the files that they were read from."""
+    """Idle Pods, the other objects that came with them, and the files that they were read from."""
 
     pods: Sequence[FleetPod] = ()
     workspaces: Sequence[Workspace] = ()
     files: Sequence[str] = ()
+    watched: WatchedInput = field(default_factory=lambda: WatchedInput(follows_dump=False))
 
     @property
     def pool(self) -> Pool:
@@ -52,6 +55,13 @@ class Fleet:
             runtimes.pop() if len(runtimes) == 1 else DEFAULT_RUNTIME,
         )
 
+    def with_objects(self, filename: str) -> Fleet:
+        """With the manifests of a file or folder, for the watches of plugins. Raises `InputError`."""
+        sources = tuple(read_sources([filename], sys.stdin.buffer))
+        for source in sources:  # a broken file is named also if no plugin needs it
+            list(Reader(Decoder()).read(source))
+        return replace(self, watched=replace(self.watched, sources=(*self.watched.sources, *sources)))
+
     def note_missing(self, pools: Sequence[Pool], note: Note) -> None:
         """Say so if Runs have no Pod at all: the cause is often a namespace that was left out."""
         present = {(one.pod.namespace, one.pod.runtime) for one in self.pods}
@@ -63,7 +73,7 @@ class Fleet:
     def of_equal_pods(
         self, pools: Sequence[Pool], number: int | None, capacity: Mapping[str, str] | None, note: Note
     ) -> Fleet:
-        """Equal Pods for each pool, in the place of these.
+        """Equal Pods for each pool, in the place of these, and in turn on their Nodes.
 
         number, capacity: None for the number of the pool's Pods here, and the capacity of its first.
         """
@@ -88,7 +98,9 @@ class Fleet:
         for pool in pools:
             known = present[pool]
             offered = given or (known[0].capacity if known else _USUAL_CAPACITY)
-            pods += equal_pods(pool, number or len(known) or _USUAL_PODS, offered)
+            equal = equal_pods(pool, number or len(known) or _USUAL_PODS, offered)
+            nodes = cycle([pod.node for pod in known] or [None])
+            pods += [FleetPod(replace(one.pod, node=next(nodes))) for one in equal]
         return replace(self, pods=pods)
 
 
@@ -111,4 +123,6 @@ def read_dump(filenames: Sequence[str], note: Note) -> Fleet:
     unavailable = sum(not one.pod.available for one in pods)
     stay = f"; not available throughout: {unavailable}" if unavailable else ""
     note(f"simulating the {counted(len(pods), 'Pod')} of {named} as idle{left_out}{stay}")
-    return Fleet(pods, [seen.workspace for seen in world.workspaces], files)
+    return Fleet(
+        pods, [seen.workspace for seen in world.workspaces], files, replace(world.watched, follows_dump=False)
+    )

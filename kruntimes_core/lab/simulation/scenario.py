@@ -13,7 +13,7 @@ from pydantic_core import PydanticCustomError
 from kruntimes_core.framework.configuration.models import Listed, RuntimeName, Section, what
 from kruntimes_core.lab.simulation.streams import Between, Durations, Exponential
 from kruntimes_core.lab.simulation.workload import LONGEST_SECONDS, MOST_PODS, MOST_RUNS
-from kruntimes_core.model.fields import is_label_value, is_qualified_name
+from kruntimes_core.model.fields import is_label_value, is_qualified_name, is_subdomain
 from kruntimes_core.model.quantity import QuantityError, capacity_amount, request_amount
 from kruntimes_core.model.times import parse_duration
 
@@ -92,6 +92,10 @@ def _dns_label(value: str) -> str:
     if re.fullmatch(_DNS_LABEL, value) is None:
         _refuse("write up to 63 of a-z, 0-9 and '-', with no '-' at either end")
     return value
+
+
+def _node_name(value: str) -> str:
+    return value if is_subdomain(value) else _refuse("write the name of a Node: a-z, 0-9, '-' and '.'")
 
 
 def _scalar(read: Callable[[object], object]) -> PlainValidator:
@@ -178,6 +182,9 @@ class PodGroup(Section):
 
     labels: Labels = Field(default_factory=dict)
     """Their labels, besides `runtime`."""
+
+    nodes: Annotated[tuple[Annotated[str, AfterValidator(_node_name)], ...], Listed] = ()
+    """The names of the Nodes that they are on, in turn. Default: they are on no Node."""
 
     start: Time = Field(default=0, alias="from")
     """When they join."""
@@ -270,6 +277,9 @@ class Scenario(Section):
 
     dump: FileName | None = None
     """Manifests whose Runtime Pods are simulated as idle, relative to the scenario."""
+
+    objects: FileName | None = None
+    """Manifests of the Nodes, ConfigMaps and other objects that plugins watch, relative to the scenario."""
 
     fleet: Annotated[tuple[PodGroup, ...], Listed] = ()
     """Pods, in addition to those of the dump."""

@@ -6,7 +6,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from itertools import count
+from itertools import count, cycle
 from math import inf
 from pathlib import Path
 from typing import Any
@@ -39,6 +39,8 @@ def read_scenario(path: str, note: Note, fleet: Fleet | None = None) -> Workload
     scenario = load_section(Scenario, origin, SCENARIO_API_VERSION)
     reader = _Reader(origin, note)
     fleet = fleet or reader.fleet(scenario)
+    if scenario.objects is not None:
+        fleet = fleet.with_objects(reader.file(scenario.objects, ("objects",)))
     streams = reader.streams(scenario.streams, fleet.pool)
     return Workloads(
         fleet=fleet,
@@ -60,7 +62,7 @@ class _Reader:
     def fleet(self, scenario: Scenario) -> Fleet:
         dump = Fleet()
         if scenario.dump is not None:
-            dump = read_dump([self._file(scenario.dump, ("dump",))], self._note)
+            dump = read_dump([self.file(scenario.dump, ("dump",))], self._note)
         if len(dump.pods) + sum(group.pods for group in scenario.fleet) > MOST_PODS:
             problem = f"has more than {MOST_PODS:,} {plural(MOST_PODS, 'Pod')} in all: give fewer"
             raise self._origin.error(("fleet",), problem)
@@ -75,6 +77,7 @@ class _Reader:
                 raise self._origin.error(("fleet", index, "labels", RUNTIME_LABEL), problem)
             labels = LabelSet({**group.labels, RUNTIME_LABEL: runtime})
             capacity = Capacity({"runs": DEFAULT_RUNS, **group.capacity})
+            nodes = cycle(group.nodes or [None])
             for _ in range(group.pods):
                 while (namespace, name := f"{runtime}-{next(numbers[pool])}") in taken:
                     pass
@@ -85,6 +88,7 @@ class _Reader:
                     runtime=runtime,
                     labels=labels,
                     capacity=capacity,
+                    node=next(nodes),
                 )
                 pods.append(FleetPod(pod, group.start, group.until))
         return replace(dump, pods=pods)
@@ -123,7 +127,7 @@ class _Reader:
         shared: dict[str, Any] = {"name": section.name, "template": template, "timeout": section.timeout}
         shared |= {"start": section.start, "until": until}
         if trace is not None:
-            file = self._file(trace.file, (*path, "trace", "file"))
+            file = self.file(trace.file, (*path, "trace", "file"))
             return replace(
                 TraceStream.read(file, trace.columns, template.pool, section.duration, self._note), **shared
             )
@@ -148,7 +152,7 @@ class _Reader:
         if section.until is not None and section.until <= section.start:
             raise self._origin.error((*path, "until"), f"must be later than from ({section.start:g}s)")
 
-    def _file(self, name: str, path: FieldPath) -> str:
+    def file(self, name: str, path: FieldPath) -> str:
         file = Path(self._origin.source).parent / name
         if not file.exists():
             raise self._origin.error(path, f"{file} does not exist: name a file, relative to the scenario")

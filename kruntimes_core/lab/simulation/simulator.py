@@ -132,6 +132,9 @@ class Simulator(VirtualTimeDriver):
         self.tell(events.RunsListed(observations=()))
         workspaces = tuple(WorkspaceObservation(workspace=one) for one in workload.workspaces)
         self.tell(events.WorkspacesListed(observations=workspaces))
+        for event in workload.watched.events(self.engine.profiles):
+            self.tell(event)
+        self.work()  # `keep` sees every object before the first decision
         self.engine.lead(self.now)
         for one in workload.pods:
             self.at(ticks(one.joins), partial(self._join, one))

@@ -118,7 +118,7 @@ class _Search:
         self._conditions = conditions
         self._simulate = simulate
         self._trials: dict[int, _Trial] = {}
-        self._models, rarest = _interleaved([one.pod for one in workload.pods])
+        self._models, rarest = _interleaved([one.pod for one in workload.pods], workload.watched.has_nodes)
         self._plenty = min(ceil((_peak(workload) + _SPARE_PODS) * len(self._models) / rarest), MOST_PODS)
         """With so many Pods, each Run finds an idle one of each kind."""
 
@@ -186,11 +186,13 @@ class _Search:
         }
 
 
-def _interleaved(pods: Sequence[RuntimePod]) -> tuple[list[RuntimePod], int]:
+def _interleaved(pods: Sequence[RuntimePod], by_node: bool) -> tuple[list[RuntimePod], int]:
     """The Pods in an order of which every beginning has their mix, and how many the rarest kind has."""
     kinds: defaultdict[Hashable, list[RuntimePod]] = defaultdict(list)
     for pod in pods:
-        kinds[frozenset(pod.labels.items()), frozenset(pod.capacity.items())].append(pod)
+        kinds[frozenset(pod.labels.items()), frozenset(pod.capacity.items()), by_node and pod.node].append(
+            pod
+        )
     placed = [(place / len(kind), pod) for kind in kinds.values() for place, pod in enumerate(kind)]
     return [pod for _, pod in sorted(placed, key=lambda one: one[0])], min(map(len, kinds.values()))
 

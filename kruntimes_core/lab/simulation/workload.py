@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from fractions import Fraction
 from typing import NamedTuple
 
+from kruntimes_core.lab.offline_plan.watched_input import WatchedInput
 from kruntimes_core.model.pod import RUNTIME_LABEL, Capacity, RuntimePod
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import Affinity, LabelSet
@@ -73,6 +74,8 @@ class Workload:
     arrivals: Sequence[Arrival]
     """In order of time."""
     workspaces: Sequence[Workspace] = ()
+    watched: WatchedInput = field(default_factory=WatchedInput)
+    """The objects that plugins watch. They do not change."""
     start_latency: float = 0.0
     """From the placement of a Run to its start. The Run holds its capacity meanwhile."""
     began: datetime = datetime(2026, 1, 1, tzinfo=UTC)

@@ -46,5 +46,6 @@ class Workloads:
             pods=self.fleet.pods,
             arrivals=arrivals,
             workspaces=self.fleet.workspaces,
+            watched=self.fleet.watched,
             start_latency=self.start_latency,
         )

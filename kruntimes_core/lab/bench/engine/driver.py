@@ -17,7 +17,7 @@ from kruntimes_core.cluster.garbage_collection import (
 )
 from kruntimes_core.engine.api_calls import Applied, Write, WriteKind
 from kruntimes_core.engine.engine import Settings
-from kruntimes_core.engine.events import PodsListed, RunsListed, WorkspacesListed
+from kruntimes_core.engine.events import ObjectsGiven, PodsListed, RunsListed, WorkspacesListed
 from kruntimes_core.engine.plugin_work import RunWork
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import CurrentCall
@@ -102,6 +102,7 @@ class EngineDriver(VirtualTimeDriver):
     def _begin(self, wall: datetime) -> None:
         setup = self._setup
         super().__init__(setup.profiles, setup.settings, wall, current=setup.under_way)
+        self.tell(ObjectsGiven(()))  # a measured cluster has nothing that plugins watch
 
     def list_pods(self) -> None:
         """List the Pods, and workspaces, of which there are none."""

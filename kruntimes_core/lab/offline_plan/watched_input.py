@@ -1,0 +1,186 @@
+"""What the input of a plan or simulation has for the watches of plugins: objects, and values of state dumps.
+
+The plugins are loaded after the input is read. So the files are read a second time, if a plugin has a watch.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import Any, NamedTuple
+
+from kruntimes_core.engine import events
+from kruntimes_core.engine.state_dump import DUMP_API_VERSION
+from kruntimes_core.engine.watches import FORBIDDEN, NOT_LISTED
+from kruntimes_core.framework.profile import Profiles
+from kruntimes_core.lab.offline_plan.as_stored import store_watched
+from kruntimes_core.lab.offline_plan.field_lines import Place, name_place, name_places
+from kruntimes_core.lab.offline_plan.manifests import Manifest, manifests_in
+from kruntimes_core.lab.offline_plan.sources import Source
+from kruntimes_core.model.fields import members, text
+from kruntimes_core.model.kept_values import KeepFailure, frozen_value
+from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.watch import Object, Watch, object_key
+from kruntimes_core.model.yaml_files import load_documents
+
+
+class DeclaredWatch(NamedTuple):
+    """One watch of one plugin in one profile."""
+
+    profile: str
+    plugin: str
+    name: str
+    watch: Watch
+
+
+def declared_watches(profiles: Profiles) -> list[DeclaredWatch]:
+    """The watches of all active plugins."""
+    return [
+        DeclaredWatch(profile.name, plugin.name, name, watch)
+        for profile in profiles.all
+        for plugin in profile.plugins
+        for name, watch in plugin.watches.items()
+    ]
+
+
+class _Dumped(NamedTuple):
+    """An entry of a state dump's `watches`."""
+
+    profile: str
+    identity: tuple[object, ...]
+    """The plugin, the name of its watch, and the source."""
+    missing: str
+    values: Mapping[str, Any]
+
+
+@dataclass(frozen=True, eq=False)
+class WatchedInput:
+    """Each method raises `InputError` with file and line, but only about what some watch needs."""
+
+    sources: tuple[Source, ...] = ()
+    namespace: str = "default"
+    """Of the namespaced objects that name none."""
+    listed: tuple[events.WatchEvent, ...] = ()
+    """Instead of files: what a cluster answered."""
+    follows_dump: bool = True
+    """Whether what a dump's scheduler lacked is missing here too; else there are no such objects."""
+    _selected: dict[object, list[Manifest]] = field(default_factory=dict, init=False, repr=False)
+
+    def events(self, profiles: Profiles) -> list[events.WatchEvent]:
+        """What tells an engine with these profiles all of it. An object replaces the value of a dump."""
+        lacking: list[events.WatchEvent] = []
+        given: list[events.WatchEvent] = []
+        changed: dict[object, events.WatchEvent] = {}
+        for one in declared_watches(profiles):
+            source, dumped, objects = one.watch.source, self._dumped(one), self._objects(one.watch)
+            if dumped is None or not dumped.missing or objects or not self.follows_dump:
+                values = dumped.values if dumped is not None else {}
+                given.append(events.ValuesGiven(one.profile, one.plugin, one.name, values))
+            elif dumped.missing != NOT_LISTED:
+                lacking.append(events.ObjectsUnavailable(source, forbidden=dumped.missing == FORBIDDEN))
+            for manifest in objects:
+                key = object_key(manifest.content)
+                changed[source, key] = events.ObjectChanged(source, key, _copy(manifest.content))
+        return [*lacking, *given, *changed.values(), *self.listed]
+
+    def absent(self, profiles: Profiles) -> list[str]:
+        """A line for each watch for which the files have nothing."""
+        lines = []
+        for one in declared_watches(profiles):
+            watch, dumped = one.watch, self._dumped(one)
+            if not self._objects(watch) and (dumped is None or (dumped.missing and not self.follows_dump)):
+                what = watch.source.title + (f" with {watch.selector}" if watch.selector else "")
+                where = f" -n {watch.namespace}" if watch.namespace else " -A"
+                lines.append(
+                    f"the input has no {what}, which the plugin {one.plugin} watches: if the cluster has"
+                    f" some, add what kubectl get {watch.resource}{where} -o yaml prints"
+                )
+        return list(dict.fromkeys(lines))
+
+    def used(self, profiles: Profiles) -> Counter[str]:
+        """By kind, how many objects only watches read."""
+        found = {
+            id(manifest.place): manifest.other  # a file that is named twice has equal places
+            for one in declared_watches(profiles)
+            for manifest in self._objects(one.watch)
+        }
+        return Counter(kind for kind in found.values() if kind is not None)
+
+    @property
+    def has_nodes(self) -> bool:
+        """Whether a plugin could tell Pods apart by their Nodes."""
+        manifests, dumped = self._read
+        return any(one.kind == "Node" for one in manifests) or any("nodes" in one.identity for one in dumped)
+
+    def _dumped(self, one: DeclaredWatch) -> _Dumped | None:
+        """That of the same profile; with another configuration than the scheduler's, that of any."""
+        same = [kept for kept in self._read[1] if kept.identity == (one.plugin, one.name, *one.watch.source)]
+        return min(same, key=lambda kept: kept.profile != one.profile, default=None)
+
+    def _objects(self, watch: Watch) -> list[Manifest]:
+        if (asked := (watch.source, watch.kind)) not in self._selected:
+            self._selected[asked] = self._select(watch)
+        return self._selected[asked]
+
+    def _select(self, watch: Watch) -> list[Manifest]:
+        any_of_kind = replace(watch, namespace=None, selector="")
+        of_kind = [one for one in self._read[0] if any_of_kind.selects(one.content)]
+        # Without an API server, only these signs tell that a custom resource has namespaces.
+        named = watch.namespace or any(
+            members(one.content.get("metadata")).get("namespace") for one in of_kind
+        )
+        stored = [replace(one, content=_copy(one.content)) for one in of_kind]
+        for one in stored:
+            store_watched(one, self.namespace, namespaced=bool(named))
+        found = [one for one in stored if watch.selects(one.content)]
+        _check_repeats(found)
+        return found
+
+    @cached_property
+    def _read(self) -> tuple[list[Manifest], list[_Dumped]]:
+        manifests: list[Manifest] = []
+        dumped: list[_Dumped] = []
+        for source in self.sources:
+            for number, (line, content) in enumerate(load_documents(source.content, source.name)):
+                place = Place(source, number, line)
+                is_dump = members(content).get("apiVersion") == DUMP_API_VERSION
+                if is_dump:
+                    dumped += _dumped_watches(members(content).get("watches"), place.at("watches"))
+                for one in manifests_in(content, place) if content is not None else ():
+                    secret = (one.content["apiVersion"], one.kind) == ("v1", "Secret")
+                    # The Runs, Pods and workspaces of a dump have only the fields that the host reads.
+                    if not secret and not (is_dump and one.other is None):
+                        manifests.append(one)
+        return manifests, dumped
+
+
+def _check_repeats(manifests: list[Manifest]) -> None:
+    first: dict[str, Manifest] = {}
+    for new in manifests:
+        known = first.setdefault(key := object_key(new.content), new)
+        if known.content != new.content:
+            names = name_places([known.place, new.place])
+            problem = f"{new.kind} {key} is given twice, and differs: leave one of them out"
+            raise InputError(f"{names[new.place]}: {problem} (the other: {names[known.place]})")
+
+
+def _dumped_watches(entries: Any, place: Place) -> Iterator[_Dumped]:
+    try:
+        for entry in entries or ():
+            values = {key: frozen_value(value) for key, value in entry["values"].items()}
+            for key, failure in entry["failures"].items():
+                values[key] = KeepFailure(text(failure["problem"]), text(failure["place"]))
+            names = ("plugin", "name", "resource", "version", "namespace", "selector")
+            identity = tuple(entry[name] for name in names)
+            yield _Dumped(entry["profile"], identity, text(entry["missing"]), values)
+    except (TypeError, KeyError, AttributeError, ValueError) as error:
+        problem = "watches is not as a scheduler writes it: take another dump"
+        raise InputError(f"{name_place(place)}: {problem}") from error
+
+
+def _copy(obj: Object) -> Any:
+    """As JSON has it, with text for keys. A `keep` may change its argument, and aliases share values."""
+    return json.loads(json.dumps(obj, default=str))

@@ -1,0 +1,175 @@
+"""The commands with a plugin that watches Nodes and a ConfigMap: from files, and from state dumps."""
+
+import json
+from copy import deepcopy
+from pathlib import Path
+
+import pytest
+import yaml
+
+from kruntimes_core.cli.main import main
+from kruntimes_core.engine.events import ObjectsGiven, ObjectsUnavailable
+from kruntimes_core.framework.configuration import Configuration, build_profiles
+from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
+from kruntimes_core.model.watch import Source
+from kruntimes_core.testing import pod_object, run_object
+from kruntimes_core.testing.harness import Host
+
+PLUGIN = """
+from kruntimes_core import Reject, Watch, hookimpl
+
+class Gpu:
+    name = "Gpu"
+    api = ">=1.1,<2"
+    reasons = {"NoGpu": "a Node with a GPU", "Paused": "the end of maintenance"}
+    watches = {
+        "nodes": Watch("nodes", keep=lambda node: {"gpu": [node["metadata"].pop("labels")["gpu"]]}),
+        "switches": Watch("configmaps", selector="switch", keep=lambda found: found["data"]),
+    }
+
+    @hookimpl
+    def filter(self, pod, watched):
+        if watched["switches"].get("team-a/maintenance", {}).get("paused") == "true":
+            return Reject("Paused")
+        return None if watched["nodes"].get(pod.node, {}).get("gpu") == ("a100",) else Reject("NoGpu")
+"""
+NODES = [
+    {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": {"gpu": gpu}}}
+    for name, gpu in (("n0", "none"), ("n1", "a100"))
+]
+BARE = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n0", "labels": {}}}
+SWITCH = (
+    "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: maintenance, labels: {switch: }}\ndata:\n  paused: "
+)
+SCENARIO = """apiVersion: kruntimes.io/scenario/v1
+fleet: [{pods: 2, capacity: {runs: 1}, nodes: [n0, n1]}]
+streams: [{name: a, bursts: {runs: 3}, duration: 10s}]
+"""
+
+
+@pytest.fixture
+def command(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    Path("gpu.py").write_text(PLUGIN)
+    save("pods.yaml", run_object("r"), *(pod_object(f"py-{n}", node=f"n{n}") for n in range(2)))
+    save("nodes.yaml", {"apiVersion": "v1", "kind": "List", "items": NODES})
+    Path("s.yaml").write_text(SCENARIO + "objects: nodes.yaml\n")
+
+    def run(line):
+        return main([*line.split(), "--plugin", "gpu.py"]), *capsys.readouterr()
+
+    return run
+
+
+def save(name, *objects):
+    Path(name).write_text(yaml.safe_dump_all(objects))
+
+
+def decided(command, arguments):
+    (made,) = json.loads(command(f"plan -o json {arguments}")[1])["decisions"]
+    return made["pod"] or made["reason"]
+
+
+def test_a_plan_reads_watched_objects_and_says_when_there_are_none(command):
+    save("secret.yaml", {"apiVersion": "v1", "kind": "Secret", "stringData": {"token": "hunter2"}})
+    code, out, errors = command("plan -f pods.yaml -f nodes.yaml -f nodes.yaml -f secret.yaml --explain")
+    assert (code, "Scheduled on py-1" in out, "hunter2" in out + errors) == (0, True, False)
+    assert "the input has no configmaps with switch, which the plugin Gpu watches" in errors
+    assert "no nodes" not in errors
+    assert "skipped 1 object of other kinds: 1 Secret\n" in errors
+    code, out, errors = command("plan -f pods.yaml")
+    assert (code, "NoGpu" in out, errors.count("the input has no nodes")) == (1, True, 1)
+
+
+def test_only_a_namespaced_object_gets_the_default_namespace(command):
+    Path("switch.yaml").write_text(SWITCH + "'true'")
+    save("moved.yaml", NODES[1] | {"metadata": NODES[1]["metadata"] | {"namespace": "team-a"}})
+    assert decided(command, "-f pods.yaml -f nodes.yaml -f switch.yaml -n team-a") == "Paused"
+    assert decided(command, "-f pods.yaml -f moved.yaml -f switch.yaml") == "py-1"
+
+
+@pytest.mark.parametrize(
+    ("written", "said"),
+    [
+        (SWITCH + "true", "x.yaml:5: ConfigMap default/maintenance: data.paused: true is not text"),
+        (json.dumps(BARE), "x.yaml:1: Node n0 is given twice, and differs"),
+        ("{apiVersion: v1, kind: Node, metadata: {}}", "x.yaml:1: Node: metadata.name is missing"),
+        (
+            "{apiVersion: kruntimes.io/dump/v1, kind: List, items: [], watches: [3]}",
+            "x.yaml:1: watches is not",
+        ),
+    ],
+)
+def test_a_bad_object_is_named_if_a_plugin_needs_it(command, written, said):
+    Path("x.yaml").write_text(written)
+    code, _, errors = command("plan -f pods.yaml -f nodes.yaml -f x.yaml")
+    assert (code, said in errors, errors.count("\n")) == (2, True, 1), errors
+    assert main(["plan", "-f", "pods.yaml", "-f", "nodes.yaml", "-f", "x.yaml"]) == 0
+
+
+@pytest.mark.parametrize(
+    ("event", "expected"),
+    [
+        (ObjectsGiven(tuple(NODES)), "py-1"),
+        (ObjectsGiven((BARE,)), "PluginError"),
+        (ObjectsUnavailable(Source("nodes"), forbidden=True), "WatchForbidden"),
+        (ObjectsUnavailable(Source("nodes"), forbidden=False), "WatchNotServed"),
+        (None, "WatchNotListed"),
+    ],
+)
+def test_a_dump_plans_as_the_scheduler_decides(command, event, expected):
+    host = Host(build_profiles(Configuration(), PluginRegistry(files=[PluginFile.read("gpu.py")])))
+    for one in [ObjectsGiven(()), deepcopy(event)] if event else ():
+        host.tell(one)
+    for number in range(2):
+        host.pod(f"py-{number}", node=f"n{number}")
+    host.settle()
+    host.run("r")
+    while host.deliver():
+        pass
+    Path("dump.json").write_text("".join(host.engine.dump(host.now).json_pieces({})))
+    host.settle()
+    assert (host.pod_of("r") or host.engine.find("team-a", "r").decision.reason) == expected
+    assert decided(command, "-f dump.json") == expected
+    assert "the input has no" not in command("plan -f dump.json")[2]
+    if event is not None:
+        assert decided(command, "-f dump.json -f nodes.yaml") == "py-1"
+
+
+def test_simulated_pods_are_on_nodes(command):
+    def longest_wait(arguments):
+        return json.loads(command(f"simulate -o json {arguments}")[1])["waitSeconds"]["max"]
+
+    assert longest_wait("s.yaml") == 20
+    assert longest_wait("s.yaml --pods 4") == 10
+    Path("t.csv").write_text("arrival,duration\n0,10\n0,10\n0,10\n")
+    assert longest_wait("--trace t.csv -f pods.yaml -f nodes.yaml") == 10
+
+
+def test_the_search_for_pods_finds_a_rare_node(command):
+    Path("s.yaml").write_text(
+        SCENARIO.replace("pods: 2", "pods: 30").replace("n0, ", "n0, " * 29) + "objects: nodes.yaml"
+    )
+    (answer,) = json.loads(command("simulate s.yaml -o json --pods-for waitSeconds.max<=0")[1])["podsFor"]
+    assert answer["met"]
+
+
+def test_a_comparison_says_once_what_its_simulations_lack(command):
+    Path("a.yaml").write_text("apiVersion: kruntimes.io/config/v1\n")
+    Path("s.yaml").write_text(SCENARIO.replace(", nodes: [n0, n1]", ""))
+    errors = command("compare a.yaml a.yaml s.yaml")[2]
+    assert (errors.count("the input has no nodes"), errors.count("no Pod is on a Node")) == (1, 1)
+
+
+def test_a_failing_keep_ends_a_simulation(command):
+    save("nodes.yaml", BARE)
+    code, _, errors = command("simulate s.yaml")
+    assert (code, "failed in keep: for n0 of the watch nodes: KeyError" in errors) == (2, True)
+
+
+def test_the_engine_bench_places_runs_with_such_a_plugin(command):
+    Path("gpu.py").write_text(PLUGIN.replace('else Reject("NoGpu")', "else None"))
+    sizes = "--pods 4 --runs 4 --known 0 --waiting 0 --repeat 1"
+    code, _, errors = command(f"bench engine --workload placements --workload restart {sizes}")
+    assert (code, "the plugin Gpu sees no nodes here" in errors) == (0, True)
+    assert "placed" not in errors
