@@ -90,6 +90,12 @@ def test_bad_arguments_are_refused(arguments: dict[str, Any]) -> None:
         Cluster().enable("FairShare", arguments=arguments)
 
 
+@pytest.mark.parametrize("name", ["requests.nvidia.com/gpu", "limits.nvidia.com/gpu"])
+def test_a_name_from_a_resource_quota_is_refused_and_not_a_limit_on_nothing(name: str) -> None:
+    with pytest.raises(InputError, match=r"as Runs request it: nvidia\.com/gpu"):
+        Cluster().enable("FairShare", arguments={"limits": {"a": {name: 1}}})
+
+
 class TestContract(PluginContract):
     plugin = "FairShare"
     host_api = "1.1"

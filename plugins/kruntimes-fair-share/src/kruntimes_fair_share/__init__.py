@@ -53,6 +53,15 @@ class FairShare:
                     raise ValueError(f"{tenant!r} is no label value, so no Run has this tenant")
             return given
 
+        @field_validator("limits")
+        @classmethod
+        def _name_resources(cls, given: dict[str, dict[str, int]]) -> dict[str, dict[str, int]]:
+            # Nor would a name that is copied from a ResourceQuota.
+            for resource in (name for limits in given.values() for name in limits):
+                if found := re.fullmatch(r"(?:requests|limits)\.(.+)", resource):
+                    raise ValueError(f"name {resource!r} as Runs request it: {found[1]}")
+            return given
+
     host_api: ClassVar[str] = ">=1.1,<2"
     on_by_default: ClassVar[bool] = False
     reasons: ClassVar[Mapping[str, str]] = MappingProxyType(
