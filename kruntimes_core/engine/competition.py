@@ -147,7 +147,7 @@ def competition_sentences(answer: Mapping[str, Any]) -> Iterator[tuple[str, str]
     if share := answer.get("share"):
         tenant = f"its tenant {share['tenant']}"
         who = tenant if share["tenant"] else f"its tenant, the Runs without the label {share['label']},"
-        uses = f"{share['share']:.0%} of the Runtime ({share['uses']})" if share["used"] else "nothing"
+        uses = f"{share['share']:.0%} of the Runtime" + (f" ({share['uses']})" if share["used"] else "")
         has = f"{who} uses {uses} and has {counted(share['waiting'], 'waiting Run')}"
         yield "Share", f"{has}. Freed room goes to tenants by their use, not in order of arrival"
 

@@ -131,7 +131,8 @@ class EndRuns(Change):
     def _text(self, which: str) -> str:
         if not self.ending:
             return f"{counted(self.later, 'Run')} {which} {'ends' if self.later == 1 else 'end'}"
-        return f"the Runs {which} end" + (f" (and then {self.later} more)" if self.later else "")
+        later = f" (and {self.later} more that {'starts' if self.later == 1 else 'start'} meanwhile)"
+        return f"the Runs {which} end" + (later if self.later else "")
 
 
 @dataclass(frozen=True)

@@ -60,6 +60,8 @@ MOST_TRIALS = 5_000
 MOST_SUGGESTIONS = 8
 _MOST_LONG_REPLAYS = 10
 """The search ends after this many replays that were given up."""
+_MOST_SHORT_REPLAYS = 100
+"""The same for the short replays of moves for which the queue has proved too long."""
 _NAMED_RUNS = 5
 _USUAL_SLOTS = 2
 """Of a Pod that advertises none."""
@@ -80,13 +82,16 @@ class Suggestion:
 
     @property
     def rank(self) -> tuple[int, ...]:
-        """Sort key: fewest changes, then waiting, repairs, least effort. Disabling a plugin comes last."""
+        """Sort key: fewest changes, then waiting, repairs, least effort.
+
+        Requesting none of a resource comes after all that, and disabling a plugin last.
+        """
         kinds = set(map(type, self.changes))
         efforts = [list(Job).index(change.job) for change in self.changes]
         repairs = bool(kinds & {RepairPod, BindWorkspace})
         # A Run that requests a resource can seldom do without it.
         drastic = any(isinstance(change, SetRequest) and not change.amount for change in self.changes)
-        return WithoutPlugin in kinds, len(efforts), drastic, any(efforts), not repairs, max(efforts)
+        return WithoutPlugin in kinds, drastic, len(efforts), any(efforts), not repairs, max(efforts)
 
     def document(self) -> dict[str, Any]:
         """The suggestion in an answer document."""
@@ -138,8 +143,12 @@ class HelpSearch:
         self._limit: FreeLimit | None = None
         self._trials = 0
         self.complete = len(self._pods) <= MOST_PODS
-        self.crowded = False
+        self._too_long: list[frozenset[_Move]] = []
+
+    @property
+    def crowded(self) -> bool:
         """Whether a replay was given up, because too many Runs go first."""
+        return bool(self._too_long)
 
     def suggestions(self) -> Pausing[list[Suggestion]]:
         """What helps, best first; one suggestion without changes if the plugins place the Run as it is."""
@@ -190,7 +199,7 @@ class HelpSearch:
                 pod, changes = self._changes(moves, names.popleft())
                 if len(changes) == len(moves) and (yield from self._passes(changes, pod)):
                     insort(passing, (yield from self._with_largest_requests(changes, pod)), key=_given_up)
-            elif suggestion := (yield from self._confirmed(passing.pop(0))):
+            elif suggestion := (yield from self._confirmed(passing.pop(0), frozenset(moves))):
                 return suggestion
             elif self._trials > MOST_TRIALS:
                 self.complete = False
@@ -253,27 +262,31 @@ class HelpSearch:
                 amount = (low + high + 1) // 2
         return changes
 
-    def _confirmed(self, changes: Changes) -> Pausing[Suggestion | None]:
+    def _confirmed(self, changes: Changes, moves: frozenset[_Move]) -> Pausing[Suggestion | None]:
         """Confirm the changes with a replay: other Runs may take the room, or a plugin may fail."""
+        # The same long queue on Pod after Pod would leave no plans for other kinds of help.
+        short = any(known <= moves for known in self._too_long if known)
+        replays = replace(self._replays, plans_left=0) if short else self._replays
         try:
-            return (yield from self._replayed(changes))
+            return (yield from self._replayed(changes, replays))
         except PluginError as error:
             in_time(error)
             self._trials += len(self._pods)
         except QueueTooLongError:
-            self._trials += MOST_TRIALS // _MOST_LONG_REPLAYS
-            self.complete, self.crowded = False, True
+            self._trials += MOST_TRIALS // (_MOST_SHORT_REPLAYS if short else _MOST_LONG_REPLAYS)
+            self.complete = False
+            self._too_long.append(moves)
         return None
 
-    def _replayed(self, changes: Changes) -> Pausing[Suggestion | None]:
+    def _replayed(self, changes: Changes, replays: Replays) -> Pausing[Suggestion | None]:
         """Make the changes. While other Runs take the room, go on starting Pods, and then ending Runs."""
         kinds, again = set(map(type, changes)), any(isinstance(one, RunChange) for one in changes)
         situation, backlog, first = (
-            (yield from self._deleted()) if again else (self._situation, self._backlog, [])
+            (yield from self._deleted(replays)) if again else (self._situation, self._backlog, [])
         )
         changed = situation.after(*(one for one in changes if not isinstance(one, EndRuns)))
         backlog = backlog.after_reload() if WithoutPlugin in kinds else backlog
-        replay = Replay.of(self._replays, changed, backlog, again)
+        replay = Replay.of(replays, changed, backlog, again)
         replay.placed += first
         yield from replay.settle()
         made: list[Change] = []
@@ -293,19 +306,21 @@ class HelpSearch:
             return None
         return Suggestion(tuple(made), replay.own_pod, tuple(one.run_name for one in replay.placed))
 
-    def _deleted(self) -> Pausing[tuple[Situation, Backlog, list[Allocation]]]:
+    def _deleted(self, replays: Replays) -> Pausing[tuple[Situation, Backlog, list[Allocation]]]:
         """What follows if the Run is deleted: other Runs may take the room that is held for it."""
         now = self._situation
         if all(one.hold.run.uid != self._run.uid for one in self._backlog.standing.holds):
             return now, self._backlog, []
-        replay = Replay(self._replays, now.snapshot, now.without, self._backlog)
+        replay = Replay(replays, now.snapshot, now.without, self._backlog)
         yield from replay.settle()
         return replace(now, snapshot=replay.snapshot), replay.rest(), replay.placed
 
     # What is tried
 
     def _nearest_pods(self) -> Pausing[list[str]]:
-        """The Pods to try: the closest fit from each group of similar rejections, then the next closest."""
+        """The Pods to try: one held for the Run, the closest fit among similar rejections, then the next."""
+        holds = (one.hold for one in self._backlog.standing.holds)
+        held = {hold.pod.name for hold in holds if hold.run.uid == self._run.uid}
         lacks = {name: self._lacks(self._pods[name]) for name in self._survey.answers}
         seen: Counter[object] = Counter()
         ranks = {}
@@ -313,7 +328,7 @@ class HelpSearch:
             reasons = [no.reason for no in self._survey.answers[name].values() if isinstance(no, Reject)]
             alike = (self._pods[name].capacity, self._pods[name].unavailable, *reasons, *lacks[name])
             seen[alike] += 1
-            ranks[name] = (seen[alike], len(reasons))
+            ranks[name] = (name not in held, seen[alike], len(reasons))
             yield
         return sorted(ranks, key=ranks.__getitem__)[:MOST_PODS]
 

@@ -48,7 +48,7 @@ class Turns:
         self.needs = needs = ProfileDependencies.of(profile)
         self._grouping = next(iter(profile.implementing("group_key")), None)
         self._groups = dict(standing.groups)
-        self._keys: dict[str, float] = {}
+        self._ranks: dict[str | None, tuple[float, float]] = {}
         self._capacity: Counter[str] = Counter()
         self._awake: defaultdict[str | None, list[Turn]] = defaultdict(list)
         self._asleep: list[tuple[Turn, Unschedulable]] = []
@@ -80,12 +80,11 @@ class Turns:
         if self._offered:
             return self._offered.pop()
         self.looks += len(self._awake)
-        groups = [group for group, heap in self._awake.items() if heap]
-        if not groups:
-            return None
-        return heapq.heappop(
-            self._awake[min(groups, key=lambda one: (self._rank(one), self._awake[one][0].place))]
-        )
+        known = self._ranks.get
+        firsts = [
+            (known(one) or self._rank(one), heap[0].place, heap) for one, heap in self._awake.items() if heap
+        ]
+        return heapq.heappop(min(firsts)[-1]) if firsts else None
 
     def sleep(self, turn: Turn, outcome: Unschedulable) -> None:
         """The Run found no Pod. Its plan may have begun, moved or ended its hold."""
@@ -154,19 +153,19 @@ class Turns:
             group = allocation.labels.get(label, "")
             used, accumulated = self._groups.get(group, _NO_USE)
             self._groups[group] = GroupUse(added(used, allocation.request, sign), accumulated)
-            self._keys.pop(group, None)
+            self._ranks.pop(group, None)
 
     def offer(self, pod: RuntimePod) -> None:
         """The Runtime has one more Pod."""
         if self._grouping is not None and pod.available:
             self._capacity.update(dict(pod.capacity.items()))
-            self._keys.clear()
+            self._ranks.clear()
 
     def _rank(self, group: str | None) -> tuple[float, float]:
         if group is None or (plugin := self._grouping) is None:
             return 0.0, 0.0
         used, accumulated = self._groups.get(group, _NO_USE)
-        if group not in self._keys:
+        if group not in self._ranks:
             self.looks += 5
             call = plugin_calls.positional(plugin.hooks["group_key"], plugin_calls.GROUP_KEY)
             try:
@@ -174,8 +173,8 @@ class Turns:
             except BaseException as error:  # noqa: BLE001 - as in the engine, a group without a key goes last
                 in_time(plugin_calls.plugin_error(plugin, "group_key", error))
                 key = inf
-            self._keys[group] = key
-        return self._keys[group], accumulated
+            self._ranks[group] = key, accumulated
+        return self._ranks[group]
 
     # Holds
 

@@ -65,7 +65,7 @@ def test_a_waiting_run_has_funnel_help_and_one_line(host: Host) -> None:
     answer = ask(host)
     assert answer["summary"] == (
         f"{NAMESPACE}/r has been Pending for 2m30s, waiting for a runtime pod that satisfies required run"
-        " affinity. It fits if the Runs on py-0 other than db end (and then 1 more),"
+        " affinity. It fits if the Runs on py-0 other than db end (and 1 more that starts meanwhile),"
         " with room going first to older (wait)."
     )
     assert [tuple(step.values()) for step in answer["funnel"]] == [

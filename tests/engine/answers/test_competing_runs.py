@@ -275,6 +275,47 @@ def test_a_hold_shows_in_the_funnel_and_a_tenant_that_uses_less_goes_first(shari
     assert ask(host, pods=["like=py-0"])["help"]["notes"][0].startswith("the room goes first to other")
 
 
+def test_a_holder_is_told_to_wait_for_the_pod_that_is_held_for_it(sharing: Profiles) -> None:
+    host = Host(sharing)
+    for pod, timeout in (("py-0", "2h"), ("py-1", "1m")):
+        host.pod(pod, runs=4, capacity={"cpu": 4})
+        host.run(f"on-{pod}", requests={"cpu": 3}, spec={"timeout": timeout})
+        host.settle()
+    host.run("r", requests={"cpu": 4})
+    host.settle()
+    answer = ask(host)
+    assert (answer["holds"][0]["pod"], helps(answer)[0]) == ("py-1", "wait: the Runs on py-1 end")
+
+
+def test_the_first_advice_for_a_run_at_its_limit_is_not_to_request_nothing(sharing: Profiles) -> None:
+    host = Host(sharing)
+    host.pod(runs=9, capacity={"cpu": 1})
+    host.pod("sql-0", runtime="sql", runs=9, capacity={"cpu": 9})
+    host.run("filling", requests={"cpu": 1})
+    host.run("query", runtime="sql", labels={"tenant": "y"}, requests={"cpu": 3})
+    host.settle()
+    host.run("r", labels={"tenant": "y"}, requests={"cpu": 1})
+    host.settle()
+    assert helps(ask(host))[:2] == [
+        "the fleet, wait: one more Pod like py-0 starts and the Runs with tenant=y end",
+        "change the Run: it requests no cpu",
+    ]
+
+
+def test_a_long_queue_for_new_pods_does_not_crowd_out_other_advice(
+    host: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(replay, "MOST_PLANS", 101)
+    for number in range(12):
+        host.pod(f"py-{number}", runs=2, capacity={"cpu": 2})
+    for number in range(12 + 150):
+        host.run(f"q{number:03}", requests={"cpu": 2})
+    host.run("r", requests={"cpu": 1})
+    host.settle()
+    answer = ask(host)
+    assert (helps(answer), answer["help"]["queueTooLong"]) == (["change the Run: it requests no cpu"], True)
+
+
 def test_a_runtime_without_pods_needs_one_unless_its_runs_wait_for_something_else(host: Host) -> None:
     host.run("r", workspace="missing")
     host.settle()
