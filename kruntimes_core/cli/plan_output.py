@@ -11,6 +11,7 @@ from kruntimes_core.cli.answer_output import OUTCOME_COLOURS, answer_lines, cand
 from kruntimes_core.cli.competition_output import competition_lines
 from kruntimes_core.engine.answers import alike, group_of
 from kruntimes_core.engine.clock import SECOND
+from kruntimes_core.engine.queue_document import outage_of
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, PodStates
 from kruntimes_core.lab.offline_plan.manifest_reader import Unreadable
@@ -220,7 +221,8 @@ def summary(decisions: Sequence[DecisionDocument], namespace: str | None) -> str
 def what_waits(decisions: Sequence[DecisionDocument], states: PodStates | None) -> Iterator[str]:
     """A table of the waiting Runs by Runtime and reason, and the Pods by state; nothing where no Run waits.
 
-    Stale heartbeats come first, then what can never be placed, then the most Runs.
+    Stale heartbeats come first, then what can never be placed, then the most Runs. Runtimes whose Pods have
+    all ended are named last, where they do not scroll away.
     """
     waiting = Counter(
         (made["namespace"], made["runtime"], made["reason"], made["never"])
@@ -241,6 +243,8 @@ def what_waits(decisions: Sequence[DecisionDocument], states: PodStates | None) 
         yield f"{_INDENT}and {sum(runs for _, runs in left)} more in {counted(len(left), 'row')}"
     if states is not None:
         yield _by_state(states)
+        if outage := outage_of(ended=(cause[:2] for cause, _ in rows if cause[:2] in states.ended)):
+            yield outage
 
 
 def _by_state(states: PodStates) -> str:

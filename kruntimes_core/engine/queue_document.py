@@ -81,16 +81,25 @@ def group_document(group: PendingGroup, now: datetime) -> dict[str, Any]:
 
 def outage_text(groups: Sequence[PendingGroup]) -> str:
     """Names the Runtimes whose Runs wait because all heartbeats are stale or all Pods have ended, if any."""
+    down = [one for one in groups if one.outage]
+    return outage_of(
+        stale=[(one.namespace, one.runtime) for one in down if not one.pods_ended],
+        ended=[(one.namespace, one.runtime) for one in down if one.pods_ended],
+    )
+
+
+def outage_of(*, stale: Iterable[tuple[str, str]] = (), ended: Iterable[tuple[str, str]] = ()) -> str:
+    """`outage_text` for Runtimes that are given by namespace and name."""
     causes = []
-    if stale := _runtimes(one for one in groups if one.outage and not one.pods_ended):
-        causes.append(f"no Runtime Pod of {stale} has a fresh heartbeat")
-    if ended := _runtimes(one for one in groups if one.outage and one.pods_ended):
-        causes.append(f"all Runtime Pods of {ended} have ended: replace them")
+    if named := _runtimes(stale):
+        causes.append(f"no Runtime Pod of {named} has a fresh heartbeat")
+    if named := _runtimes(ended):
+        causes.append(f"all Runtime Pods of {named} have ended: replace them")
     return f"outage: {', and '.join(causes)}" if causes else ""
 
 
-def _runtimes(groups: Iterable[PendingGroup]) -> str:
-    runtimes = list(dict.fromkeys(f"{one.namespace}/{one.runtime}" for one in groups))
+def _runtimes(keys: Iterable[tuple[str, str]]) -> str:
+    runtimes = list(dict.fromkeys(map("/".join, keys)))
     more = f" and {len(runtimes) - _NAMED_OUTAGES} more" if len(runtimes) > _NAMED_OUTAGES else ""
     return ", ".join(runtimes[:_NAMED_OUTAGES]) + more
 

@@ -107,7 +107,8 @@ def _reason(group: _Group) -> str:
 def _next_try(group: _Group, now: datetime) -> str | None:
     if group["nextTry"] is None:
         return _WITHOUT_TIMER.get(group["state"])
-    return f"in {format_duration((datetime.fromisoformat(group['nextTry']) - now).total_seconds())}"
+    timer = f"in {format_duration((datetime.fromisoformat(group['nextTry']) - now).total_seconds())}"
+    return f"on change or {timer}" if group["state"] == "waiting" else timer
 
 
 def _messages(groups: Sequence[_Group], screen: Screen, namespace: str | None) -> Iterator[str]:

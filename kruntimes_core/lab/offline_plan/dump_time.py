@@ -7,7 +7,7 @@ sends them. If all heartbeats have stopped, another object is newer.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -96,6 +96,8 @@ class PodStates:
     counts: Counter[Unavailability | None]
     drained: int
     """How many of the available Pods are drained."""
+    ended: frozenset[tuple[str, str]]
+    """The Runtimes of which all Pods have Failed or Succeeded, by namespace and name."""
     at: datetime
     limit_seconds: float
     """The age up to which a heartbeat is fresh."""
@@ -116,11 +118,13 @@ class PodStates:
         return self.stale > 0 and self.stale == self.ready
 
 
-def pod_states(pods: Iterable[PodObservation], now: Now, limit: int) -> PodStates:
+def pod_states(pods: Sequence[PodObservation], now: Now, limit: int) -> PodStates:
     """Judge each Pod and its heartbeat as the engine does. limit: in ticks."""
     states = [(_state(seen, now, limit), is_drained(seen.pod.annotations)) for seen in pods]
     counts, drained = Counter(state for state, _ in states), states.count((None, True))
-    return PodStates(counts=counts, drained=drained, at=now.wall, limit_seconds=limit / SECOND)
+    runtimes = {((seen.pod.namespace, seen.pod.runtime), seen.ended) for seen in pods}
+    ended = frozenset(runtime for runtime, _ in runtimes if (runtime, False) not in runtimes)
+    return PodStates(counts=counts, drained=drained, ended=ended, at=now.wall, limit_seconds=limit / SECOND)
 
 
 def _state(seen: PodObservation, now: Now, limit: int) -> Unavailability | None:

@@ -200,6 +200,14 @@ def test_pods_of_another_time_are_told_once(plan: Plan) -> None:
     )
 
 
+def test_a_runtime_whose_pods_have_all_ended_is_an_outage_in_the_last_line(plan: Plan) -> None:
+    failed = [pod_object(f"{name}-9", runtime=name, phase="Failed") for name in ("py", "sql", "unused")]
+    runs = [run_object("huge", requests={"gpu": 1}), run_object("query", runtime="sql")]
+    assert plan(POD, *failed, *runs)[2].splitlines()[-1] == (
+        "outage: all Runtime Pods of team-a/sql have ended: replace them"
+    )
+
+
 # No Run has the label, and these have not either.
 AFFINITY = affinity_object(required=[term_object({"app": "etl"})])
 LATE = run_object("late", metadata={"creationTimestamp": "2026-01-02T04:04:05Z"})

@@ -55,6 +55,14 @@ def competing(capsys):
     return played
 
 
+def test_a_holder_is_tried_on_any_change_and_not_only_when_its_hold_may_move(competing):
+    async def scene(site, terminal):
+        lines = (await terminal.kruntimes("queue -n team-a"))[1].splitlines()
+        assert "on change or in 4m5" in next(line for line in lines if "InsufficientCapacity" in line)
+
+    competing(scene)
+
+
 def test_queue_shows_the_hold_the_limit_and_the_shares(competing):
     async def scene(site, terminal):
         site.run("huge", **fields("red", 3))
