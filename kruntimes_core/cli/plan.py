@@ -227,7 +227,7 @@ def _planned(
     """
     from kruntimes_core.cli import plan_output
     from kruntimes_core.engine.engine import Settings
-    from kruntimes_core.framework.configuration import build_profiles, configuration_from
+    from kruntimes_core.framework.configuration import build_profiles, configuration_from, effective_document
     from kruntimes_core.framework.plugin_registry import PluginRegistry
     from kruntimes_core.lab.offline_plan.changed_input import changed_objects, changed_profiles
     from kruntimes_core.lab.offline_plan.planner import Planner
@@ -254,6 +254,7 @@ def _planned(
         world = access.with_watched(world, profiles)
     else:
         print_notes(world.watched.absent(profiles))
+        print_notes(world.watched.doubtful(profiles, lambda: effective_document(configuration, registry)))
         reading = replace(reading, skipped=reading.skipped - world.watched.used(profiles))
     planner = Planner(world, profiles, configuration, at, namespace, registry.current)
     follow(calls.values(planner.decisions()), "planning", pending)

@@ -8,7 +8,7 @@ from contextlib import closing, contextmanager
 import click
 
 from kruntimes_core.cli.commands import with_time_limit
-from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles
+from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles, effective_document
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
 from kruntimes_core.lab.offline_plan.watched_input import declared_watches
 from kruntimes_core.lab.simulation.simulator import Simulator
@@ -34,6 +34,7 @@ def started(
     with closing(with_time_limit(registry.current)) as calls:
         profiles = calls.call(lambda: build_profiles(configuration, registry))
         _say_once(_lacking(workload, profiles))
+        _say_once(workload.watched.doubtful(profiles, lambda: effective_document(configuration, registry)))
         simulator = calls.call(lambda: Simulator(workload, profiles, configuration, registry.current))
         yield simulator, calls.values(simulator.steps())
 

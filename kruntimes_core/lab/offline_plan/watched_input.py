@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, NamedTuple
@@ -54,6 +54,8 @@ class _Dumped(NamedTuple):
     """The plugin, the name of its watch, and the source."""
     missing: str
     values: Mapping[str, Any]
+    configuration: Mapping[str, Any]
+    """Of the dump's scheduler."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -93,11 +95,27 @@ class WatchedInput:
             watch, dumped = one.watch, self._dumped(one)
             if not self._objects(watch) and (dumped is None or (dumped.missing and not self.follows_dump)):
                 what = watch.source.title + (f" with {watch.selector}" if watch.selector else "")
-                where = f" -n {watch.namespace}" if watch.namespace else " -A"
                 lines.append(
                     f"the input has no {what}, which the plugin {one.plugin} watches: if the cluster has"
-                    f" some, add what kubectl get {watch.resource}{where} -o yaml prints"
+                    f" some, add {_listing(watch)}"
                 )
+        return list(dict.fromkeys(lines))
+
+    def doubtful(self, profiles: Profiles, configuration: Callable[[], Mapping[str, Any]]) -> list[str]:
+        """A line for each plugin that gets a dump's values, and has other arguments than it had there.
+
+        configuration: makes the effective one of `profiles`, as a document.
+        """
+        lines = []
+        for one in declared_watches(profiles):
+            dumped = self._dumped(one)
+            if dumped and dumped.values and dumped.configuration and not self._objects(one.watch):
+                theirs = _arguments(dumped.configuration, dumped.profile, one.plugin)
+                if theirs != _arguments(configuration(), one.profile, one.plugin):
+                    lines.append(
+                        f"warning: the dump has what the plugin {one.plugin} kept of {one.watch.source.title}"
+                        f" with other arguments, which may be too little: add {_listing(one.watch)}"
+                    )
         return list(dict.fromkeys(lines))
 
     def used(self, profiles: Profiles) -> Counter[str]:
@@ -148,13 +166,28 @@ class WatchedInput:
                 place = Place(source, number, line)
                 is_dump = members(content).get("apiVersion") == DUMP_API_VERSION
                 if is_dump:
-                    dumped += _dumped_watches(members(content).get("watches"), place.at("watches"))
+                    dumped += _dumped_watches(members(content), place.at("watches"))
                 for one in manifests_in(content, place) if content is not None else ():
                     secret = (one.content["apiVersion"], one.kind) == ("v1", "Secret")
                     # The Runs, Pods and workspaces of a dump have only the fields that the host reads.
                     if not secret and not (is_dump and one.other is None):
                         manifests.append(one)
         return manifests, dumped
+
+
+def _listing(watch: Watch) -> str:
+    where = f"-n {watch.namespace}" if watch.namespace else "-A"
+    return f"what kubectl get {watch.resource} {where} -o yaml prints"
+
+
+def _arguments(configuration: Mapping[str, Any], profile: str, plugin: str) -> object:
+    section = _named(configuration.get("profiles"), profile) or configuration
+    return _named(members(section.get("plugins")).get("enabled"), plugin).get("arguments")
+
+
+def _named(entries: object, name: str) -> Mapping[str, Any]:
+    found = map(members, entries if isinstance(entries, list) else ())
+    return next((one for one in found if one.get("name") == name), {})
 
 
 def _check_repeats(manifests: list[Manifest]) -> None:
@@ -167,15 +200,16 @@ def _check_repeats(manifests: list[Manifest]) -> None:
             raise InputError(f"{names[new.place]}: {problem} (the other: {names[known.place]})")
 
 
-def _dumped_watches(entries: Any, place: Place) -> Iterator[_Dumped]:
+def _dumped_watches(dump: Mapping[str, Any], place: Place) -> Iterator[_Dumped]:
     try:
-        for entry in entries or ():
+        for entry in dump.get("watches") or ():
             values = {key: frozen_value(value) for key, value in entry["values"].items()}
             for key, failure in entry["failures"].items():
                 values[key] = KeepFailure(text(failure["problem"]), text(failure["place"]))
             names = ("plugin", "name", "resource", "version", "namespace", "selector")
             identity = tuple(entry[name] for name in names)
-            yield _Dumped(entry["profile"], identity, text(entry["missing"]), values)
+            configuration = members(dump.get("configuration"))
+            yield _Dumped(entry["profile"], identity, text(entry["missing"]), values, configuration)
     except (TypeError, KeyError, AttributeError, ValueError) as error:
         problem = "watches is not as a scheduler writes it: take another dump"
         raise InputError(f"{name_place(place)}: {problem}") from error

@@ -306,6 +306,28 @@ def test_plan_live_chooses_namespaces_as_kubectl_does(
     assert "cannot list persistentworkspaces.kruntimes.io in team-a: forbidden" in capsys.readouterr().err
 
 
+def test_live_plans_list_what_plugins_watch_or_name_the_users_permission(
+    here: Workstation, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (plugin := here.folder / "switch.py").write_text(
+        "from kruntimes_core import Reject, Watch, hookimpl\n"
+        "name, api, reasons = 'Switch', '>=1.1,<2', {'Off': 'the switch'}\n"
+        "watches = {'on': Watch('configmaps', namespace='team-a', selector='a=b', keep=lambda found: True)}\n"
+        "@hookimpl\n"
+        "def filter(watched): return None if 'team-a/on' in watched['on'] else Reject('Off')\n"
+    )
+    here.runtime_pod()
+    here.create("runs", "team-a", run_body("ours"))
+    here.create("configmaps", "team-a", {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "on"}})
+    assert planned(capsys, f"--plugin={plugin}") == {"ours": "Off"}
+    Site(here.api, "configmaps").merge("on", {"metadata": {"labels": {"a": "b"}}})
+    assert planned(capsys, f"--plugin={plugin}") == {"ours": "py-0"}
+    here.allow("list", "runs pods", "team-a")
+    for command in (["plan", "--live"], ["why", "ours"], ["queue", "-o", "json"]):
+        main([*command, f"--plugin={plugin}"])
+        assert "your permission to list configmaps in team-a" in " ".join(capsys.readouterr().out.split())
+
+
 @pytest.mark.parametrize(("age", "placed"), [(0, True), (3_600, False)])
 def test_plan_live_judges_heartbeats_by_the_servers_clock(
     here: Workstation,

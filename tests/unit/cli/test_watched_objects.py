@@ -9,7 +9,12 @@ import yaml
 
 from kruntimes_core.cli.main import main
 from kruntimes_core.engine.events import ObjectsGiven, ObjectsUnavailable
-from kruntimes_core.framework.configuration import Configuration, build_profiles
+from kruntimes_core.framework.configuration import (
+    Configuration,
+    build_profiles,
+    configuration_from,
+    effective_document,
+)
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
 from kruntimes_core.model.watch import Source
 from kruntimes_core.testing import pod_object, run_object
@@ -134,6 +139,25 @@ def test_a_dump_plans_as_the_scheduler_decides(command, event, expected):
     assert "the input has no" not in command("plan -f dump.json")[2]
     if event is not None:
         assert decided(command, "-f dump.json -f nodes.yaml") == "py-1"
+
+
+def test_a_warning_says_that_a_dump_was_kept_with_other_arguments(command):
+    for label in ("gpu", "spot"):
+        rules = [{"runs": "", "nodes": label}]
+        plugins = {"enabled": [{"name": "LabelFilter", "arguments": {"rules": rules}}]}
+        save(f"{label}.yaml", {"apiVersion": "kruntimes.io/config/v1", "plugins": plugins})
+    setup = configuration_from("gpu.yaml"), PluginRegistry()
+    host = Host(build_profiles(*setup))
+    host.tell(ObjectsGiven(tuple(NODES)))
+    host.pod(node="n0")
+    host.settle()
+    about = {"configuration": effective_document(*setup)}
+    Path("dump.json").write_text("".join(host.engine.dump(host.now).json_pieces(about)))
+    warning = "LabelFilter kept of nodes with other arguments"
+    for verb in ("plan", "simulate"):
+        assert warning in command(f"{verb} -f dump.json --config spot.yaml")[2]
+    assert warning not in command("plan -f dump.json --config gpu.yaml")[2]
+    assert warning not in command("plan -f dump.json -f nodes.yaml --config spot.yaml")[2]
 
 
 def test_simulated_pods_are_on_nodes(command):
