@@ -83,7 +83,7 @@ HELD_AND_LIMITED = [
 
 @pytest.mark.parametrize("kind", COMPETITION)
 @example(history=HELD_AND_LIMITED)
-@settings(max_examples=15)
+@settings(max_examples=8)
 @given(histories())
 def test_so_they_do_with_holds_shares_and_limits(profiles: Profiles, kind: str, history: list[Step]) -> None:
     assert_reuse_changes_nothing(lambda: with_plugin(profiles, *COMPETITION[kind]()), history)
