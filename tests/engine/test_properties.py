@@ -64,7 +64,9 @@ FEASIBLE_LATER = [
 @settings(max_examples=15)
 @given(histories())
 def test_so_they_do_with_unusual_plugins(profiles: Profiles, kind: str, history: list[Step]) -> None:
-    assert_reuse_changes_nothing(lambda: with_plugin(profiles, UNUSUAL[kind]()), history)
+    assert_reuse_changes_nothing(
+        lambda: with_plugin(profiles, UNUSUAL[kind]()), history, unhashable=kind == "late_filter"
+    )
 
 
 def _run(name: str, app: str, slots: int = 1, timeout: str = "30s") -> Step:
@@ -86,7 +88,9 @@ HELD_AND_LIMITED = [
 @settings(max_examples=8)
 @given(histories())
 def test_so_they_do_with_holds_shares_and_limits(profiles: Profiles, kind: str, history: list[Step]) -> None:
-    assert_reuse_changes_nothing(lambda: with_plugin(profiles, *COMPETITION[kind]()), history)
+    assert_reuse_changes_nothing(
+        lambda: with_plugin(profiles, *COMPETITION[kind]()), history, unhashable="late" in kind
+    )
 
 
 # Runs wait for keys that are absent, come, go and come again, also while nobody may watch them.
@@ -112,8 +116,15 @@ def test_so_they_do_with_watched_objects(profiles: Profiles, kind: str, history:
 
 
 def assert_reuse_changes_nothing(
-    build: Callable[[], Profiles], history: list[Step], player: Callable[[Host], History] = History
+    build: Callable[[], Profiles],
+    history: list[Step],
+    player: Callable[[Host], History] = History,
+    unhashable: bool = False,
 ) -> None:
+    """unhashable: a filter's states are equal only if they are one object, so only reuse joins their Runs in
+    one class. Rejections are counted for each class that is tried, and may differ from then on.
+    """
+    joined = False
     reusing, asking = (player(Host(build(), reuse=reuse)) for reuse in (True, False))
     for step in history:
         for one in (reusing, asking):
@@ -122,7 +133,9 @@ def assert_reuse_changes_nothing(
         assert placements(reusing.host) == placements(asking.host)
         assert holds(reusing.host) == holds(asking.host)
         tallies = [one.host.engine.counters.filter_rejections for one in (reusing, asking)]
-        assert tallies[0] == tallies[1]
+        classes = [one.host.engine.sizes["classes"] for one in (reusing, asking)]
+        joined |= unhashable and classes[0] < classes[1]
+        assert joined or tallies[0] == tallies[1]
     texts = [[write.body["status"] for write in one.host.server.accepted] for one in (reusing, asking)]
     assert texts[0] == texts[1]
     assert reusing.host.engine.counters.rescues == 0
