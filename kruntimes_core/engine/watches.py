@@ -1,7 +1,7 @@
 """Watches: the objects that plugins declare, from an event to a kept value and the Runs that it wakes.
 
 One mechanism serves every kind of object. An object stays in memory only until the plugin's `keep`, which
-runs as plugin work, has been called for it (docs/design/scheduling.md).
+runs as plugin work, has returned for it (docs/design/scheduling.md).
 """
 
 from __future__ import annotations
@@ -29,6 +29,8 @@ _COMPLETIONS = {
 }
 _FORBIDDEN_TO_USER = "your permission to list {what} (the scheduler may have it)"
 _OBJECTS_AT_ONCE = 256
+_FIRST_RETRY, _LONGEST_RETRY = 5 * SECOND, 300 * SECOND
+"""After a timeout of `keep`. Each try may hold up the profile for the whole time limit."""
 
 
 @dataclass(slots=True, eq=False)
@@ -46,6 +48,8 @@ class Store:
     """Whether a list has come, so that changes count. `keep` may not have seen all of it yet."""
     pending: dict[str, Object | None] = field(default_factory=dict)
     """The objects for which `keep` is due, by key; None for one that is gone."""
+    timed_out: dict[str, tuple[Object | None, int]] = field(default_factory=dict)
+    """The objects for which `keep` ran out of time, each with the delay before its next try."""
     at_work: KeepWork | None = None
     paused_until: int = 0
     for_user: bool = False
@@ -143,6 +147,7 @@ class Watches:
                 self._lost(store, FORBIDDEN if event.forbidden else NOT_SERVED)
             elif store.listed:
                 store.pending[event.key] = event.object
+                store.timed_out.pop(event.key, None)
 
     # Work
 
@@ -172,9 +177,12 @@ class Watches:
         if store is None:
             return
         store.at_work, values = None, list(work.values)
+        for key, _ in work.objects[: len(values)] if store.timed_out else ():
+            store.timed_out.pop(key, None)
         if result is not None and work.begun and not values:
             # It had all the time to itself, so this object is the cause.
             values = [KeepFailure(result.error.problem)]
+            self._retry_later(store, *work.objects[0])
         elif result is not None and not work.begun:
             until = store.paused_until = self._clock.now.ticks + SECOND
             self._timers.at(until, lambda: True, lambda: None)
@@ -193,14 +201,26 @@ class Watches:
             if store.pending and free and store.profile.name not in without:
                 yield store
 
+    def _retry_later(self, store: Store, key: str, obj: Object | None) -> None:
+        """A timeout may come from a busy machine, and a ConfigMap may never change again."""
+        if key in store.pending:
+            return
+        delay = min(2 * store.timed_out[key][1], _LONGEST_RETRY) if key in store.timed_out else _FIRST_RETRY
+        store.timed_out[key] = entry = (obj, delay)
+        self._timers.at(
+            self._clock.now.ticks + delay,
+            lambda: store.timed_out.get(key) is entry and store in self.stores,
+            lambda: store.pending.update({key: obj}),
+        )
+
     def _listed(self, store: Store, objects: Mapping[str, Object]) -> None:
         gone = [key for key in store.values.by_key if key not in objects]
-        store.listed, store.at_work = True, None
+        store.listed, store.at_work, store.timed_out = True, None, {}
         store.pending = {**dict.fromkeys(sorted(gone)), **objects}
         self._apply(store, {})
 
     def _lost(self, store: Store, reason: str) -> None:
-        store.listed, store.pending, store.at_work = False, {}, None
+        store.listed, store.pending, store.at_work, store.timed_out = False, {}, None, {}
         if store.missing != reason:
             store.missing, store.values = reason, KeptValues()
             self._publish(store, [])

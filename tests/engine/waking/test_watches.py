@@ -232,6 +232,26 @@ def test_only_the_object_on_which_keep_runs_out_of_time_fails():
     }
 
 
+@pytest.mark.parametrize("changed", [False, True])
+def test_keep_is_called_again_after_a_timeout_ever_more_seldom(changed):
+    calls = []
+
+    def keep(obj):
+        calls.append(gpu_of(obj))
+        if gpu_of(obj) and len(calls) <= 3:
+            raise InterruptedCallError
+        return gpu_of(obj)
+
+    host = host_with(watching(keep=keep, filter=needs_gpu), nodes=[node("n1", "a100")])
+    host.run("r")
+    host.advance(30)
+    assert (len(calls), host.pod_of("r")) == (3, None)
+    if changed:
+        change(host, node("n1"))
+    host.advance(600)
+    assert (calls[3:], host.pod_of("r")) == (([None], None) if changed else (["a100"], "py-1"))
+
+
 def test_objects_stay_due_while_their_profile_is_blocked():
     host = host_with(watching(filter=needs_gpu), nodes=[])
     host.run("r")
