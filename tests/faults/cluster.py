@@ -13,7 +13,8 @@ from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES
 from kruntimes_core.testing.objects import Object, affinity_object, condition_object, term_object, time_text
 from tests.faults.loop import now
 from tests.faults.record import Record
-from tests.faults.scenario import NAMESPACES, PodSpec, RunSpec
+from tests.faults.scenario import NAMESPACES, OBJECTS, PodSpec, RunSpec, draw_object_labels
+from tests.faults.watched import WatchedObjects
 
 _BEAT_SECONDS = 5.0
 
@@ -42,12 +43,15 @@ class Cluster(VirtualCluster):
         self._rewound_from = 0
         self.silent_until: dict[PodSpec, float] = {}
         self.absent_until: dict[PodSpec, float] = {}
+        self.watched = WatchedObjects(self.server.api)
+        self.bad_until = 0.0
+        """Then the objects for which `keep` raises are repaired."""
         self._scenario = record.scenario
         self._random = record.random("cluster")
         self._uids = count(1)
         self.server.add_namespace(NAMESPACES[1])
         self.server.invariants.pods_may_go = True
-        for plural in ("runs", "pods", "persistentworkspaces"):
+        for plural in ("runs", "pods", "persistentworkspaces", "nodes", "configmaps"):
             self.server.api.table(self.server.api.resources.named(plural)).history.listeners = _OrderedSet()
 
     @property
@@ -74,6 +78,7 @@ class Cluster(VirtualCluster):
             runs=spec.slots,
             capacity={"cpu": spec.cpu},
             labels={"zone": spec.zone},
+            node=spec.node,
             beating=False,
         )
 
@@ -121,6 +126,9 @@ class Cluster(VirtualCluster):
     def begin(self) -> None:
         for pod in self._scenario.pods:
             self.add_pod(pod)
+        for key in OBJECTS if self._scenario.watching else ():
+            if self._random.random() < 0.7:
+                self.watched.put(key, draw_object_labels(self._random))
         first = self._scenario.pods[0]
         for namespace in self._scenario.namespaces:
             uid = f"ws.{next(self._uids)}"
@@ -146,6 +154,8 @@ class Cluster(VirtualCluster):
             living = {pod["metadata"]["uid"] for pod in pods.values() if pod["status"]["phase"] == "Running"}
             for run in self.objects(RUNS):
                 self._advance(run, run["status"].get("assignedPodUID") in living)
+            if 0 < self.bad_until <= now():
+                self.watched.repair()
             beat = now() >= beat_at
             beat_at = now() + _BEAT_SECONDS if beat else beat_at
             for spec in self._scenario.pods:

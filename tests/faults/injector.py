@@ -23,17 +23,23 @@ from tests.faults.replica import STALENESS_SECONDS, Replica
 from tests.faults.scenario import (
     FAMILIES,
     FAULTS_END,
+    LABELS,
+    OBJECTS,
     RUNTIMES,
     ZONES,
     Choices,
     Fault,
     PodSpec,
+    Rules,
     RunSpec,
     draw_labels,
+    draw_object_labels,
     draw_rules,
 )
+from tests.faults.watched import BAD
 
 _RESOURCES = ("runs", "runs", "pods", "persistentworkspaces")
+_WATCHED = ("nodes", "configmaps")
 _PATCH = ("patch", "runs")
 _REQUESTS = ((_PATCH,), (_PATCH,), (_PATCH, ("get", "runs")), (_PATCH, ("put", "leases")), None)
 _PERMISSIONS = (
@@ -51,7 +57,7 @@ _LASTING = {
     **dict.fromkeys(FAMILIES["writes"], _REQUESTS),
     "watch late": (None,),
     "watch torn": (None, ("runs",)),
-    "watch behind": tuple((plural,) for plural in _RESOURCES),
+    "watch behind": tuple((plural,) for plural in (*_RESOURCES, *_WATCHED)),
     "permission withdrawn": _PERMISSIONS,
     "plugin raises": (*_HOOKS, ("constructor",)),
     "plugin junk": _HOOKS[:-1],
@@ -68,6 +74,7 @@ class Injector:
         self.over_at = FAULTS_END
         """When the last fault that has begun ends."""
         self._record, self._cluster, self._deployment = record, cluster, deployment
+        self._resources = _RESOURCES + _WATCHED * record.scenario.watching
         self._armed: list[Fault] = []
         self._backups: dict[Fault, Backup] = {}
         self._loop = asyncio.get_running_loop()
@@ -93,10 +100,13 @@ class Injector:
         self._lasts(seconds)
         if fault.kind in _LASTING:
             victim = self._replica(random) if random.random() < 0.5 else None
-            subjects, chance = random.choice(_LASTING[fault.kind]), random.choice((0.3, 0.7, 1.0))
+            options = _LASTING[fault.kind]
+            if fault.kind == "watch behind":
+                options = options[: len(self._resources)]
+            subjects, chance = random.choice(options), random.choice((0.3, 0.7, 1.0))
             window = Window(fault, now() + seconds, victim and victim.name, subjects, chance)
             self._record.windows.setdefault(fault.kind, []).append(window)
-        elif fault.kind in FAMILIES["objects"] and not self._cluster.up:
+        elif fault.kind in (*FAMILIES["objects"], *FAMILIES["watched"]) and not self._cluster.up:
             return
         elif getattr(self, "_" + fault.kind.replace(" ", "_"))(fault, random) is not False:
             self._record.count(fault.kind)
@@ -111,13 +121,13 @@ class Injector:
         return [stream for stream in streams if plural in (None, stream.plural)]
 
     def _watch_dropped(self, fault: Fault, random: Random) -> bool:
-        streams = self._streams(random.choice((None, *_RESOURCES)))
+        streams = self._streams(random.choice((None, *self._resources)))
         for stream in streams:
             stream.cut()
         return bool(streams)
 
     def _watch_silent(self, fault: Fault, random: Random) -> bool:
-        streams, for_ever = self._streams(random.choice(_RESOURCES)), random.random() < 0.25
+        streams, for_ever = self._streams(random.choice(self._resources)), random.random() < 0.25
         for stream in streams:
             stream.silence()
             if not for_ever:
@@ -126,7 +136,7 @@ class Injector:
 
     def _watch_expired(self, fault: Fault, random: Random) -> bool:
         self._cluster.server.api.store.forget()
-        streams = self._streams(random.choice((None, *_RESOURCES)))
+        streams = self._streams(random.choice((None, *self._resources)))
         for stream in streams:
             stream.inject(line("ERROR", json.loads(status(410, "Expired", "too old resource version").body)))
         return bool(streams)
@@ -210,6 +220,39 @@ class Injector:
         pod = random.choice([pod for pod in self._record.scenario.pods if pod.runtime == RUNTIMES[0]])
         self._cluster.workspace("ws", namespace=pod.namespace, bound_pod=pod.name)
 
+    # What plugins watch
+
+    def _object_relabelled(self, fault: Fault, random: Random) -> None:
+        self._cluster.watched.put(random.choice([*OBJECTS]), draw_object_labels(random))
+
+    def _object_replaced(self, fault: Fault, random: Random) -> None:
+        key, watched = random.choice([*OBJECTS]), self._cluster.watched
+        watched.delete(key)
+        again = partial(watched.put, key, draw_object_labels(random))
+        self._loop.call_later(random.choice((0.0, fault.seconds)), lambda: self._cluster.up and again())
+
+    def _keep_raises(self, fault: Fault, random: Random) -> None:
+        self._cluster.watched.put(random.choice([*OBJECTS]), dict.fromkeys(LABELS, BAD))
+        self._cluster.bad_until = max(self._cluster.bad_until, now() + fault.seconds)
+
+    def _keep_slow(self, fault: Fault, random: Random) -> None:
+        self._open(random.choice(("plugin slow", "plugin hangs")), fault, ("keep",))
+        self._object_relabelled(fault, random)
+
+    def _keep_replaced(self, fault: Fault, random: Random) -> None:
+        self._reload(replace(self._deployment.rules, label=random.choice(LABELS)))
+
+    def _watch_forbidden(self, fault: Fault, random: Random) -> None:
+        """An open watch outlives its permission, so it is cut."""
+        plural, verbs = random.choice(_WATCHED), random.choice((("watch",), ("list", "watch", "version")))
+        self._open("permission withdrawn", fault, tuple((verb, plural) for verb in verbs))
+        for stream in self._streams(plural):
+            stream.cut()
+
+    def _open(self, kind: str, fault: Fault, subjects: tuple[object, ...]) -> None:
+        window = Window(fault, now() + fault.seconds, None, subjects, chance=1.0)
+        self._record.windows.setdefault(kind, []).append(window)
+
     # The server
 
     def _server_restarted(self, fault: Fault, random: Random) -> None:
@@ -252,7 +295,11 @@ class Injector:
         return bool(replica)
 
     def _reloaded(self, fault: Fault, random: Random) -> None:
-        self._deployment.rules = rules = draw_rules(Choices(fault.pick))
+        label = random.choice((None, *LABELS)) if self._record.scenario.watching else None
+        self._reload(replace(draw_rules(Choices(fault.pick)), label=label))
+
+    def _reload(self, rules: Rules) -> None:
+        self._deployment.rules = rules
         for replica in self._deployment.living:
             replica.signal(partial(replica.reload, rules))
 

@@ -1,8 +1,8 @@
 """Deliberate mistakes, which show that the simulation can fail.
 
 This scheduler once had the first five, the Go scheduler has the next four, and the others each leave out a
-part of holds, shares or limits. Each is a patch that a test applies; `MonkeyPatch.setattr` raises if its
-target does not exist any more.
+part of holds, shares, limits or watches. Each is a patch that a test applies; `MonkeyPatch.setattr` raises
+if its target does not exist any more.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from kruntimes_core.engine.scheduling_cycle import SchedulingCycle
 from kruntimes_core.engine.scheduling_queue import SchedulingQueue
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
 from kruntimes_core.engine.stranded_runs import StrandedRuns
-from kruntimes_core.framework.runtime import NO_HOLDS, ScheduleResult, prefilter
+from kruntimes_core.framework.runtime import NO_HOLDS, ScheduleResult, prefilter, watch_reads
 
 Mistake = Callable[[pytest.MonkeyPatch], None]
 
@@ -158,6 +158,14 @@ def usage_counted_again_at_a_reload(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Engine, "_count_usage", count_usage)
 
 
+def absent_keys_go_unnoted(patch: pytest.MonkeyPatch) -> None:
+    """A Run that waits for an object that does not exist yet sleeps on when it comes."""
+    note = watch_reads._Values._note
+    patch.setattr(
+        watch_reads._Values, "_note", lambda self, key, value: value is None or note(self, key, value)
+    )
+
+
 MISTAKES: dict[str, Mistake] = {
     mistake.__name__: mistake
     for mistake in (
@@ -176,5 +184,6 @@ MISTAKES: dict[str, Mistake] = {
         retry_at_sets_no_timer,
         passed_runs_go_unnoticed,
         usage_counted_again_at_a_reload,
+        absent_keys_go_unnoted,
     )
 }

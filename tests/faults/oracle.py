@@ -13,7 +13,8 @@ from kruntimes_core.lab.invariants import pod_version
 from kruntimes_core.testing.harness import PODS, RUNS
 from tests.faults.cluster import Cluster
 from tests.faults.plugins import BUDGET, EMBARGO_ENDS
-from tests.faults.scenario import Rules, RunSpec
+from tests.faults.scenario import OPEN, RUNTIMES, WANTED, Rules, RunSpec
+from tests.faults.watched import BAD, Kept, kept_by, values_of
 
 ACTIVE = ("Scheduled", "Running")
 _AT_ONCE = datetime.min.replace(tzinfo=UTC)
@@ -27,6 +28,7 @@ class Pod:
     zone: str
     capacity: Mapping[str, int]
     available: bool
+    node: str
 
 
 @dataclass(frozen=True)
@@ -52,6 +54,8 @@ class View:
     placed: list[Placed]
     workspace_pod: str | None
     now: datetime
+    kept: Mapping[str, Kept | None]
+    """By Runtime."""
 
     def objections(self, run: RunSpec, labels: Mapping[str, str], pod: Pod, rules: Rules) -> list[str]:
         """The filters that reject the Pod."""
@@ -71,6 +75,7 @@ class View:
             "Embargo": "Embargo" not in rules.plugins
             or (app, pod.zone) != ("c", "west")
             or self.now >= EMBARGO_ENDS,
+            "Pools": not rules.of(run.runtime).label or _in_pool(app, pod, self.kept[run.runtime]),
             "limit": self._within_limits(run, labels.get("tenant", ""), rules.of(run.runtime)),
         }
         return [name for name, passed in passes.items() if not passed]
@@ -99,6 +104,14 @@ class View:
         used = {"runs": len(runs), "cpu": sum(one.cpu for one in runs) if run.cpu else 0}
         limits = rules.fair_share.limits if rules.fair_share else ()
         return all(used[resource] <= most for whose, resource, most in limits if whose == tenant)
+
+
+def _in_pool(app: str, pod: Pod, kept: Kept | None) -> bool:
+    if kept is None:
+        return False
+    if app == "a":
+        return kept.get(pod.node) not in (None, BAD) and kept.get(WANTED) in (None, kept[pod.node])
+    return app != "c" or kept.get(OPEN) not in (None, BAD)
 
 
 def _fits(run: RunSpec, pod: Pod, others: list[RunSpec]) -> bool:
@@ -133,29 +146,33 @@ def shown_to(
             labels = engine.find(seen.run.namespace, seen.run.name).assumption.run.labels
             placed.append(Placed(assumed.uid, spec, labels, began))
     values = (cached.value for cached in dump.pods if cached.value.namespace == namespace)
-    pods = [Pod(p.name, p.uid, p.runtime, p.labels["zone"], p.capacity, p.available) for p in values]
+    pods = [Pod(p.name, p.uid, p.runtime, p.labels["zone"], p.capacity, p.available, p.node) for p in values]
     workspaces = {one.workspace.namespace: one.workspace.bound_pod for one in dump.workspaces}
-    return View(pods, placed, workspaces.get(namespace), now.wall)
+    kept = {runtime: kept_by(engine, runtime) for runtime in RUNTIMES}
+    return View(pods, placed, workspaces.get(namespace), now.wall, kept)
 
 
-def _stored(cluster: Cluster, namespace: str) -> View:
+def _stored(cluster: Cluster, namespace: str, rules: Rules) -> View:
     pods = []
     for obj in cluster.objects(PODS, namespace):
         pod = pod_version(obj)
         zone = obj["metadata"]["labels"]["zone"]
-        pods.append(Pod(pod.name, pod.uid, pod.runtime, zone, pod.capacity, pod.ready))
+        pods.append(
+            Pod(pod.name, pod.uid, pod.runtime, zone, pod.capacity, pod.ready, obj["spec"]["nodeName"])
+        )
     placed, now = [], cluster.clock.now().wall
     for run in cluster.objects(RUNS, namespace):
         meta, status = run["metadata"], run["status"]
         if status["phase"] in ACTIVE:
             since = datetime.fromisoformat(status["startTime"]) if "startTime" in status else now
             placed.append(Placed(status["assignedPodUID"], cluster.specs[meta["uid"]], meta["labels"], since))
-    return View(pods, placed, cluster.bound_pod(namespace), now)
+    kept = values_of(cluster.watched.all(), rules.label) if rules.label else {}
+    return View(pods, placed, cluster.bound_pod(namespace), now, dict.fromkeys(RUNTIMES, kept))
 
 
 def duties(cluster: Cluster, namespace: str, rules: Rules, holders: Mapping[str, str]) -> Iterator[str]:
     """What a scheduler has yet to do, given that all Pods send heartbeats. holders: Run UIDs by Pod UID."""
-    view = _stored(cluster, namespace)
+    view = _stored(cluster, namespace, rules)
     closed = rules.closed_zone if "Ledger" in rules.plugins else None
     pending = {run["metadata"]["uid"]: run["metadata"]["labels"] for run in cluster.pending()}
 

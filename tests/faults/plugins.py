@@ -7,7 +7,7 @@ from dataclasses import replace
 from datetime import timedelta
 from functools import cache, lru_cache, partial
 
-from kruntimes_core import LabelSelector, Nomination, Reject
+from kruntimes_core import LabelSelector, Nomination, Reject, Watch
 from kruntimes_core.framework.profile import (
     ActivePlugin,
     CurrentCall,
@@ -20,8 +20,9 @@ from kruntimes_core.framework.profile import (
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin, supplied_plugins
 from tests.faults.record import Record
-from tests.faults.scenario import RUNTIMES, BackfillArguments, FairShareArguments, Rules
+from tests.faults.scenario import OPEN, RUNTIMES, WANTED, BackfillArguments, FairShareArguments, Rules
 from tests.faults.threads import in_plugin
+from tests.faults.watched import BAD
 
 BUDGET = 2
 """How many Runs of the app `a` the plugin Budget lets be active."""
@@ -82,8 +83,41 @@ class Plugins:
         }
         active = [name for name in hooks if name == "Zone" or name in self._rules.plugins]
         fakes = [fake_plugin(name, reasons=["No"], **hooks[name]) for name in active]
+        fakes += [self._pools()] if self._rules.label else []
         real = ((_backfill, self._rules.backfill), (_fair_share, self._rules.fair_share))
         return (*_supplied(), *fakes, *(self._faulty(build(given)) for build, given in real if given))
+
+    def _pools(self) -> ActivePlugin:
+        """The app `a` needs a known Node, in the wanted pool if there is one, and `c` a ConfigMap."""
+
+        def keep(obj):
+            in_plugin("keep")
+            if obj["metadata"]["labels"][self._rules.label] == BAD:
+                raise RuntimeError("a fault")
+            return obj["metadata"]["labels"][self._rules.label]
+
+        def prefilter(labels, watched):
+            return labels["app"], watched["maps"].get(WANTED) if labels["app"] == "a" else None
+
+        def admit(state, watched):
+            return _NO if state[0] == "c" and OPEN not in watched["maps"] else None
+
+        def in_pool(pod, state, watched):
+            app, wanted = state
+            if app != "a":
+                return None
+            pool = watched["nodes"].get(pod.node)
+            return None if pool is not None and wanted in (None, pool) else _NO
+
+        def score(pod, state, watched):
+            return 20 * (state[0] != "b" and watched["nodes"].get(pod.node) == "y")
+
+        watches = {
+            "nodes": Watch("nodes", keep=keep),
+            "maps": Watch("configmaps", namespace="default", keep=keep),
+        }
+        hooks = {"prefilter": prefilter, "admit": admit, "filter": in_pool, "score": score}
+        return self._faulty(fake_plugin("Pools", reasons=["No"], watches=watches, **hooks))
 
     def _faulty(self, plugin: ActivePlugin) -> ActivePlugin:
         def call(name, function, *arguments):

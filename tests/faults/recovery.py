@@ -50,7 +50,7 @@ class Recovery:
                 self._record.broken("stuck", f"{replica.name}: {dict(counters.recoveries)}")
 
     def _unaware(self, replica: Replica) -> bool:
-        return replica.epoch < self._cluster.rewound_in
+        return min(replica.epoch, replica.epoch_of_watches) < self._cluster.rewound_in
 
     def _restart_the_unaware(self) -> None:
         """No client can notice a rewind once the versions have caught up: the operator must restart it."""
@@ -117,7 +117,8 @@ class Recovery:
         for handler, kind in zip(handlers, (PODS, WORKSPACES, RUNS), strict=True):
             listing = self._cluster.server.list(kind)
             handler.on_replace(tuple(filter(None, map(handler.decode, listing.objects))), listing.version)
-        differing = set()
+        objects = self._cluster.watched.all() if replica.rules.label else {}
+        differing = set(replica.kept.differences(objects, replica.rules))
         for namespace in self._record.scenario.namespaces:
             theirs, ours = (dict(_state(engine, namespace, moment)) for engine in (anew, replica.engine))
             differing |= {part for part in ours if ours[part] != theirs[part]}

@@ -25,8 +25,9 @@ from tests.faults.network import Network, Sent
 from tests.faults.oracle import View, shown_to
 from tests.faults.plugins import build_profiles
 from tests.faults.record import Record
-from tests.faults.scenario import Rules
+from tests.faults.scenario import RUNTIMES, Rules
 from tests.faults.threads import Worker
+from tests.faults.watched import KeptWatch
 
 DURATIONS = LeaseDurations(lease=5.0, deadline=3.0, retry=1.0)
 BACKOFF_SECONDS = (0.5, 2.0)
@@ -68,6 +69,7 @@ class Replica:
         self._record, self._cluster = record, cluster
         namespaces = scenario.namespaces if scenario.namespaced else None
         self._listed_in = dict.fromkeys(product(_LISTS.values(), namespaces or [None]), cluster.epoch)
+        self._began_in = cluster.epoch
         self.process, self.clock = Process(), WatchfulClock()
         term, log = LeaseTerm(clock=self.clock, durations=DURATIONS), Log(_LogLines(name, record), self.clock)
         self.network = Network(name, record, cluster, term.lasts, arrives)
@@ -99,6 +101,7 @@ class Replica:
         )
         self.engine = self.host.engine
         self.holds = HoldWatch(name, self.engine, record, cluster.specs)
+        self.kept = KeptWatch(name, self.engine, record)
         self._watch_engine()
         self.running = asyncio.create_task(self.host.run(), context=self.process.context)
 
@@ -106,6 +109,12 @@ class Replica:
     def epoch(self) -> int:
         """How many of the server's restores it has taken in, by lists of all resources."""
         return min(self._listed_in.values())
+
+    @property
+    def epoch_of_watches(self) -> int:
+        """The same for the objects that its plugins watch."""
+        lists = ((source.resource, source.namespace) for source in self.engine.watches.sources)
+        return min((self.network.listed_in.get(one, self._began_in) for one in lists), default=self.epoch)
 
     @property
     def in_doubt(self) -> bool:
@@ -125,6 +134,7 @@ class Replica:
         self.timed |= rules.timed
         profiles, self._plugins = build_profiles(rules, self.name, self._record)
         self.all_plugins += self._plugins.values()
+        self.kept.reloaded()
         self.host.reload(profiles)
 
     def stop(self) -> None:
@@ -143,6 +153,7 @@ class Replica:
             if (plural := _LISTS.get(type(event))) is not None:
                 key = (plural, event.namespace)
                 self._listed_in[key] = max(self.network.listed_in.get(key, 0), self._listed_in[key])
+            self.kept.told(event)
             handle(event, now)
 
         def taken(now, busy=frozenset(), later=frozenset()):
@@ -165,10 +176,11 @@ class Replica:
                         rule = "limit" if one == "limit" else "filters"
                         self._record.broken(rule, f"{self.name} put {run.uid} on {pod.uid}: {one}")
                 self.holds.judge_placement(entry, pod, view)
+                self.kept.judge_placement(run.uid, run.runtime, self.rules)
             return assumption
 
         self._assumed_in: dict[str, int] = {}
-        self._idle_in: dict[str, tuple[int, ...]] = {}
+        self._idle_in: dict[str, tuple] = {}
         self.engine.handle, self.engine.take, self.engine._assumed.assume = handled, taken, assumed
         self.engine.journal.listeners.append(self._decision)
 
@@ -191,7 +203,8 @@ class Replica:
         """No wakeup was lost. The sweep alone would seldom tell: the next change of a Pod hides the loss."""
         timed = self.rules.timed
         second = self.clock.now().ticks // ticks(1) if timed else 0
-        state = (self.engine.cache.version(namespace), self.engine.holds.version, second)
+        watched = map(self.engine.watches.of, RUNTIMES)
+        state = (self.engine.cache.version(namespace), self.engine.holds.version, second, *watched)
         before, self._idle_in[namespace] = self._idle_in.get(namespace), state
         entries = (entry for entry in self.engine._runs if entry.run.namespace == namespace)
         asleep = [entry.run for entry in entries if entry.stage is Stage.UNSCHEDULABLE]

@@ -20,6 +20,12 @@ ZONES = ("east", "west")
 TENANTS = ("", "red", "blue")
 PLUGINS = {"LateTargets": 0.5, "Ledger": 0.5, "Sticky": 0.5, "Budget": 0.25, "Order": 0.5, "Embargo": 0.15}
 """Those of `plugins.py` that a profile may have or not, and how often it has them."""
+NODES = ("node-0", "node-1")
+WANTED, OPEN = "default/wanted", "default/open"
+OBJECTS = {**dict.fromkeys(NODES, "nodes"), WANTED: "configmaps", OPEN: "configmaps"}
+"""What the plugin Pools watches: the resource of each key."""
+LABELS = ("pool", "tier")
+"""Of these objects. Its `keep` takes the value of one."""
 MOMENTS = ("plan", "batch", "reserve", "bind")
 
 FAMILIES = {
@@ -36,6 +42,10 @@ FAMILIES = {
     "server": ("server restarted", "server restored", "server rewound"),
     "process": ("killed", "stopped", "paused", "reloaded", "reloaded", "clock jump", "permission withdrawn"),
     "plugins": ("plugin raises", "plugin slow", "plugin hangs", "plugin junk"),
+    "watched": (
+        *("object relabelled", "object relabelled", "object replaced", "object replaced"),
+        *("keep raises", "keep slow", "keep replaced", "watch forbidden"),
+    ),
 }
 """`restored` is with `--bump-revision --mark-compacted`, `rewound` without. A `held` write is kept by the
 network past its time limit. A `disowned` Pod loses the label of its Runtime. A `slow` plugin can be
@@ -88,6 +98,7 @@ class PodSpec:
     slots: int
     cpu: int
     zone: str
+    node: str
 
 
 @dataclass(frozen=True)
@@ -138,8 +149,10 @@ class Rules:
     two_profiles: bool
     backfill: BackfillArguments | None
     fair_share: FairShareArguments | None
+    label: str | None
+    """What Pools keeps; None without that plugin."""
     only_first: bool
-    """Whether the second profile has neither of these two."""
+    """Whether the second profile has none of these three."""
 
     @property
     def timed(self) -> bool:
@@ -148,7 +161,7 @@ class Rules:
 
     def of(self, runtime: str) -> Rules:
         lacks = self.two_profiles and self.only_first and runtime != RUNTIMES[0]
-        return replace(self, backfill=None, fair_share=None) if lacks else self
+        return replace(self, backfill=None, fair_share=None, label=None) if lacks else self
 
 
 @dataclass(frozen=True)
@@ -180,6 +193,8 @@ class Scenario:
     runs_lag_seconds: float
     """How far the watch of Runs is always behind."""
     stream: Stream | None
+    watching: bool
+    """Whether it begins with Pools. Only then are there objects to watch, and their faults."""
     pods: tuple[PodSpec, ...]
     runs: tuple[RunSpec, ...]
     faults: tuple[Fault, ...]
@@ -190,10 +205,11 @@ def draw(seed: int) -> Scenario:
     namespaces = NAMESPACES[: 1 + choices.chance("second namespace", 0.3)]
     timeouts = choices.one("stream timeouts", ((None,), (2, 30), (1, 4, 8, None)))
     stream = Stream(timeouts, choices.chance("large rivals", 0.5))
+    watching = choices.chance("Pools", 0.3)
     return Scenario(
         seed=seed,
         replicas=choices.one("replicas", (1, 1, 2, 2, 3)),
-        rules=draw_rules(choices.of("rules")),
+        rules=replace(draw_rules(choices.of("rules")), label=LABELS[0] if watching else None),
         events=choices.chance("events", 0.25),
         namespaces=namespaces,
         namespaced=choices.chance("namespaced", 0.3),
@@ -205,6 +221,7 @@ def draw(seed: int) -> Scenario:
         plugin_seconds=choices.one("plugin seconds", (0.001, 0.02, 0.08)),
         runs_lag_seconds=choices.one("lag", (0.0, 0.0, 0.7, 2.0)),
         stream=stream if choices.chance("stream", 0.3) else None,
+        watching=watching,
         pods=tuple(
             _pod(choices.of(f"{namespace}/pod {number}"), namespace, number)
             for namespace, numbers in zip(namespaces, ((2, 3, 4), (1, 2)), strict=False)
@@ -215,7 +232,7 @@ def draw(seed: int) -> Scenario:
             for namespace, numbers in zip(namespaces, (range(8, 17), range(3, 6)), strict=False)
             for number in range(choices.one(f"{namespace}/runs", numbers))
         ),
-        faults=tuple(sorted(_faults(choices.of("faults")), key=lambda fault: fault.at)),
+        faults=tuple(sorted(_faults(choices.of("faults"), watching), key=lambda fault: fault.at)),
     )
 
 
@@ -240,6 +257,7 @@ def draw_rules(choices: Choices) -> Rules:
         two_profiles=choices.chance("two profiles", 0.4),
         backfill=backfill if choices.chance("Backfill", 0.55) else None,
         fair_share=fair_share if choices.chance("FairShare", 0.5) else None,
+        label=None,
         only_first=choices.chance("only first", 0.4),
     )
 
@@ -254,6 +272,10 @@ def draw_labels(choices: Choices) -> dict[str, str | None]:
     }
 
 
+def draw_object_labels(random: Random) -> dict[str, str]:
+    return {label: random.choice("xxy") for label in LABELS}
+
+
 def _pod(choices: Choices, namespace: str, number: int) -> PodSpec:
     return PodSpec(
         namespace=namespace,
@@ -262,6 +284,7 @@ def _pod(choices: Choices, namespace: str, number: int) -> PodSpec:
         slots=choices.one("slots", (1, 2, 3)),
         cpu=choices.one("cpu", (2, 3, 4)),
         zone=choices.one("zone", ZONES),
+        node=NODES[number % len(NODES)],
     )
 
 
@@ -289,9 +312,11 @@ def _run(choices: Choices, namespace: str, number: int) -> RunSpec:
     )
 
 
-def _faults(choices: Choices) -> Iterator[Fault]:
+def _faults(choices: Choices, watching: bool) -> Iterator[Fault]:
     for family, kinds in FAMILIES.items():
         count = choices.sometimes(family, 0.5, range(1, 3 if family == "server" else 6))
+        if family == "watched":
+            count = choices.one(family, range(3, 10)) * watching
         for number in range(count or 0):
             fault = choices.of(f"{family} {number}")
             yield Fault(

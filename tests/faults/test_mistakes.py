@@ -99,6 +99,7 @@ SEARCHES = {
     "retry_at_sets_no_timer": ("hold", holds_come_late, 171),
     "passed_runs_go_unnoticed": ("starved", tenants_stream_on_unequal_pods, 351),
     "usage_counted_again_at_a_reload": ("cache", reloads_fair_share, 1),
+    "absent_keys_go_unnoted": ("asleep", lambda scenario: scenario.watching, 0),
 }
 
 

@@ -20,6 +20,7 @@ FAILED_ONCE = {
     21: "unit/cluster/test_host.py::test_a_former_profile_with_a_call_under_way_is_ended_later",
     351: "engine/competing/test_starvation.py::test_a_run_that_its_tenant_passes_holds_a_pod_of_large_runs",
     946: "engine/test_text_corrections.py::test_a_former_leader_forgets_the_corrections_of_deleted_runs",
+    11: "engine/waking/test_watches.py::test_keep_is_called_again_after_a_timeout_ever_more_seldom",
 }
 """Each with the scripted test of its fault: any change to a delay gives a seed another history."""
 COINCIDENCES = (
@@ -39,6 +40,8 @@ COINCIDENCES = (
     "a hold comes true",
     "an earlier Run ignores a hold",
     "backfill",
+    "a placement by watched objects",
+    "watched objects lost",
     "a large Run starts beside a stream",
 )
 

@@ -1,0 +1,110 @@
+"""The objects that the plugin Pools watches, and a judge of what one scheduler keeps of them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+
+from kruntimes_core.engine import events
+from kruntimes_core.engine.engine import Engine
+from kruntimes_core.lab.apiserver.errors import ApiError
+from kruntimes_core.lab.apiserver.server import ApiServer
+from kruntimes_core.model.kept_values import KeepFailure
+from kruntimes_core.testing.objects import Object
+from tests.faults.record import Record
+from tests.faults.scenario import LABELS, OBJECTS, RUNTIMES, Rules
+
+BAD = "bad"
+"""The value of a label for which `keep` raises."""
+Kept = Mapping[str, str]
+"""By the keys of `OBJECTS`. `BAD` stands for any failure of `keep`."""
+
+
+class WatchedObjects:
+    """On the server."""
+
+    def __init__(self, api: ApiServer) -> None:
+        self._api = api
+
+    def all(self) -> dict[str, Object]:
+        found = {}
+        for key in OBJECTS:
+            with suppress(ApiError):
+                found[key] = self._api.get(*self._place(key))
+        return found
+
+    def put(self, key: str, labels: Mapping[str, str]) -> None:
+        resource, namespace, name = self._place(key)
+        body = {"metadata": {"name": name, "labels": dict(labels)}}
+        if key in self.all():
+            self._api.update(resource, namespace, name, body)
+        else:
+            self._api.create(resource, namespace, body)
+
+    def delete(self, key: str) -> None:
+        with suppress(ApiError):
+            self._api.delete(*self._place(key))
+
+    def repair(self) -> None:
+        for key, obj in self.all().items():
+            if BAD in obj["metadata"]["labels"].values():
+                self.put(key, dict.fromkeys(LABELS, "x"))
+
+    def _place(self, key: str) -> tuple:
+        namespace, _, name = key.rpartition("/")
+        return self._api.resources.named(OBJECTS[key]), namespace or None, name
+
+
+def values_of(objects: Mapping[str, Object], label: str | None) -> Kept:
+    labels = {key: obj["metadata"]["labels"] for key, obj in objects.items()}
+    return {key: found[label] for key, found in labels.items() if label in found}
+
+
+def kept_by(engine: Engine, runtime: str) -> Kept | None:
+    """None while the profile of the Runtime lacks a list."""
+    watched = engine.watches.of(runtime)
+    values = (item for kept in watched.values.values() for item in kept.by_key.items())
+    kept = {key: BAD if isinstance(value, KeepFailure) else value for key, value in values}
+    return kept if watched.missing is None else None
+
+
+class KeptWatch:
+    """Follows the events of one scheduler, and so knows what it was shown."""
+
+    def __init__(self, name: str, engine: Engine, record: Record) -> None:
+        self._name, self._engine, self._record = name, engine, record
+        self._shown: dict[str, list[Mapping[str, Object]]] = {}
+        """By resource: each state since its objects were last unknown."""
+
+    def reloaded(self) -> None:
+        self._shown.clear()
+
+    def told(self, event: events.Event) -> None:
+        if isinstance(event, events.ObjectsUnavailable):
+            if self._shown.pop(event.source.resource, None):
+                self._record.count("watched objects lost")
+        elif isinstance(event, events.ObjectsListed):
+            self._shown.setdefault(event.source.resource, []).append(dict(event.objects))
+        elif isinstance(event, events.ObjectChanged) and (states := self._shown.get(event.source.resource)):
+            changed = {**states[-1], event.key: event.object}
+            states.append({key: obj for key, obj in changed.items() if obj is not None})
+
+    def judge_placement(self, uid: str, runtime: str, rules: Rules) -> None:
+        """All lists are in, and each value is one that it was shown: `keep` may be behind."""
+        kept = kept_by(self._engine, runtime)
+        if rules.of(runtime).label is None:
+            return
+        if kept is None or self._shown.keys() != set(OBJECTS.values()):
+            self._record.broken("blind", f"{self._name} placed {uid} without the watched objects")
+            return
+        self._record.count("a placement by watched objects")
+        for key, resource in OBJECTS.items():
+            shown = [values_of(state, rules.label).get(key) for state in self._shown[resource]]
+            if kept.get(key) not in (BAD, *shown):
+                self._record.broken("kept", f"{self._name} placed {uid} with {key}: {kept.get(key)}")
+
+    def differences(self, objects: Mapping[str, Object], rules: Rules) -> Iterator[str]:
+        """The Runtimes whose values are not those of these objects."""
+        for runtime in RUNTIMES:
+            if kept_by(self._engine, runtime) != values_of(objects, rules.of(runtime).label):
+                yield f"values kept for {runtime}"
