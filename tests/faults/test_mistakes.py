@@ -84,22 +84,22 @@ def reloads_fair_share(scenario: Scenario) -> bool:
 # The rule that finds a mistake, which seeds are worth simulating, and a seed that once found it. After a
 # change to the workload that seed may pass; the search then goes on from there.
 SEARCHES = {
-    "dependencies_kept_by_profile_name": ("reserve", reloads_during_a_batch, 1284),
+    "dependencies_kept_by_profile_name": ("reserve", reloads_during_a_batch, 8288),
     "kept_targets_go_unnoticed": ("filters", reads_targets_late, 13),
     "status_200_counts_as_applied": ("late", has("write undone"), 29),
     "list_does_not_overrule_the_cache": ("cache", has("server restored"), 1),
-    "stranded_runs_stay_scheduled": ("late", has("pod replaced", "pod failed"), 4),
+    "stranded_runs_stay_scheduled": ("late", has("pod replaced", "pod failed"), 38),
     "usage_keyed_by_pod_name": ("asleep", has("pod replaced", "pod failed"), 38),
     "room_freed_at_a_timeout": ("overcommitted", has("answer lost", "write 5xx"), 202),
     "no_list_after_winning_the_lease": ("outdated", hands_over_to_a_lagging_standby, 255),
-    "targets_wake_nobody": ("asleep", nothing_else_wakes, 384),
+    "targets_wake_nobody": ("asleep", nothing_else_wakes, 422),
     "holds_unchecked_at_commit": ("delayed", backfills_with_slow_plugins, 10968),
     "usage_unchecked_at_commit": ("limit", limits_two_slow_profiles, 85),
     "end_of_a_hold_wakes_nobody": ("hold", holds_two_pods, 458),
     "retry_at_sets_no_timer": ("hold", holds_come_late, 171),
     "passed_runs_go_unnoticed": ("starved", tenants_stream_on_unequal_pods, 351),
     "usage_counted_again_at_a_reload": ("cache", reloads_fair_share, 1),
-    "absent_keys_go_unnoted": ("asleep", lambda scenario: scenario.watching, 0),
+    "absent_keys_go_unnoted": ("asleep", lambda scenario: scenario.watching, 18),
 }
 
 
