@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 from datetime import timedelta
+from math import inf
 
 from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.clock import EngineClock
@@ -16,10 +17,12 @@ from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.engine.runs import Order, RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue import EquivalenceClass, Group, SchedulingQueue
 from kruntimes_core.framework.runtime import NO_HOLDS, HoldsView
+from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
 from kruntimes_core.model.hold import Hold
 
 _Runtime = tuple[str, str]
 """(namespace, name)."""
+_LEVELS_BYTES = 16 * MIB
 
 
 @dataclass(slots=True, eq=False)
@@ -50,6 +53,8 @@ class Holds:
         self._held: dict[_Runtime, dict[RunEntry, Held]] = {}
         self._passed: dict[_Runtime, dict[RunEntry, None]] = {}
         """Runs whose group had its turn, which went to a later Run; in the order in which that happened."""
+        self._levels: BoundedCache[_Runtime, float] = BoundedCache(_LEVELS_BYTES, KIB)
+        """The key that the group of the last placed Run had: the groups before it did not take that room."""
         self.version = 0
         """Grows when a hold begins, moves or ends."""
 
@@ -67,12 +72,18 @@ class Holds:
         holds, passed = self._held.get((namespace, runtime), {}), self._passed.get((namespace, runtime), {})
         return tuple(map(replace, holds.values())), tuple([entry.run.uid for entry in passed])
 
+    def level(self, namespace: str, runtime: str) -> float:
+        """The greatest key with which a group may begin a hold while others wait before it."""
+        level = self._levels.get((namespace, runtime))
+        return -inf if level is None else level
+
     def view(self, entry: RunEntry) -> HoldsView:
         """The holds of a Run's Runtime, as they are for this Run now."""
         runtime = (entry.run.namespace, entry.run.runtime)
         holds, passed = self._held.get(runtime), entry in self._passed.get(runtime, ())
+        in_turn = self._in_turn(entry)
         if holds is None:
-            return HoldsView(passed=True) if passed else NO_HOLDS
+            return NO_HOLDS if in_turn and not passed else HoldsView(passed=passed, in_turn=in_turn)
         own, others, barred = None, [], {}
         for holder, held in holds.items():
             hold = self._current(held)
@@ -82,7 +93,7 @@ class Holds:
             others.append(hold)
             if self._bars(held, entry):
                 barred[hold.pod.name] = hold
-        return HoldsView(own, tuple(others), barred, passed)
+        return HoldsView(own, tuple(others), barred, passed, in_turn)
 
     def first_passing(self, waiting: EquivalenceClass, pods: Collection[str]) -> RunEntry | None:
         """The first Run of a class that may use one of these held Pods."""
@@ -114,6 +125,7 @@ class Holds:
         """A Run got a Pod. Note the Runs of its group that it has passed, and end its hold."""
         run = entry.run
         if (group := self._queue.groups.of(run)) is not None:
+            self._levels.keep((run.namespace, run.runtime), group.key, KIB)
             for waiting in self._queue.unschedulable.classes_of(run.namespace, run.runtime):
                 first = waiting.first() if waiting.group == group.name else None
                 if first is not None and first.order < entry.order and not first.holder:
@@ -135,7 +147,7 @@ class Holds:
         for holds in self._held.values():
             for holder in holds:
                 holder.hold(False)
-        self._held, self._passed = {}, {}
+        self._held, self._passed, self._levels = {}, {}, BoundedCache(_LEVELS_BYTES, KIB)
         self.version += 1
 
     # Inside
@@ -153,6 +165,20 @@ class Holds:
         if held.ignored_by(entry.arrival, entry.order, group.name if group is not None else None):
             return False
         return not hold.allows(entry.run, self._clock.now.wall)
+
+    def _in_turn(self, entry: RunEntry) -> bool:
+        """Whether no group waits before that of the Run, or those that do have lately left room to others."""
+        group = self._queue.groups.of(entry.run)
+        if group is None or group.key <= self.level(group.namespace, group.runtime):
+            return True
+        now, groups = self._clock.now.ticks, self._queue.groups.of_runtime(group.namespace, group.runtime)
+        rank = group.rank(now)
+        for waiting in self._queue.unschedulable.classes_of(group.namespace, group.runtime):
+            other = groups.get(waiting.group or "")
+            # A group that is not known any more uses nothing.
+            if other is None or other.rank(now) < rank:
+                return False
+        return True
 
     def _ahead_of(self, group: Group) -> frozenset[int]:
         now, groups = self._clock.now.ticks, self._queue.groups.of_runtime(group.namespace, group.runtime)

@@ -207,7 +207,7 @@ class SchedulerHooks:
         candidates: the holds that the Run could have: one for each Pod that no other Run holds,
         that lacks room now, and that would pass the filters if its Runs had ended. The earliest start
         comes first, then the least lack of room. They are computed as they are read. With `group_key` active,
-        Pods on which no Run is smaller are left out: there the keys decide who gets the next room.
+        there are none while it is the turn of other groups, and none on Pods where no Run is smaller.
         Returns: a `Nomination`, or None for no hold. A hold lasts only as long as each call names its Pod.
         """
 

@@ -7,6 +7,7 @@ from collections.abc import Container, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import cache
+from math import inf
 from operator import attrgetter
 from sys import maxsize
 from typing import Any, NamedTuple
@@ -55,6 +56,8 @@ class Standing:
     passed: tuple[str, ...] = ()
     """The UIDs of the Runs that are asked first when a hold ends."""
     groups: Mapping[str, GroupUse] = field(default_factory=dict)
+    level: float = -inf
+    """See `Holds.level`."""
 
 
 def waiters_of(members: Iterable[BucketMember], now: Now, holds: bool) -> list[Waiter]:

@@ -165,7 +165,9 @@ class Questions:
     def _standing(self, namespace: str, runtime: str, now: Now) -> Standing:
         groups = self._groups.of_runtime(namespace, runtime)
         uses = {name: GroupUse(group.used, group.rank(now.ticks)[1]) for name, group in groups.items()}
-        return Standing(*self._holds.of_runtime(namespace, runtime), uses)
+        return Standing(
+            *self._holds.of_runtime(namespace, runtime), uses, self._holds.level(namespace, runtime)
+        )
 
     def _allocations(self, entry: RunEntry, decision: Decision) -> tuple[Allocation, ...]:
         """None for the snapshot of a past decision: the Runs of that time are not known."""

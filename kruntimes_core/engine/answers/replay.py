@@ -148,6 +148,7 @@ class Replay:
         self.placed.append(
             Allocation(run.namespace, pod.name, pod.uid, run.request, run.labels, run.name, run.runtime, end)
         )
+        self._turns.placing(run)
         self._carry(self.placed[-1], 1)
 
     def _carry(self, allocation: Allocation, sign: int) -> None:

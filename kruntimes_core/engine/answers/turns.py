@@ -19,6 +19,7 @@ from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import HoldsView, PreFilterState, Unschedulable, plugin_calls
 from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.pod import Capacity, RuntimePod
+from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.model.usage import added
 
@@ -55,6 +56,7 @@ class Turns:
         self._offered: list[Turn] = []
         self._held = {held.hold.run.uid: held for held in standing.holds if needs.holds}
         self._passed = dict.fromkeys(standing.passed)
+        self._level = standing.level
         self._states: dict[Hashable, PreFilterState] = {}
         """Of the last plan of each line that found no Pod."""
         self._snapshot = snapshot
@@ -70,7 +72,7 @@ class Turns:
     def rest(self, backlog: Backlog, own: str) -> Backlog:
         """What is left of the backlog, without the line of the Run with the UID `own`."""
         lines = [turn.line[turn.position :] for turn in self._all() if turn.waiter.run.uid != own]
-        standing = Standing(tuple(self._held.values()), tuple(self._passed), dict(self._groups))
+        standing = Standing(tuple(self._held.values()), tuple(self._passed), dict(self._groups), self._level)
         return replace(backlog, lines=lines, standing=standing)
 
     # The queue
@@ -99,6 +101,10 @@ class Turns:
                 self._go_on(turn)  # a holder waits alone
                 turn = Turn(turn.place, 0, [turn.line[turn.position]])
         self._asleep.append((turn, outcome))
+
+    def placing(self, run: Run) -> None:
+        """Call before a Run counts in what its group uses."""
+        self._level = self._rank(self.needs.group_of(run))[0]
 
     def leave(self, turn: Turn) -> None:
         """The Run is placed, or gets no further try."""
@@ -194,7 +200,14 @@ class Turns:
             ignored = held.ignored_by(waiter.arrival, waiter.order, self.needs.group_of(waiter.run))
             if not ignored and not hold.allows(waiter.run, snapshot.now):
                 barred[hold.pod.name] = hold
-        return HoldsView(own, tuple(others), barred, waiter.run.uid in self._passed)
+        return HoldsView(own, tuple(others), barred, waiter.run.uid in self._passed, self._in_turn(waiter))
+
+    def _in_turn(self, waiter: Waiter) -> bool:
+        group = self.needs.group_of(waiter.run)
+        if group is None or (rank := self._rank(group))[0] <= self._level:
+            return True
+        # The groups before this one had their turns, so their lines sleep.
+        return not any(self._rank(self.needs.group_of(turn.waiter.run)) < rank for turn, _ in self._asleep)
 
     def _new_hold(self, waiter: Waiter, hold: Hold) -> Held:
         group = self.needs.group_of(waiter.run)

@@ -40,6 +40,8 @@ class HoldsView:
     """The Pods that the Run may not use, by name."""
     passed: bool = False
     """Whether the Run's group had its turn, which went to a later Run."""
+    in_turn: bool = True
+    """False while room is due to other groups: a new hold would take it from them."""
 
 
 NO_HOLDS = HoldsView()
@@ -135,6 +137,8 @@ class _Candidates:
         return Hold(run=inputs.run, pod=pod, since=inputs.snapshot.now, moves=own.moves + 1 if own else 0)
 
     def __iter__(self) -> Iterator[Hold]:
+        if self._own is None and not (self._view.in_turn or self._view.passed):
+            return iter(())
         taken, pods = self.taken, self._postfilter.pods(self._inputs, self._view.passed)
         return (self.on(pod) for pod in pods if pod.name not in taken)
 

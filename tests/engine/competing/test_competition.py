@@ -18,7 +18,7 @@ from kruntimes_core.testing.plugins import active_plugin
 from tests.engine.competing.hosts import backfill, fair_share, with_plugins
 
 
-def runs(tenant, times, duration, timeout=None, **request):
+def runs(tenant, times, duration, timeout=None, /, **request):
     template = RunTemplate(labels=LabelSet({"tenant": tenant}), request=Request({"runs": 1, **request}))
     return [Arrival(at, duration, f"{tenant}-{n}", template, timeout) for n, at in enumerate(times)]
 
@@ -111,6 +111,23 @@ def test_tenants_get_their_share_within_one_slot_for_any_weights(weights):
     named = {f"t{n}": weight for n, weight in enumerate(weights)}
     used = backlog(named, 9, 130)
     assert [used[name] for name in named] == pytest.approx([9 * w / sum(weights) for w in weights], abs=1)
+
+
+@pytest.mark.parametrize("small", [{"cpu": 1}, {}], ids=["one cpu", "one slot"])
+def test_holds_do_not_give_a_tenant_with_large_runs_more_than_its_share(small):
+    arrivals = runs("a", [0] * 500, 3, **small) + runs("b", [0] * 50, 20, runs=2, cpu=2)
+    competition = Competition([fair_share(), backfill()], arrivals, runs=8, cpu=8)
+    competition.advance(200)
+    used = competition.slots(since=40)
+    assert (used["a"], 2 * used["b"]) == pytest.approx((4, 4), abs=1)
+
+
+def test_a_tenant_that_waits_for_something_else_keeps_nobody_from_a_hold():
+    arrivals = runs("stuck", [0], 1, gpu=1) + runs("a", range(90), 4, cpu=1) + runs("b", [0], 500, cpu=1)
+    arrivals += [one._replace(name="large") for one in runs("b", [20], 5, cpu=7)]
+    competition = Competition([fair_share(), backfill()], arrivals, cpu=8)
+    competition.advance(90)
+    assert competition.wait_of("large") < 10
 
 
 def test_each_tenant_with_a_share_below_one_slot_gets_one():
