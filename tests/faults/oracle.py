@@ -85,10 +85,8 @@ class View:
         return self.objections(run, labels, pod, rules) == ["room"] and _fits(run, pod, [])
 
     def is_due_a_hold(self, run: RunSpec, labels: Mapping[str, str], pod: Pod, rules: Rules) -> bool:
-        """With FairShare only where smaller Runs take its cpu: elsewhere the shares decide."""
-        cpus = [one.run.cpu for one in self.placed if one.pod_uid == pod.uid]
-        crowded_out = run.cpu + sum(cpus) > pod.capacity["cpu"] and min(cpus, default=0) < run.cpu
-        needs_one = crowded_out if rules.of(run.runtime).fair_share else run.cpu > 0
+        """With FairShare it depends on whose turn it is, which the rule `starved` judges by the result."""
+        needs_one = run.cpu > 0 and not rules.of(run.runtime).fair_share
         return needs_one and self.lacks_only_room(run, labels, pod, rules)
 
     def delays(self, run: RunSpec, holder: RunSpec, pod: Pod) -> bool:
