@@ -127,6 +127,8 @@ class Replica:
         asyncio.get_running_loop().call_soon(handler, context=self.process.context.copy())
 
     def reload(self, rules: Rules) -> None:
+        if self.network.dead:
+            return  # it was killed before the signal came, and is being torn down now
         for kind, name in ((BatchRetryWork, "batch"), (ReserveWork, "reserve")):
             if any(isinstance(work, kind) for work in self.worker.under_way):
                 self._record.count(f"reload during a {name}")
