@@ -7,6 +7,8 @@ from kruntimes_core.lab.apiserver.server import ApiServer
 from kruntimes_core.lab.runtimes.controllers import NODES
 
 _ZONE = "topology.kubernetes.io/zone"
+_CAPACITY = {"cpu": "32", "memory": "128Gi", "pods": "110"}
+"""Only for `kubectl describe node`, which divides by it."""
 _LABELS = (
     {_ZONE: "a", "nvidia.com/gpu.product": "A100"},
     {_ZONE: "a"},
@@ -20,7 +22,7 @@ def create_nodes(api: ApiServer) -> None:
     for name, labels in zip(NODES, _LABELS, strict=True):
         node: Object = {
             "metadata": {"name": name, "labels": {"kubernetes.io/hostname": name, **labels}},
-            "status": {"conditions": [{"type": "Ready", "status": "True"}]},
+            "status": {"capacity": _CAPACITY, "conditions": [{"type": "Ready", "status": "True"}]},
         }
         api.create(resource, None, node)
         api.update(resource, None, name, node)  # takes off the taint that every new Node gets
