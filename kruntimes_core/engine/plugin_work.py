@@ -47,7 +47,7 @@ from kruntimes_core.model.kept_values import KeepFailure, frozen_value
 from kruntimes_core.model.pod import Capacity
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
-from kruntimes_core.model.watch import Object
+from kruntimes_core.model.watch import Object, PackedObject
 
 T = TypeVar("T")
 
@@ -271,11 +271,14 @@ class KeepWork:
             with _named(plugin, "keep"):
                 keep = plugin.watches[self.watch].keep
                 for _, obj in self.objects:
-                    self.values.append(
-                        None if obj is None else _kept(keep, deepcopy(obj) if self.shared else obj)
-                    )
+                    self.values.append(None if obj is None else _kept(keep, self._own(obj)))
 
         return _or_failure(keep_all)
+
+    def _own(self, obj: Object) -> Object:
+        if isinstance(obj, PackedObject):
+            return obj.unpacked()
+        return deepcopy(obj) if self.shared else obj
 
 
 def _kept(keep: Callable[[Object], Any], obj: Object) -> Any:

@@ -19,12 +19,12 @@ from kruntimes_core.engine.scheduling_queue import UnschedulableRuns
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime import PluginFailure
 from kruntimes_core.model.kept_values import NOTHING_WATCHED, KeepFailure, KeptValues, MissingObjects, Watched
-from kruntimes_core.model.watch import Object, Source, Watch, object_key
+from kruntimes_core.model.watch import RBAC_COMMAND, Object, Source, Watch, object_key
 
 NOT_LISTED, FORBIDDEN, NOT_SERVED = "WatchNotListed", "WatchForbidden", "WatchNotServed"
 _COMPLETIONS = {
     NOT_LISTED: "the scheduler's first list of {what}",
-    FORBIDDEN: "the scheduler's permission to list and watch {what}",
+    FORBIDDEN: f"the scheduler's permission to list and watch {{what}} (see `{RBAC_COMMAND}`)",
     NOT_SERVED: "the API server to serve {what} in version {version}",
 }
 _FORBIDDEN_TO_USER = "your permission to list {what} (the scheduler may have it)"

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import marshal
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import KW_ONLY, dataclass
 from typing import Any, NamedTuple
 
@@ -97,6 +98,33 @@ class Watch:
             and self.namespace in (None, metadata.get("namespace"))
             and LabelSet(texts(metadata.get("labels"))).satisfies(LabelSelector.parse(self.selector))
         )
+
+
+class PackedObject(Mapping[str, Any]):
+    """An object that waits for `keep`, in one block of bytes.
+
+    The dicts of a long list take several times as much, and the allocator never gives that memory back.
+    """
+
+    __slots__ = ("_packed", "key")
+
+    def __init__(self, obj: dict[str, Any]) -> None:
+        self.key = object_key(obj)
+        self._packed = marshal.dumps(obj)
+
+    def unpacked(self) -> Object:
+        """A new copy of the object."""
+        obj: Object = marshal.loads(self._packed)  # noqa: S302 - this instance has made the bytes
+        return obj
+
+    def __getitem__(self, name: str) -> Any:
+        return self.unpacked()[name]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self.unpacked())
+
+    def __len__(self) -> int:
+        return len(self.unpacked())
 
 
 def plural_of(kind: str) -> str:

@@ -11,7 +11,7 @@ from kruntimes_core.cluster.client.resources import PODS, RUNS, WORKSPACES, ApiR
 from kruntimes_core.engine import events
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.run import RunObservation
-from kruntimes_core.model.watch import Source, object_key
+from kruntimes_core.model.watch import PackedObject, Source, object_key
 
 Object = Mapping[str, Any]
 KnownRun = Callable[[str, str], RunObservation | None]
@@ -124,18 +124,18 @@ def resource_event_handlers(
 
 
 def watched_object_handler(source: Source, handle: Callable[[events.Event], None]) -> ResourceEventHandler:
-    """What follows a source for plugins. Its observations are the objects themselves."""
+    """What follows a source for plugins. Its observations are `PackedObject`s."""
 
     def gone(namespace: str, name: str, **_: str) -> events.Event:
         key = object_key({"metadata": {"namespace": namespace, "name": name}})
         return events.ObjectChanged(source, key, None)
 
     def listed(
-        observations: Sequence[Object], version: str = "", forbidden: bool = False, **_: object
+        observations: Sequence[PackedObject], version: str = "", forbidden: bool = False, **_: object
     ) -> events.Event:
         if not version:  # only a list that the server has given has one
             return events.ObjectsUnavailable(source, forbidden)
-        return events.ObjectsListed(source, {object_key(one): one for one in observations})
+        return events.ObjectsListed(source, {one.key: one for one in observations})
 
     return ResourceEventHandler(
         resource=ApiResource(
@@ -146,8 +146,8 @@ def watched_object_handler(source: Source, handle: Callable[[events.Event], None
             optional=True,
         ),
         namespace=source.namespace,
-        decode=_without_managed_fields,
-        observe=lambda obj: events.ObjectChanged(source, object_key(obj), obj),
+        decode=_packed,
+        observe=lambda obj: events.ObjectChanged(source, obj.key, obj),
         gone=gone,
         listed=listed,
         handle=handle,
@@ -157,13 +157,12 @@ def watched_object_handler(source: Source, handle: Callable[[events.Event], None
     )
 
 
-def _without_managed_fields(obj: Object) -> Object | None:
-    """As `kubectl get` shows an object. None for what has no metadata, and so no key."""
-    metadata = obj.get("metadata") if isinstance(obj, dict) else None
-    if not isinstance(metadata, dict):
+def _packed(obj: Object) -> PackedObject | None:
+    """Without `managedFields`, as `kubectl get` shows an object. None for what has no metadata."""
+    if not isinstance(obj, dict) or not isinstance(obj.get("metadata"), dict):
         return None
-    metadata.pop("managedFields", None)
-    return obj
+    obj["metadata"].pop("managedFields", None)
+    return PackedObject(obj)
 
 
 def _run_decoder(decoder: Decoder, known_run: KnownRun) -> Callable[[Object], RunObservation]:

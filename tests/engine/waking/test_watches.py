@@ -162,7 +162,10 @@ def test_values_are_frozen_and_true_is_not_one():
     ("event", "text"),
     [
         (None, "the scheduler's first list of nodes"),
-        (ObjectsUnavailable(NODES, forbidden=True), "the scheduler's permission to list and watch nodes"),
+        (
+            ObjectsUnavailable(NODES, forbidden=True),
+            "the scheduler's permission to list and watch nodes (see `kruntimes config rbac`)",
+        ),
         (ObjectsUnavailable(NODES, forbidden=False), "the API server to serve nodes in version v1"),
     ],
 )

@@ -13,6 +13,7 @@ from kruntimes_core.cluster.client.resources import LEASES
 from kruntimes_core.cluster.client.transport import Call
 from kruntimes_core.cluster.observability.endpoints import probe_text
 from kruntimes_core.framework.profile import Profile, Profiles
+from kruntimes_core.model.watch import PackedObject
 from kruntimes_core.testing.plugins import fake_plugin, supplied_plugins
 
 FORBIDDEN = status(403, "Forbidden", 'User "u" cannot list resource "leases" in the namespace "team-a"')
@@ -214,12 +215,14 @@ def test_a_failure_of_keep_is_counted_for_each_object_and_logged_once_for_each_c
 
 def test_no_object_outlives_its_keep():
     listed = []
+    gc.collect()
 
     async def scene(site):
         begin(site)
         await site.passes(1)
         (lease,) = listed
-        assert gc.get_referrers(lease) == [listed]
+        assert (type(lease), gc.get_referrers(lease)) == (dict, [listed])
+        assert not [one for one in gc.get_objects() if type(one) is PackedObject]
 
     play(gated(gate(leases(listed.append))), scene)
 
