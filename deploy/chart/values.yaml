@@ -82,6 +82,9 @@ rbac:
   # Whether two ClusterRoles add rights on Runs, Runtimes and PersistentWorkspaces to Kubernetes' own roles view, edit and admin. Only
   # where the platform's chart does not decide who may create Runs.
   aggregateClusterRoles: false
+  # What plugins watch, as `kruntimes config rbac` prints it: the ServiceAccount may list and watch each `{apiGroup, resource,
+  # namespace}`, without a namespace in the whole cluster.
+  pluginWatches: []
 
 metrics:
   # The port of /metrics in the Pod, and of the Service.

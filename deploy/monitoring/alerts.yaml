@@ -35,7 +35,8 @@ groups:
       severity: warning
   - alert: KruntimesSchedulerRunsWaitTooLong
     annotations:
-      description: A plugin fails for these Runs, or the API server refuses their writes. The runbook shows which.
+      description: A plugin fails for these Runs or lacks the objects that it watches, or the API server refuses their writes.
+        The runbook shows which.
       runbook: docs/runbooks/runs-wait-too-long.md
       summary: A Run has waited for {{ $value | humanizeDuration }}, and an error holds it back.
     expr: max by (job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="error",job="kruntimes-scheduler-host",namespace="kruntimes-system"})
@@ -129,6 +130,16 @@ groups:
     for: 5m
     labels:
       severity: critical
+  - alert: KruntimesSchedulerWatchStopped
+    annotations:
+      description: The Runs of the plugin's profiles wait, or are placed by what was last seen.
+      runbook: docs/runbooks/watch-stopped.md
+      summary: The scheduler cannot list and watch the objects of the plugin {{ $labels.plugin }}.
+    expr: min by (job, namespace, plugin) (kruntimes_scheduler_plugin_watch_following{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
+      == 0
+    for: 5m
+    labels:
+      severity: warning
   - alert: KruntimesSchedulerMissingPermissions
     annotations:
       description: What happens without it depends on the right; the runbook says so.

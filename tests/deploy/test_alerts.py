@@ -73,6 +73,7 @@ HEALTHY: Series = {
     sample("requests_total", request="bind", outcome="OutcomeUnknown"): "2x240",
     sample("watch_following", resource="runs.kruntimes.io"): "1x240",
     sample("watch_following", "b", resource="runs.kruntimes.io"): "1x240",
+    sample("plugin_watch_following", plugin="A"): "1x240",
     sample("missing_permissions", verb="patch", resource="events.events.k8s.io"): "0x240",
     sample("process_start_time_seconds"): "1000x240",
     sample("process_start_time_seconds", "b"): "1000x240",
@@ -157,6 +158,11 @@ BREAKS: dict[str, tuple[str, Series, Mapping[str, str]]] = {
         "WatchStopped",
         {sample("watch_following", "b", resource="runs.kruntimes.io"): "0x240"},
         {"severity": "critical", "resource": "runs.kruntimes.io"},
+    ),
+    "the objects of a plugin cannot be watched": (
+        "WatchStopped",
+        {sample("plugin_watch_following", plugin="A"): "0x240"},
+        {"severity": "warning", "plugin": "A"},
     ),
     "a right is refused": (
         "MissingPermissions",

@@ -35,7 +35,8 @@ def test_any_name_of_a_release_gives_valid_objects(release: str) -> None:
 @pytest.mark.parametrize("name", ["no", "null"])
 def test_a_name_that_yaml_knows_as_something_else_stays_text(name: str) -> None:
     named = dict.fromkeys(("nameOverride", "fullnameOverride", "priorityClassName"), name)
-    rendered = render({**EVERYTHING, **named, "namespaces": [name, "2026"]}, namespace="007")
+    rbac = {**EVERYTHING["rbac"], "pluginWatches": [{"apiGroup": name, "resource": name, "namespace": name}]}
+    rendered = render({**EVERYTHING, **named, "rbac": rbac, "namespaces": [name, "2026"]}, namespace="007")
     check(rendered)
     assert rendered.pod["spec"]["priorityClassName"] == name
     assert {one["metadata"]["namespace"] for one in rendered.of("Role")} == {"007", name, "2026"}

@@ -5,6 +5,8 @@ from __future__ import annotations
 from deployment.chart import Object, Rendered, render
 from kruntimes_core.cluster.client.resources import LEASE, LEASES
 from kruntimes_core.cluster.permissions import REQUIRED, Permission
+from kruntimes_core.cluster.plugin_rbac import chart_values, grants_for, manifests
+from kruntimes_core.model.watch import Source
 from realcluster.access import rights_of
 
 READING = ("get", "list", "watch")
@@ -13,6 +15,11 @@ READING = ("get", "list", "watch")
 def for_election(right: Permission) -> bool:
     """Whether it is about the Lease, and so needed with an election, in one namespace, alone."""
     return (right.resource, right.group) == (LEASES.plural, LEASES.group)
+
+
+def for_others(role: Object) -> bool:
+    """Whether it is for the election or for plugins."""
+    return str(role["metadata"]["name"]).endswith(("-election", "-plugins"))
 
 
 def dry_run(rendered: Rendered) -> bool:
@@ -41,7 +48,7 @@ def aggregated_to(role: Object) -> set[str]:
 
 def test_the_host_has_the_rights_that_it_uses_and_no_other(rendered: Rendered) -> None:
     cluster_wide, roles = own_cluster_roles(rendered), rendered.of("Role")
-    placing = [role for role in (*cluster_wide, *roles) if not role["metadata"]["name"].endswith("-election")]
+    placing = [role for role in (*cluster_wide, *roles) if not for_others(role)]
     assert placing
     reads_alone = dry_run(rendered)
     needed = {one for one in REQUIRED if not for_election(one) and (one.verb in READING or not reads_alone)}
@@ -63,6 +70,23 @@ def test_rights_end_at_the_namespaces_that_are_named() -> None:
     assert rendered.of("ClusterRole") == rendered.of("ClusterRoleBinding") == []
     places = [one["metadata"]["namespace"] for one in rendered.of("RoleBinding")]
     assert sorted(places) == ["kruntimes-system", "team-a", "team-b"]
+
+
+def test_the_chart_grants_for_plugins_what_the_plain_manifests_do() -> None:
+    def without_names(objects: list[Object]) -> list[object]:
+        return [
+            (one["kind"], one["metadata"].get("namespace"), one.get("rules"), one.get("subjects"))
+            for one in objects
+        ]
+
+    sources = [Source("nodes"), Source("racks.example.com", namespace="1"), Source("pods", namespace="1")]
+    grants = grants_for([*sources, Source("configmaps", namespace="no")])
+    values = chart_values(grants)
+    added = [one for one in render(values).objects if one["metadata"]["name"].endswith("-plugins")]
+    plain = manifests(grants, "kruntimes-system", "kruntimes-scheduler-host")["items"]
+    assert len(added) == 6
+    assert sorted(without_names(added), key=repr) == sorted(without_names(plain), key=repr)
+    assert not render({"rbac": {**values["rbac"], "create": False}}).of("Role")
 
 
 def test_every_binding_leads_to_a_role_and_to_the_account_of_the_pods(rendered: Rendered) -> None:

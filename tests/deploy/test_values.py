@@ -57,6 +57,8 @@ def test_helm_has_nothing_against_it(values: dict[str, Any]) -> None:
         ({"image": {"digest": "sha256:abc"}}, r"at '/image/digest'"),
         ({"image": {"repository": f"registry.example.com/x@{DIGEST}"}}, r"at '/image/repository'"),
         ({"namespaces": ["Team"]}, r"at '/namespaces/0'"),
+        ({"rbac": {"pluginWatches": [{"resource": "*"}]}}, r"at '/rbac/pluginWatches/0/resource'"),
+        ({"rbac": {"pluginWatches": [{"resource": "secrets"}]}}, r"at '/rbac/pluginWatches/0'"),
         ({"leaderElection": {"leaseDuration": 15}}, r"at '/leaderElection/leaseDuration'"),
         ({"leaderElection": {"retryPeriod": "0m0.0s"}}, r"at '/leaderElection/retryPeriod'"),
         ({"leaderElection": {"renewDeadline": "10"}}, r"at '/leaderElection/renewDeadline'"),

@@ -49,7 +49,11 @@ extraVolumes:
     configMap: {name: prices, optional: true}
 extraVolumeMounts:
   - {name: prices, mountPath: /etc/prices, readOnly: true}
-rbac: {aggregateClusterRoles: true}
+rbac:
+  aggregateClusterRoles: true
+  pluginWatches:
+    - {resource: nodes}
+    - {apiGroup: example.com, resource: racks, namespace: team-a}
 podSecurityContext: {fsGroup: 2000, supplementalGroups: [3000]}
 containerSecurityContext: {runAsGroup: 65532}
 livenessProbe: {initialDelaySeconds: 30, failureThreshold: 10}

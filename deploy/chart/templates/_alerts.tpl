@@ -38,7 +38,7 @@
   labels: {severity: critical}
   annotations:
     summary: A Run has waited for {{ "{{ $value | humanizeDuration }}" }}, and an error holds it back.
-    description: A plugin fails for these Runs, or the API server refuses their writes. The runbook shows which.
+    description: A plugin fails for these Runs or lacks the objects that it watches, or the API server refuses their writes. The runbook shows which.
 - alert: KruntimesSchedulerRunsNeverFit
   expr: max by (job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="never", {{- $s -}} }) > {{ int $oldest.never }}
   for: 5m
@@ -101,6 +101,13 @@
   annotations:
     summary: The scheduler cannot list and watch {{ "{{ $labels.resource }}" }}.
     description: It decides nothing while it does not know what is in the cluster.
+- alert: KruntimesSchedulerWatchStopped
+  expr: min by (job, namespace, plugin) (kruntimes_scheduler_plugin_watch_following{ {{- $s -}} }) == 0
+  for: 5m
+  labels: {severity: warning}
+  annotations:
+    summary: The scheduler cannot list and watch the objects of the plugin {{ "{{ $labels.plugin }}" }}.
+    description: The Runs of the plugin's profiles wait, or are placed by what was last seen.
 - alert: KruntimesSchedulerMissingPermissions
   expr: max by (job, namespace, verb, resource) (kruntimes_scheduler_missing_permissions{ {{- $s -}} }) > 0
   for: 5m

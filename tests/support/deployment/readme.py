@@ -43,6 +43,8 @@ no CustomResourceDefinitions: the chart of the platform owns them. `docs/operate
 - `rbac.aggregateClusterRoles` lets the roles `view`, `edit` and `admin` read Runs, Runtimes and
   PersistentWorkspaces, and the last two create, change and delete them, but not their status. It is off,
   because the chart of the platform owns these kinds.
+- `rbac.pluginWatches` gives a ClusterRole, and a Role in each namespace that it names, whatever `namespaces`
+  says. These namespaces must exist. Wildcards and Secrets are refused.
 - `helm test` starts a Pod that asks each replica for its metrics. It succeeds when, within a minute, all
   serve them and exactly one decides.
 

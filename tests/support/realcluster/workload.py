@@ -30,14 +30,23 @@ class Workload:
     # Runtime Pods
 
     def pod(
-        self, name: str, runs: int = 4, runtime: str = "py", *, ready: bool = True, **capacity: int
+        self,
+        name: str,
+        runs: int = 4,
+        runtime: str = "py",
+        *,
+        ready: bool = True,
+        node: str = "",
+        **capacity: int,
     ) -> str:
         """A Runtime Pod that is alive, and its UID. capacity: of further resources."""
         annotations = {
             f"kruntimes.io/capacity.{resource}": str(amount)
             for resource, amount in {"runs": runs, **capacity}.items()
         }
-        made = self._create(PODS, pod_body(name, labels={"runtime": runtime}, annotations=annotations))
+        spec = {"nodeName": node} if node else None
+        body = pod_body(name, spec=spec, labels={"runtime": runtime}, annotations=annotations)
+        made = self._create(PODS, body)
         self.beat(name, ready=ready)
         return str(made["metadata"]["uid"])
 

@@ -1,0 +1,43 @@
+{{- if .Values.rbac.create }}
+{{- $watches := dict }}
+{{- range .Values.rbac.pluginWatches }}
+{{- $namespace := .namespace | default "" }}
+{{- $_ := set $watches $namespace (append (get $watches $namespace | default list) .) }}
+{{- end }}
+{{- $name := printf "%s-plugins" (include "kruntimes-scheduler.fullname" .) }}
+{{- range $namespace, $granted := $watches }}
+{{- $kind := ternary "ClusterRole" "Role" (empty $namespace) }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ $kind }}
+metadata:
+  name: {{ $name | quote }}
+  {{- with $namespace }}
+  namespace: {{ . | quote }}
+  {{- end }}
+  labels:
+    {{- include "kruntimes-scheduler.labels" $ | nindent 4 }}
+rules:
+  {{- range $granted }}
+  - apiGroups: [{{ .apiGroup | default "" | quote }}]
+    resources: [{{ .resource | quote }}]
+    verbs: [list, watch]
+  {{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ $kind }}Binding
+metadata:
+  name: {{ $name | quote }}
+  {{- with $namespace }}
+  namespace: {{ . | quote }}
+  {{- end }}
+  labels:
+    {{- include "kruntimes-scheduler.labels" $ | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: {{ $kind }}
+  name: {{ $name | quote }}
+subjects:
+  {{- include "kruntimes-scheduler.subjects" $ | nindent 2 }}
+{{- end }}
+{{- end }}

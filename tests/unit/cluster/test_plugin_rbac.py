@@ -1,0 +1,56 @@
+"""`kruntimes config rbac` grants what plugins watch, and no more."""
+
+import pytest
+import yaml
+
+from kruntimes_core.cli.main import main
+from kruntimes_core.cluster.plugin_rbac import chart_values, grants_for
+from kruntimes_core.model.watch import Source
+
+GPU_PROFILE = """
+profiles:
+- name: gpu
+  runtimes: [torch]
+  plugins: {enabled: [{name: LabelFilter, arguments: {rules: [{nodes: gpu}]}}]}
+"""
+
+
+def test_each_resource_is_granted_once_and_only_where_it_is_watched():
+    sources = [
+        Source("racks.example.com", "v1", "ops"),
+        Source("racks.example.com", "v2", "ops", "a=b"),
+        Source("configmaps", namespace="ops"),
+        Source("configmaps"),
+    ]
+    assert chart_values(grants_for(sources))["rbac"]["pluginWatches"] == [
+        {"apiGroup": "", "resource": "configmaps"},
+        {"apiGroup": "example.com", "resource": "racks", "namespace": "ops"},
+    ]
+
+
+def test_the_rules_follow_the_arguments_of_plugins_in_any_profile(tmp_path, capsys):
+    (tmp_path / "c.yaml").write_text(GPU_PROFILE)
+    assert main(["config", "rbac", "--config", str(tmp_path / "c.yaml")]) == 0
+    shown = capsys.readouterr()
+    assert (yaml.safe_load(shown.out), shown.err) == (
+        {"rbac": {"pluginWatches": [{"apiGroup": "", "resource": "nodes"}]}},
+        "",
+    )
+    assert main(["config", "rbac"]) == 0
+    shown = capsys.readouterr()
+    assert yaml.safe_load(shown.out) == {"rbac": {"pluginWatches": []}}
+    assert "no active plugin watches anything" in shown.err
+
+
+@pytest.mark.parametrize(
+    ("arguments", "said"),
+    [
+        (["-o", "manifests", "--serviceaccount", "host"], "is not NAMESPACE:NAME"),
+        (["-o", "manifests", "--serviceaccount", "system:serviceaccount:a:b"], "is not NAMESPACE:NAME"),
+        (["--serviceaccount", "a:b"], "needs -o manifests"),
+    ],
+)
+def test_a_wrong_account_is_refused_in_one_line(arguments, said, capsys):
+    assert main(["config", "rbac", *arguments]) == 2
+    shown = capsys.readouterr()
+    assert (shown.out, shown.err.count("\n"), said in shown.err) == ("", 1, True)
