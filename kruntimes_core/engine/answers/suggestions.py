@@ -304,6 +304,7 @@ class HelpSearch:
         needless = any(isinstance(one, EndRuns) and not (one.ending or one.later) for one in made)
         if replay.own_pod is None or needless:
             return None
+        made.sort(key=lambda one: isinstance(one, EndRuns))  # as in the replay, Runs end after the rest
         return Suggestion(tuple(made), replay.own_pod, tuple(one.run_name for one in replay.placed))
 
     def _deleted(self, replays: Replays) -> Pausing[tuple[Situation, Backlog, list[Allocation]]]:

@@ -117,7 +117,10 @@ def _without_suggestion(answer: _Document) -> Iterator[str]:
     if answer["plugin"] in found["leftOut"]:
         yield f"The plugin {answer['plugin']} holds it back, based on its own state ({Job.WAIT})"
     elif found["queueTooLong"]:
-        yield f"A long queue goes first ({Job.WAIT}, {Job.FLEET})"
+        yield f"A long queue goes first, too long to find what places this Run ({Job.WAIT}, {Job.FLEET})"
+        if (missing := answer["missingPods"]) and missing["like"] and missing["pods"]:
+            pods = f"{'' if missing['complete'] else 'about '}{counted(missing['pods'], 'more Pod')}"
+            yield f"With {pods} like {missing['like']}, {counted(missing['runs'], 'waiting Run')} would start"
     elif answer["tier"] and answer["funnel"]:
         yield f"No change that was tried helps: see what {answer['plugin']} requires ({Job.OPERATOR})"
     elif _only_planned(answer):

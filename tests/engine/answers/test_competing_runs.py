@@ -316,6 +316,17 @@ def test_a_long_queue_for_new_pods_does_not_crowd_out_other_advice(
     assert (helps(answer), answer["help"]["queueTooLong"]) == (["change the Run: it requests no cpu"], True)
 
 
+def test_changes_are_named_in_the_order_in_which_they_must_happen(host: Host) -> None:
+    host.pod(annotations={"kruntimes.io/unschedulable": "true"})
+    for name in ("older", "r"):
+        host.run(name)
+    host.settle()
+    assert helps(ask(host))[-1] == (
+        "an operator, wait: the annotation kruntimes.io/unschedulable is removed from py-0"
+        " and 1 Run on py-0 ends, with room going first to older"
+    )
+
+
 def test_a_runtime_without_pods_needs_one_unless_its_runs_wait_for_something_else(host: Host) -> None:
     host.run("r", workspace="missing")
     host.settle()
@@ -351,7 +362,10 @@ def test_a_queue_too_long_to_follow_gives_no_false_advice(
     monkeypatch.setattr(replay, "MOST_PLANS", 101)
     answer = ask(behind_small_runs(host, 150, requests={"cpu": 1}))
     assert (helps(answer), answer["help"]["queueTooLong"]) == ([], True)
-    assert "A long queue goes first" in answer["summary"]
+    assert answer["summary"].endswith(
+        "A long queue goes first, too long to find what places this Run (wait, the fleet)."
+        " With about 25 more Pods like py-0, 100 waiting Runs would start."
+    )
     assert (answer["missingPods"]["pods"], answer["missingPods"]["complete"]) == (25, False)
     assert ask(host, pods=["like=py-0,runs=140,cpu=140"])["reason"] == "Queued"
 
