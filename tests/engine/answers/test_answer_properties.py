@@ -193,7 +193,7 @@ def comparable(answer: AnswerDocument, same_order: bool) -> AnswerDocument:
 def test_a_plan_on_live_objects_answers_as_the_host_does(profiles: Profiles) -> None:
     outcomes: Counter[str] = Counter()
 
-    @settings(max_examples=45, phases=[Phase.generate], derandomize=True, database=None)
+    @settings(max_examples=90, phases=[Phase.generate], derandomize=True, database=None)
     @given(histories())
     def play(history: list[Step]) -> None:
         played = History(host := Host(profiles))
