@@ -11,10 +11,13 @@ from virtual.site import play
 from kruntimes_core import Reject, Watch
 from kruntimes_core.cluster.client.resources import LEASES
 from kruntimes_core.cluster.client.transport import Call
+from kruntimes_core.cluster.dry_run.comparer import DryRunSettings
+from kruntimes_core.cluster.leader_election.protocol import AlwaysLeading
 from kruntimes_core.cluster.observability.endpoints import probe_text
 from kruntimes_core.framework.profile import Profile, Profiles
 from kruntimes_core.model.watch import PackedObject
 from kruntimes_core.testing.plugins import fake_plugin, supplied_plugins
+from tests.unit.cluster.dry_run.scene import Beside
 
 FORBIDDEN = status(403, "Forbidden", 'User "u" cannot list resource "leases" in the namespace "team-a"')
 MISSING = 'missing_permissions{resource="leases.coordination.k8s.io",verb="list"}'
@@ -225,6 +228,40 @@ def test_no_object_outlives_its_keep():
         assert not [one for one in gc.get_objects() if type(one) is PackedObject]
 
     play(gated(gate(leases(listed.append))), scene)
+
+
+def test_a_standby_keeps_the_values_too():
+    class Standby(AlwaysLeading):
+        leading = False
+
+    async def scene(site):
+        begin(site)
+        await site.passes(1)
+        (store,) = site.host.engine.watches.stores
+        assert (site.host.deciding, dict(store.values.by_key)) == (False, {"team-a/gate": "open"})
+
+    play(gated(gate(leases())), scene, leadership=Standby())
+
+
+def test_a_dry_run_compares_only_while_it_knows_the_objects():
+    async def scene(site):
+        other = Beside(site)
+        site.api.missing.add("leases")
+        site.pod("py-0", runs=9)
+        site.run("blind")
+        site.start()
+        await site.passes(1)
+        other.binds("blind", "py-0")
+        await site.passes(1)
+        site.api.missing.clear()
+        send(site, "POST", body={"metadata": {"name": "gate"}, "spec": {"holderIdentity": "open"}})
+        site.run("r")
+        await site.passes(6)
+        other.binds("r", "py-0")
+        await site.passes(1)
+        assert other.counts() == (1, 0, {"gap": 1})
+
+    play(gated(gate(leases())), scene, dry_run=DryRunSettings())
 
 
 def test_a_reload_starts_lists_again_and_stops_watches():
