@@ -108,7 +108,7 @@ def test_the_reference_names_all_metrics_of_a_host(profiles: Profiles) -> None:
         families = re.findall(r"^# HELP (\S+) (?!Deprecated)", shown, re.MULTILINE)
         assert sorted(set(re.findall(r"`((?:kruntimes_scheduler|process)_\w+)`", page))) == sorted(families)
 
-    play(profiles, scene, events=EventWay().sink())
+    play(profiles, scene, events=EventWay().sink(), runtime_label=True)
 
 
 PLAIN = "text/plain; version=0.0.4; charset=utf-8"
