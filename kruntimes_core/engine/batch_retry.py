@@ -11,8 +11,9 @@ from dataclasses import dataclass
 
 from kruntimes_core.engine.counters import Counters
 from kruntimes_core.engine.current_profiles import CurrentProfiles
+from kruntimes_core.engine.cycle import Cycle
 from kruntimes_core.engine.failure_handling import FailureHandler
-from kruntimes_core.engine.plugin_work import BatchRetryWork, Cycle, PlanWork
+from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_cycle import SchedulingCycle
 from kruntimes_core.engine.scheduling_queue import EquivalenceClass, SchedulingQueue

@@ -32,9 +32,10 @@ from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import Journal
 from kruntimes_core.engine.failure_handling import FailureHandler
 from kruntimes_core.engine.holds import Holds
+from kruntimes_core.engine.keep_work import KeepWork
 from kruntimes_core.engine.outcome_resolver import OutcomeResolver
 from kruntimes_core.engine.pending_runs import PendingRuns
-from kruntimes_core.engine.plugin_work import BatchRetryWork, KeepWork, Work, WorkResult
+from kruntimes_core.engine.plugin_work import BatchRetryWork, Work, WorkResult
 from kruntimes_core.engine.profile_queue import NO_PROFILES
 from kruntimes_core.engine.reserve import AssumedRuns
 from kruntimes_core.engine.run_event_handlers import RunEventHandlers

@@ -9,9 +9,10 @@ from kruntimes_core.engine.api_calls import CallQueue, PendingTerminal, PendingT
 from kruntimes_core.engine.clock import EngineClock, ticks
 from kruntimes_core.engine.counters import OTHER, Counters, SyncResult
 from kruntimes_core.engine.current_profiles import CurrentProfiles
+from kruntimes_core.engine.cycle import Cycle
 from kruntimes_core.engine.decisions import PLUGIN_ERROR, Cause, Decision, Journal, Outcome
 from kruntimes_core.engine.holds import Holds
-from kruntimes_core.engine.plugin_work import Cycle, QueueKeyWork
+from kruntimes_core.engine.plugin_work import QueueKeyWork
 from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue import SMALLEST_PAUSE, EquivalenceClass, SchedulingQueue
 from kruntimes_core.engine.text_corrections import TextCorrections

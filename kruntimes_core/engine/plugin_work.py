@@ -6,36 +6,30 @@ Work holds only values, so it can run on a different thread than the engine. The
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterator, Mapping, Set
-from contextlib import contextmanager
-from copy import deepcopy
+from collections.abc import Callable, Mapping, Set
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import Any, TypeVar
+from typing import Any
 
-from kruntimes_core.engine.decisions import NONE_TURNED_DOWN, Decision, PodRejection
-from kruntimes_core.engine.runs import Assumption, RunEntry, Stage
-from kruntimes_core.engine.scheduling_queue import EquivalenceClass, Group, check_key
+from kruntimes_core.engine.cycle import Cycle
+from kruntimes_core.engine.decisions import Decision
+from kruntimes_core.engine.keep_work import KeepWork, kept_value
+from kruntimes_core.engine.runners import Runners, as_plugin_error, or_failure
+from kruntimes_core.engine.runs import Assumption, RunEntry
+from kruntimes_core.engine.scheduling_queue import Group, check_key
 from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.profile import (
     ActivePlugin,
-    CurrentCall,
     Hook,
-    HookWrapper,
-    InterruptedCallError,
     PluginError,
     Profile,
-    Profiles,
-    wrap_hooks,
 )
 from kruntimes_core.framework.runtime import (
-    ROOM_HELD,
     HoldsView,
     InvalidRunResult,
     PlanOutcome,
     PluginFailure,
     PodScores,
-    PreFilterState,
     Runner,
     ScheduleResult,
     Unschedulable,
@@ -43,143 +37,12 @@ from kruntimes_core.framework.runtime import (
     best_pod,
     plugin_calls,
 )
-from kruntimes_core.model.kept_values import KeepFailure, frozen_value
 from kruntimes_core.model.pod import Capacity
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
-from kruntimes_core.model.watch import Object, PackedObject
-
-T = TypeVar("T")
 
 # A batch ends after this many plugin calls, so that it takes little longer than one plan may.
 _BATCH_CALLS = 1_000
-
-
-class Runners:
-    """One `Runner` for each profile, all of one worker.
-
-    With `rebuild=True` the worker builds its own plugin instances instead of using the profile's.
-    """
-
-    def __init__(
-        self,
-        reuse: bool = True,
-        rebuild: bool = False,
-        current: CurrentCall | None = None,
-        wrap: HookWrapper | None = None,
-    ) -> None:
-        """current: records which plugin is being built. wrap: see `wrap_hooks`."""
-        self._wrap = wrap
-        self._reuse = reuse
-        self._rebuild = rebuild
-        self._current = current or CurrentCall()
-        self._runners: dict[str, tuple[Profile, Runner]] = {}
-
-    def of(self, profile: Profile) -> Runner:
-        """The runner of a profile. It replaces the runner of an earlier profile with the same name.
-
-        Raises `PluginError` where an instance cannot be built.
-        """
-        known, runner = self._runners.get(profile.name, (None, None))
-        if runner is None or known is not profile:
-            own = profile
-            if self._rebuild and profile.build is not None:
-                own = replace(profile, plugins=profile.build(self._current))
-            if self._wrap is not None:
-                (own,) = wrap_hooks(Profiles((own,)), self._wrap, keep=True).all
-            runner = Runner(own, self._reuse)
-            self._runners[profile.name] = (profile, runner)
-        return runner
-
-    def plugins(self, profile: Profile) -> tuple[ActivePlugin, ...]:
-        """The plugins of a profile, with the instances of this worker. Raises `PluginError`, as `of`."""
-        return self.of(profile).profile.plugins
-
-
-@dataclass(slots=True, eq=False)
-class Cycle:
-    """A scheduling cycle of one Run. Only the engine changes it, and only between two pieces of work."""
-
-    entry: RunEntry
-    token: int
-    run: Run
-    profile: Profile
-    snapshot: Snapshot
-    version: int
-    """The version of the namespace when the snapshot was taken."""
-    equivalence_class: EquivalenceClass | None = None
-    """The class whose first Run this is, if it was taken from one."""
-    before: PreFilterState | None = None
-    """The prefilter state from the last plan of a waiting Run."""
-    holds: HoldsView | None = None
-    """The holds when the snapshot was taken; None unless the profile has `postfilter`."""
-    holds_version: int = 0
-    turned_down: Mapping[str, PodRejection] = NONE_TURNED_DOWN
-    """Pods that refused the reservation in this cycle, by name."""
-    overtaken: bool = False
-    """Whether a plan found no Pod, but was outdated when it ended: a Pod found later is due to a change."""
-    steps: Generator[PlanWork | CheckWork | ReserveWork, Any, None] | None = None
-    """The generator that receives the result of each piece of work; None until the cycle begins."""
-
-    @property
-    def void(self) -> bool:
-        """Whether the cycle is obsolete, because something else moved the Run to another stage."""
-        return self.entry.token != self.token
-
-    def begin(self, steps: Generator[PlanWork | CheckWork | ReserveWork, Any, None]) -> None:
-        """Begin with the first of the steps."""
-        self.steps = steps
-        next(steps)
-
-    def enter(self, stage: Stage) -> None:
-        """Move the Run to a stage."""
-        self.entry.enter(stage)
-        self.token = self.entry.token
-
-    def renew(self, profile: Profile, snapshot: Snapshot, version: int) -> None:
-        """Go on with the Run, its profile and the namespace as they are now."""
-        if profile is not self.profile:
-            self.turned_down = NONE_TURNED_DOWN
-        self.run = self.entry.run
-        self.profile = profile
-        self.snapshot = snapshot
-        self.version = version
-
-    def see(self, holds: HoldsView | None, version: int) -> None:
-        """Go on with the holds as they are now."""
-        self.holds = holds
-        self.holds_version = version
-
-    def changes_hold(self, outcome: Unschedulable) -> bool:
-        """Whether a plan begins, moves or ends the Run's hold."""
-        return self.holds is not None and outcome.hold is not self.holds.own
-
-    @property
-    def excluded(self) -> Mapping[str, PodRejection]:
-        """For the record: the Pods that the Run may not use although the filters may let them pass."""
-        if self.holds is None or not self.holds.barred:
-            return self.turned_down
-        plugin = self.profile.implementing("postfilter")[0].name
-        held = {
-            pod: PodRejection(plugin, Reject(ROOM_HELD, f"held for {hold.run.name}"))
-            for pod, hold in self.holds.barred.items()
-        }
-        return {**held, **self.turned_down}
-
-    def turn_down(self, plugin: str | None, rejects: Mapping[str, Reject]) -> None:
-        """Exclude these Pods for the rest of the cycle. plugin: who rejected them; None for the host."""
-        refused = {pod: PodRejection(plugin, reject) for pod, reject in rejects.items()}
-        self.turned_down = {**self.turned_down, **refused}
-
-    def decision(self, **what: Any) -> Decision:
-        """The decision that this cycle came to."""
-        return Decision(
-            run=self.run,
-            profile=self.profile,
-            snapshot=self.snapshot,
-            turned_down=self.excluded,
-            **what,
-        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -206,13 +69,13 @@ class QueueKeyWork:
 
         def queue_key() -> Any:
             plugin = runners.plugins(self.owner)[self.owner.plugins.index(self.plugin)]
-            with _named(self.plugin, "queue_key"):
+            with as_plugin_error(self.plugin, "queue_key"):
                 call = plugin_calls.positional(plugin.hooks["queue_key"], plugin_calls.QUEUE_KEY)
                 key = call(self.run, self.now, self.last, self.last_of_runtime)
                 check_key(self.plugin, key, self.sample, self.last)
                 return key
 
-        return _or_failure(queue_key)
+        return or_failure(queue_key)
 
     def decision(self, **what: Any) -> Decision:
         """The decision to record if the plugin fails."""
@@ -244,55 +107,7 @@ class GroupKeyWork:
                         raise error from None
             return keys
 
-        return _or_failure(group_keys)
-
-
-@dataclass(slots=True, kw_only=True, eq=False)
-class KeepWork:
-    """Call the `keep` of one watch for some objects."""
-
-    profile: Profile
-    plugin: str
-    watch: str
-    objects: tuple[tuple[str, Object | None], ...]
-    """Each with its key; None for one that is gone."""
-    shared: bool
-    """Whether other watches get the same objects, so that this one needs copies."""
-    begun: bool = False
-    values: list[Any] = field(default_factory=list)
-    """One for each object so far. They are here, and not the result, so that a call that hangs loses none."""
-
-    def execute(self, runners: Runners) -> PluginFailure | None:
-        """None, or why it ended early."""
-
-        def keep_all() -> None:
-            plugin = next(one for one in runners.plugins(self.profile) if one.name == self.plugin)
-            self.begun = True
-            with _named(plugin, "keep"):
-                keep = plugin.watches[self.watch].keep
-                for _, obj in self.objects:
-                    self.values.append(None if obj is None else _kept(keep, self._own(obj)))
-
-        return _or_failure(keep_all)
-
-    def _own(self, obj: Object) -> Object:
-        if isinstance(obj, PackedObject):
-            return obj.unpacked()
-        return deepcopy(obj) if self.shared else obj
-
-
-def _kept(keep: Callable[[Object], Any], obj: Object) -> Any:
-    try:
-        value = keep(obj)
-        try:
-            return frozen_value(value)
-        except (TypeError, ValueError) as error:
-            problem = f"returned {plugin_calls.safe_repr(value)[:60]}, but {error}; return a small JSON value"
-            return KeepFailure(plugin_calls.one_line(problem))
-    except (KeyboardInterrupt, InterruptedCallError):
-        raise
-    except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
-        return KeepFailure(plugin_calls.describe(error), plugin_calls.place_in_code(error, keep))
+        return or_failure(group_keys)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -315,7 +130,7 @@ class PlanWork(RunWork):
 
     def execute(self, runners: Runners) -> PlanOutcome:
         """The result of the plan."""
-        return _or_failure(
+        return or_failure(
             lambda: runners.of(self.profile).plan(self.run, self.snapshot, self.excluded, holds=self.holds)
         )
 
@@ -329,7 +144,7 @@ class CheckWork(RunWork):
 
     def execute(self, runners: Runners) -> ScheduleResult | PluginFailure | None:
         """The Pod as it is now, or None if it does not pass any more."""
-        return _or_failure(lambda: runners.of(self.profile).check(self.run, self.snapshot, self.pod_name))
+        return or_failure(lambda: runners.of(self.profile).check(self.run, self.snapshot, self.pod_name))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -386,7 +201,7 @@ class ReserveWork(RunWork):
                 continue
             called.append(plugin)
             try:
-                with _named(plugin, "reserve"):
+                with as_plugin_error(plugin, "reserve"):
                     call = plugin_calls.positional(built[place].hooks["reserve"], plugin_calls.RESERVE)
                     reject = plugin_calls.check_rejection(
                         plugin, call(pod, states[place], self.run), "reserve"
@@ -424,11 +239,11 @@ class UnreserveWork:
 
         def unreserve() -> None:
             plugin = runners.plugins(made.profile)[place]
-            with _named(self.plugin, "unreserve"):
+            with as_plugin_error(self.plugin, "unreserve"):
                 call = plugin_calls.positional(plugin.hooks["unreserve"], plugin_calls.UNRESERVE)
                 call(made.pod, state, made.run, self.bound)
 
-        return _or_failure(unreserve)
+        return or_failure(unreserve)
 
 
 Work = (
@@ -484,7 +299,7 @@ class EvaluateWork:
 
     def execute(self, runners: Runners) -> tuple[Evaluation, ...] | PluginFailure:
         """One evaluation for each input, in order."""
-        return _or_failure(
+        return or_failure(
             lambda: tuple([_evaluate(runners.of(self.profile).profile, each) for each in self.inputs])
         )
 
@@ -513,7 +328,7 @@ class AnswerWork:
 
     def execute(self, runners: Runners) -> object:
         """What `advance` returns, or `PluginFailure`."""
-        return _or_failure(lambda: self.advance(runners.of(self.profile).profile))
+        return or_failure(lambda: self.advance(runners.of(self.profile).profile))
 
 
 PluginWork = Work | EvaluateWork | AnswerWork
@@ -533,25 +348,6 @@ def plugins_of(work: PluginWork) -> tuple[ActivePlugin, ...]:
         return (work.plugin,)
     if isinstance(work, KeepWork):
         # A watchdog finds a hook by its code on the stack. `keep` may have none, so its caller counts.
-        hooks = {"keep": Hook(_kept, ())}
+        hooks = {"keep": Hook(kept_value, ())}
         return tuple(replace(one, hooks=hooks) for one in work.profile.plugins if one.name == work.plugin)
     return work.profile.plugins
-
-
-# Inside.
-
-
-@contextmanager
-def _named(plugin: ActivePlugin, hook: str) -> Iterator[None]:
-    """Turn any exception in the block into a `PluginError` that names the plugin."""
-    try:
-        yield
-    except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
-        raise plugin_calls.plugin_error(plugin, hook, error) from None
-
-
-def _or_failure(call: Callable[[], T]) -> T | PluginFailure:
-    try:
-        return call()
-    except PluginError as error:
-        return PluginFailure(error)

@@ -16,10 +16,11 @@ from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.counters import ConflictStage, Counters
 from kruntimes_core.engine.current_profiles import CurrentProfiles
+from kruntimes_core.engine.cycle import Cycle
 from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY, Journal, Outcome
 from kruntimes_core.engine.failure_handling import FailureHandler
 from kruntimes_core.engine.holds import Holds
-from kruntimes_core.engine.plugin_work import CheckWork, Cycle, PlanWork, ReserveAnswer, ReserveWork
+from kruntimes_core.engine.plugin_work import CheckWork, PlanWork, ReserveAnswer, ReserveWork
 from kruntimes_core.engine.profile_queue import ProfileQueue
 from kruntimes_core.engine.reserve import AssumedRuns
 from kruntimes_core.engine.runs import Assumption, RunEntry, Stage

@@ -25,6 +25,7 @@ from kruntimes_core.model.encode import (
 from kruntimes_core.model.kept_values import NO_VALUES, KeepFailure, KeptValues, plain_value
 from kruntimes_core.model.pod import PodObservation, RuntimePod
 from kruntimes_core.model.run import Phase, RunObservation
+from kruntimes_core.model.watch import source_of
 from kruntimes_core.model.workspace import WorkspaceObservation
 
 DUMP_API_VERSION = "kruntimes.io/dump/v1"
@@ -79,7 +80,7 @@ class StateDump:
             watches=[
                 WatchState(
                     {"profile": one.profile.name, "plugin": one.plugin.name, "name": one.name}
-                    | {**one.watch.source._asdict(), "missing": one.missing},
+                    | {**source_of(one.watch)._asdict(), "missing": one.missing},
                     NO_VALUES if one.missing else one.values,
                 )
                 for one in sorted(watches.stores, key=attrgetter("profile.name", "plugin.name", "name"))

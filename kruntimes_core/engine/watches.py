@@ -14,12 +14,12 @@ from kruntimes_core.engine import events
 from kruntimes_core.engine.clock import SECOND, EngineClock, Timers
 from kruntimes_core.engine.counters import Counters
 from kruntimes_core.engine.current_profiles import CurrentProfiles
-from kruntimes_core.engine.plugin_work import KeepWork
+from kruntimes_core.engine.keep_work import KeepWork
 from kruntimes_core.engine.scheduling_queue import UnschedulableRuns
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime import PluginFailure
 from kruntimes_core.model.kept_values import NOTHING_WATCHED, KeepFailure, KeptValues, MissingObjects, Watched
-from kruntimes_core.model.watch import RBAC_COMMAND, Object, Source, Watch, object_key
+from kruntimes_core.model.watch import RBAC_COMMAND, Object, Source, Watch, object_key, selects, source_of
 
 NOT_LISTED, FORBIDDEN, NOT_SERVED = "WatchNotListed", "WatchForbidden", "WatchNotServed"
 _COMPLETIONS = {
@@ -34,7 +34,7 @@ _FIRST_RETRY, _LONGEST_RETRY = 5 * SECOND, 300 * SECOND
 
 
 @dataclass(slots=True, eq=False)
-class Store:
+class WatchStore:
     """One watch of one plugin in one profile."""
 
     profile: Profile
@@ -60,7 +60,7 @@ class Store:
         """What the Runs of the profile wait for."""
         if self.missing is None:
             return None
-        source = self.watch.source
+        source = source_of(self.watch)
         mine = self.for_user and self.missing == FORBIDDEN
         completion = (_FORBIDDEN_TO_USER if mine else _COMPLETIONS[self.missing]).format(
             what=source.title, version=source.version
@@ -84,7 +84,7 @@ class Watches:
         self._clock = clock
         self._timers = timers
         self._counters = counters
-        self.stores: list[Store] = []
+        self.stores: list[WatchStore] = []
         self._watched: dict[str, Watched] = {}
         """By profile."""
         self.reload()
@@ -94,12 +94,12 @@ class Watches:
     @property
     def sources(self) -> list[Source]:
         """What is to be listed and watched; each once."""
-        return list(dict.fromkeys(store.watch.source for store in self.stores))
+        return list(dict.fromkeys(source_of(store.watch) for store in self.stores))
 
     @property
     def unlisted(self) -> list[Source]:
         """The sources that need a list: also those for which a reload has brought another `keep`."""
-        return list(dict.fromkeys(store.watch.source for store in self.stores if not store.listed))
+        return list(dict.fromkeys(source_of(store.watch) for store in self.stores if not store.listed))
 
     def of(self, runtime: str) -> Watched:
         """The values for the plans of a Runtime. It is the same object until one of them changes."""
@@ -118,7 +118,7 @@ class Watches:
                 for name, watch in plugin.watches.items():
                     store = former.get((profile.name, plugin.name, name))
                     if store is None or store.watch is not watch:
-                        store = Store(profile, plugin, name, watch)
+                        store = WatchStore(profile, plugin, name, watch)
                     store.profile, store.plugin = profile, plugin
                     self.stores.append(store)
         self._watched = {store.profile.name: self._collect(store.profile) for store in self.stores}
@@ -128,7 +128,7 @@ class Watches:
         for store in self.stores:
             if isinstance(event, events.ObjectsGiven):
                 self._listed(
-                    store, {object_key(one): one for one in event.objects if store.watch.selects(one)}
+                    store, {object_key(one): one for one in event.objects if selects(store.watch, one)}
                 )
             elif isinstance(event, events.ValuesGiven):
                 if (store.profile.name, store.plugin.name, store.name) == (
@@ -138,7 +138,7 @@ class Watches:
                 ):
                     store.listed, store.pending, store.at_work = True, {}, None
                     self._apply(store, {**dict.fromkeys(store.values.by_key), **event.values})
-            elif event.source != store.watch.source:
+            elif event.source != source_of(store.watch):
                 continue
             elif isinstance(event, events.ObjectsListed):
                 self._listed(store, event.objects)
@@ -195,13 +195,13 @@ class Watches:
 
     # Inside
 
-    def _due(self, without: Set[str]) -> Iterator[Store]:
+    def _due(self, without: Set[str]) -> Iterator[WatchStore]:
         for store in self.stores:
             free = store.at_work is None and store.paused_until <= self._clock.now.ticks
             if store.pending and free and store.profile.name not in without:
                 yield store
 
-    def _retry_later(self, store: Store, key: str, obj: Object | None) -> None:
+    def _retry_later(self, store: WatchStore, key: str, obj: Object | None) -> None:
         """A timeout may come from a busy machine, and a ConfigMap may never change again."""
         if key in store.pending:
             return
@@ -213,19 +213,19 @@ class Watches:
             lambda: store.pending.update({key: obj}),
         )
 
-    def _listed(self, store: Store, objects: Mapping[str, Object]) -> None:
+    def _listed(self, store: WatchStore, objects: Mapping[str, Object]) -> None:
         gone = [key for key in store.values.by_key if key not in objects]
         store.listed, store.at_work, store.timed_out = True, None, {}
         store.pending = {**dict.fromkeys(sorted(gone)), **objects}
         self._apply(store, {})
 
-    def _lost(self, store: Store, reason: str) -> None:
+    def _lost(self, store: WatchStore, reason: str) -> None:
         store.listed, store.pending, store.at_work, store.timed_out = False, {}, None, {}
         if store.missing != reason:
             store.missing, store.values = reason, KeptValues()
             self._publish(store, [])
 
-    def _apply(self, store: Store, values: Mapping[str, object]) -> None:
+    def _apply(self, store: WatchStore, values: Mapping[str, object]) -> None:
         changed = []
         for key, value in values.items():
             if (replaced := store.values.replacing(key, value)) is not store.values:
@@ -238,7 +238,7 @@ class Watches:
             store.missing = None
             self._publish(store, [])
 
-    def _publish(self, store: Store, changed: list[str]) -> None:
+    def _publish(self, store: WatchStore, changed: list[str]) -> None:
         """Let plans see the store as it is now, and wake the Runs whose answers that may change."""
         name = store.profile.name
         before, self._watched[name] = self._watched[name], self._collect(store.profile)

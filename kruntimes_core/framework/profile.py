@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar
 
-from kruntimes_core.model.watch import Source, Watch
+from kruntimes_core.model.watch import Source, Watch, source_of
 
 T = TypeVar("T")
 
@@ -188,7 +188,7 @@ class Profiles:
     def sources(self) -> set[Source]:
         """What their plugins watch."""
         plugins = (plugin for profile in self.all for plugin in profile.plugins)
-        return {watch.source for plugin in plugins for watch in plugin.watches.values()}
+        return {source_of(watch) for plugin in plugins for watch in plugin.watches.values()}
 
     def of(self, runtime: str) -> Profile:
         """The profile that places the Runs of `runtime`."""

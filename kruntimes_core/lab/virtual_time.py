@@ -15,7 +15,8 @@ from kruntimes_core.engine.api_calls import Found, NotFound, Read, ReadAnswer, W
 from kruntimes_core.engine.clock import Now, ticks
 from kruntimes_core.engine.engine import Engine, Settings
 from kruntimes_core.engine.events import Event
-from kruntimes_core.engine.plugin_work import Runners, Work, WorkResult, plugins_of
+from kruntimes_core.engine.plugin_work import Work, WorkResult, plugins_of
+from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import CurrentCall
 

@@ -24,9 +24,33 @@ class KeepFailure(NamedTuple):
     place: str = ""
 
 
+class KeptDict(FrozenMap[str, Any]):
+    """A JSON object that cannot be changed. It equals the dict that `keep` returned."""
+
+    __slots__ = ()
+    __hash__ = FrozenMap.__hash__
+
+    def __eq__(self, other: object) -> bool:
+        return self._items == dict(other) if isinstance(other, Mapping) else NotImplemented
+
+
+class KeptList(tuple[Any, ...]):
+    """The same for a JSON array."""
+
+    __slots__ = ()
+    __hash__ = tuple.__hash__
+
+    def __eq__(self, other: object) -> bool:
+        return tuple.__eq__(self, tuple(other) if isinstance(other, list) else other)
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+
 def frozen_value(value: object) -> Any:
-    """A JSON value of plain types, with `FrozenMap` for objects and tuples for arrays, so that it can be a
-    part of a state. Raises `TypeError` and `ValueError`.
+    """A JSON value of plain types, immutable and hashable, so that it can be a part of a state.
+
+    Raises `TypeError` and `ValueError`.
     """
     encoded = json.dumps(value, sort_keys=True, allow_nan=False, default=_as_dict)
     if len(encoded) > LARGEST_VALUE:
@@ -52,9 +76,9 @@ def _as_dict(value: object) -> dict[Any, Any]:
 
 def _freeze(value: Any) -> Any:
     if isinstance(value, dict):
-        return FrozenMap({interned(key): _freeze(member) for key, member in value.items()})
+        return KeptDict({interned(key): _freeze(member) for key, member in value.items()})
     if isinstance(value, list):
-        return tuple(map(_freeze, value))
+        return KeptList(map(_freeze, value))
     return interned(value) if isinstance(value, str) else value
 
 

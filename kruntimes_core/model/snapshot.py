@@ -96,9 +96,9 @@ class Snapshot:
     workspaces_forbidden: bool = False
     """Whether the host may not read the namespace's workspaces; `workspaces` is empty then."""
     now: datetime = datetime(1970, 1, 1, tzinfo=UTC)
-    usage: Usage = field(default=NO_USAGE, compare=False, repr=False)
+    usage: Usage = field(default_factory=lambda: NO_USAGE, compare=False, repr=False)
     """Empty unless a plugin with `admit` or `group_key` is active."""
-    watched: Watched = field(default=NOTHING_WATCHED, compare=False, repr=False)
+    watched: Watched = field(default_factory=lambda: NOTHING_WATCHED, compare=False, repr=False)
     """The host's own. A hook takes the argument `watched`, whose reads wake Runs."""
 
     def __post_init__(self) -> None:

@@ -83,21 +83,22 @@ class Watch:
             raise ValueError(f"{quoted(self.namespace)} is not the name of a namespace")
         LabelSelector.parse(self.selector)
 
-    @property
-    def source(self) -> Source:
-        """The request that serves it."""
-        return Source(self.resource, self.version, self.namespace, self.selector)
 
-    def selects(self, obj: Object) -> bool:
-        """Whether the API server would list an object for this watch. For objects that come from files."""
-        source, metadata = self.source, members(obj.get("metadata"))
-        kind = text(obj.get("kind"))
-        return (
-            text(obj.get("apiVersion")).rpartition("/")[0] == source.group
-            and (kind == self.kind if self.kind is not None else plural_of(kind) == source.plural)
-            and self.namespace in (None, metadata.get("namespace"))
-            and LabelSet(texts(metadata.get("labels"))).satisfies(LabelSelector.parse(self.selector))
-        )
+def source_of(watch: Watch) -> Source:
+    """The request that serves a watch."""
+    return Source(watch.resource, watch.version, watch.namespace, watch.selector)
+
+
+def selects(watch: Watch, obj: Object) -> bool:
+    """Whether the API server would list an object for a watch. For objects that come from files."""
+    source, metadata = source_of(watch), members(obj.get("metadata"))
+    kind = text(obj.get("kind"))
+    return (
+        text(obj.get("apiVersion")).rpartition("/")[0] == source.group
+        and (kind == watch.kind if watch.kind is not None else plural_of(kind) == source.plural)
+        and watch.namespace in (None, metadata.get("namespace"))
+        and LabelSet(texts(metadata.get("labels"))).satisfies(LabelSelector.parse(watch.selector))
+    )
 
 
 class PackedObject(Mapping[str, Any]):

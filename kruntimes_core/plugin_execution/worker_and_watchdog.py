@@ -24,7 +24,6 @@ from kruntimes_core.engine.plugin_work import (
     QueueKeyWork,
     ReserveAnswer,
     ReserveWork,
-    Runners,
     RunWork,
     UnreserveWork,
     WorkResult,
@@ -32,6 +31,7 @@ from kruntimes_core.engine.plugin_work import (
     profile_of,
 )
 from kruntimes_core.engine.profile_queue import NO_PROFILES
+from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.framework.profile import (

@@ -24,7 +24,7 @@ from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.selectors import Affinity, AffinityTerm
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.model.validation import check_text, check_texts, mapping
-from kruntimes_core.model.watch import object_key
+from kruntimes_core.model.watch import object_key, selects, source_of
 from kruntimes_core.testing.builders import NAMESPACE, RUNTIME, checked_timeout
 from kruntimes_core.testing.harness import PODS, RUNS, Host, apply
 from kruntimes_core.testing.objects import Object, affinity_object, term_object, time_text
@@ -327,10 +327,10 @@ class Cluster:
         if encoded is not None:
             self._objects[identity] = encoded
         for watch in [store.watch for store in self._host.engine.watches.stores]:
-            if encoded is not None and watch.selects(obj := json.loads(encoded)):
-                self._host.tell(ObjectChanged(watch.source, identity[2], obj))
-            elif former is not None and watch.selects(json.loads(former)):
-                self._host.tell(ObjectChanged(watch.source, identity[2], None))
+            if encoded is not None and selects(watch, obj := json.loads(encoded)):
+                self._host.tell(ObjectChanged(source_of(watch), identity[2], obj))
+            elif former is not None and selects(watch, json.loads(former)):
+                self._host.tell(ObjectChanged(source_of(watch), identity[2], None))
         self.settle()
 
     def _decided(self, decision: Decision) -> None:

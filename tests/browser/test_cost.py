@@ -15,7 +15,7 @@ from virtual.live_page import view
 from virtual.site import Site
 
 from kruntimes_core.engine.events import PodsListed, RunsListed, WorkspacesListed
-from kruntimes_core.engine.plugin_work import Runners
+from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import Configuration, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.model.decode import Decoder

@@ -9,7 +9,7 @@ import pytest
 from contrast import CREATIONS
 from contrast.cases import Create, named, run_spec
 from kruntimes_core.lab.offline_plan.manifest_reader import Reader
-from kruntimes_core.lab.offline_plan.sources import Source
+from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.workspace import WorkspacePhase
 from kruntimes_core.testing.builders import NOW
@@ -84,7 +84,7 @@ def test_a_file_with_empty_values_is_read_as_the_server_stores_it(server: Client
         labels = {"runtime": "py", "team": None}
         one["metadata"] = {"name": "empty", "labels": labels, "annotations": {"owner": None}}
     reader = Reader(Decoder(), namespace)
-    list(reader.read(Source("a.json", json.dumps([pod, run]).encode())))
+    list(reader.read(InputSource("a.json", json.dumps([pod, run]).encode())))
     world = reader.reading().world
     stored_pod = Decoder().pod(server.create(PODS, pod, namespace).body).pod
     stored_run = Decoder().run(server.create(RUNS, run, namespace).body).run

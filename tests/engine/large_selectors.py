@@ -20,7 +20,7 @@ from kruntimes_core.engine.api_calls import Applied, Write, WriteKind
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.engine import Engine, Settings
 from kruntimes_core.engine.events import PodsListed, RunGone, RunObserved, RunsListed, WorkspacesListed
-from kruntimes_core.engine.plugin_work import Runners
+from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import build_profiles, configuration_from
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.model.decode import Decoder

@@ -11,7 +11,7 @@ import pytest
 
 from kruntimes_core import InvalidRun, Reject
 from kruntimes_core.engine.decisions import candidates_document
-from kruntimes_core.engine.plugin_work import Runners
+from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import ActivePlugin, PluginError, Profile
 from kruntimes_core.framework.runtime.plugin_calls import describe

@@ -10,7 +10,7 @@ from hypothesis import example, given, settings
 
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.engine.decisions import candidates_document
-from kruntimes_core.engine.plugin_work import Runners
+from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.harness import RUNS, Host
 from tests.engine.properties.history import History, placements

@@ -13,7 +13,7 @@ from kruntimes_core import LabelSelector, LabelSet, Reject, Targets, hookimpl
 from kruntimes_core.framework.configuration import load_configuration
 from kruntimes_core.framework.plugin_registry.checks import check_plugin
 from kruntimes_core.lab.offline_plan.manifest_reader import Reader
-from kruntimes_core.lab.offline_plan.sources import Source
+from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.testing.builders import NOW
 from tests.releases import freeze
@@ -94,7 +94,7 @@ def test_its_configuration_opens_whole(release):
 @each_release
 def test_its_dump_opens_whole(release):
     text, reader = (release / "dump.json").read_bytes(), Reader(Decoder())
-    list(reader.read(Source("dump.json", text)))
+    list(reader.read(InputSource("dump.json", text)))
     reading = reader.reading()
     world = reading.world
     read = [*(one.run for one in world.runs), *(one.pod for one in world.pods)]

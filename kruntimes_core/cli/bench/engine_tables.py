@@ -16,6 +16,7 @@ from kruntimes_core.lab.bench.engine.workloads import WHOLE, WORKLOADS, Timed
 from kruntimes_core.lab.bench.figures import MICROSECONDS
 from kruntimes_core.lab.offline_plan.watched_input import declared_watches
 from kruntimes_core.model.messages import counted
+from kruntimes_core.model.watch import source_of
 from kruntimes_core.output.documents import write_json
 from kruntimes_core.output.screen import Screen, follow, print_lines, print_notes, standard_output
 from kruntimes_core.output.table import table
@@ -56,7 +57,7 @@ def measure_and_show(
     )
     print_notes(
         dict.fromkeys(
-            f"the plugin {one.plugin} sees no {one.watch.source.title} here, and no Pod is on a Node"
+            f"the plugin {one.plugin} sees no {source_of(one.watch).title} here, and no Pod is on a Node"
             for one in declared_watches(profiles)
         )
     )

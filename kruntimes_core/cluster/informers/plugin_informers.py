@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from kruntimes_core.cluster.informers.reflector import Reflector, Spawn
 from kruntimes_core.engine.watches import Watches
-from kruntimes_core.model.watch import Source
+from kruntimes_core.model.watch import Source, source_of
 
 
 class PluginInformers:
@@ -51,7 +51,7 @@ class PluginInformers:
         """For the name of each plugin that watches, whether changes of all its objects arrive now."""
         following: dict[str, bool] = {}
         for store in self._watches.stores:
-            one, name = self.reflectors.get(store.watch.source), store.plugin.name
+            one, name = self.reflectors.get(source_of(store.watch)), store.plugin.name
             arrive = one is not None and one.following and not (one.forbidden or one.not_served)
             following[name] = following.get(name, True) and arrive
         return following

@@ -17,7 +17,8 @@ from kruntimes_core.cluster.scheduler.profile_turns import ProfileTurns
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.counters import Counters
 from kruntimes_core.engine.engine import Engine
-from kruntimes_core.engine.plugin_work import BatchRetryWork, KeepWork, PlanWork, Work, WorkResult
+from kruntimes_core.engine.keep_work import KeepWork
+from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork, Work, WorkResult
 from kruntimes_core.engine.scheduling_queue import SMALLEST_PAUSE
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import PluginFailure

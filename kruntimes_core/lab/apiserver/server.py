@@ -57,7 +57,7 @@ from kruntimes_core.lab.apiserver.requests import (
     is_version,
 )
 from kruntimes_core.lab.apiserver.storage import HISTORY_LIMIT, Store, Stored, Table
-from kruntimes_core.lab.apiserver.watch_cache import Page, Selection, Watch, list_page
+from kruntimes_core.lab.apiserver.watch_cache import CacheWatcher, Page, Selection, list_page
 from kruntimes_core.model.times import format_time
 
 Observer = Callable[[AcceptedWrite], None]
@@ -136,14 +136,14 @@ class ApiServer:
 
     def watch(
         self, resource: Resource, namespace: str | None, options: ListOptions, wake: Callable[[], None]
-    ) -> Watch:
-        """A watch; wake: see `Watch`. Raises `ApiError`: 400 and 422 for options, 410 for an old version."""
+    ) -> CacheWatcher:
+        """wake: see `CacheWatcher`. Raises `ApiError`: 400 and 422 for options, 410 for an old version."""
         options.check_watch()
         selection = Selection(resource, namespace, options)
         version = options.version_number()
         from_now = version == 0 or options.send_initial_events
         since = None if from_now else version
-        return Watch(self.table(resource), selection, since, lambda: self.store.version, wake)
+        return CacheWatcher(self.table(resource), selection, since, lambda: self.store.version, wake)
 
     # What changes
 

@@ -139,7 +139,7 @@ class Event:
     version: int
 
 
-class Watch:
+class CacheWatcher:
     """One watch. Close it when it is not read any more."""
 
     def __init__(

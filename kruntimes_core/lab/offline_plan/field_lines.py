@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 
 import yaml
 
-from kruntimes_core.lab.offline_plan.sources import Source
+from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.model.messages import quoted
 from kruntimes_core.model.yaml_files import JsonError, YamlLoader, decode, looks_like_json, read_json
 
@@ -118,7 +118,7 @@ def _find_in_node(event: yaml.Event, events: Iterator[yaml.Event], wanted: Wante
 class Place:
     """A field of a source: the number of its document, the line where that starts, and the path in it."""
 
-    source: Source
+    source: InputSource
     document: int
     line: int
     path: tuple[Step, ...] = ()
@@ -130,7 +130,7 @@ class Place:
 
 def name_places(places: Iterable[Place]) -> dict[Place, str]:
     """`FILE:LINE` of each place; of the nearest field around it where it is missing from the text."""
-    by_source: dict[Source, list[Place]] = defaultdict(list)
+    by_source: dict[InputSource, list[Place]] = defaultdict(list)
     for place in places:
         by_source[place.source].append(place)
     names = {}
@@ -144,7 +144,7 @@ def name_place(place: Place) -> str:
     return name_places([place])[place]
 
 
-def _lines(source: Source, places: list[Place]) -> Iterable[tuple[Place, int]]:
+def _lines(source: InputSource, places: list[Place]) -> Iterable[tuple[Place, int]]:
     documents: dict[int, Wanted] = defaultdict(Wanted)
     trails = {place: documents[place.document].trail(place.path) for place in places}
     if any(place.path for place in places):
@@ -153,7 +153,7 @@ def _lines(source: Source, places: list[Place]) -> Iterable[tuple[Place, int]]:
         yield place, next((node.line for node in reversed(trail) if node.line), place.line)
 
 
-def _find(source: Source, documents: dict[int, Wanted]) -> None:
+def _find(source: InputSource, documents: dict[int, Wanted]) -> None:
     text = decode(source.content, source.name)
     try:
         starts = [offset for offset, _ in read_json(text)] if looks_like_json(text) else []

@@ -27,7 +27,7 @@ from kruntimes_core.lab.offline_plan.planner import PlanInput
 from kruntimes_core.lab.offline_plan.watched_input import WatchedInput, declared_watches
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.run import Phase, RunObservation
-from kruntimes_core.model.watch import Source, object_key
+from kruntimes_core.model.watch import Source, object_key, source_of
 
 T = TypeVar("T")
 _CALL_SECONDS = 10.0
@@ -69,7 +69,7 @@ def needed_sources(world: PlanInput, profiles: Profiles) -> list[Source]:
     """What the plugins watch in the profiles that have Runs."""
     needed = {profiles.of(runtime).name for runtime in {seen.run.runtime for seen in world.runs}}
     return list(
-        dict.fromkeys(one.watch.source for one in declared_watches(profiles) if one.profile in needed)
+        dict.fromkeys(source_of(one.watch) for one in declared_watches(profiles) if one.profile in needed)
     )
 
 

@@ -14,7 +14,7 @@ from kruntimes_core.lab.offline_plan.dump_time import DumpTime, ObjectTimes
 from kruntimes_core.lab.offline_plan.field_lines import Place, name_place, name_places, steps
 from kruntimes_core.lab.offline_plan.manifests import POD, RUN, Identity, Manifest, identify, manifests_in
 from kruntimes_core.lab.offline_plan.planner import PlanInput
-from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND, Source
+from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND, InputSource
 from kruntimes_core.lab.offline_plan.watched_input import WatchedInput
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.fields import members, text
@@ -124,11 +124,11 @@ class Reader:
         self._skipped: Counter[str] = Counter()
         self._namespaces: set[str] = set()
         self._documents = 0
-        self._sources: list[Source] = []
+        self._sources: list[InputSource] = []
         self._taken: datetime | None = None
         self._forbidden: list[str | None] = []
 
-    def read(self, source: Source) -> Iterator[int]:
+    def read(self, source: InputSource) -> Iterator[int]:
         """Read the objects of `source`; yields how many count so far, after each of them.
 
         Raises: `InputError` with file and line, for what cannot be read and for contradictions.

@@ -33,8 +33,8 @@ from kruntimes_core.engine.decisions import (
 )
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.pending_runs import PendingState
-from kruntimes_core.engine.plugin_work import Runners
 from kruntimes_core.engine.queue_document import QueueDocument, queue_document
+from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import CurrentCall, PluginError, Profile
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, PodStates, pod_states

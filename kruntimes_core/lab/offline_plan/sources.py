@@ -20,7 +20,7 @@ _WHAT_TO_NAME = "name a file, a folder, or - for standard input"
 
 
 @dataclass(frozen=True, slots=True)
-class Source:
+class InputSource:
     """One file with manifests; `name` is what errors call it."""
 
     name: str
@@ -29,7 +29,7 @@ class Source:
 
 def read_sources(
     filenames: Iterable[str], standard_input: BinaryIO, *, recursive: bool = False
-) -> Iterator[Source]:
+) -> Iterator[InputSource]:
     """Read what `-f` names, in the given order.
 
     In: file names, folder names (their `*.yaml`, `*.yml` and `*.json`, by name) and `-`, which is
@@ -42,10 +42,10 @@ def read_sources(
             yield from _files(filename, recursive)
         elif unread:
             unread = False
-            yield Source(_ITS_NAME, read_stream(standard_input, _ITS_NAME, MANIFEST_BYTES))
+            yield InputSource(_ITS_NAME, read_stream(standard_input, _ITS_NAME, MANIFEST_BYTES))
 
 
-def _files(filename: str, recursive: bool) -> Iterator[Source]:
+def _files(filename: str, recursive: bool) -> Iterator[InputSource]:
     if not filename:
         raise InputError(f"-f is empty: {_WHAT_TO_NAME}")
     path = Path(filename)
@@ -53,7 +53,7 @@ def _files(filename: str, recursive: bool) -> Iterator[Source]:
     if not files:
         raise InputError(f"no *.yaml, *.yml or *.json file in the folder {path}: {_WHAT_TO_NAME}")
     for file in files:
-        yield Source(str(file), _content(file))
+        yield InputSource(str(file), _content(file))
 
 
 def _manifests_in(folder: Path, recursive: bool) -> Iterator[Path]:

@@ -19,11 +19,11 @@ from kruntimes_core.framework.profile import Profiles
 from kruntimes_core.lab.offline_plan.as_stored import store_watched
 from kruntimes_core.lab.offline_plan.field_lines import Place, name_place, name_places
 from kruntimes_core.lab.offline_plan.manifests import Manifest, manifests_in
-from kruntimes_core.lab.offline_plan.sources import Source
+from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.model.fields import members, text
 from kruntimes_core.model.kept_values import KeepFailure, frozen_value
 from kruntimes_core.model.messages import InputError
-from kruntimes_core.model.watch import Object, Watch, object_key
+from kruntimes_core.model.watch import Object, Watch, object_key, selects, source_of
 from kruntimes_core.model.yaml_files import load_documents
 
 
@@ -62,7 +62,7 @@ class _Dumped(NamedTuple):
 class WatchedInput:
     """Each method raises `InputError` with file and line, but only about what some watch needs."""
 
-    sources: tuple[Source, ...] = ()
+    sources: tuple[InputSource, ...] = ()
     namespace: str = "default"
     """Of the namespaced objects that name none."""
     listed: tuple[events.WatchEvent, ...] = ()
@@ -77,7 +77,7 @@ class WatchedInput:
         given: list[events.WatchEvent] = []
         changed: dict[object, events.WatchEvent] = {}
         for one in declared_watches(profiles):
-            source, dumped, objects = one.watch.source, self._dumped(one), self._objects(one.watch)
+            source, dumped, objects = source_of(one.watch), self._dumped(one), self._objects(one.watch)
             if dumped is None or not dumped.missing or objects or not self.follows_dump:
                 values = dumped.values if dumped is not None else {}
                 given.append(events.ValuesGiven(one.profile, one.plugin, one.name, values))
@@ -94,7 +94,7 @@ class WatchedInput:
         for one in declared_watches(profiles):
             watch, dumped = one.watch, self._dumped(one)
             if not self._objects(watch) and (dumped is None or (dumped.missing and not self.follows_dump)):
-                what = watch.source.title + (f" with {watch.selector}" if watch.selector else "")
+                what = source_of(watch).title + (f" with {watch.selector}" if watch.selector else "")
                 lines.append(
                     f"the input has no {what}, which the plugin {one.plugin} watches: if the cluster has"
                     f" some, add {_listing(watch)}"
@@ -112,8 +112,9 @@ class WatchedInput:
             if dumped and dumped.values and dumped.configuration and not self._objects(one.watch):
                 theirs = _arguments(dumped.configuration, dumped.profile, one.plugin)
                 if theirs != _arguments(configuration(), one.profile, one.plugin):
+                    what = source_of(one.watch).title
                     lines.append(
-                        f"warning: the dump has what the plugin {one.plugin} kept of {one.watch.source.title}"
+                        f"warning: the dump has what the plugin {one.plugin} kept of {what}"
                         f" with other arguments, which may be too little: add {_listing(one.watch)}"
                     )
         return list(dict.fromkeys(lines))
@@ -135,17 +136,19 @@ class WatchedInput:
 
     def _dumped(self, one: DeclaredWatch) -> _Dumped | None:
         """That of the same profile; with another configuration than the scheduler's, that of any."""
-        same = [kept for kept in self._read[1] if kept.identity == (one.plugin, one.name, *one.watch.source)]
+        same = [
+            kept for kept in self._read[1] if kept.identity == (one.plugin, one.name, *source_of(one.watch))
+        ]
         return min(same, key=lambda kept: kept.profile != one.profile, default=None)
 
     def _objects(self, watch: Watch) -> list[Manifest]:
-        if (asked := (watch.source, watch.kind)) not in self._selected:
+        if (asked := (source_of(watch), watch.kind)) not in self._selected:
             self._selected[asked] = self._select(watch)
         return self._selected[asked]
 
     def _select(self, watch: Watch) -> list[Manifest]:
         any_of_kind = replace(watch, namespace=None, selector="")
-        of_kind = [one for one in self._read[0] if any_of_kind.selects(one.content)]
+        of_kind = [one for one in self._read[0] if selects(any_of_kind, one.content)]
         # Without an API server, only these signs tell that a custom resource has namespaces.
         named = watch.namespace or any(
             members(one.content.get("metadata")).get("namespace") for one in of_kind
@@ -153,7 +156,7 @@ class WatchedInput:
         stored = [replace(one, content=_copy(one.content)) for one in of_kind]
         for one in stored:
             store_watched(one, self.namespace, namespaced=bool(named))
-        found = [one for one in stored if watch.selects(one.content)]
+        found = [one for one in stored if selects(watch, one.content)]
         _check_repeats(found)
         return found
 

@@ -27,6 +27,7 @@ from kruntimes_core.framework.plugin_registry import (
 from kruntimes_core.framework.profile import ActivePlugin, CurrentCall
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.selectors import LabelSet
+from kruntimes_core.model.watch import source_of
 from kruntimes_core.testing.conformance import hook_rules, watch_rules
 from kruntimes_core.testing.conformance.cases import Case, Vocabulary, make_cases
 from kruntimes_core.testing.conformance.cost import REUSED_HOOKS, check_cost
@@ -118,7 +119,7 @@ class _Suite:
     def _check_source(self) -> None:
         report = self._report
         hooks = ", ".join(hook for hook in hook_names() if hook in self._plugin.hooks)
-        sources = ", ".join(watch.source.title for watch in self._plugin.watches.values())
+        sources = ", ".join(source_of(watch).title for watch in self._plugin.watches.values())
         report.done(Check.LOAD, f"{hooks}; watches {sources}" if sources else hooks)
         watch_rules.check_declaration(self._watched, self._loaded.value)
         self._check_host_api()

@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from kruntimes_core.model.selectors import LabelSelector, LabelSet
-from kruntimes_core.model.watch import Watch
+from kruntimes_core.model.watch import Watch, source_of
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.objects import Object
 
@@ -119,7 +119,7 @@ def samples(watch: Watch, keys: Sequence[str], values: Sequence[str]) -> Iterato
         metadata |= {"namespace": watch.namespace or NAMESPACE} if is_namespaced(watch) else {}
         optional = {name: one for name, one in (("labels", labels), ("annotations", texts)) if one}
         obj = fields | {
-            "apiVersion": f"{watch.source.group}/{watch.version}".lstrip("/"),
+            "apiVersion": f"{source_of(watch).group}/{watch.version}".lstrip("/"),
             "kind": kind.name,
             "metadata": {**metadata, "creationTimestamp": _TIME, **optional},
         }

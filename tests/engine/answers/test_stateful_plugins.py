@@ -9,7 +9,8 @@ from engine_scenes import in_work
 
 from kruntimes_core import Reject, RuntimePod, hookimpl
 from kruntimes_core.engine.decisions import candidates_document
-from kruntimes_core.engine.plugin_work import EvaluateWork, EvaluationInput, Runners
+from kruntimes_core.engine.plugin_work import EvaluateWork, EvaluationInput
+from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.testing import Cluster

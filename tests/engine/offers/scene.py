@@ -7,7 +7,8 @@ from typing import Any
 
 from kruntimes_core import Reject, RuntimePod
 from kruntimes_core.engine.decisions import Outcome
-from kruntimes_core.engine.plugin_work import BatchRetryWork, Runners, Work, WorkResult
+from kruntimes_core.engine.plugin_work import BatchRetryWork, Work, WorkResult
+from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.plugin_execution.worker_and_watchdog import failed

@@ -7,7 +7,7 @@ import pytest
 from kruntimes_core import Reject, Watch
 from kruntimes_core.engine.decisions import Tier, tier_of
 from kruntimes_core.engine.events import ObjectChanged, ObjectsListed, ObjectsUnavailable
-from kruntimes_core.engine.plugin_work import KeepWork
+from kruntimes_core.engine.keep_work import KeepWork
 from kruntimes_core.framework.profile import InterruptedCallError, PluginError, Profile, Profiles
 from kruntimes_core.framework.runtime import PluginFailure
 from kruntimes_core.model.watch import Source
@@ -156,6 +156,9 @@ def test_values_are_frozen_and_true_is_not_one():
     for value in ({"a": [1]}, {"a": [True]}):
         change(host, node("n0", value))
     assert [repr(dict(value)) for value in seen] == ["{'a': (1,)}", "{'a': (True,)}"]
+    assert seen[0] == {"a": [1]}
+    assert seen[0] != {"a": [2]}
+    assert len({*seen, seen[0]["a"]}) == 2
 
 
 @pytest.mark.parametrize(

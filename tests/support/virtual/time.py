@@ -15,7 +15,8 @@ from typing import Any, TypeVar
 
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.engine.clock import SECOND, Now
-from kruntimes_core.engine.plugin_work import PluginWork, Runners
+from kruntimes_core.engine.plugin_work import PluginWork
+from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.plugin_execution.hook_durations import HookDurations
 from kruntimes_core.plugin_execution.slow_calls import SlowCalls

@@ -20,7 +20,7 @@ from kruntimes_core.engine.state_dump import StateDump
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.lab.offline_plan.manifest_reader import Reader
 from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
-from kruntimes_core.lab.offline_plan.sources import Source
+from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.testing.builders import NOW
@@ -41,7 +41,7 @@ def dump_of(world: PlanInput, profiles: Profiles) -> StateDump:
 
 def read(dump: StateDump, **about: object) -> PlanInput:
     reader = Reader(Decoder())
-    list(reader.read(Source("dump.json", "".join(dump.json_pieces(about)).encode())))
+    list(reader.read(InputSource("dump.json", "".join(dump.json_pieces(about)).encode())))
     return reader.reading().world
 
 

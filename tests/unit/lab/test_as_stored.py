@@ -6,7 +6,7 @@ import pytest
 
 from kruntimes_core.cli.main import main
 from kruntimes_core.lab.offline_plan.manifest_reader import Reader
-from kruntimes_core.lab.offline_plan.sources import Source
+from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.messages import InputError
 
@@ -47,7 +47,7 @@ items:
 
 def read(text):
     reader = Reader(Decoder())
-    list(reader.read(Source("a.yaml", text.encode())))
+    list(reader.read(InputSource("a.yaml", text.encode())))
     return reader.reading().world
 
 

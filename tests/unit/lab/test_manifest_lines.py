@@ -3,7 +3,7 @@ import json
 import pytest
 
 from kruntimes_core.lab.offline_plan.field_lines import Place, Step, name_place, name_places
-from kruntimes_core.lab.offline_plan.sources import Source
+from kruntimes_core.lab.offline_plan.sources import InputSource
 
 YAML = """\
 # a comment
@@ -33,7 +33,7 @@ spec:
 
 def line(text: str | bytes, path: tuple[Step, ...], document: int = 0) -> int:
     content = text if isinstance(text, bytes) else text.encode()
-    place = Place(Source("f.yaml", content), document, 99, path)
+    place = Place(InputSource("f.yaml", content), document, 99, path)
     name, _, number = name_place(place).rpartition(":")
     assert name == "f.yaml"
     return int(number)
@@ -103,7 +103,9 @@ def test_byte_order_marks_do_not_hide_a_field() -> None:
 
 
 def test_places_of_several_sources_are_named_at_once() -> None:
-    places = [Place(Source(f"{name}.yaml", b"x: 1\ny: 2\n"), 0, 1, (key,)) for name in "ab" for key in "xy"]
+    places = [
+        Place(InputSource(f"{name}.yaml", b"x: 1\ny: 2\n"), 0, 1, (key,)) for name in "ab" for key in "xy"
+    ]
     assert [name_places(places)[place] for place in places] == [
         "a.yaml:1",
         "a.yaml:2",

@@ -11,7 +11,7 @@ import yaml
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime
 from kruntimes_core.lab.offline_plan.manifest_reader import Reader, Reading
-from kruntimes_core.lab.offline_plan.sources import Source, read_sources
+from kruntimes_core.lab.offline_plan.sources import InputSource, read_sources
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.testing import pod_object, run_object, workspace_object
@@ -26,7 +26,7 @@ def read(*texts: str | Mapping[str, Any], namespace: str = "default") -> Reading
     reader = Reader(Decoder(), namespace)
     for letter, text in zip("abcdef", texts, strict=False):
         content = text if isinstance(text, str) else json.dumps(text, indent=1)
-        for _ in reader.read(Source(f"{letter}.yaml", content.encode())):
+        for _ in reader.read(InputSource(f"{letter}.yaml", content.encode())):
             pass
     return reader.reading()
 

@@ -11,7 +11,8 @@ from typing import Any
 
 import pytest
 
-from kruntimes_core.engine.plugin_work import Runners, Work, plugins_of
+from kruntimes_core.engine.plugin_work import Work, plugins_of
+from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.profile import ActivePlugin, CurrentCall
 from kruntimes_core.framework.runtime import ScheduleResult
 from kruntimes_core.model.messages import InputError

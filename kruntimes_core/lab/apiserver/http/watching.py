@@ -9,7 +9,7 @@ from kruntimes_core.lab.apiserver.encoding import Renderer, encode, encode_event
 from kruntimes_core.lab.apiserver.errors import ApiError
 from kruntimes_core.lab.apiserver.requests import ListOptions, RequestInfo
 from kruntimes_core.lab.apiserver.server import ApiServer
-from kruntimes_core.lab.apiserver.watch_cache import Watch
+from kruntimes_core.lab.apiserver.watch_cache import CacheWatcher
 
 DEFAULT_TIMEOUT_SECONDS = 1800
 Send = Callable[[bytes], Awaitable[None]]
@@ -40,7 +40,7 @@ class WatchHandler:
         self._injected = b""
         self._held = False
         self._ended = False
-        self._watch: Watch | None = None
+        self._watch: CacheWatcher | None = None
         self._lost: ApiError | None = None
         try:
             self._watch = api.watch(info.resource, info.place, options, self._news.set)
@@ -103,7 +103,7 @@ class WatchHandler:
             lines += self._bookmark()
         return lines
 
-    def _events(self, watch: Watch) -> bytes:
+    def _events(self, watch: CacheWatcher) -> bytes:
         try:
             events = watch.pending()
         except ApiError as error:

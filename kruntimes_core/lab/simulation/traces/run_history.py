@@ -11,7 +11,7 @@ from typing import NamedTuple, TextIO
 
 from kruntimes_core.lab.offline_plan.field_lines import Place
 from kruntimes_core.lab.offline_plan.manifests import RUN, identify, manifests_in
-from kruntimes_core.lab.offline_plan.sources import Source
+from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.lab.simulation.traces.writer import write_trace
 from kruntimes_core.lab.simulation.workload import DEFAULT_NAMESPACE, Arrival, Pool, RunTemplate
 from kruntimes_core.model.decode import Decoder
@@ -28,7 +28,7 @@ _LEFT_OUT = "left out {runs} "
 
 
 class RecordedRun(NamedTuple):
-    """What the scheduler sees of a Run, and its times. Source, environment and outputs are not kept."""
+    """What the scheduler sees of a Run, and its times. InputSource, environment and outputs are not kept."""
 
     seen: RunObservation
     started: datetime | None
@@ -65,7 +65,9 @@ class RecordedRun(NamedTuple):
         return self.started is None or (self.seen.assigned_pod is None and self.duration == 0)
 
 
-def recorded_in(sources: Iterable[Source], namespace: str | None) -> tuple[list[RecordedRun], Counter[str]]:
+def recorded_in(
+    sources: Iterable[InputSource], namespace: str | None
+) -> tuple[list[RecordedRun], Counter[str]]:
     """The Runs in `namespace` (None: in any), and how many objects are of other kinds. Raises `InputError`.
 
     Lists that were saved at different times may overlap: of each Run, the version that got furthest counts.

@@ -1,0 +1,69 @@
+"""The work that turns watched objects into kept values, by calling the `keep` of a plugin."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from copy import deepcopy
+from dataclasses import dataclass, field
+from typing import Any
+
+from kruntimes_core.engine.runners import Runners, as_plugin_error, or_failure
+from kruntimes_core.framework.profile import (
+    InterruptedCallError,
+    Profile,
+)
+from kruntimes_core.framework.runtime import (
+    PluginFailure,
+    plugin_calls,
+)
+from kruntimes_core.model.kept_values import KeepFailure, frozen_value
+from kruntimes_core.model.watch import Object, PackedObject
+
+
+@dataclass(slots=True, kw_only=True, eq=False)
+class KeepWork:
+    """Call the `keep` of one watch for some objects."""
+
+    profile: Profile
+    plugin: str
+    watch: str
+    objects: tuple[tuple[str, Object | None], ...]
+    """Each with its key; None for one that is gone."""
+    shared: bool
+    """Whether other watches get the same objects, so that this one needs copies."""
+    begun: bool = False
+    values: list[Any] = field(default_factory=list)
+    """One for each object so far. They are here, and not the result, so that a call that hangs loses none."""
+
+    def execute(self, runners: Runners) -> PluginFailure | None:
+        """None, or why it ended early."""
+
+        def keep_all() -> None:
+            plugin = next(one for one in runners.plugins(self.profile) if one.name == self.plugin)
+            self.begun = True
+            with as_plugin_error(plugin, "keep"):
+                keep = plugin.watches[self.watch].keep
+                for _, obj in self.objects:
+                    self.values.append(None if obj is None else kept_value(keep, self._own(obj)))
+
+        return or_failure(keep_all)
+
+    def _own(self, obj: Object) -> Object:
+        if isinstance(obj, PackedObject):
+            return obj.unpacked()
+        return deepcopy(obj) if self.shared else obj
+
+
+def kept_value(keep: Callable[[Object], Any], obj: Object) -> Any:
+    """The frozen value for one object, or a `KeepFailure`."""
+    try:
+        value = keep(obj)
+        try:
+            return frozen_value(value)
+        except (TypeError, ValueError) as error:
+            problem = f"returned {plugin_calls.safe_repr(value)[:60]}, but {error}; return a small JSON value"
+            return KeepFailure(plugin_calls.one_line(problem))
+    except (KeyboardInterrupt, InterruptedCallError):
+        raise
+    except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
+        return KeepFailure(plugin_calls.describe(error), plugin_calls.place_in_code(error, keep))
