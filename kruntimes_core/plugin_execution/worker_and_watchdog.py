@@ -299,8 +299,11 @@ class ThreadPluginWorker:
     def _execute(self, call: PluginCall) -> None:
         """Called on the profile's thread."""
         error = call.thread.build(call.work)
-        call.not_built = error is not None
-        call.finish(call.thread.execute(call.work) if error is None else not_begun(call.work, error))
+        if error is not None:
+            call.not_built = True
+            call.finish(not_begun(call.work, error))
+        else:
+            call.finish(call.thread.execute(call.work) if call.claim() else None)
         if call.late:
             self._tell(self._delivered, call)
 
@@ -328,7 +331,7 @@ class ThreadPluginWorker:
     def _abandon(self, call: PluginCall) -> None:
         thread, profile = call.thread, _made_for(call.work)
         error = overdue(thread.thread, thread.current, self._limit)
-        call.not_built = thread.current.loading is not None
+        call.not_built = call.claim()
         self._abandoned[thread.thread] = Block(
             profile=profile,
             error=error,
@@ -524,8 +527,8 @@ class PluginCall:
     """One piece of work for a thread, and its result."""
 
     __slots__ = (
-        *("_finished", "_timer", "done", "interrupted", "late", "not_built", "place", "result", "thread"),
-        "work",
+        *("_claimed", "_finished", "_timer", "done", "interrupted", "late", "not_built", "place", "result"),
+        *("thread", "work"),
     )
 
     def __init__(self, work: PluginWork, done: Done, place: _Place, thread: ProfileThread) -> None:
@@ -540,8 +543,16 @@ class PluginCall:
         self.not_built = False
         """Whether no plugin was called, because one could not be built."""
         self._timer: asyncio.TimerHandle | None = None
+        self._claimed = Lock()
         self._finished = Lock()
         self._finished.acquire()
+
+    def claim(self) -> bool:
+        """True only for who comes first: the thread, to begin the work, or the watchdog, to abandon it.
+
+        So a constructor that returns late does not lead to a `reserve` or `unreserve` that nobody counts.
+        """
+        return self._claimed.acquire(blocking=False)
 
     def wait(self, seconds: float) -> bool:
         """Wait for the result; whether it came in time. Called once, on the loop's thread."""

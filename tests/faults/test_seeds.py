@@ -21,6 +21,8 @@ FAILED_ONCE = {
     351: "engine/competing/test_starvation.py::test_a_run_that_its_tenant_passes_holds_a_pod_of_large_runs",
     946: "engine/test_text_corrections.py::test_a_former_leader_forgets_the_corrections_of_deleted_runs",
     11: "engine/waking/test_watches.py::test_keep_is_called_again_after_a_timeout_ever_more_seldom",
+    823972203: "unit/plugin_execution/test_deferred_unreserves.py::"
+    "test_a_constructor_that_returns_after_its_call_was_abandoned_leads_to_no_further_call",
 }
 """Each with the scripted test of its fault: any change to a delay gives a seed another history."""
 COINCIDENCES = (

@@ -5,9 +5,14 @@ from __future__ import annotations
 import asyncio
 import sys
 import threading
+from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 
+import pytest
+
 from kruntimes_core.engine.plugin_work import PlanWork, ReserveAnswer, ReserveWork, UnreserveWork
+from kruntimes_core.framework.profile import ActivePlugin, CurrentCall, InterruptedCallError, Profile
 from kruntimes_core.framework.runtime import PluginFailure
 from kruntimes_core.plugin_execution.culprit import failure
 from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWorker, failed
@@ -18,7 +23,7 @@ from tests.unit.plugin_execution.scene import executed, passing, planning, reser
 def plan_of(reserving: ReserveWork) -> PlanWork:
     """The plan of the same Run by the same profile."""
     cycle = reserving.cycle
-    return PlanWork(cycle=cycle, run=cycle.run, profile=cycle.profile, snapshot=cycle.snapshot)
+    return PlanWork(cycle=cycle, run=cycle.run, profile=reserving.profile, snapshot=cycle.snapshot)
 
 
 def test_a_stuck_plugin_gets_its_unreserve_when_it_can() -> None:
@@ -144,6 +149,43 @@ def test_nobody_is_owed_anything_for_a_reserve_that_was_not_begun_because_a_plug
         await returned(planner)
 
     planning(scene)
+
+
+@pytest.mark.parametrize("hook", ["reserve", "unreserve"])
+def test_a_constructor_that_returns_after_its_call_was_abandoned_leads_to_no_further_call(hook: str) -> None:
+    release, heard = threading.Event(), []
+
+    def hanging(pod: Any) -> None:
+        release.wait(30)
+
+    plugin = fake_plugin(
+        filter=hanging, reserve=lambda: heard.append("reserve"), unreserve=lambda: heard.append("unreserve")
+    )
+
+    def build(current: CurrentCall) -> tuple[ActivePlugin, ...]:
+        with current.load(plugin.name, plugin.origin, "constructor"), suppress(InterruptedCallError):
+            hanging(None)
+        return (plugin,)
+
+    async def scene(planner: ThreadPluginWorker) -> None:
+        release.set()
+        reserving = replace(reserve_of(plugin), profile=Profile(plugins=(plugin,), build=build))
+        reserving.assumption.profile = reserving.profile
+        release.clear()
+        await executed(planner, plan_of(reserving))  # after it, the plugins are built again
+        release.set()
+        await returned(planner)
+        release.clear()
+        due = UnreserveWork(plugin=plugin, assumption=reserving.assumption, bound=False)
+        result = asyncio.ensure_future(executed(planner, reserving if hook == "reserve" else due))
+        while not planner.stuck:
+            await asyncio.sleep(0)
+        release.set()
+        await returned(planner)
+        await result
+
+    planning(scene, limit=0.5)
+    assert heard == ([] if hook == "reserve" else ["unreserve"])
 
 
 def test_a_plugin_that_was_not_asked_is_owed_nothing() -> None:
