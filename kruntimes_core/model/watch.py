@@ -9,7 +9,7 @@ from dataclasses import KW_ONLY, dataclass
 from typing import Any, NamedTuple
 
 from kruntimes_core.model.fields import is_subdomain, members, text, texts
-from kruntimes_core.model.messages import quoted
+from kruntimes_core.model.messages import quoted, similar_object
 from kruntimes_core.model.selectors import LabelSelector, LabelSet
 from kruntimes_core.model.validation import check_optional_text, check_text, refuse
 
@@ -19,6 +19,12 @@ RBAC_COMMAND = "kruntimes config rbac"
 """Prints the permissions that watches need."""
 
 _VERSION = re.compile(r"[a-z]([-a-z0-9]{0,61}[a-z0-9])?")
+CORE_WITHOUT_NAMESPACE = frozenset({"namespaces", "nodes", "persistentvolumes"})
+CORE_WITH_NAMESPACE = frozenset(
+    {"configmaps", "endpoints", "events", "limitranges", "persistentvolumeclaims", "pods", "podtemplates"}
+    | {"replicationcontrollers", "resourcequotas", "secrets", "serviceaccounts", "services"}
+)
+"""Together, all that can be watched in the core API group. No cluster can add to it."""
 
 
 class Source(NamedTuple):
@@ -81,7 +87,36 @@ class Watch:
             raise ValueError(f"{quoted(self.version)} is not a version: write it without the group, as v1")
         if self.namespace is not None and ("." in self.namespace or not is_subdomain(self.namespace)):
             raise ValueError(f"{quoted(self.namespace)} is not the name of a namespace")
-        LabelSelector.parse(self.selector)
+        if "." not in self.resource:
+            self._check_core_resource()
+        self._check_selector()
+
+    def _check_core_resource(self) -> None:
+        """A cluster answers these mistakes with 404, and then every Run of the profile waits."""
+        known = CORE_WITH_NAMESPACE | CORE_WITHOUT_NAMESPACE
+        if self.resource not in known:
+            similar = similar_object(self.resource, known)
+            advice = f"did you mean {similar}? Else write" if similar else "write"
+            raise ValueError(
+                f"the core API group has no resource {quoted(self.resource)}: {advice} the full plural,"
+                " with its group if it has one, as configmaps or deployments.apps"
+            )
+        if self.version != "v1":
+            raise ValueError(f"{self.resource} have only the version v1: leave version out")
+        if self.namespace is not None and self.resource in CORE_WITHOUT_NAMESPACE:
+            raise ValueError(f"{self.resource} are in no namespace: leave namespace out")
+
+    def _check_selector(self) -> None:
+        try:
+            keys = {one.key for one in LabelSelector.parse(self.selector).requirements}
+        except ValueError as error:
+            raise ValueError(f"Watch.selector is no label selector, as for kubectl -l: {error}") from None
+        # As labels these would match nothing, and a switch would never be seen.
+        if fields := keys & {"metadata.name", "metadata.namespace"}:
+            raise ValueError(
+                f"Watch.selector selects by labels, and {min(fields)} is a field:"
+                " give namespace, and look the object up by its key in the hook"
+            )
 
 
 def source_of(watch: Watch) -> Source:

@@ -24,7 +24,7 @@ from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.selectors import Affinity, AffinityTerm
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.model.validation import check_text, check_texts, mapping
-from kruntimes_core.model.watch import object_key, selects, source_of
+from kruntimes_core.model.watch import CORE_WITH_NAMESPACE, object_key, plural_of, selects, source_of
 from kruntimes_core.testing.builders import NAMESPACE, RUNTIME, checked_timeout
 from kruntimes_core.testing.harness import PODS, RUNS, Host, apply
 from kruntimes_core.testing.objects import Object, affinity_object, term_object, time_text
@@ -186,6 +186,8 @@ class Cluster:
         check_text("the object's kind", obj.get("kind"))
         check_text("the object's metadata.name", members(obj.get("metadata")).get("name"))
         group = obj["apiVersion"].rpartition("/")[0]
+        if not group and plural_of(obj["kind"]) in CORE_WITH_NAMESPACE:
+            obj = {**obj, "metadata": {"namespace": NAMESPACE, **obj["metadata"]}}
         self._replace((group, obj["kind"], object_key(obj)), json.dumps(dict(obj)))
 
     def node(self, name: str, labels: Mapping[str, str] | None = None) -> None:

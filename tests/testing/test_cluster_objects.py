@@ -54,6 +54,12 @@ def test_an_object_that_leaves_the_selector_is_gone_and_another_kind_of_its_name
     assert cluster.place("b").reason == "Absent"
 
 
+def test_a_config_map_that_names_no_namespace_is_in_that_of_the_runs():
+    cluster = cluster_with(needs(Watch("configmaps", keep=lambda _: True), "team-a/open"))
+    cluster.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "open"}})
+    assert cluster.place("a").pod == "py-0"
+
+
 def test_a_keep_that_fails_raises_where_its_value_is_read():
     cluster = cluster_with(needs(Watch("nodes", keep=gpu_of)))
     cluster.node("node-1")

@@ -23,7 +23,7 @@ from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.model.fields import members, text
 from kruntimes_core.model.kept_values import KeepFailure, frozen_value
 from kruntimes_core.model.messages import InputError
-from kruntimes_core.model.watch import Object, Watch, object_key, selects, source_of
+from kruntimes_core.model.watch import CORE_WITHOUT_NAMESPACE, Object, Watch, object_key, selects, source_of
 from kruntimes_core.model.yaml_files import load_documents
 
 
@@ -179,8 +179,9 @@ class WatchedInput:
 
 
 def _listing(watch: Watch) -> str:
-    where = f"-n {watch.namespace}" if watch.namespace else "-A"
-    return f"what kubectl get {watch.resource} {where} -o yaml prints"
+    everywhere = "" if watch.resource in CORE_WITHOUT_NAMESPACE else " -A"
+    where = f" -n {watch.namespace}" if watch.namespace else everywhere
+    return f"what kubectl get {watch.resource}{where} -o yaml prints"
 
 
 def _arguments(configuration: Mapping[str, Any], profile: str, plugin: str) -> object:

@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from kruntimes_core.model.selectors import LabelSelector, LabelSet
-from kruntimes_core.model.watch import Watch, source_of
+from kruntimes_core.model.watch import CORE_WITH_NAMESPACE, Watch, source_of
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.objects import Object
 
@@ -96,7 +96,7 @@ def has_known_fields(watch: Watch) -> bool:
 
 def is_namespaced(watch: Watch) -> bool:
     """Whether its objects are known to have a namespace."""
-    return watch.namespace is not None or watch.resource == "configmaps"
+    return watch.namespace is not None or watch.resource in CORE_WITH_NAMESPACE
 
 
 def samples(watch: Watch, keys: Sequence[str], values: Sequence[str]) -> Iterator[Sample]:

@@ -304,7 +304,12 @@ def test_a_state_cannot_carry_watched_into_a_later_hook():
         ({"resource": "pods/../secrets"}, "is not a resource"),
         ({"resource": "nodes", "version": "apps/v1"}, "is not a version"),
         ({"resource": "pods", "namespace": "a/b"}, "is not the name of a namespace"),
-        ({"resource": "nodes", "selector": "a in"}, "a in"),
+        ({"resource": "nodes", "selector": "a in"}, "no label selector.*a in"),
+        ({"resource": "node"}, "no resource 'node': did you mean nodes?"),
+        ({"resource": "deployments"}, "with its group"),
+        ({"resource": "nodes", "version": "v1beta1"}, "only the version v1"),
+        ({"resource": "namespaces", "namespace": "ops"}, "are in no namespace"),
+        ({"resource": "configmaps", "selector": "metadata.name=switches"}, "metadata.name is a field"),
     ],
 )
 def test_a_bad_declaration_is_refused(arguments, problem):
