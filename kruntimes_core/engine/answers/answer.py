@@ -15,7 +15,7 @@ from kruntimes_core.engine.answers.question import QUEUED, BasisSource, Question
 from kruntimes_core.engine.answers.replay import QueueTooLongError, Replay, Replays, runs_text
 from kruntimes_core.engine.answers.slices import Pausing, Sliced
 from kruntimes_core.engine.answers.suggestions import HelpSearch, Suggestion
-from kruntimes_core.engine.answers.summary import help_notes, summary
+from kruntimes_core.engine.answers.summary import help_notes, summary, watched_cause
 from kruntimes_core.engine.answers.survey import (
     Survey,
     Surveyor,
@@ -324,7 +324,7 @@ class Answer(Sliced):
         return filter(None, map(self._question.runtime_mismatch, models))
 
     def _doubt(self, found: _Findings) -> str | None:
-        """A sentence that matters more than any suggestion: a likely typo, or an outage."""
+        """A sentence that matters more than any suggestion: a likely typo, an outage, or a watched object."""
         question, runtime, pods = self._question, found.situation.run.runtime, found.situation.snapshot.pods
         if found.decision.outcome is not Outcome.WAITING:
             return None
@@ -332,6 +332,9 @@ class Answer(Sliced):
             return f"Did you mean the Runtime {similar}? Then create the Run again with that name ({Job.RUN})"
         if pods and question.ended.issuperset(pods):
             return f"This is an outage: all Pods of the Runtime {runtime} have ended, and none starts again"
+        for plugin in question.profile.plugins:
+            if plugin.name == found.decision.plugin:
+                return watched_cause(plugin, found.survey.watch_reads)
         return None
 
     def _missing(self, found: _Findings) -> Iterator[str]:

@@ -10,12 +10,15 @@ from kruntimes_core.engine.answers.changes import Job
 from kruntimes_core.engine.answers.question import QUEUED, BasisSource
 from kruntimes_core.engine.decisions import WRITE_FAILED, Outcome, Tier
 from kruntimes_core.engine.watches import FORBIDDEN, NOT_LISTED, NOT_SERVED
+from kruntimes_core.framework.profile import ActivePlugin
+from kruntimes_core.framework.runtime.watch_reads import WatchReads
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.run import Phase
 from kruntimes_core.model.times import format_duration
-from kruntimes_core.model.watch import RBAC_COMMAND
+from kruntimes_core.model.watch import RBAC_COMMAND, source_of
 
 _Document = Mapping[str, Any]
+_MOST_KEYS = 3
 _FOR_MISSING_OBJECTS = {
     FORBIDDEN: f"Ask the scheduler instead, or get that permission ({Job.OPERATOR})",
     NOT_SERVED: f"Install the resource, or correct the plugin's watch ({Job.OPERATOR})",
@@ -32,6 +35,22 @@ def summary(answer: _Document, doubt: str | None = None) -> str:
     state = f"{answer['namespace']}/{answer['run']} {_state(answer)}".removesuffix(".")
     sentences = [f"If {assumed}, {state}" if assumed else state, doubt, *_remedy(answer)]
     return " ".join(f"{sentence}." for sentence in sentences if sentence)
+
+
+def watched_cause(plugin: ActivePlugin, reads: WatchReads) -> str | None:
+    """The objects that a plugin read for its rejection. No search can tell which change of them helps."""
+    named = []
+    for name, watch in plugin.watches.items():
+        keys = sorted(key for by, of, key in reads if (by, of) == (plugin.name, name) and key is not None)
+        if (plugin.name, name, None) in reads:
+            named.append(f"all {source_of(watch).title}")
+        elif keys:
+            more = f" and {len(keys) - _MOST_KEYS} more" if len(keys) > _MOST_KEYS else ""
+            named.append(f"{watch.resource} ({', '.join(keys[:_MOST_KEYS])}{more})")
+    if not named:
+        return None
+    objects = " and ".join(dict.fromkeys(named))
+    return f"{plugin.name} decides by {objects}: a change there may place the Run"
 
 
 def help_notes(answer: _Document) -> Iterator[str]:

@@ -35,7 +35,7 @@ from kruntimes_core.framework.runtime.waiting_message import (
     choose_waiting_message,
     waiting_text,
 )
-from kruntimes_core.framework.runtime.watch_reads import NO_WATCHES, WatchedArgument
+from kruntimes_core.framework.runtime.watch_reads import NO_WATCHES, WatchedArgument, WatchReads
 from kruntimes_core.model.pod import RuntimePod, shortage
 
 FilterAnswer = Reject | PluginError | None
@@ -58,6 +58,8 @@ class Survey:
     scoring: Profile = field(default_factory=Profile)
     scores: Mapping[str, PodScores] = field(default_factory=dict)
     invalid: InvalidRunResult | None = None
+    watch_reads: WatchReads = field(default_factory=WatchReads)
+    """What was read of watches: by `prefilter` and `admit`, and by a filter for the Pods that it rejects."""
 
     @property
     def best(self) -> str | None:
@@ -139,17 +141,20 @@ class Surveyor:
             return Survey(invalid=state)
         admission = self.admission(situation, state)
         found = Survey(self.profile.implementing("filter"), self._steps, admission, situation.without)
+        found.watch_reads.update({**(state.watch_reads or {}), **(admission.watch_reads or {})})
         admitted = dict(self._admitted(situation, admission))
         for name in sorted(situation.snapshot.pods):
             pod, kept = situation.snapshot.pods[name], recorded.get(name)
             found.answers[name] = answers = admitted.copy()
+            reads = WatchReads()
             for plugin, no in chain(
-                self._answers(situation, state, pod, kept), self._held(situation, pod, kept)
+                self._answers(situation, state, pod, kept, reads), self._held(situation, pod, kept)
             ):
                 answers[plugin] = answers.get(plugin) or no
             plugin, no = _first_no(answers.items())
             if isinstance(no, PluginError):
                 raise no
+            found.watch_reads.update({read: value for read, value in reads.items() if read[0] == plugin})
             if rejection := (PodRejection(plugin, no) if no else kept or _no_room(situation, pod)):
                 found.rejected[name] = rejection
             yield
@@ -208,7 +213,12 @@ class Surveyor:
                 yield plugin.name, Reject(ROOM_HELD, f"held for {hold.run.name}") if hold else None
 
     def _answers(
-        self, situation: Situation, state: PreFilterState, pod: RuntimePod, kept: PodRejection | None = None
+        self,
+        situation: Situation,
+        state: PreFilterState,
+        pod: RuntimePod,
+        kept: PodRejection | None = None,
+        reads: WatchReads | None = None,
     ) -> Iterator[tuple[str, FilterAnswer]]:
         for place, plugin, call in self._filters:
             if plugin.name in situation.without:
@@ -217,7 +227,9 @@ class Surveyor:
                 continue
             answer: FilterAnswer
             watched = (
-                WatchedArgument(plugin, situation.snapshot.watched).value if plugin.watches else NO_WATCHES
+                WatchedArgument(plugin, situation.snapshot.watched, reads).value
+                if plugin.watches
+                else NO_WATCHES
             )
             try:
                 given = call(pod, state.states[place], situation.run, situation.snapshot, watched)

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from kruntimes_core import Reject
 from kruntimes_core.engine.events import ObjectsUnavailable
 from tests.engine.answers.asking import ask, helps
 from tests.engine.waking.test_watches import NODES, host_with, needs_gpu, node, watching
@@ -58,3 +59,32 @@ def test_the_answer_names_the_key_for_which_keep_failed():
     host.run("r")
     host.settle()
     assert "failed in keep: for n1 of the watch nodes: KeyError" in ask(host)["summary"]
+
+
+@pytest.mark.parametrize(
+    ("hooks", "objects"),
+    [
+        ({"filter": needs_gpu}, "nodes (n0, n1, n2 and 1 more)"),
+        ({"admit": lambda watched: watched["nodes"].get("gate") or Reject("NoGpu")}, "nodes (gate)"),
+        (
+            {"prefilter": lambda watched: len(watched["nodes"]), "filter": lambda: Reject("NoGpu")},
+            "all nodes",
+        ),
+    ],
+)
+def test_the_answer_names_the_objects_by_which_the_run_is_rejected(hooks, objects):
+    other = watching(name="Other", filter=lambda watched: watched["nodes"].get("other"))
+    host = host_with(other, watching(**hooks), nodes=[])
+    host.pod("py-2", node="n2")
+    host.pod("py-3", node="n3")
+    host.run("r")
+    host.settle()
+    assert f". Gpu decides by {objects}: a change there may place the Run. " in ask(host)["summary"]
+
+
+def test_no_object_is_named_if_the_run_waits_for_something_else():
+    host = host_with(watching(filter=needs_gpu), nodes=[node("n0", "a100"), node("n1", "a100")])
+    host.run("r", requests={"cpu": "1"})
+    host.settle()
+    answer = ask(host)
+    assert (answer["outcome"], "decides by" in answer["summary"]) == ("Waiting", False)
