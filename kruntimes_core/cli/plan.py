@@ -244,6 +244,10 @@ def _planned(
     at = given or _observed_time(reading.world, pending, limit)
     if pending and given is None:
         print_notes(plan_output.outlived(reading.world.time, limit))
+    active = {plugin.name for profile in profiles.all for plugin in profile.plugins}
+    if lacking := ", ".join(sorted(reading.dumped_plugins - active)):
+        advice = "to plan as it does, give its configuration with --config, and install its plugins"
+        print_notes([f"warning: active in the dump's scheduler, but not here: {lacking}; {advice}"])
     world, runs = reading.world, [reading.world.find(*run) for run in named]
     if what_if.changes:
         what_if.check(

@@ -108,6 +108,8 @@ class Reading:
     """The namespaces of all objects, including skipped ones."""
     refused: tuple[str, ...] = ()
     """`FILE:LINE: problem` for each object that an API server would refuse for the type of a field."""
+    dumped_plugins: frozenset[str] = frozenset()
+    """The plugins that were active in the scheduler of a state dump."""
 
 
 class Reader:
@@ -127,6 +129,7 @@ class Reader:
         self._sources: list[InputSource] = []
         self._taken: datetime | None = None
         self._forbidden: list[str | None] = []
+        self._dumped_plugins: set[str] = set()
 
     def read(self, source: InputSource) -> Iterator[int]:
         """Read the objects of `source`; yields how many count so far, after each of them.
@@ -178,6 +181,7 @@ class Reader:
             skipped=self._skipped,
             namespaces=frozenset(self._namespaces),
             refused=tuple(f"{names[place]}: {problem}" for place, problem in self._refused),
+            dumped_plugins=frozenset(filter(None, self._dumped_plugins)),
         )
 
     def _note_dump(self, head: Mapping[str, object], place: Place) -> None:
@@ -192,6 +196,9 @@ class Reader:
             )
         if isinstance(namespaces := head.get("workspacesForbiddenIn"), list):
             self._forbidden += [None if one == ALL_NAMESPACES else text(one) for one in namespaces]
+        for plugins in members(head.get("plugins")).values():
+            if isinstance(plugins, list):
+                self._dumped_plugins.update(text(members(one).get("name")) for one in plugins)
 
     def _of(self, kind: type[T]) -> tuple[T, ...]:
         return tuple(known.observation for known in self._known if isinstance(known.observation, kind))

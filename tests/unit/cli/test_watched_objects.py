@@ -160,6 +160,15 @@ def test_a_warning_says_that_a_dump_was_kept_with_other_arguments(command):
     assert warning not in command("plan -f dump.json -f nodes.yaml --config spot.yaml")[2]
 
 
+def test_a_warning_names_the_plugins_of_a_dump_that_are_not_active_here(command):
+    host = Host(build_profiles(Configuration(), PluginRegistry()))
+    host.settle()
+    about = {"plugins": {"default": [{"name": "Gpu"}], "other": [{"name": "LabelFilter"}, 3], "odd": 3}}
+    Path("dump.json").write_text("".join(host.engine.dump(host.now).json_pieces(about)))
+    assert "scheduler, but not here: LabelFilter; " in command("plan -f dump.json")[2]
+    assert "not here" not in command("plan -f pods.yaml")[2]
+
+
 def test_simulated_pods_are_on_nodes(command):
     def longest_wait(arguments):
         return json.loads(command(f"simulate -o json {arguments}")[1])["waitSeconds"]["max"]
