@@ -16,6 +16,7 @@ from random import Random
 from typing import Any
 
 from kruntimes_core.model.frozen import FrozenMap
+from kruntimes_core.model.kept_values import KeptDict
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
 from kruntimes_core.model.run import Request, Run
@@ -83,7 +84,7 @@ class Vocabulary:
         names = _names(texts) if attributes & {"namespace", "runtime", "node"} else ()
         labels, annotations = looked_up_in(LabelSet), looked_up_in(FrozenMap)
         # A `keep` may return all labels, in which a hook then looks.
-        fields = looked_up_in(Texts, FrozenMap)
+        fields = looked_up_in(Texts, FrozenMap, KeptDict)
         return cls(labels, annotations, resources, words if legal else (), names, fields)
 
 

@@ -25,7 +25,8 @@ def test_missing_objects_are_the_cause_and_not_what_a_filter_would_make_of_none(
     answer = ask(host)
     assert (answer["reason"], answer["tier"], answer["plugin"]) == ("WatchForbidden", "error", "Gpu")
     assert answer["summary"].endswith(
-        "watch nodes, for plugin Gpu. Grant the rules that kruntimes config rbac prints (an operator)."
+        "watch nodes (see `kruntimes config rbac`), for plugin Gpu."
+        " Grant the rules that kruntimes config rbac prints (an operator)."
     )
     assert answer["missingPods"] is None
     assert "NoGpu" not in str(answer["candidates"])
