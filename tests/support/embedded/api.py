@@ -16,7 +16,7 @@ from kruntimes_core.lab.apiserver.errors import ApiError
 from kruntimes_core.lab.apiserver.kinds.strategy import MERGE, Resource
 from kruntimes_core.lab.apiserver.requests import ApiResponse, DeleteOptions, ListOptions, Patch
 from kruntimes_core.lab.apiserver.server import ApiServer
-from kruntimes_core.lab.apiserver.watch_cache import Watch
+from kruntimes_core.lab.apiserver.watch_cache import CacheWatcher
 
 NOW = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 
@@ -75,11 +75,11 @@ class Site:
     def delete(self, name: str, **options: Any) -> ApiResponse:
         return self.api.delete(self.resource, self.place, name, DeleteOptions(**options))
 
-    def watch(self, **options: Any) -> Watch:
+    def watch(self, **options: Any) -> CacheWatcher:
         return self.api.watch(self.resource, self.place, ListOptions(**options), lambda: None)
 
 
-def told(watch: Watch) -> list[tuple[str, str]]:
+def told(watch: CacheWatcher) -> list[tuple[str, str]]:
     """(type, name) of what is new in a watch."""
     return [(event.type, event.stored.object["metadata"]["name"]) for event in watch.pending()]
 
