@@ -69,7 +69,8 @@ class OutcomeResolver:
                 self._resolve(entry, assumption, seen)
         elif entry.stage is Stage.AWAITING_READ:
             self._unchanged(entry, seen.version)
-        elif entry.stage in (Stage.UNSCHEDULABLE, Stage.BACKOFF):
+        elif entry.stage in (Stage.UNSCHEDULABLE, Stage.BACKOFF, Stage.SCHEDULING):
+            # A retry that is under way writes no text unless its answer is new.
             text = entry.waiting_text
             if text is not None and not unanswered and waiting_patch(seen, text) is not None:
                 self._calls.put(entry, PendingText(text))

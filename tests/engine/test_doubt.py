@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from engine_scenes import NO_PODS_TEXT
 
+from kruntimes_core import Reject
 from kruntimes_core.engine.api_calls import OutcomeUnknown, PendingBind, Read
 from kruntimes_core.engine.counters import SyncResult
 from kruntimes_core.testing.builders import NAMESPACE
@@ -23,6 +24,7 @@ from kruntimes_core.testing.harness import (
     lose_request,
     refuse,
 )
+from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 
 WITHDRAWAL = "waiting for an earlier assignment to be withdrawn"
 
@@ -324,3 +326,22 @@ def test_a_read_that_failed_is_repeated_some_time_after_its_answer(host: Host) -
     assert host.reads("r") == 1
     host.advance(0.001)
     assert host.reads("r") == 2
+
+
+def test_a_lost_text_is_written_again_although_its_read_ends_during_a_retry() -> None:
+    never = fake_plugin(reasons=["No"], filter=lambda run: Reject("No"))
+    host = Host(profiles_of(never))
+    host.pod("py-0")
+    host.disturb("r", lose_request)
+    host.run("r")
+    host.settle()
+    host.pod("py-1")
+    host.observe()
+    retry = host.take()
+    host.pass_time(2)
+    while host.send():
+        pass
+    assert host.reads("r") == 1
+    host.finish(retry)
+    host.settle()
+    assert host.texts("r") == ["waiting for No"]
