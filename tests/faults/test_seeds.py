@@ -23,7 +23,8 @@ FAILED_ONCE = {
     11: "engine/waking/test_watches.py::test_keep_is_called_again_after_a_timeout_ever_more_seldom",
     823972203: "unit/plugin_execution/test_deferred_unreserves.py::"
     "test_a_constructor_that_returns_after_its_call_was_abandoned_leads_to_no_further_call",
-    823974250: "engine/test_doubt.py::test_a_lost_text_is_written_again_although_its_read_ends_during_a_retry",
+    823974250: "engine/test_doubt.py::"
+    "test_a_lost_text_is_written_again_although_its_read_ends_during_a_retry",
 }
 """Each with the scripted test of its fault: any change to a delay gives a seed another history."""
 COINCIDENCES = (
