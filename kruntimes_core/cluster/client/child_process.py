@@ -32,13 +32,15 @@ def child_process(arguments: Sequence[str], **options: Any) -> Iterator[subproce
     Without a terminal, it gets a process group, so that its own children end too. With one, it stays in
     ours: only there can it prompt, and Ctrl-C reaches its children.
     """
-    own_group = not _has_terminal()
-    process = subprocess.Popen(arguments, process_group=0 if own_group else None, **options)  # noqa: S603
-    target = -process.pid if own_group else process.pid
     with ExitStack() as stack:
+        # The watcher leads the group, so the program is never there without it.
+        group = None if _has_terminal() else stack.enter_context(killed_if_we_die(0))
+        process = subprocess.Popen(arguments, process_group=group, **options)  # noqa: S603
         stack.callback(process.wait)
+        target = process.pid if group is None else -group
         try:
-            stack.enter_context(killed_if_we_die(target))
+            if group is None:
+                stack.enter_context(killed_if_we_die(target))
             yield process
         finally:
             if process.poll() is None:
@@ -47,17 +49,21 @@ def child_process(arguments: Sequence[str], **options: Any) -> Iterator[subproce
 
 
 @contextmanager
-def killed_if_we_die(target: int) -> Iterator[None]:
-    """If this process ends within the block, kill `target`: a process, or a process group if negative."""
+def killed_if_we_die(target: int) -> Iterator[int]:
+    """If this process ends within the block, kill `target`: a process, or a process group if negative.
+
+    0 stands for a new process group, whose id is yielded.
+    """
     with subprocess.Popen(  # noqa: S603
         [sys.executable, "-I", "-S", "-c", _WATCHER, str(target)],
         stdin=subprocess.PIPE,
         stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL,
-        start_new_session=True,
+        start_new_session=target != 0,
+        process_group=None if target else 0,
     ) as watcher:
         try:
-            yield
+            yield watcher.pid
         finally:
             watcher.kill()
 
