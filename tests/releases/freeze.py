@@ -3,7 +3,8 @@
     python tests/releases/freeze.py CHECKOUT tests/releases/NAME
 
 freezes a release. Run it with the Python in which the release is installed; the folder holds a `plugin.py`
-with a class `Frozen`. This file uses only what every release has.
+with a class `Frozen`. It may hold a `scenario.yaml`, and a `supplied.yaml`: a configuration of supplied
+plugins, with which the dump is taken and planned. This file uses only what every release has.
 """
 
 from __future__ import annotations
@@ -130,7 +131,7 @@ def _schema_keys(schema, above):
 # Running schedulers
 
 
-def served_surface(scratch, keep=None):
+def served_surface(scratch, keep=None, options=()):
     """Routes, checks and metrics of a leader and of a dry run. keep: takes a dump of the cluster."""
     package = Path(importlib.import_module("kruntimes_core").__file__).parent
     sources = [
@@ -150,7 +151,7 @@ def served_surface(scratch, keep=None):
         for mode in ("--leader-elect=true", "--dry-run=true"):
             ports = {name: f"127.0.0.1:{_free_port()}" for name in flags}
             listening = [f"{flags[name]}={address}" for name, address in ports.items()]
-            common = ("--kubeconfig", kubeconfig, "--lease-namespace=default")
+            common = ("--kubeconfig", kubeconfig, "--lease-namespace=default", *options)
             stack.enter_context(_running("scheduler", mode, *common, *listening))
             schedulers.append(ports)
         for ports in schedulers:
@@ -245,13 +246,26 @@ def run_with_plugin(folder, scratch, *words):
 
 def plans(folder, scratch):
     """The decisions on the stored objects, by the stored configuration, and the keys of their document."""
-    for name in ("dump.json", "manifests.yaml"):
-        words = ("plan", "-f", folder / name, "--config", folder / "config.yaml", "--explain", "-o", "json")
+    inputs = [(name, name, "config.yaml") for name in ("dump.json", "manifests.yaml")]
+    if (folder / "supplied.yaml").exists():
+        inputs.append(("supplied.yaml", "dump.json", "supplied.yaml"))
+    for name, file, config in inputs:
+        words = ("plan", "-f", folder / file, "--config", folder / config, "--explain", "-o", "json")
         document = json.loads(run_with_plugin(folder, scratch, *words))
         yield from (f"key plan {path}" for path in _keys(document))
         for number, one in enumerate(document["decisions"]):
             said = " ".join(str(one.get(key)) for key in ("run", "outcome", "pod", "reason"))
             yield f"plan {name} {number + 1} of {len(document['decisions'])}: {said}"
+    yield from simulation(folder, scratch)
+
+
+def simulation(folder, scratch):
+    """How many Runs of the stored scenario are placed, and the keys of its document."""
+    if (folder / "scenario.yaml").exists():
+        words = ("simulate", folder / "scenario.yaml", "--config", folder / "supplied.yaml", "-o", "json")
+        document = json.loads(run_with_plugin(folder, scratch, *words))
+        yield from (f"key simulate {path}" for path in _keys(document))
+        yield f"plan scenario.yaml: {document['runs']['placed']} placed"
 
 
 def _keys(value, above=""):
@@ -271,12 +285,15 @@ def freeze(checkout, folder, scratch):
     )
     (folder / "config.yaml").write_text(shown)
     (folder / "manifests.yaml").write_text((checkout / "docs/examples/first-plan.yaml").read_text())
+    options = ("--config", folder / "supplied.yaml") if (folder / "supplied.yaml").exists() else ()
     lines = {
         *python_surface(),
         *command_surface(),
         *chart_surface(checkout),
-        *served_surface(scratch, (folder / "dump.json").write_text),
+        *served_surface(scratch),
     }
+    (scratch / "dumped").mkdir()
+    list(served_surface(scratch / "dumped", (folder / "dump.json").write_text, options))
     (folder / "surface.txt").write_text("".join(f"{line}\n" for line in sorted(lines)))
     (folder / "plans.txt").write_text("".join(f"{line}\n" for line in sorted(set(plans(folder, scratch)))))
 
