@@ -94,8 +94,8 @@ class MissingPodCounts:
             waiting[group.namespace, group.runtime].append((group.count, group.arrival, group.reason))
         outdated: dict[_Runtime, Hashable] = {}
         for runtime in waiting_runtimes(groups):
-            profile = self._engine.profiles.of(runtime[1])
-            state = (self._engine.cache.version(runtime[0]), ref(profile), *waiting[runtime])
+            profile, watched = self._engine.profiles.of(runtime[1]), self._engine.watches.of(runtime[1])
+            state = (self._engine.cache.version(runtime[0]), ref(profile), watched, *waiting[runtime])
             if runtime not in self._counts or self._counts[runtime][0] != state:
                 outdated[runtime] = state
         return outdated

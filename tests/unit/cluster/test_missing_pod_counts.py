@@ -7,9 +7,11 @@ from typing import Any, cast
 
 from virtual.site import Site, play
 
+from kruntimes_core.engine.events import ObjectsListed
 from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.model.watch import Source
 from kruntimes_core.server.debug_pages import queue_page
-from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+from kruntimes_core.testing.plugins import active_plugin, fake_plugin, profiles_of
 
 GAUGE = "kruntimes_scheduler_missing_pods{"
 
@@ -62,6 +64,29 @@ def test_pods_are_counted_while_somebody_reads_and_something_changes(profiles: P
         assert (count["pods"], count["runs"], count["notHelped"]) == (13, 26, 1)
 
     play(profiles_of(*profiles.all[0].plugins, noting), scene, runtime_label=True)
+
+
+def test_a_changed_node_label_leads_to_a_new_count(profiles: Profiles) -> None:
+    gpus = active_plugin("LabelFilter", {"rules": [{"nodes": "gpu"}]})
+
+    def show(site: Site, labels: dict[str, str]) -> None:
+        node = {"metadata": {"name": "n", "labels": labels}}
+        site.host.engine.handle(ObjectsListed(Source("nodes"), {"n": node}), site.clock.now())
+
+    async def scene(site: Site) -> None:
+        site.pod(runs=1, node="n")
+        site.run("on", pod="py-0")
+        site.run("r")
+        site.start()
+        counts = []
+        for labels in ({"gpu": "yes"}, {}):
+            await site.passes(0.5)
+            show(site, labels)
+            await site.passes(1.5)
+            counts += [count["pods"] for count in await in_queue(site)]
+        assert counts == [1, 0]
+
+    play(profiles_of(*profiles.all[0].plugins, gpus), scene)
 
 
 def test_there_is_no_gauge_without_the_label(profiles: Profiles) -> None:
