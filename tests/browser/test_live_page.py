@@ -61,7 +61,7 @@ def test_a_change_arrives_by_itself_and_leaves_the_rest_alone(page: Page, served
     unchanged = page.query_selector("td a")
     page.get_by_label("Search").fill("half a wo")
     served.on_loop(lambda site: site.pod("node-0", runtime="node"))
-    expect(page.locator("td .figure")).to_have_text(["1"])
+    expect(page.locator("table").first.locator("td .figure")).to_have_text(["1"])
     expect(page.get_by_label("Search")).to_have_value("half a wo")
     expect(page.get_by_label("Search")).to_be_focused()
     assert page.evaluate("link => link.isConnected", unchanged)

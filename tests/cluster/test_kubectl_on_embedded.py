@@ -162,7 +162,7 @@ def test_deleting(kubectl: Kubectl) -> None:
 NOT_SERVED = {
     "another group": "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: x}\n",
     "our group": "apiVersion: kruntimes.io/v1alpha1\nkind: Runn\nmetadata: {name: x}\n",
-    "the core group": "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: x}\n",
+    "the core group": "apiVersion: v1\nkind: Service\nmetadata: {name: x}\n",
     "another version": "apiVersion: kruntimes.io/v9\nkind: Run\nmetadata: {name: x}\n",
 }
 VERBS = {
