@@ -33,6 +33,8 @@ class BatchRetry:
     _cycle: SchedulingCycle
     _failures: FailureHandler
     _counters: Counters
+    _alone: bool = False
+    """Whether the last batch had one class only, on purpose."""
 
     # Take
 
@@ -45,7 +47,11 @@ class BatchRetry:
         if retry is None:
             return None
         retries = [retry]
-        while len(retries) < _BATCH_SIZE and (next_retry := self._next_class(retry)) is not None:
+        # Freed room mostly goes to the first group, and to take and queue all others again costs as much as
+        # their plans. So with groups, every other batch has one class.
+        self._alone = first.group is not None and not self._alone
+        size = 1 if self._alone else _BATCH_SIZE
+        while len(retries) < size and (next_retry := self._next_class(retry)) is not None:
             retries.append(next_retry)
         next_plan = self._next_run(retry.profile)
         return BatchRetryWork(

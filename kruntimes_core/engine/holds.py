@@ -55,6 +55,8 @@ class Holds:
         """Runs whose group had its turn, which went to a later Run; in the order in which that happened."""
         self._levels: BoundedCache[_Runtime, float] = BoundedCache(_LEVELS_BYTES, KIB)
         """The key that the group of the last placed Run had: the groups before it did not take that room."""
+        self._first_rank: tuple[float, float] | None = None
+        """Of the first group that waits, for the Runtime and moment of the last view."""
         self.version = 0
         """Grows when a hold begins, moves or ends."""
 
@@ -77,8 +79,13 @@ class Holds:
         level = self._levels.get((namespace, runtime))
         return -inf if level is None else level
 
-    def view(self, entry: RunEntry) -> HoldsView:
-        """The holds of a Run's Runtime, as they are for this Run now."""
+    def view(self, entry: RunEntry, again: bool = False) -> HoldsView:
+        """The holds of a Run's Runtime, as they are for this Run now.
+
+        again: the last view was of the same Runtime, and nothing has changed since.
+        """
+        if not again:
+            self._first_rank = None
         runtime = (entry.run.namespace, entry.run.runtime)
         holds, passed = self._held.get(runtime), entry in self._passed.get(runtime, ())
         in_turn = self._in_turn(entry)
@@ -171,14 +178,17 @@ class Holds:
         group = self._queue.groups.of(entry.run)
         if group is None or group.key <= self.level(group.namespace, group.runtime):
             return True
-        now, groups = self._clock.now.ticks, self._queue.groups.of_runtime(group.namespace, group.runtime)
-        rank = group.rank(now)
-        for waiting in self._queue.unschedulable.classes_of(group.namespace, group.runtime):
-            other = groups.get(waiting.group or "")
+        now = self._clock.now.ticks
+        if self._first_rank is None:
+            groups = self._queue.groups.of_runtime(group.namespace, group.runtime)
+            names = {
+                one.group or ""
+                for one in self._queue.unschedulable.classes_of(group.namespace, group.runtime)
+            }
             # A group that is not known any more uses nothing.
-            if other is None or other.rank(now) < rank:
-                return False
-        return True
+            ranks = [groups[name].rank(now) if name in groups else (-inf, 0.0) for name in names]
+            self._first_rank = min(ranks, default=(inf, inf))
+        return group.rank(now) <= self._first_rank
 
     def _ahead_of(self, group: Group) -> frozenset[int]:
         now, groups = self._clock.now.ticks, self._queue.groups.of_runtime(group.namespace, group.runtime)

@@ -77,7 +77,7 @@ class SchedulingCycle:
             snapshot = self._cache.snapshot(run.namespace, run.runtime, self._clock.now.wall)
         cycle = Cycle(entry, entry.token, run, profile, snapshot, version, waiting, entry.prefilter_state)
         if self._profiles.holds:
-            self._see_holds(cycle)
+            self._see_holds(cycle, again=like is not None)
         return cycle
 
     def begin(self, cycle: Cycle) -> PlanWork:
@@ -304,6 +304,6 @@ class SchedulingCycle:
         cycle.renew(self._profiles.of(run), snapshot, self._cache.version(run.namespace))
         self._see_holds(cycle)
 
-    def _see_holds(self, cycle: Cycle) -> None:
+    def _see_holds(self, cycle: Cycle, again: bool = False) -> None:
         holds = self._profiles.dependencies(cycle.profile).holds
-        cycle.see(self._holds.view(cycle.entry) if holds else None, self._holds.version)
+        cycle.see(self._holds.view(cycle.entry, again) if holds else None, self._holds.version)
