@@ -12,6 +12,7 @@ from dataclasses import replace
 
 import pytest
 
+from kruntimes_core import Hold
 from kruntimes_core.cluster import api_answers
 from kruntimes_core.cluster.informers.reflector import Informers
 from kruntimes_core.engine import run_event_handlers
@@ -25,7 +26,7 @@ from kruntimes_core.engine.scheduling_cycle import SchedulingCycle
 from kruntimes_core.engine.scheduling_queue import SchedulingQueue
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
 from kruntimes_core.engine.stranded_runs import StrandedRuns
-from kruntimes_core.framework.runtime import NO_HOLDS, ScheduleResult, prefilter, watch_reads
+from kruntimes_core.framework.runtime import ScheduleResult, prefilter, watch_reads
 
 Mistake = Callable[[pytest.MonkeyPatch], None]
 
@@ -103,17 +104,10 @@ def targets_wake_nobody(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(UnschedulableRuns, "targets_changed", lambda self, *change: None)
 
 
-def holds_unchecked_at_commit(patch: pytest.MonkeyPatch) -> None:
-    """A Run that could not delay the holder when its plan began is placed, whatever happened since."""
-    view, see_holds = Holds.view, SchedulingCycle._see_holds
-
-    def for_a_plan(self, cycle):
-        see_holds(self, cycle)
-        if cycle.holds is not None:
-            cycle.see(view(self._holds, cycle.entry), cycle.holds_version)
-
-    patch.setattr(Holds, "view", lambda self, entry: NO_HOLDS)
-    patch.setattr(SchedulingCycle, "_see_holds", for_a_plan)
+def any_timeout_passes_a_hold(patch: pytest.MonkeyPatch) -> None:
+    """A later Run with a timeout goes to a held Pod, even if it ends after the holder's start."""
+    allows = Hold.allows
+    patch.setattr(Hold, "allows", lambda self, run, now: bool(run.longest_stay) or allows(self, run, now))
 
 
 def usage_unchecked_at_commit(patch: pytest.MonkeyPatch) -> None:
@@ -178,7 +172,7 @@ MISTAKES: dict[str, Mistake] = {
         room_freed_at_a_timeout,
         no_list_after_winning_the_lease,
         targets_wake_nobody,
-        holds_unchecked_at_commit,
+        any_timeout_passes_a_hold,
         usage_unchecked_at_commit,
         end_of_a_hold_wakes_nobody,
         retry_at_sets_no_timer,

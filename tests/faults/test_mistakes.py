@@ -48,12 +48,6 @@ def streams(scenario: Scenario) -> bool:
     )
 
 
-def backfills_with_slow_plugins(scenario: Scenario) -> bool:
-    slow = scenario.plugin_seconds > 0.05 and not scenario.runs_lag_seconds
-    roomy = all(pod.slots > 1 for pod in scenario.pods[:2])
-    return streams(scenario) and scenario.stream.timeouts == (2, 30) and slow and roomy
-
-
 def limits_two_slow_profiles(scenario: Scenario) -> bool:
     rules = scenario.rules
     shares = rules.two_profiles and rules.of(RUNTIMES[1]).fair_share
@@ -93,10 +87,10 @@ SEARCHES = {
     "room_freed_at_a_timeout": ("overcommitted", has("answer lost", "write 5xx"), 202),
     "no_list_after_winning_the_lease": ("outdated", hands_over_to_a_lagging_standby, 255),
     "targets_wake_nobody": ("asleep", nothing_else_wakes, 422),
-    "holds_unchecked_at_commit": ("delayed", backfills_with_slow_plugins, 10968),
+    "any_timeout_passes_a_hold": ("delayed", streams, 56),
     "usage_unchecked_at_commit": ("limit", limits_two_slow_profiles, 85),
     "end_of_a_hold_wakes_nobody": ("hold", holds_two_pods, 458),
-    "retry_at_sets_no_timer": ("hold", holds_come_late, 171),
+    "retry_at_sets_no_timer": ("hold", holds_come_late, 310),
     "passed_runs_go_unnoticed": ("starved", tenants_stream_on_unequal_pods, 351),
     "usage_counted_again_at_a_reload": ("cache", reloads_fair_share, 1),
     "absent_keys_go_unnoted": ("asleep", lambda scenario: scenario.watching, 18),
