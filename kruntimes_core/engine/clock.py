@@ -5,8 +5,10 @@ from __future__ import annotations
 import heapq
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import NamedTuple
+
+from kruntimes_core.model.times import END_OF_TIME
 
 # Ticks in a second: the monotonic clock is read in microseconds, so that deadlines are exact.
 SECOND = 1_000_000
@@ -42,7 +44,7 @@ class EngineClock:
         try:
             return self.now.wall + timedelta(seconds=(at - self.now.ticks) / SECOND)
         except OverflowError:
-            return datetime.max.replace(tzinfo=UTC)
+            return END_OF_TIME
 
     def tick_of(self, moment: datetime) -> int:
         """The first tick at which the wall clock is past `moment`, as far as is known now."""

@@ -14,11 +14,11 @@ from kruntimes_core.framework.profile import (
     Profile,
 )
 from kruntimes_core.framework.runtime import (
-    ROOM_HELD,
     HoldsView,
     PreFilterState,
     Unschedulable,
 )
+from kruntimes_core.framework.runtime.postfilter import held_rejection
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
 
@@ -87,10 +87,7 @@ class Cycle:
         if self.holds is None or not self.holds.barred:
             return self.turned_down
         plugin = self.profile.implementing("postfilter")[0].name
-        held = {
-            pod: PodRejection(plugin, Reject(ROOM_HELD, f"held for {hold.run.name}"))
-            for pod, hold in self.holds.barred.items()
-        }
+        held = {pod: PodRejection(plugin, held_rejection(hold)) for pod, hold in self.holds.barred.items()}
         return {**held, **self.turned_down}
 
     def turn_down(self, plugin: str | None, rejects: Mapping[str, Reject]) -> None:

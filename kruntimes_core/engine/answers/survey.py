@@ -29,6 +29,7 @@ from kruntimes_core.framework.runtime import (
     plugin_calls,
 )
 from kruntimes_core.framework.runtime.admission import Admission, AdmissionResult
+from kruntimes_core.framework.runtime.postfilter import held_rejection
 from kruntimes_core.framework.runtime.prefilter import PreFilters, PreFilterState
 from kruntimes_core.framework.runtime.waiting_message import (
     HELD_COMPLETION,
@@ -210,7 +211,7 @@ class Surveyor:
                 yield plugin.name, kept.reject
             elif plugin.name not in situation.without:
                 hold = situation.barring(pod)
-                yield plugin.name, Reject(ROOM_HELD, f"held for {hold.run.name}") if hold else None
+                yield plugin.name, held_rejection(hold) if hold else None
 
     def _answers(
         self,

@@ -11,11 +11,13 @@ from math import inf
 from typing import Any
 from weakref import WeakKeyDictionary
 
+from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import plugin_calls
 from kruntimes_core.framework.runtime.filter import FilterAnswers, Filters
 from kruntimes_core.framework.runtime.pod_set import PodSet, members
 from kruntimes_core.framework.runtime.result_cache import PlanInputs, ResultCache
+from kruntimes_core.framework.runtime.waiting_message import ROOM_HELD
 from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.hold import Hold, forecast
@@ -45,6 +47,11 @@ class HoldsView:
 
 
 NO_HOLDS = HoldsView()
+
+
+def held_rejection(hold: Hold) -> Reject:
+    """What a record or an answer says of a Pod that a hold keeps from a Run."""
+    return Reject(ROOM_HELD, f"held for {hold.run.name}")
 
 
 class PostFilter:
