@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from kruntimes_core.engine.answers import BasisSource, group_of
-from kruntimes_core.engine.competition import competition_sentences
 from kruntimes_core.engine.decisions import HOST
+from kruntimes_core.explanation import BasisSource, group_of
+from kruntimes_core.explanation.competition import competition_sentences
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.times import format_duration
 from kruntimes_core.output.screen import Screen

@@ -8,7 +8,7 @@ from typing import Any
 
 from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError
 from kruntimes_core.cli.live_planner import LivePlanner
-from kruntimes_core.engine.answers import ANSWER_API_VERSION, AnswerDocument, BasisSource, NoSuchRunError
+from kruntimes_core.explanation import ANSWER_API_VERSION, AnswerDocument, BasisSource, NoSuchRunError
 from kruntimes_core.framework.configuration import (
     describe_plugins,
     effective_document,

@@ -33,7 +33,7 @@ from kruntimes_core.server.answer_query import QuestionOptions
 
 if TYPE_CHECKING:
     from kruntimes_core.cli.cluster_access import ClusterAccess
-    from kruntimes_core.engine.answers import AnswerDocument, AnswerOptions, WhatIf
+    from kruntimes_core.explanation import AnswerDocument, AnswerOptions, WhatIf
     from kruntimes_core.framework.plugin_registry import PluginFile
     from kruntimes_core.lab.offline_plan.manifest_reader import Reader, Reading
     from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
@@ -190,7 +190,7 @@ def _answers(
     planner: Planner, world: PlanInput, named: _Named, options: AnswerOptions, live: bool
 ) -> list[AnswerDocument]:
     """The answers for the named Runs. The plan was made with the what-if, so they do not apply it again."""
-    from kruntimes_core.engine.answers import BasisSource, WhatIf
+    from kruntimes_core.explanation import BasisSource, WhatIf
 
     source, plain = BasisSource.LIVE if live else BasisSource.FILE, replace(options, what_if=WhatIf())
     return [planner.answer(world.find(*run), plain, source, options.what_if) for run in named]

@@ -9,9 +9,9 @@ from typing import Any
 
 from kruntimes_core.cli.answer_output import OUTCOME_COLOURS, answer_lines, candidate_table
 from kruntimes_core.cli.competition_output import competition_lines
-from kruntimes_core.engine.answers import alike, group_of
 from kruntimes_core.engine.clock import SECOND
-from kruntimes_core.engine.queue_document import outage_of
+from kruntimes_core.explanation import alike, group_of
+from kruntimes_core.explanation.queue_document import outage_of
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, PodStates
 from kruntimes_core.lab.offline_plan.manifest_reader import Unreadable

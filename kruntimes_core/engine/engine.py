@@ -11,7 +11,6 @@ from collections.abc import Iterable, Set
 from dataclasses import dataclass
 
 from kruntimes_core.engine import events
-from kruntimes_core.engine.answers import Questions
 from kruntimes_core.engine.api_calls import (
     CallPriority,
     CallQueue,
@@ -26,7 +25,6 @@ from kruntimes_core.engine.batch_retry import BatchRetry
 from kruntimes_core.engine.binding_cycle import BindingCycle
 from kruntimes_core.engine.cache import Cache, RunKey
 from kruntimes_core.engine.clock import SECOND, EngineClock, Now, Timers, ticks
-from kruntimes_core.engine.competition import Competition
 from kruntimes_core.engine.counters import Counters, WakeupSource
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import Journal
@@ -90,8 +88,7 @@ class Settings:
 class Engine:
     """Places Pending Runs on Runtime Pods. Called by one thread at a time; most calls pass the time, `now`.
 
-    A driver may read `cache`, `pending`, `holds`, `groups`, `competition`, `questions`, `journal` and
-    `counters`.
+    Between its calls, a driver and the package `explanation` may read the attributes without an underscore.
     """
 
     def __init__(self, profiles: Profiles, settings: Settings, now: Now) -> None:
@@ -101,10 +98,10 @@ class Engine:
         self._timers = timers = Timers()
         self.counters = counters = Counters()
         self.journal = journal = Journal()
-        self._profiles = current = CurrentProfiles(profiles)
-        self._runs = runs = Runs()
+        self.current_profiles = current = CurrentProfiles(profiles)
+        self.runs = runs = Runs()
         backoff = RunBackoff(clock, settings.backoff_initial, settings.backoff_max)
-        self._queue = queue = SchedulingQueue(current, backoff, clock, timers, counters)
+        self.queue = queue = SchedulingQueue(current, backoff, clock, timers, counters)
         self.cache = cache = Cache(queue.unschedulable, settings.heartbeat_staleness)
         self.watches = Watches(current, queue.unschedulable, clock, timers, counters)
         cache.watched = self.watches.of
@@ -115,10 +112,6 @@ class Engine:
         queue.left = holds.end
         self._count_usage()
         self.pending = PendingRuns(queue.index, cache, current)
-        self.competition = Competition(current, queue, holds)
-        self.questions = Questions(
-            runs, cache, journal, current, self.pending, holds, queue.groups, self.competition
-        )
         self._assumed = assumed = AssumedRuns(cache, current, clock)
         self._calls = calls = CallQueue(runs, timers)
         self.stranded = StrandedRuns(runs, cache, calls, timers, backoff)
@@ -273,7 +266,7 @@ class Engine:
         self._clock.advance(now)
         self._leads = False
         self.stranded.stand_down()
-        for entry in self._runs:
+        for entry in self.runs:
             # A text in flight can be ignored. A bind or terminal status in flight must get its answer first.
             if entry.stage is Stage.BINDING and entry.assumption and not entry.assumption.guard:
                 self._run_handlers.drop_bind(entry)
@@ -281,44 +274,44 @@ class Engine:
                 entry.stage is Stage.ENDING and self._calls.in_flight(entry) is None
             ):
                 self._calls.drop(entry)
-                self._queue.requeue(entry)
+                self.queue.requeue(entry)
 
     def reload(self, profiles: Profiles, now: Now) -> None:
         """Use other profiles from now on, and try every waiting Run again."""
         self._clock.advance(now)
-        former = self._profiles.queue_plugin
-        self._profiles.replace(profiles)
+        former = self.current_profiles.queue_plugin
+        self.current_profiles.replace(profiles)
         self.holds.clear()
         self.watches.reload()
-        self._queue.unschedulable.activate_all(WakeupSource.RELOAD)
+        self.queue.unschedulable.activate_all(WakeupSource.RELOAD)
         self._count_usage()
-        if self._profiles.queue_plugin is not former:
-            self._queue.forget_keys(self._runs)
-        for entry in sorted(self._runs, key=lambda entry: entry.arrival):
+        if self.current_profiles.queue_plugin is not former:
+            self.queue.forget_keys(self.runs)
+        for entry in sorted(self.runs, key=lambda entry: entry.arrival):
             self._assumed.allocate(entry, WakeupSource.RELOAD)  # with its latest end, or without
             queued = entry.stage in (Stage.QUEUED, Stage.AWAITING_QUEUE_KEY)
             if queued or entry.stage is Stage.SCHEDULING or entry.held_by_plugins:
                 entry.enter(Stage.IDLE)
-                self._queue.requeue(entry, None if queued else WakeupSource.RELOAD)
+                self.queue.requeue(entry, None if queued else WakeupSource.RELOAD)
 
     # A driver may read the following between its calls; reading changes nothing
 
     @property
     def profiles(self) -> Profiles:
         """The current profiles."""
-        return self._profiles.current
+        return self.current_profiles.current
 
     @property
     def pending_profiles(self) -> list[Profile]:
         """The profiles that have Pending Runs."""
-        places = {self._profiles.current.of(runtime): None for runtime in self._runs.pending_runtimes}
+        places = {self.current_profiles.current.of(runtime): None for runtime in self.runs.pending_runtimes}
         return list(places)
 
     @property
     def profiles_in_use(self) -> list[Profile]:
         """The current profiles, and former ones whose plugins may still get an `unreserve`."""
         places = dict.fromkeys(self.profiles.all)
-        places.update((entry.assumption.profile, None) for entry in self._runs if entry.assumption)
+        places.update((entry.assumption.profile, None) for entry in self.runs if entry.assumption)
         places.update(dict.fromkeys(self._assumed.profiles_due))
         return list(places)
 
@@ -340,15 +333,15 @@ class Engine:
 
     def find(self, namespace: str, name: str) -> RunEntry | None:
         """The Run that has this name now, with its last decision."""
-        return self._runs.named(namespace, name)
+        return self.runs.named(namespace, name)
 
     def dump(self, now: Now) -> StateDump:
         """All Runs, Pods, workspaces and kept values as they are now, at a reference or a tuple for each."""
-        return StateDump.of(self._runs, self.cache, self.watches, now)
+        return StateDump.of(self.runs, self.cache, self.watches, now)
 
     def knows(self, key: RunKey) -> bool:
         """Whether the engine has a Run of that namespace and UID."""
-        return self._runs.get(key) is not None
+        return self.runs.get(key) is not None
 
     def in_flight(self, entry: RunEntry) -> Write | None:
         """The write for a Run that was handed out and has no answer yet."""
@@ -358,18 +351,18 @@ class Engine:
     def sizes(self) -> dict[str, int]:
         """The numbers of entries in the tables that must shrink again when Runs are deleted."""
         return {
-            "runs": len(self._runs),
-            "queue": len(self._queue.active),
-            "awaiting_queue_key": self._queue.awaiting_key_size,
-            "passing": len(self._runs.passing),
+            "runs": len(self.runs),
+            "queue": len(self.queue.active),
+            "awaiting_queue_key": self.queue.awaiting_key_size,
+            "passing": len(self.runs.passing),
             "calls": len(self._calls),
             "scheduled": len(self.stranded),
             "timers": len(self._timers),
             "allocations": self.cache.allocations,
-            "unschedulable": len(self._queue.unschedulable),
+            "unschedulable": len(self.queue.unschedulable),
             "holds": len(self.holds),
-            "pending": len(self._queue.index),
-            "classes": len(self._queue.unschedulable.classes()),
+            "pending": len(self.queue.index),
+            "classes": len(self.queue.unschedulable.classes()),
         }
 
     # Inside
@@ -398,7 +391,7 @@ class Engine:
 
     def _count_usage(self) -> None:
         self.groups.clear()
-        self.cache.count_usage(self.groups if self._profiles.counts_usage else None)
+        self.cache.count_usage(self.groups if self.current_profiles.counts_usage else None)
 
     def _arm_sweep(self) -> None:
         def sweep() -> None:

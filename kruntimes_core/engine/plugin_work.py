@@ -320,7 +320,7 @@ def _evaluate(profile: Profile, given: EvaluationInput) -> Evaluation:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AnswerWork:
-    """Work for a driver: the next slice of an answer (`engine.answers`). It changes nothing in an engine."""
+    """Work for a driver: the next slice of an answer (`explanation`). It changes nothing in an engine."""
 
     profile: Profile
     advance: Callable[[Profile], object]

@@ -10,7 +10,7 @@ from fractions import Fraction
 
 from kruntimes_core.model.fields import condition, is_whole, marked_for_deletion, members, text, texts
 from kruntimes_core.model.frozen import CompileCache, FrozenMap, InternedMaps, interned
-from kruntimes_core.model.metadata import SharedMetadata
+from kruntimes_core.model.metadata import SharedMetadata, is_drained
 from kruntimes_core.model.quantity import capacity_amount
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import LabelSet
@@ -99,6 +99,11 @@ class RuntimePod:
     def available(self) -> bool:
         """Running, ready, with a fresh heartbeat, and not being deleted."""
         return self.unavailable is None
+
+    @property
+    def drained(self) -> bool:
+        """Whether an operator has closed the Pod to new Runs. A drained Pod can still be `available`."""
+        return is_drained(self.annotations)
 
     def free(self, resource: str) -> int | Fraction:
         """Capacity minus usage of a resource; 0 where it is not advertised, or oversold."""

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
-    from kruntimes_core.engine.answers import AnswerOptions
+    from kruntimes_core.explanation import AnswerOptions
 
 _LISTS = ("if", "without", "addPod")
 
@@ -35,7 +35,7 @@ class QuestionOptions(NamedTuple):
     def parsed(self) -> AnswerOptions:
         """The options for an answer. Raises `InputError`."""
         # Imported late: help does not need the engine.
-        from kruntimes_core.engine.answers import AnswerOptions, WhatIf
+        from kruntimes_core.explanation import AnswerOptions, WhatIf
 
         what_if = WhatIf.parse(self.ifs, self.without, self.added_pods)
         return AnswerOptions(pod=self.pod or None, all_pods=self.all_pods, what_if=what_if)

@@ -18,7 +18,8 @@ from kruntimes_core.cluster.observability.http_server import RequestProblems
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 from kruntimes_core.engine.pending_runs import ListedRun, PendingGroup
-from kruntimes_core.engine.queue_document import queue_document
+from kruntimes_core.explanation import Competition
+from kruntimes_core.explanation.queue_document import queue_document
 from kruntimes_core.framework.configuration import (
     Configuration,
     Profiles,
@@ -87,7 +88,7 @@ def queue_page(host: Scheduler, clock: Clock) -> Page:
         await host.missing_pods.refresh(host.pending_groups(namespace) or ())
         groups, listed = await _queue(host, clock, namespace, int(runs))
         missing, now = host.missing_pods.latest(groups), clock.now().wall
-        standings = host.engine.competition.standings(namespace)
+        standings = Competition(host.engine).standings(namespace)
         return await asyncio.to_thread(
             lambda: json_page(queue_document(groups, now, listed, "host", missing, standings))
         )

@@ -11,7 +11,7 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, expect
 
 from kruntimes_core.cli.bench import report
-from kruntimes_core.engine.answers import AnswerOptions
+from kruntimes_core.explanation import AnswerOptions
 from tests.browser.conftest import Served, until
 from tests.unit.cli.bench.test_live import RESULTS
 

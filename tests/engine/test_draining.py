@@ -5,7 +5,7 @@ from __future__ import annotations
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS, Host
-from tests.engine.answers.asking import ask, helps
+from tests.explanation.asking import ask, helps
 
 DRAINED = {UNSCHEDULABLE: "true"}
 

@@ -11,7 +11,7 @@ from engine_scenes import BASE_TEXT, STALE_TEXT, full
 
 from kruntimes_core import Reject, Run
 from kruntimes_core.engine.pending_runs import PendingGroup
-from kruntimes_core.engine.queue_document import needs_text, queue_document
+from kruntimes_core.explanation.queue_document import needs_text, queue_document
 from kruntimes_core.testing.builders import NAMESPACE, NOW
 from kruntimes_core.testing.harness import Host
 from kruntimes_core.testing.objects import affinity_object, condition_object, term_object, time_text

@@ -167,7 +167,7 @@ class Exhaustive(Host):
         super().settle()
         while True:
             binds = sum(self.server.invariants.binds.values())
-            self.engine._queue.unschedulable.activate_all(WakeupSource.RELOAD)
+            self.engine.queue.unschedulable.activate_all(WakeupSource.RELOAD)
             self._until_one_is_placed(binds)
             super().settle()
             if sum(self.server.invariants.binds.values()) == binds:

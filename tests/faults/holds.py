@@ -26,13 +26,13 @@ class HoldWatch:
             record.note(f"{name} lets {entry.run.uid} hold {hold and hold.pod.uid}")
             if hold is not None:
                 record.count("a hold moves" if hold.moves else "a hold begins")
-                pending = (one for one in engine._runs if one.observation.phase == "Pending")
+                pending = (one for one in engine.runs if one.observation.phase == "Pending")
                 self._waiting[entry.run.uid] = {one.arrival: self._place(one) for one in pending}
 
         def allocated(entry, cause):
             allocate(entry, cause)
             seen = entry.observation
-            if engine._profiles.holds and (seen.active or entry.assumption):
+            if engine.current_profiles.holds and (seen.active or entry.assumption):
                 since = seen.started_at or self._placed_at.get(entry) or engine._clock.now.wall
                 self._placed_at[entry] = since
             else:
@@ -61,7 +61,7 @@ class HoldWatch:
             return
         if not self.keeps_out(run, pod, view):
             self._record.count("a hold comes true" if holder == run.uid else "backfill")
-        elif self._may_be_before(entry, self._engine._runs.get((run.namespace, holder))):
+        elif self._may_be_before(entry, self._engine.runs.get((run.namespace, holder))):
             self._record.count("an earlier Run ignores a hold")
         else:
             self._record.broken("delayed", f"{self._name} put {run.uid} on {pod.uid}, which {holder} holds")

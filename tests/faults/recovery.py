@@ -110,7 +110,7 @@ class Recovery:
         """The parts of its cache that differ from those of an engine that has just listed all."""
         moment = replica.clock.now()
         stored = {(run["metadata"]["uid"], run["metadata"]["resourceVersion"]) for run in self._runs()}
-        if stored != {(entry.run.uid, entry.observation.version) for entry in replica.engine._runs}:
+        if stored != {(entry.run.uid, entry.observation.version) for entry in replica.engine.runs}:
             return {"runs"}
         anew = Engine(replica.engine.profiles, replica.settings, moment)
         handlers = resource_event_handlers(Decoder(), None, lambda event: anew.handle(event, moment))
@@ -179,7 +179,7 @@ class Recovery:
     def _remains(self) -> Iterator[str]:
         for replica in self._deployment.living:
             # A standby never looks at its queue, and drops the stale entries only in batches.
-            queue = replica.engine._queue.active
+            queue = replica.engine.queue.active
             queue._without = frozenset()  # a former leader remembers which profiles were busy
             queue.peek()
             replica.engine._timers._drop_void()  # also dropped in batches, and a hold's may be minutes ahead
@@ -197,7 +197,7 @@ class Recovery:
         namespaces = self._record.scenario.namespaces
         return {
             "usage": sum(len(engine.cache.usage(namespace)._totals) for namespace in namespaces),
-            "readers of usage": len(engine._queue.unschedulable._reading_usage),
+            "readers of usage": len(engine.queue.unschedulable._reading_usage),
             "groups with usage or Runs": sum(bool(group.used or group.heap) for group in engine.groups),
             "passed Runs": len(engine.holds._passed),
         }
@@ -218,9 +218,9 @@ def _state(engine: Engine, namespace: str, moment: Now) -> Iterator[tuple[str, o
         {name: engine.cache.pods.without_load(namespace, name) for s in snapshots for name in s.pods},
     )
     yield "workspaces", (dict(snapshots[0].workspaces), snapshots[0].workspaces_forbidden)
-    yield "runs", {entry.run.uid: (entry.run, entry.observation.phase) for entry in engine._runs}
+    yield "runs", {entry.run.uid: (entry.run, entry.observation.phase) for entry in engine.runs}
     yield "capacity of groups", [engine.groups.capacity(namespace, runtime) for runtime in RUNTIMES]
-    pending = {entry.run.uid for entry in engine._runs if entry.observation.phase == "Pending"}
+    pending = {entry.run.uid for entry in engine.runs if entry.observation.phase == "Pending"}
     yield "holds", {hold.run.uid for hold in engine.holds.all()} - pending
     pods = [pod for one in snapshots for pod in one.pods.values()]
     loads = {pod.uid: (pod.usage, pod.targets, Counter(pod.latest_ends)) for pod in pods}

@@ -119,7 +119,7 @@ class Replica:
     @property
     def in_doubt(self) -> bool:
         """Whether it has sent a bind whose outcome it does not know."""
-        held = (entry.assumption for entry in self.engine._runs)
+        held = (entry.assumption for entry in self.engine.runs)
         return any(one is not None and one.guard and not one.bound_version for one in held)
 
     def signal(self, handler: Callable[[], None]) -> None:
@@ -197,7 +197,7 @@ class Replica:
         """Overselling alone would seldom tell: a new leader tends to repeat the former one's decisions."""
         if self._cluster.epoch:
             return  # versions may have gone back
-        for entry in self.engine._runs:
+        for entry in self.engine.runs:
             if int(entry.observation.version) < self.inherited.get(entry.run.uid, 0):
                 self._record.broken("outdated", f"{self.name} decides with an old {entry.run.uid}")
 
@@ -208,7 +208,7 @@ class Replica:
         watched = map(self.engine.watches.of, RUNTIMES)
         state = (self.engine.cache.version(namespace), self.engine.holds.version, second, *watched)
         before, self._idle_in[namespace] = self._idle_in.get(namespace), state
-        entries = (entry for entry in self.engine._runs if entry.run.namespace == namespace)
+        entries = (entry for entry in self.engine.runs if entry.run.namespace == namespace)
         asleep = [entry.run for entry in entries if entry.stage is Stage.UNSCHEDULABLE]
         if state == before or not (asleep or self.engine.holds) or (timed and self._clock_jumped):
             return
@@ -223,7 +223,7 @@ class Replica:
 
     def _pauses(self) -> bool:
         """Whether a `retry_at` may have come, and its class is waiting out the smallest pause."""
-        now, classes = self.clock.now().ticks, self.engine._queue.unschedulable.classes()
+        now, classes = self.clock.now().ticks, self.engine.queue.unschedulable.classes()
         return any(one.retry_at is not None and abs(one.retry_at - now) <= SMALLEST_PAUSE for one in classes)
 
     def _decision(self, decision: Decision) -> None:

@@ -9,7 +9,7 @@ from time import sleep
 from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError
 from kruntimes_core.cli.live_planner import LivePlanner
 from kruntimes_core.engine.pending_runs import PendingState
-from kruntimes_core.engine.queue_document import QUEUE_API_VERSION, QueueDocument
+from kruntimes_core.explanation.queue_document import QUEUE_API_VERSION, QueueDocument
 from kruntimes_core.model.messages import InputError, wrong_format
 from kruntimes_core.output.screen import has_no_reader, own_output, print_note
 

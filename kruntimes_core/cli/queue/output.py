@@ -9,8 +9,8 @@ from operator import itemgetter
 from typing import Any
 
 from kruntimes_core.cli.competition_output import competition_lines
-from kruntimes_core.engine.competition import tenant_text
-from kruntimes_core.engine.queue_document import TIER_LABELS, QueueDocument, by_reason, row_document
+from kruntimes_core.explanation.competition import tenant_text
+from kruntimes_core.explanation.queue_document import TIER_LABELS, QueueDocument, by_reason, row_document
 from kruntimes_core.model.times import format_duration
 from kruntimes_core.output.documents import write_json, write_yaml
 from kruntimes_core.output.screen import Screen, print_lines, print_notes, standard_output, write_output

@@ -10,17 +10,18 @@ from functools import partial
 from weakref import WeakKeyDictionary
 
 from kruntimes_core.cluster.clock import Clock
-from kruntimes_core.engine.answers import (
+from kruntimes_core.engine.clock import SECOND, Now
+from kruntimes_core.engine.engine import Engine
+from kruntimes_core.engine.plugin_work import AnswerWork, WorkResult
+from kruntimes_core.explanation import (
     Answer,
     AnswerDocument,
     AnswerOptions,
     BasisSource,
     MissingPodsDocument,
+    Questions,
     Sliced,
 )
-from kruntimes_core.engine.clock import SECOND, Now
-from kruntimes_core.engine.engine import Engine
-from kruntimes_core.engine.plugin_work import AnswerWork, WorkResult
 from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.framework.runtime import PluginFailure
 from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
@@ -68,7 +69,7 @@ class AnswerRequests:
         entry = self._engine.find(namespace, name)
         profile = self._engine.profiles.of(entry.run.runtime if entry is not None else "")
         async with self._shares[profile.name].turns:
-            while question := self._engine.questions.about(
+            while question := Questions(self._engine).about(
                 namespace, name, self._clock.now(), BasisSource.HOST
             ):
                 answer = Answer(question, options)
@@ -79,7 +80,7 @@ class AnswerRequests:
     async def missing_pods(self, namespace: str, runtime: str) -> MissingPodsDocument | None:
         """How many more Pods the Runtime needs; None if its plugins cannot be asked."""
         while True:
-            count = self._engine.questions.missing_pods(namespace, runtime, self._clock.now())
+            count = Questions(self._engine).missing_pods(namespace, runtime, self._clock.now())
             if result := await self._computed(count, count.profile):
                 return None if isinstance(result, str) else result
 

@@ -11,10 +11,10 @@ from weakref import ref
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.scheduler.answer_requests import AnswerRequests
-from kruntimes_core.engine.answers import MissingPodsDocument, waiting_runtimes
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.pending_runs import PendingGroup
+from kruntimes_core.explanation import MissingPodsDocument, waiting_runtimes
 
 _WANTED = 120 * SECOND
 """A reader keeps the counts current for this long, so that the next scrape gets no old ones."""

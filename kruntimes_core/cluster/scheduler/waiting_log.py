@@ -11,7 +11,7 @@ from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.observability.log import Level, Log
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.pending_runs import PendingGroup
-from kruntimes_core.engine.queue_document import outage_text
+from kruntimes_core.explanation.queue_document import outage_text
 
 _INTERVAL_SECONDS = 60.0
 

@@ -6,7 +6,7 @@ from collections.abc import Collection
 from dataclasses import replace
 from datetime import datetime
 
-from kruntimes_core.engine.answers import WhatIf
+from kruntimes_core.explanation import WhatIf
 from kruntimes_core.framework.profile import Profile, Profiles
 from kruntimes_core.lab.offline_plan.planner import PlanInput
 from kruntimes_core.model.pod import PodObservation

@@ -12,16 +12,6 @@ from datetime import datetime
 from typing import Any
 
 from kruntimes_core.engine import events
-from kruntimes_core.engine.answers import (
-    Answer,
-    AnswerDocument,
-    AnswerOptions,
-    BasisSource,
-    NoSuchRunError,
-    Sliced,
-    WhatIf,
-    waiting_runtimes,
-)
 from kruntimes_core.engine.api_calls import Applied, Write
 from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.decisions import (
@@ -33,8 +23,20 @@ from kruntimes_core.engine.decisions import (
 )
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.pending_runs import PendingState
-from kruntimes_core.engine.queue_document import QueueDocument, queue_document
 from kruntimes_core.engine.runners import Runners
+from kruntimes_core.explanation import (
+    Answer,
+    AnswerDocument,
+    AnswerOptions,
+    BasisSource,
+    Competition,
+    NoSuchRunError,
+    Questions,
+    Sliced,
+    WhatIf,
+    waiting_runtimes,
+)
+from kruntimes_core.explanation.queue_document import QueueDocument, queue_document
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import CurrentCall, PluginError, Profile
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, PodStates, pod_states
@@ -142,10 +144,10 @@ class Planner:
             replace(group, state=PendingState.QUEUED) if group.state is PendingState.BINDING else group
             for group in listing.groups
         ]
-        questions, now = self._driver.engine.questions, self._now
+        questions, now = Questions(self._driver.engine), self._now
         counts = (questions.missing_pods(*runtime, now) for runtime in waiting_runtimes(groups))
         missing = [self._computed(count, count.profile) for count in counts]
-        standings = self._driver.engine.competition.standings()
+        standings = Competition(self._driver.engine).standings()
         return queue_document(groups, now.wall, listing.runs, "live", missing, standings)
 
     def head(self) -> dict[str, Any]:
@@ -161,7 +163,7 @@ class Planner:
         """The holds, shares and limits after the plan; a key only where there are some."""
         if self._driver is None or self._now is None:
             return {}
-        document = self._driver.engine.competition.standings().document(self._now.wall)
+        document = Competition(self._driver.engine).standings().document(self._now.wall)
         return {key: found for key, found in document.items() if found}
 
     def decision_documents(self, explain: bool) -> Iterator[dict[str, Any]]:
@@ -184,7 +186,7 @@ class Planner:
         assumed: the changes with which this plan was made.
         """
         engine, now = self._driver.engine if self._driver else None, self._now
-        question = engine.questions.about(run.namespace, run.name, now, source) if engine and now else None
+        question = Questions(engine).about(run.namespace, run.name, now, source) if engine and now else None
         if question is None:
             raise InputError(
                 "the input has no time (no lastProbeTime, no creationTimestamp): give --now TIME"

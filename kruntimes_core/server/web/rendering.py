@@ -8,8 +8,8 @@ from urllib.parse import urlencode
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
-from kruntimes_core.engine.competition import competition_sentences
-from kruntimes_core.engine.queue_document import TIER_LABELS
+from kruntimes_core.explanation.competition import competition_sentences
+from kruntimes_core.explanation.queue_document import TIER_LABELS
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.times import format_duration, format_time
 from kruntimes_core.output.text import printable

@@ -12,14 +12,14 @@ from operator import attrgetter
 from typing import Any, ClassVar, Generic, TypeVar
 
 from kruntimes_core.cluster.scheduler.scheduler import Scheduler
-from kruntimes_core.engine.answers import AnswerOptions
 from kruntimes_core.engine.cache import Allocation
 from kruntimes_core.engine.cache.pods import CachedPod
 from kruntimes_core.engine.clock import SECOND, Now
-from kruntimes_core.engine.competition import Standings
 from kruntimes_core.engine.decisions import Decision, Outcome, Tier
 from kruntimes_core.engine.pending_runs import PendingGroup
-from kruntimes_core.engine.queue_document import by_reason, group_document, outage_text, row_document
+from kruntimes_core.explanation import AnswerOptions, Competition
+from kruntimes_core.explanation.competition import Standings
+from kruntimes_core.explanation.queue_document import by_reason, group_document, outage_text, row_document
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.metadata import is_drained
 from kruntimes_core.model.pod import RuntimePod
@@ -96,7 +96,7 @@ class WaitingView(View):
         ]
         where = self.filters["namespace"] or None, self.filters["runtime"] or None
         return partial(
-            self._values, groups, missing, self._host.engine.competition.standings(*where), now.wall
+            self._values, groups, missing, Competition(self._host.engine).standings(*where), now.wall
         )
 
     def _values(

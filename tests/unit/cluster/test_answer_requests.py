@@ -18,7 +18,7 @@ from kruntimes_core.cluster.dry_run.comparer import DryRunSettings
 from kruntimes_core.cluster.observability.endpoints import PageError
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.scheduler import answer_requests
-from kruntimes_core.engine.answers import Answer, AnswerOptions
+from kruntimes_core.explanation import Answer, AnswerOptions
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWorker
 from kruntimes_core.server.debug_pages import answer_page

@@ -9,7 +9,7 @@ from types import FrameType
 import pytest
 from virtual.calls import status
 
-from kruntimes_core.engine.answers import AnswerOptions
+from kruntimes_core.explanation import AnswerOptions
 from kruntimes_core.framework.hookspecs import InvalidRun
 from kruntimes_core.model.frozen import interned
 from kruntimes_core.testing.builders import NAMESPACE

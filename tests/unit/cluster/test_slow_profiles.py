@@ -17,8 +17,8 @@ from kruntimes_core import Run
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.endpoints import probe_text
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.engine.answers import AnswerOptions
 from kruntimes_core.engine.plugin_work import BatchRetryWork, PluginWork, profile_of
+from kruntimes_core.explanation import AnswerOptions
 from kruntimes_core.framework.profile import ActivePlugin, Profile, Profiles
 from kruntimes_core.plugin_execution.worker_and_watchdog import Done, ThreadPluginWorker
 from kruntimes_core.testing.builders import NAMESPACE

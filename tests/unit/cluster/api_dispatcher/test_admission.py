@@ -12,8 +12,8 @@ from virtual.live_page import text_of, view
 from virtual.site import Site
 
 from kruntimes_core.cluster.client.transport import Call, Response
-from kruntimes_core.engine.answers import Answer, AnswerDocument, AnswerOptions, BasisSource
 from kruntimes_core.engine.decisions import Tier
+from kruntimes_core.explanation import Answer, AnswerDocument, AnswerOptions, BasisSource, Questions
 from kruntimes_core.lab.invariants import InvariantChecker
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import RUNS
@@ -39,7 +39,7 @@ def mutating(site: Site, change: Callable[[Status], Status], name: str = "r1") -
 
 
 def why(site: Site, name: str = "r1") -> AnswerDocument:
-    question = site.host.engine.questions.about(NAMESPACE, name, site.clock.now(), BasisSource.HOST)
+    question = Questions(site.host.engine).about(NAMESPACE, name, site.clock.now(), BasisSource.HOST)
     assert question is not None
     return Answer(question, AnswerOptions()).advance(question.profile, lambda: False)
 

@@ -12,7 +12,7 @@ from engine_scenes import BASE_TEXT
 from virtual.site import Site
 
 from kruntimes_core.cli.main import main
-from kruntimes_core.engine.queue_document import TIER_LABELS
+from kruntimes_core.explanation.queue_document import TIER_LABELS
 from kruntimes_core.testing.harness import PODS, RUNS
 from kruntimes_core.testing.objects import affinity_object, term_object, time_text
 from tests.docs.pages import page

@@ -8,6 +8,7 @@ from itertools import islice
 import pytest
 from virtual.time import run_virtual
 
+from kruntimes_core.explanation import Competition
 from kruntimes_core.framework.configuration import Configuration, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.lab.apiserver.errors import ApiError
@@ -153,7 +154,7 @@ def test_with_both_plugins_the_demo_shows_a_hold_and_two_tenants() -> None:
             await feed(site.api, islice(demo(0, DEMO_RUNTIMES, 3, CAPACITY), 7))
             for _ in range(20):
                 await passes(3)
-                shown = host.engine.competition.standings().document(site.clock.now().wall)
+                shown = Competition(host.engine).standings().document(site.clock.now().wall)
                 held |= {hold["run"] for hold in shown["holds"]}
                 tenants |= {share["tenant"] for share in shown["shares"]}
         return held, tenants, counts

@@ -8,17 +8,17 @@ from typing import Any
 import pytest
 
 from kruntimes_core import InvalidRun, LabelSelector, Reject
-from kruntimes_core.engine.answers.answer import MOST_CANDIDATES
-from kruntimes_core.engine.answers.changes import labels_for
 from kruntimes_core.engine.decisions import HISTORY_LENGTH
 from kruntimes_core.engine.events import WorkspacesListed
+from kruntimes_core.explanation.answer import MOST_CANDIDATES
+from kruntimes_core.explanation.changes import labels_for
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.testing import affinity_object, term_object
 from kruntimes_core.testing.builders import NAMESPACE, NOW
 from kruntimes_core.testing.harness import Host, refuse
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of, watched
-from tests.engine.answers.asking import ask, helps
+from tests.explanation.asking import ask, helps
 
 NO = Reject("No")
 NEAR_DB = affinity_object(required=[term_object({"app": "db"})])

@@ -7,18 +7,16 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import StrEnum
 
-from kruntimes_core.engine.answers.backlog import GroupUse, Standing, Waiter, waiters_of
-from kruntimes_core.engine.answers.changes import Situation
-from kruntimes_core.engine.answers.missing_pods import MissingPods
-from kruntimes_core.engine.cache import Allocation, Cache
+from kruntimes_core.engine.cache import Allocation
 from kruntimes_core.engine.clock import Now
-from kruntimes_core.engine.competition import Competition, RunStandings
-from kruntimes_core.engine.current_profiles import CurrentProfiles
-from kruntimes_core.engine.decisions import WRITE_FAILED, Decision, History, Journal, Outcome, PodRejection
-from kruntimes_core.engine.holds import Holds
-from kruntimes_core.engine.pending_runs import PendingRuns
-from kruntimes_core.engine.runs import RunEntry, Runs, Stage, pending_since
-from kruntimes_core.engine.scheduling_queue import EquivalenceClass, Groups
+from kruntimes_core.engine.decisions import WRITE_FAILED, Decision, History, Outcome, PodRejection
+from kruntimes_core.engine.engine import Engine
+from kruntimes_core.engine.runs import RunEntry, Stage, pending_since
+from kruntimes_core.engine.scheduling_queue import EquivalenceClass
+from kruntimes_core.explanation.backlog import GroupUse, Standing, Waiter, waiters_of
+from kruntimes_core.explanation.changes import Situation
+from kruntimes_core.explanation.competition import Competition, RunStandings
+from kruntimes_core.explanation.missing_pods import MissingPods
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import ROOM_HELD
 from kruntimes_core.model.messages import InputError
@@ -100,18 +98,18 @@ class Question:
         return f"the Pod {pod} has the Runtime {other}, but the Run needs the Runtime {own}: {remedy}"
 
 
-@dataclass(slots=True, eq=False)
 class Questions:
     """Makes questions. Call it between the engine's calls; it changes nothing."""
 
-    _runs: Runs
-    _cache: Cache
-    _journal: Journal
-    _profiles: CurrentProfiles
-    _pending: PendingRuns
-    _holds: Holds
-    _groups: Groups
-    _competition: Competition
+    def __init__(self, engine: Engine) -> None:
+        self._runs = engine.runs
+        self._cache = engine.cache
+        self._journal = engine.journal
+        self._profiles = engine.current_profiles
+        self._pending = engine.pending
+        self._holds = engine.holds
+        self._groups = engine.groups
+        self._competition = Competition(engine)
 
     def about(self, namespace: str, name: str, now: Now, source: BasisSource) -> Question | None:
         """The question about the Run that has this name now; None if there is none."""

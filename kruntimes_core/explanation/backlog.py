@@ -12,12 +12,12 @@ from operator import attrgetter
 from sys import maxsize
 from typing import Any, NamedTuple
 
-from kruntimes_core.engine.answers.slices import Pausing
 from kruntimes_core.engine.clock import EngineClock, Now
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.holds import Held
 from kruntimes_core.engine.runs import Order, Stage
 from kruntimes_core.engine.scheduling_queue import BucketMember, PendingState
+from kruntimes_core.explanation.slices import Pausing
 from kruntimes_core.framework.runtime import PreFilterState
 from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.run import Run

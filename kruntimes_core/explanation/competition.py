@@ -11,10 +11,9 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from kruntimes_core.engine.current_profiles import CurrentProfiles
-from kruntimes_core.engine.holds import Holds
+from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.runs import RunEntry
-from kruntimes_core.engine.scheduling_queue import Bucket, EquivalenceClass, Group, SchedulingQueue
+from kruntimes_core.engine.scheduling_queue import Bucket, EquivalenceClass, Group
 from kruntimes_core.framework.runtime import WaitingMessage
 from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.messages import counted
@@ -88,13 +87,13 @@ class RunStandings:
         }
 
 
-@dataclass(slots=True, eq=False)
 class Competition:
     """Reads standings. Call it between the engine's calls; it changes nothing."""
 
-    _profiles: CurrentProfiles
-    _queue: SchedulingQueue
-    _holds: Holds
+    def __init__(self, engine: Engine) -> None:
+        self._profiles = engine.current_profiles
+        self._queue = engine.queue
+        self._holds = engine.holds
 
     def standings(self, namespace: str | None = None, runtime: str | None = None) -> Standings:
         """Of one namespace and Runtime; None for all. This visits each class and tenant, but no Run."""

@@ -6,10 +6,10 @@ from collections.abc import Iterator, Mapping
 from datetime import datetime
 from typing import Any
 
-from kruntimes_core.engine.answers.changes import Job
-from kruntimes_core.engine.answers.question import QUEUED, BasisSource
 from kruntimes_core.engine.decisions import WRITE_FAILED, Outcome, Tier
 from kruntimes_core.engine.watches import FORBIDDEN, NOT_LISTED, NOT_SERVED
+from kruntimes_core.explanation.changes import Job
+from kruntimes_core.explanation.question import QUEUED, BasisSource
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.framework.runtime.watch_reads import WatchReads
 from kruntimes_core.model.messages import counted

@@ -10,11 +10,11 @@ from math import inf
 from sys import maxsize
 from typing import NamedTuple
 
-from kruntimes_core.engine.answers.backlog import Backlog, GroupUse, Line, Standing, Waiter
-from kruntimes_core.engine.answers.survey import in_time
 from kruntimes_core.engine.cache import Allocation
 from kruntimes_core.engine.current_profiles import ProfileDependencies
 from kruntimes_core.engine.holds import Held
+from kruntimes_core.explanation.backlog import Backlog, GroupUse, Line, Standing, Waiter
+from kruntimes_core.explanation.survey import in_time
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import HoldsView, PreFilterState, Unschedulable, plugin_calls
 from kruntimes_core.model.hold import Hold

@@ -13,9 +13,9 @@ from dataclasses import dataclass, field, replace
 from itertools import chain
 from typing import Any
 
-from kruntimes_core.engine.answers.changes import Situation
-from kruntimes_core.engine.answers.slices import Pausing
 from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY, NONE_TURNED_DOWN, Decision, PodRejection
+from kruntimes_core.explanation.changes import Situation
+from kruntimes_core.explanation.slices import Pausing
 from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import ActivePlugin, PluginError, Profile

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
-from kruntimes_core.engine.answers.changes import (
+from kruntimes_core.explanation.changes import (
     AddPod,
     Change,
     RunChange,

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import Any
 
-from kruntimes_core.engine.answers import Answer, AnswerDocument, AnswerOptions, BasisSource, WhatIf
+from kruntimes_core.explanation import Answer, AnswerDocument, AnswerOptions, BasisSource, Questions, WhatIf
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import Host
 
 
 def ask(host: Host, name: str = "r", *, pod: str | None = None, **what_if: Any) -> AnswerDocument:
     """what_if: arguments of `WhatIf.parse`."""
-    question = host.engine.questions.about(NAMESPACE, name, host.now, BasisSource.HOST)
+    question = Questions(host.engine).about(NAMESPACE, name, host.now, BasisSource.HOST)
     assert question is not None
     answer = Answer(question, AnswerOptions(pod=pod, what_if=WhatIf.parse(**what_if)))
     document = answer.advance(question.profile, lambda: False)

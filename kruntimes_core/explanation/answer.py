@@ -7,25 +7,7 @@ from dataclasses import dataclass, field, replace
 from itertools import zip_longest
 from typing import Any
 
-from kruntimes_core.engine.answers.backlog import Backlog, backlog_of
-from kruntimes_core.engine.answers.candidates import candidate_groups, surveyed_candidates
-from kruntimes_core.engine.answers.changes import AddPod, Change, Job, Situation, WaitUntil, WithoutPlugin
-from kruntimes_core.engine.answers.missing_pods import MissingPodsDocument, count_missing_pods, waiting_now
-from kruntimes_core.engine.answers.question import QUEUED, BasisSource, Question
-from kruntimes_core.engine.answers.replay import QueueTooLongError, Replay, Replays, runs_text
-from kruntimes_core.engine.answers.slices import Pausing, Sliced
-from kruntimes_core.engine.answers.suggestions import HelpSearch, Suggestion
-from kruntimes_core.engine.answers.summary import help_notes, summary, watched_cause
-from kruntimes_core.engine.answers.survey import (
-    Survey,
-    Surveyor,
-    holding_back_unasked,
-    in_time,
-    stateful_plugins,
-)
-from kruntimes_core.engine.answers.what_if import WhatIf, check_known
 from kruntimes_core.engine.cache import Allocation
-from kruntimes_core.engine.competition import RunStandings
 from kruntimes_core.engine.current_profiles import ProfileDependencies
 from kruntimes_core.engine.decisions import (
     HOST,
@@ -40,7 +22,25 @@ from kruntimes_core.engine.decisions import (
     plugin_document,
     tier_of,
 )
-from kruntimes_core.engine.queue_document import selector_text
+from kruntimes_core.explanation.backlog import Backlog, backlog_of
+from kruntimes_core.explanation.candidates import candidate_groups, surveyed_candidates
+from kruntimes_core.explanation.changes import AddPod, Change, Job, Situation, WaitUntil, WithoutPlugin
+from kruntimes_core.explanation.competition import RunStandings
+from kruntimes_core.explanation.missing_pods import MissingPodsDocument, count_missing_pods, waiting_now
+from kruntimes_core.explanation.question import QUEUED, BasisSource, Question
+from kruntimes_core.explanation.queue_document import selector_text
+from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays, runs_text
+from kruntimes_core.explanation.slices import Pausing, Sliced
+from kruntimes_core.explanation.suggestions import HelpSearch, Suggestion
+from kruntimes_core.explanation.summary import help_notes, summary, watched_cause
+from kruntimes_core.explanation.survey import (
+    Survey,
+    Surveyor,
+    holding_back_unasked,
+    in_time,
+    stateful_plugins,
+)
+from kruntimes_core.explanation.what_if import WhatIf, check_known
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.framework.runtime import BASE_COMPLETION, waiting_text

@@ -16,15 +16,15 @@ from typing import Any
 from hypothesis import Phase, given, settings
 
 from kruntimes_core import Reject
-from kruntimes_core.engine.answers import AnswerDocument, AnswerOptions, BasisSource
+from kruntimes_core.explanation import AnswerDocument, AnswerOptions, BasisSource
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
 from kruntimes_core.testing import affinity_object, term_object
 from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES, Host
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
-from tests.engine.answers.asking import ask
 from tests.engine.properties.history import History
 from tests.engine.properties.steps import Step, histories
+from tests.explanation.asking import ask
 
 Change = dict[str, Any]
 WORLDS = 60

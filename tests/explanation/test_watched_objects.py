@@ -6,8 +6,8 @@ import pytest
 
 from kruntimes_core import Reject
 from kruntimes_core.engine.events import ObjectsUnavailable
-from tests.engine.answers.asking import ask, helps
 from tests.engine.waking.test_watches import NODES, host_with, needs_gpu, node, watching
+from tests.explanation.asking import ask, helps
 
 
 def forbidden(*plugins):

@@ -14,8 +14,8 @@ from timeit import timeit
 from counting.crowd import Surroundings
 from counting.effort import counted_lines
 
-from kruntimes_core.engine.answers import Answer, AnswerOptions, BasisSource
 from kruntimes_core.engine.decisions import HISTORY_LENGTH, History, with_decision
+from kruntimes_core.explanation import Answer, AnswerOptions, BasisSource, Questions
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.builders import NAMESPACE, NOW
 
@@ -56,7 +56,7 @@ def full_pods(profiles: Profiles, pods: int) -> Answer:
         crowd.see_run(f"on-{pod}", pod=pod)
     crowd.see_run("r")
     crowd.host.work()
-    question = crowd.host.engine.questions.about(NAMESPACE, "r", crowd.host.now, BasisSource.HOST)
+    question = Questions(crowd.host.engine).about(NAMESPACE, "r", crowd.host.now, BasisSource.HOST)
     assert question is not None
     return Answer(question, AnswerOptions())
 

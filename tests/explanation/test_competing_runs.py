@@ -13,14 +13,14 @@ from typing import Any
 import pytest
 
 from kruntimes_core import Reject
-from kruntimes_core.engine.answers import AnswerDocument, replay
 from kruntimes_core.engine.decisions import candidates_document
+from kruntimes_core.explanation import AnswerDocument, Questions, replay
 from kruntimes_core.framework.configuration import Profiles, build_profiles, load_configuration
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.testing import affinity_object, term_object
 from kruntimes_core.testing.harness import Host
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of, watched
-from tests.engine.answers.asking import ask, helps
+from tests.explanation.asking import ask, helps
 
 Change = dict[str, Any]
 WORLDS = 24
@@ -379,7 +379,7 @@ def test_a_count_that_holds_make_too_costly_goes_on_without_them(
     for number in range(100):
         host.run(f"q{number}", labels={"tenant": f"t{number % 20}"}, requests={"cpu": 1})
     host.settle()
-    count = host.engine.questions.missing_pods("team-a", "py", host.now)
+    count = Questions(host.engine).missing_pods("team-a", "py", host.now)
     missing = count.advance(count.profile, lambda: False)
     assert missing is not None
     assert (missing["pods"], missing["runs"], missing["complete"]) == (49, 98, False)
@@ -393,7 +393,7 @@ def test_a_count_grows_with_the_runs_although_they_all_differ(profiles: Profiles
         for number in range(runs):
             host.run(f"q{number}", requests={"memory": 1 + number})
         host.settle()
-        count = host.engine.questions.missing_pods("team-a", "py", host.now)
+        count = Questions(host.engine).missing_pods("team-a", "py", host.now)
         calls.clear()
         missing = count.advance(count.profile, lambda: False)
         assert missing is not None

@@ -16,7 +16,7 @@ from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.testing import Cluster
 from kruntimes_core.testing.harness import Host
 from kruntimes_core.testing.plugins import Calls, active_plugin, fake_plugin, profiles_of, watched
-from tests.engine.answers.asking import ask
+from tests.explanation.asking import ask
 
 
 class Warm:

@@ -8,13 +8,13 @@ from dataclasses import dataclass
 from itertools import dropwhile
 from typing import Any
 
-from kruntimes_core.engine.answers.backlog import Backlog, Standing, Waiter, backlog_of
-from kruntimes_core.engine.answers.changes import AddPod
-from kruntimes_core.engine.answers.replay import QueueTooLongError, Replay, Replays
-from kruntimes_core.engine.answers.slices import Pausing, Sliced
-from kruntimes_core.engine.answers.survey import Surveyor, holding_back_unasked, stateful_plugins
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.pending_runs import PendingGroup
+from kruntimes_core.explanation.backlog import Backlog, Standing, Waiter, backlog_of
+from kruntimes_core.explanation.changes import AddPod
+from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays
+from kruntimes_core.explanation.slices import Pausing, Sliced
+from kruntimes_core.explanation.survey import Surveyor, holding_back_unasked, stateful_plugins
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import RuntimePod, Unavailability

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from fractions import Fraction
 from typing import Any
 
-from kruntimes_core.engine.answers.slices import Pausing
-from kruntimes_core.engine.answers.survey import Survey
 from kruntimes_core.engine.decisions import HOST, PLUGIN_ERROR, candidate_document
+from kruntimes_core.explanation.slices import Pausing
+from kruntimes_core.explanation.survey import Survey
 from kruntimes_core.framework.profile import PluginError
 
 CandidateDocument = Mapping[str, Any]

@@ -10,12 +10,12 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 from itertools import count
 
-from kruntimes_core.engine.answers.backlog import Backlog, Waiter
-from kruntimes_core.engine.answers.changes import Situation, carried
-from kruntimes_core.engine.answers.slices import Pausing
-from kruntimes_core.engine.answers.survey import Surveyor, in_time
-from kruntimes_core.engine.answers.turns import Turns
 from kruntimes_core.engine.cache import Allocation
+from kruntimes_core.explanation.backlog import Backlog, Waiter
+from kruntimes_core.explanation.changes import Situation, carried
+from kruntimes_core.explanation.slices import Pausing
+from kruntimes_core.explanation.survey import Surveyor, in_time
+from kruntimes_core.explanation.turns import Turns
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import ScheduleResult, Unschedulable
 from kruntimes_core.model.messages import counted

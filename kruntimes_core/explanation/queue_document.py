@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any, TypeVar
 
-from kruntimes_core.engine.competition import Standings
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.pending_runs import URGENCY, ListedRun, PendingGroup, PendingState
+from kruntimes_core.explanation.competition import Standings
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.run import Run

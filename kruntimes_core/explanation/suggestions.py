@@ -14,8 +14,9 @@ from functools import cache
 from itertools import chain, combinations
 from typing import Any
 
-from kruntimes_core.engine.answers.backlog import Backlog
-from kruntimes_core.engine.answers.changes import (
+from kruntimes_core.engine.cache import Allocation
+from kruntimes_core.explanation.backlog import Backlog
+from kruntimes_core.explanation.changes import (
     AddPod,
     BindWorkspace,
     Change,
@@ -38,11 +39,10 @@ from kruntimes_core.engine.answers.changes import (
     least_amount,
     new_pod_name,
 )
-from kruntimes_core.engine.answers.replay import QueueTooLongError, Replay, Replays, runs_text
-from kruntimes_core.engine.answers.slices import Pausing
-from kruntimes_core.engine.answers.survey import Survey, in_time
-from kruntimes_core.engine.cache import Allocation
-from kruntimes_core.engine.queue_document import selector_text
+from kruntimes_core.explanation.queue_document import selector_text
+from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays, runs_text
+from kruntimes_core.explanation.slices import Pausing
+from kruntimes_core.explanation.survey import Survey, in_time
 from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import PluginError

@@ -1,0 +1,3 @@
+from tests.engine.conftest import contested, host, make_host, profiles
+
+__all__ = ["contested", "host", "make_host", "profiles"]
