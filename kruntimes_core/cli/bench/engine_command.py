@@ -38,6 +38,8 @@ WORKLOADS = (
     "pauses",
     "memory",
     "simulation",
+    "variety",
+    "questions",
 )
 """The workload names, repeated so that `--help` need not import them; a test keeps the lists equal."""
 _DEFAULT = Shape()

@@ -57,6 +57,11 @@ Figures = Mapping[Quantity, Spread]
 """What all repeats measured."""
 
 
+def ratio(part: float, whole: float) -> float:
+    """One measurement divided by another; 0 if the clock was too coarse for the second."""
+    return part / whole if whole else 0.0
+
+
 def figures_of(samples: Iterable[Sample]) -> dict[Quantity, Spread]:
     """The spread of each quantity, in the order in which the quantities first came."""
     values: dict[Quantity, list[float]] = {}

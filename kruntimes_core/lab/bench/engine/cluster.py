@@ -97,7 +97,8 @@ class MeasuredCluster:
         # Provide twice the room that one repeat and the first Run of each cohort need, so that no workload
         # runs out: without placements no plugin is called, and growth cannot be measured.
         placed = shape.runs + shape.cohorts * len(self.pools)
-        self._slots = _BUSY_SLOTS if full else 2 * _BUSY_SLOTS + -(-2 * placed // self.pods_in_all)
+        slots = _BUSY_SLOTS if full else 2 * _BUSY_SLOTS + -(-2 * placed // self.pods_in_all)
+        self._capacity = {"runs": slots, "cpu": _PLENTY, "memory": _PLENTY}
 
     def next_version(self) -> str:
         """A newer resourceVersion than all before."""
@@ -105,8 +106,7 @@ class MeasuredCluster:
 
     def pods(self, probed_at: datetime = START) -> Iterator[PodObservation]:
         """Every Pod, with a heartbeat of that time."""
-        capacity = {"runs": self._slots, "cpu": _PLENTY, "memory": _PLENTY}
-        status = alive(probed_at)["status"]
+        capacity, status = self._capacity, alive(probed_at)["status"]
         for place in range(self.pods_in_all):
             pool, name = self._pod(place)
             observed = self._decoder.pod(self._stored(pool, pod_object(name, pool.runtime, capacity), status))

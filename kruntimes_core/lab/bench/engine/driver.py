@@ -168,6 +168,27 @@ class EngineDriver(VirtualTimeDriver):
                     self.placed += 1
                     yield run
 
+    def free(self, ending: BenchRun, watch: Stopwatch) -> list[BenchRun]:
+        """End a Run and delete it. Returns the Runs that got its capacity."""
+        ended = ending.ended()
+        watch.start()
+        self.tell(ended)
+        watch.lap("end")
+        self.work()
+        watch.lap("decide")
+        written = self.send_all()
+        watch.lap("send")
+        taken = list(self.bound(written))
+        for run in taken:
+            echo = run.seen()
+            watch.start()
+            self.tell(echo)
+            self.work()
+            watch.lap("echo")
+        self.tell(ending.gone())
+        del self.runs[ending.name]
+        return taken
+
     def check(self) -> None:
         """Raises: `InputError` if a plugin failed: what follows is backoff, which is not to be measured."""
         for decision in self.engine.journal.latest:
@@ -191,7 +212,12 @@ class EngineDriver(VirtualTimeDriver):
 
 def prepared(shape: Shape, setup: EngineSetup, full: bool = False) -> EngineDriver:
     """An engine for which everything is listed and decided. Raises: `InputError` where a plugin fails."""
-    driver = EngineDriver(MeasuredCluster(shape, setup.profiles, full), setup)
+    return leading(MeasuredCluster(shape, setup.profiles, full), setup)
+
+
+def leading(cluster: MeasuredCluster, setup: EngineSetup) -> EngineDriver:
+    """The same for a given cluster."""
+    driver = EngineDriver(cluster, setup)
     driver.list_pods()
     driver.list_runs()
     driver.lead()

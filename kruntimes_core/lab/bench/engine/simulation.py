@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from kruntimes_core.framework.configuration import Configuration
 from kruntimes_core.lab.bench.engine.driver import EngineSetup, laid_aside
 from kruntimes_core.lab.bench.engine.shape import Shape
-from kruntimes_core.lab.bench.figures import BYTES, MICROSECONDS, NANOSECONDS, TIMES, Quantity, Sample
+from kruntimes_core.lab.bench.figures import BYTES, MICROSECONDS, NANOSECONDS, TIMES, Quantity, Sample, ratio
 from kruntimes_core.lab.simulation.results import simulation_document
 from kruntimes_core.lab.simulation.simulator import Simulator
 from kruntimes_core.lab.simulation.workload import Arrival, RunTemplate, Workload, equal_pods
@@ -41,9 +41,9 @@ class Simulation:
             yield {
                 Quantity("a Run", MICROSECONDS): few / shape.runs,
                 Quantity("a placement", MICROSECONDS): placement,
-                Quantity("a Run to a placement", TIMES): _ratio(few / shape.runs, placement),
-                Quantity("ten times the Runs", TIMES): _ratio(many, few),
-                Quantity("ten times the backlog", TIMES): _ratio(long, short),
+                Quantity("a Run to a placement", TIMES): ratio(few / shape.runs, placement),
+                Quantity("ten times the Runs", TIMES): ratio(many, few),
+                Quantity("ten times the backlog", TIMES): ratio(long, short),
                 Quantity("an ended Run", BYTES): memory,
             }
 
@@ -89,7 +89,3 @@ def _bytes_each(runs: int, setup: EngineSetup) -> float:
         tracemalloc.stop()
     empty, built, before, after = readings
     return (built - empty) / (_FILLING + runs) + (after - before) / runs
-
-
-def _ratio(part: float, whole: float) -> float:
-    return part / whole if whole else 0.0

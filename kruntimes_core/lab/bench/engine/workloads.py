@@ -20,8 +20,10 @@ from kruntimes_core.lab.bench.engine.driver import (
     prepared,
 )
 from kruntimes_core.lab.bench.engine.memory import Memory
+from kruntimes_core.lab.bench.engine.questions import QuestionSteps
 from kruntimes_core.lab.bench.engine.shape import Shape
 from kruntimes_core.lab.bench.engine.simulation import Simulation
+from kruntimes_core.lab.bench.engine.variety import Variety
 from kruntimes_core.lab.bench.figures import MICROSECONDS, MILLISECONDS, NANOSECONDS, Quantity, Sample
 from kruntimes_core.lab.bench.objects import COHORT_LABEL, near, rather_near
 
@@ -211,9 +213,7 @@ def freed_slot(driver: EngineDriver, watch: Stopwatch) -> int:
     cluster = driver.cluster
     for place in range(cluster.shape.runs):
         ending = driver.running.popleft()
-        taken = _free(driver, watch, ending)
-        driver.tell(ending.gone())
-        del driver.runs[ending.name]
+        taken = next(iter(driver.free(ending, watch)), None)
         driver.running.append(taken or _intruder(driver, ending))
         if taken is not None:
             # Replace the waiting Run that was placed, so that every pool keeps its number.
@@ -222,26 +222,6 @@ def freed_slot(driver: EngineDriver, watch: Stopwatch) -> int:
             driver.tell(arrived.seen())
         driver.settle()
     return cluster.shape.runs
-
-
-def _free(driver: EngineDriver, watch: Stopwatch, ending: BenchRun) -> BenchRun | None:
-    """End a Run. Returns the Run that got its slot."""
-    ended = ending.ended()
-    watch.start()
-    driver.tell(ended)
-    watch.lap("end")
-    driver.work()
-    watch.lap("decide")
-    written = driver.send_all()
-    watch.lap("send")
-    taken = None
-    for taken in driver.bound(written):
-        echo = taken.seen()
-        watch.start()
-        driver.tell(echo)
-        driver.work()
-        watch.lap("echo")
-    return taken
 
 
 def _intruder(driver: EngineDriver, former: BenchRun) -> BenchRun:
@@ -377,7 +357,7 @@ def _whole_placements(shape: Shape, setup: EngineSetup, repeat: int) -> Iterator
     return (sample[Quantity(WHOLE, MICROSECONDS)] for sample in _PLACEMENTS.samples(shape, setup, repeat))
 
 
-Workload = Timed | Pauses | Memory | Simulation
+Workload = Timed | Pauses | Memory | Simulation | Variety | QuestionSteps
 """Something to measure: `samples` takes the measurements, and `each` names their unit of work."""
 WORKLOADS: tuple[Workload, ...] = (
     _PLACEMENTS,
@@ -422,5 +402,7 @@ WORKLOADS: tuple[Workload, ...] = (
     Pauses(),
     Memory(),
     Simulation(_whole_placements),
+    Variety(),
+    QuestionSteps(),
 )
 """All workloads, in the order in which they are measured and shown."""

@@ -1,0 +1,119 @@
+"""A crowd: a long queue before a few full Pods, in which the Runs differ in one respect."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+from enum import Enum, auto
+from typing import Any
+
+from kruntimes_core.engine.engine import Settings
+from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles
+from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.lab.bench.engine.cluster import START, BenchRun, MeasuredCluster, on_pod
+from kruntimes_core.lab.bench.engine.driver import EngineDriver, EngineSetup, leading
+from kruntimes_core.lab.bench.engine.shape import Shape
+from kruntimes_core.lab.bench.objects import COHORT_LABEL, run_object
+from kruntimes_core.model.times import format_time
+
+BACKFILL = {"name": "Backfill", "arguments": {"afterSeconds": 0}}
+FAIR_SHARE = {"name": "FairShare", "arguments": {"tenantLabel": COHORT_LABEL}}
+_PODS, _RUNS_A_POD = 4, 8
+_GIB = 2**30
+_DAY_SECONDS = 86_400
+
+
+class Difference(Enum):
+    """In what the kinds of Runs differ."""
+
+    TENANT = auto()
+    REQUEST = auto()
+    TIMEOUT = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Crowd:
+    """One case of a measurement."""
+
+    name: str
+    difference: Difference
+    plugins: tuple[Mapping[str, Any], ...] = ()
+    """The entries of the plugins that are enabled beside the default ones."""
+    scarce_memory: bool = False
+    """The Pods have free slots, but no memory for another Run."""
+
+    def prepared(self, runs: int, kinds: int, setup: EngineSetup) -> tuple[EngineDriver, CrowdedCluster]:
+        """An engine with so many waiting Runs and kinds. Raises: `InputError` where a plugin fails."""
+        configuration = Configuration.model_validate({"plugins": {"enabled": list(self.plugins)}})
+        profiles = build_profiles(configuration, PluginRegistry())
+        cluster = CrowdedCluster(self, runs, kinds, profiles)
+        own = replace(setup, profiles=profiles, settings=Settings.of(configuration))
+        return leading(cluster, own), cluster
+
+
+def many_kinds(shape: Shape) -> int:
+    """The number of kinds in a varied queue: 2,000 by default."""
+    return max(2 * shape.waiting, 1)
+
+
+class CrowdedCluster(MeasuredCluster):
+    """Four Pods with eight active Runs each. The end of any of them lets exactly one waiting Run start.
+
+    If timeouts differ, the first waiting Run needs a whole Pod, and each Pod has one Run that stays for a
+    day. So a hold lasts, and only the shorter half of the timeouts end before its start.
+    """
+
+    def __init__(self, crowd: Crowd, runs: int, kinds: int, profiles: Profiles) -> None:
+        super().__init__(Shape(pods=_PODS, waiting=runs), profiles, full=True)
+        self._difference, self._kinds = crowd.difference, kinds
+        self._kind_by_name: dict[str, int] = {}
+        slots, gibs = (2, 1) if crowd.scarce_memory else (1, 2)
+        memory = gibs * _RUNS_A_POD * (_GIB + kinds)
+        self._capacity = {"runs": slots * _RUNS_A_POD, "cpu": _RUNS_A_POD, "memory": memory}
+        self._staying = _PODS if crowd.difference is Difference.TIMEOUT else 0
+
+    def running(self) -> Iterator[BenchRun]:
+        """The active Runs that a workload may end."""
+        for place in range(self._staying, _PODS * _RUNS_A_POD):
+            kind = 0 if self._staying else place % self._kinds
+            yield self._of_kind(kind, self._started(place))
+
+    def ended(self, running: int) -> Iterator[BenchRun]:
+        """The Runs that no workload touches: here, those that stay for a day."""
+        for place in range(self._staying):
+            yield self._run({"cpu": 1}, self._started(place), timeout_seconds=_DAY_SECONDS)
+
+    def waiting(self) -> Iterator[BenchRun]:
+        """The waiting Runs, the kinds in turn."""
+        if self._staying:
+            yield self._run({"cpu": _RUNS_A_POD}, {"phase": "Pending"})
+        for place in range(self.shape.waiting):
+            yield self._of_kind(place % self._kinds, {"phase": "Pending"})
+
+    def successor(self, placed: BenchRun) -> BenchRun:
+        """A new Run of the same kind as one that has left the queue."""
+        return self._of_kind(self._kind_by_name.pop(placed.name), {"phase": "Pending"})
+
+    def _of_kind(self, kind: int, status: Mapping[str, Any]) -> BenchRun:
+        if self._difference is Difference.TENANT:
+            run = self._run({}, status, tenant=kind)
+        elif self._difference is Difference.REQUEST:
+            run = self._run({"memory": _GIB + kind}, status)
+        else:
+            # Neighbours in the queue alternate between the shorter and the longer half.
+            seconds = _DAY_SECONDS // 2 + kind % 2 * _DAY_SECONDS + kind
+            run = self._run({"cpu": 1}, status, timeout_seconds=seconds)
+        self._kind_by_name[run.name] = kind
+        return run
+
+    def _run(
+        self, request: dict[str, int], status: Mapping[str, Any], tenant: int = 0, timeout_seconds: int = 0
+    ) -> BenchRun:
+        (pool,), name = self.pools, f"run-{next(self._names):07}"
+        obj = run_object(name, pool.runtime, {COHORT_LABEL: f"c{tenant}"}, {"runs": 1, **request})
+        if timeout_seconds:
+            obj["spec"]["timeout"] = f"{timeout_seconds}s"
+        return BenchRun(pool, self._stored(pool, obj, status), self._decoder, self.next_version)
+
+    def _started(self, place: int) -> Mapping[str, Any]:
+        return {**on_pod(self._pod(place % _PODS)[1], "Running"), "startTime": format_time(START)}

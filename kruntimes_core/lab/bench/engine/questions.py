@@ -1,0 +1,83 @@
+"""For how long a question about a long queue keeps the scheduler from placing Runs: its longest step."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from kruntimes_core.explanation import Answer, AnswerOptions, BasisSource, Competition, Questions, Sliced
+from kruntimes_core.framework.profile import Profile
+from kruntimes_core.lab.bench.engine.crowd import BACKFILL, FAIR_SHARE, Crowd, Difference, many_kinds
+from kruntimes_core.lab.bench.engine.driver import EngineDriver, EngineSetup, ReadNanoseconds, laid_aside
+from kruntimes_core.lab.bench.engine.shape import Shape
+from kruntimes_core.lab.bench.figures import MILLISECONDS, NANOSECONDS, Quantity, Sample
+
+_EQUAL = Crowd("equal Runs", Difference.REQUEST)
+_VARIED = (
+    Crowd("requests", Difference.REQUEST),
+    Crowd("tenants, both plugins", Difference.TENANT, (BACKFILL, FAIR_SHARE)),
+)
+_RUNS_A_KIND = 10
+
+
+@dataclass(frozen=True, slots=True)
+class QuestionSteps:
+    """Computes each kind of question in the steps between which a scheduler may place Runs."""
+
+    name: str = "questions"
+    each: str = "longest step"
+
+    def samples(self, shape: Shape, setup: EngineSetup, repeat: int) -> Iterator[Sample]:
+        """Measure `repeat` times. Raises: `InputError` where a plugin fails."""
+        kinds = many_kinds(shape)
+        runs = _RUNS_A_KIND * kinds
+        drivers = {_EQUAL.name: _EQUAL.prepared(runs, 1, setup)[0]}
+        drivers |= {crowd.name: crowd.prepared(runs, kinds, setup)[0] for crowd in _VARIED}
+        for _ in range(repeat):
+            with laid_aside():
+                sample = {
+                    Quantity(f"{name}: {question}", MILLISECONDS): _longest(steps(driver), setup.clock)
+                    for name, driver in drivers.items()
+                    for question, steps in QUESTIONS.items()
+                }
+            yield sample
+
+
+def _longest(steps: Iterator[None], clock: ReadNanoseconds) -> float:
+    """The longest step, in milliseconds. What follows the last pause is a step too."""
+    longest, began = 0, clock()
+    for _ in steps:
+        ended = clock()
+        longest, began = max(longest, ended - began), ended
+    return max(longest, clock() - began) / NANOSECONDS[MILLISECONDS]
+
+
+def _why(driver: EngineDriver) -> Iterator[None]:
+    last = next(reversed(driver.runs.values()))
+    question = Questions(driver.engine).about(last.pool.namespace, last.name, driver.now, BasisSource.HOST)
+    yield
+    if question is not None:
+        yield from _computed(Answer(question, AnswerOptions()), question.profile)
+
+
+def _queue(driver: EngineDriver) -> Iterator[None]:
+    listing = driver.engine.pending.listing(driver.now)
+    yield
+    yield from listing.find_first(len(driver.runs))
+    Competition(driver.engine).standings()
+
+
+def _missing_pods(driver: EngineDriver) -> Iterator[None]:
+    (pool,) = driver.cluster.pools
+    count = Questions(driver.engine).missing_pods(pool.namespace, pool.runtime, driver.now)
+    yield
+    yield from _computed(count, count.profile)
+
+
+def _computed(document: Sliced, profile: Profile) -> Iterator[None]:
+    while document.advance(profile, lambda: True) is None:
+        yield
+
+
+QUESTIONS = {"why": _why, "queue": _queue, "missing Pods": _missing_pods}
+"""The steps of each question."""

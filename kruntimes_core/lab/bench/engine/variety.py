@@ -1,0 +1,71 @@
+"""Whether a freed slot costs more when the waiting Runs are of many kinds than when they are of few."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from kruntimes_core.engine.events import PodObserved
+from kruntimes_core.lab.bench.engine.crowd import (
+    BACKFILL,
+    FAIR_SHARE,
+    Crowd,
+    CrowdedCluster,
+    Difference,
+    many_kinds,
+)
+from kruntimes_core.lab.bench.engine.driver import EngineDriver, EngineSetup, Stopwatch, laid_aside
+from kruntimes_core.lab.bench.engine.shape import Shape
+from kruntimes_core.lab.bench.figures import MICROSECONDS, NANOSECONDS, TIMES, Quantity, Sample, ratio
+
+_BOTH = (BACKFILL, FAIR_SHARE)
+CROWDS = (
+    Crowd("tenants, both plugins", Difference.TENANT, _BOTH),
+    Crowd("requests", Difference.REQUEST),
+    Crowd("requests, both plugins", Difference.REQUEST, _BOTH),
+    Crowd("scarce memory", Difference.REQUEST, scarce_memory=True),
+    Crowd("scarce memory, both plugins", Difference.REQUEST, _BOTH, scarce_memory=True),
+    Crowd("timeouts, Backfill", Difference.TIMEOUT, (BACKFILL,)),
+)
+_MANY_TO_FEW = 40
+_SECONDS_A_SLOT = 0.1
+"""Time passes between two freed slots, because shares and holds depend on it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Variety:
+    """Frees slots before two queues of the same length, in turn."""
+
+    name: str = "variety"
+    each: str = "freed slot"
+
+    def samples(self, shape: Shape, setup: EngineSetup, repeat: int) -> Iterator[Sample]:
+        """Measure `repeat` times. Raises: `InputError` where a plugin fails."""
+        runs = many_kinds(shape)
+        sizes = (max(runs // _MANY_TO_FEW, 1), runs)
+        sides = {crowd.name: [crowd.prepared(runs, kinds, setup) for kinds in sizes] for crowd in CROWDS}
+        watch = Stopwatch(setup.clock)
+        for _ in range(repeat):
+            sample = {}
+            for name, pair in sides.items():
+                with laid_aside():
+                    few, many = (free_slots(*side, shape.runs, watch) for side in pair)
+                sample[Quantity(f"{name}: few", MICROSECONDS)] = few
+                sample[Quantity(f"{name}: many", MICROSECONDS)] = many
+                sample[Quantity(f"{name}: many to few", TIMES)] = ratio(many, few)
+            yield sample
+
+
+def free_slots(driver: EngineDriver, cluster: CrowdedCluster, slots: int, watch: Stopwatch) -> float:
+    """End so many Runs, the oldest first, and keep the queue as it is. Returns the microseconds for each."""
+    for _ in range(slots):
+        taken = driver.free(driver.running.popleft(), watch)
+        driver.running.extend(taken)
+        for run in driver.known([cluster.successor(placed) for placed in taken]):
+            driver.tell(run.seen())
+        driver.pass_time(_SECONDS_A_SLOT)
+        for heartbeat in cluster.pods(driver.now.wall):
+            driver.tell(PodObserved(heartbeat))
+        driver.settle()
+    driver.check()
+    return sum(watch.taken().values()) / NANOSECONDS[MICROSECONDS] / slots
