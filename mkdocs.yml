@@ -10,6 +10,9 @@ theme:
   name: mkdocs
   # The theme would load it from a CDN.
   highlightjs: false
+# Replaces each line `::: NAME` of a page with what is generated from the code.
+hooks:
+  - tests/support/mkdocs_hook.py
 markdown_extensions:
   - pymdownx.highlight:
       use_pygments: false

@@ -73,9 +73,9 @@ def read_quantity(value: object) -> int | Fraction:
 
 
 def request_amount(value: object) -> int:
-    """The amount of one requested resource: a non-negative integer of at most 2^63-1, zero included.
+    """A number, or a quantity such as `8Gi`, as an int, in the way that the scheduler reads a request.
 
-    Raises `QuantityError` for everything else (docs/concepts.md).
+    Raises `QuantityError`, a `ValueError`, unless the amount is a whole number from 0 to 2^63-1.
     """
     amount = read_quantity(value)
     if amount < 0:
@@ -153,11 +153,13 @@ class _RatioParts(NamedTuple):
 class Ratio(_RatioParts):
     """An exact ratio of two integers, ordered as numbers are; equal ratios are equal and hash alike.
 
-    It compares as a tuple. The first part is an integer, which tells most ratios apart at once: to compare
-    two fractions takes ten times as long, and a scorer compares thousands.
+    Use it for scores. It compares as a tuple whose first part, an integer, tells most ratios apart at once.
+    Comparing two fractions takes ten times as long, and a scorer compares thousands.
+
+    rounded: the ratio in units of 2^-64, rounded down.
+    exact: the ratio as a `fractions.Fraction`.
     """
 
-    # rounded: in units of 2^-64, rounded down.
     __slots__ = ()
 
     def __new__(cls, rounded: int, exact: Fraction) -> Ratio:

@@ -53,7 +53,7 @@ selector_size = bytes.__len__
 
 
 class LabelSet(FrozenMap[str, str]):
-    """The labels of one object. Decoding shares equal sets, and with them the remembered answers."""
+    """The labels of one object. Objects with equal labels share one set, and the results that it caches."""
 
     __slots__ = ("_answers",)
 
@@ -63,7 +63,7 @@ class LabelSet(FrozenMap[str, str]):
         self._answers: dict[LabelSelector, bool] = {}
 
     def satisfies(self, selector: LabelSelector) -> bool:
-        """Whether `selector` matches these labels; the answer is remembered for a while."""
+        """Whether `selector` matches these labels; the result is cached for a while."""
         answer = self._answers.get(selector)
         if answer is None:
             answer = selector.matches(self)
@@ -143,14 +143,12 @@ class LabelSelector(bytes):
     """A label selector: a set of requirements, all of which must match.
 
     Equality ignores order and repetition: `matchLabels` and the same requirements as `matchExpressions` are
-    equal selectors.
-
-    A selector is stored as `bytes` (see `selector_size`). That takes a fifth of the memory of separate
-    objects, which matters because waiting Runs may have hundreds of thousands. `bytes` also caches its hash.
-    Selectors that are looked at often are kept compiled; a large one is matched from its
-    text.
+    equal selectors. `str(selector)` writes the notation that `parse` reads.
     """
 
+    # A selector is stored as `bytes` (see `selector_size`). That takes a fifth of the memory of separate
+    # objects, which matters because waiting Runs may have hundreds of thousands. `bytes` also caches its
+    # hash. Selectors that are looked at often are kept compiled; a large one is matched from its text.
     # The text: requirements in order, each ended by a newline; in each the key, the operator and the values
     # in order, each ended by NUL.
 
@@ -271,7 +269,7 @@ def _decoded(text: bytes) -> str:
 
 @dataclass(frozen=True, slots=True)
 class AffinityTerm:
-    """A set of Runs, named by a selector, on one Runtime Pod."""
+    """One term of an affinity: its selector chooses Runs. The topology is always the Runtime Pod."""
 
     selector: LabelSelector
 

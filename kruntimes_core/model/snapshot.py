@@ -39,7 +39,7 @@ class Pods(Mapping[str, RuntimePod]):
                 raise ValueError(f"Pods[{name!r}] is the Pod {pod.name!r}: give each Pod under its own name")
         self._by_name: Map[str, RuntimePod] = Map(by_name)
         self.mark = ChangeMark([], 0)
-        """The position of this version in the log of changes."""
+        """The position of this version in the log of changes. It is opaque, and its type is not public."""
 
     def replacing(self, name: str, pod: RuntimePod | None) -> Pods:
         """A copy in which `pod` replaces the Pod `name`; if `pod` is None, a copy without that Pod."""
@@ -91,15 +91,19 @@ class Snapshot:
     namespace: str
     runtime: str
     pods: Pods = field(default_factory=Pods)
+    """The Pods of this Runtime in this namespace."""
     targets: Targets = field(default_factory=Targets)
+    """The active and assumed Runs of the whole namespace, by label set."""
     workspaces: Mapping[str, Workspace] = field(default_factory=Map)
+    """The namespace's workspaces, by name."""
     workspaces_forbidden: bool = False
-    """Whether the host may not read the namespace's workspaces; `workspaces` is empty then."""
+    """True if the scheduler may not read the namespace's workspaces; `workspaces` is empty then."""
     now: datetime = datetime(1970, 1, 1, tzinfo=UTC)
+    """The time of the cycle, aware and UTC. It is the only clock that a plugin may use."""
     usage: Usage = field(default_factory=lambda: NO_USAGE, compare=False, repr=False)
-    """Empty unless a plugin with `admit` or `group_key` is active."""
+    """The namespace's usage; empty unless a plugin with `admit` or `group_key` is active."""
     watched: Watched = field(default_factory=lambda: NOTHING_WATCHED, compare=False, repr=False)
-    """The host's own. A hook takes the argument `watched`, whose reads wake Runs."""
+    """Opaque, and not for plugins. A hook takes the parameter `watched`, whose reads wake Runs."""
 
     def __post_init__(self) -> None:
         """Raises: `TypeError` for values of other types, `ValueError` for a time without a zone."""

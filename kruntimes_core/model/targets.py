@@ -79,7 +79,7 @@ class SelectorCounts(dict[LabelSelector, int]):
 
 
 class Targets(Mapping[LabelSet, int]):
-    """An immutable multiset of label sets: how many target Runs carry each of them."""
+    """The active and assumed Runs that affinity can select, counted by their label sets."""
 
     __slots__ = ("_counts", "_sets")
 
@@ -105,7 +105,7 @@ class Targets(Mapping[LabelSet, int]):
         return False
 
     def count(self, selector: LabelSelector) -> int:
-        """How many targets have labels that match `selector`."""
+        """How many targets have labels that match `selector`. Prefer `any`, which wakes fewer Runs."""
         counts = self._counts
         counted = counts.get(selector) if counts is not None else None
         if counted is None:

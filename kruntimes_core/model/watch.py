@@ -53,22 +53,31 @@ class Source(NamedTuple):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Watch:
-    """An entry of a plugin's `watches`. Its hooks read the kept values in their argument `watched`.
+    """Objects of the cluster that a plugin reads, and what it keeps of each: an entry of its `watches`.
 
-    resource: the plural, with the API group if it has one, as `nodes` or `widgets.example.com`.
-    keep: a pure function from an object to the little that the hooks need of it, as a JSON value. None keeps
-    nothing. A change of the object that leaves this value equal costs no plan.
-    version: of the API group. namespace: None for all, and for resources without one. selector: on labels,
-    as for `kubectl -l`. kind: finds the objects in files; needed only if the plural does not follow from it.
+    In a hook, `watched[name][key]` is what `keep` returned for the object `key` of the watch `name`. An
+    `Object` is an API object as JSON. A wrong argument raises `TypeError` or `ValueError`, and so do Secrets.
     """
 
     resource: str
+    """The plural in lower case, with its API group if it has one: `nodes`, `deployments.apps`.
+
+    Without a group it must be a resource of the core group. Short names are not accepted.
+    """
     _: KW_ONLY
     keep: Callable[[Object], Any]
+    """A pure function from an object to the JSON value that the hooks need; None keeps nothing.
+
+    A change of the object that leaves this value equal causes no new plan.
+    """
     version: str = "v1"
+    """The version of the API group, without the group."""
     namespace: str | None = None
+    """None for all namespaces, and for a resource that has none."""
     selector: str = ""
+    """A label selector, as for `kubectl -l`. There is no field selector: look an object up by its key."""
     kind: str | None = None
+    """Finds the objects in files and in the testing kit; needed only if the plural is irregular."""
 
     def __post_init__(self) -> None:
         """Raises: `TypeError`, `ValueError`; the latter also for Secrets."""

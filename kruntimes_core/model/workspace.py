@@ -12,34 +12,34 @@ from kruntimes_core.model.validation import check_optional_text, check_text, mem
 
 
 class WorkspacePhase(StrEnum):
-    """`status.phase` of a PersistentWorkspace.
-
-    UNKNOWN stands for a phase of a later API version. MISSING is not a phase of the API: the host gives
-    it to a workspace that a Run names and that does not exist (its runtime is then empty), so that a
-    plugin can tell "names none" from "does not exist" without a look at the Run. Nor is FORBIDDEN: the
-    host may not read workspaces, and so does not know whether this one exists.
-    """
+    """`status.phase` of a PersistentWorkspace."""
 
     PENDING = "Pending"
     BOUND = "Bound"
     LOST = "Lost"
     RELEASED = "Released"
     UNKNOWN = "?"
+    """A phase of a later API version."""
     MISSING = "Missing"
+    """Not a phase of the API: the Run refers to a workspace that does not exist."""
     FORBIDDEN = "Forbidden"
+    """Not a phase of the API: the scheduler may not read workspaces, so it does not know this one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Workspace:
-    """One PersistentWorkspace; `bound_pod` is a name and means the Pod that has this name now."""
+    """One PersistentWorkspace."""
 
     namespace: str
     name: str
     uid: str = ""
     runtime: str
+    """`spec.runtime`; empty if the workspace is missing."""
     mode: str = "RuntimePodLocal"
+    """`spec.mode`."""
     phase: WorkspacePhase = WorkspacePhase.PENDING
     bound_pod: str | None = None
+    """`status.boundPod`. It is a name, and means the Pod that has this name now."""
 
     def __post_init__(self) -> None:
         """Also accept the phase as a string. Raises: `TypeError`, `ValueError` for an unknown phase."""

@@ -13,6 +13,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from reference import expanded
+
 ROOT = Path(__file__).parents[2]
 
 _FENCE = re.compile(
@@ -33,12 +35,12 @@ class Block:
 
 
 class Page:
-    """One Markdown file."""
+    """One Markdown file, with the parts that the site generates."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
         self.name = path.relative_to(ROOT).as_posix()
-        self.text = path.read_text()
+        self.text = expanded(path.read_text())
 
     @property
     def blocks(self) -> list[Block]:

@@ -1,0 +1,58 @@
+"""The built site shows everything that the code offers."""
+
+import html
+import inspect
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import kruntimes_core
+from kruntimes_core.framework.hookspecs import argument_names, hook_names
+from kruntimes_core.framework.plugin_registry import PluginRegistry
+from tests.docs.pages import ROOT
+
+
+def sections(site: Path, page: str) -> dict[str, set[str]]:
+    """The words below each heading of the second or third level, by the heading's anchor."""
+    _, *parts = re.split(r'<h[23] id="([^"]+)">', (site / page / "index.html").read_text())
+    return {
+        anchor: set(re.findall(r"[\w-]+", html.unescape(re.sub(r"<[^>]*>", " ", text))))
+        for anchor, text in zip(parts[::2], parts[1::2], strict=True)
+    }
+
+
+def attributes(name: str) -> set[str]:
+    kind = getattr(kruntimes_core, name)
+    members = vars(kind).items() if inspect.isclass(kind) else ()
+    return {
+        attribute
+        for attribute, value in members
+        if attribute[0] != "_" and not (inspect.getdoc(value) or "").startswith("Deprecated")
+    }
+
+
+def offered() -> dict[str, dict[str, set[str]]]:
+    """By page and heading, the words that the site must show."""
+    registry = PluginRegistry()
+    plugins = [
+        folder.name.removeprefix("kruntimes-").title().replace("-", "") for folder in ROOT.glob("plugins/*/")
+    ]
+    return {
+        "reference/plugin-api": {
+            **{hook: set(argument_names(hook)) for hook in hook_names()},
+            **{name: attributes(name) for name in kruntimes_core.__all__ if name != "hookimpl"},
+        },
+        "reference/plugins": {name: set(registry.load(name).declaration.reasons) for name in plugins},
+    }
+
+
+def test_the_built_pages_have_everything_that_the_code_offers(tmp_path: Path) -> None:
+    build = [sys.executable, "-m", "mkdocs", "build", "--quiet", "--site-dir", tmp_path]
+    subprocess.run(build, cwd=ROOT, check=True)
+    missing = {}
+    for page, expected in offered().items():
+        shown = sections(tmp_path, page)
+        for heading, words in expected.items():
+            missing[page, heading] = words - shown[heading.lower().replace(" ", "-")]
+    assert {place: words for place, words in missing.items() if words} == {}

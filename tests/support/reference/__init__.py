@@ -1,0 +1,29 @@
+"""The parts of the manual that are generated from the code.
+
+A line `::: NAME ARGUMENTS` in a page stands for the Markdown that `PARTS[NAME]` returns. The build of the
+site and the tests of the manual both replace these lines, so they see the same text and the same anchors.
+"""
+
+import re
+from collections.abc import Callable
+from functools import cache
+
+from reference import plugin_api, readmes
+
+PARTS: dict[str, Callable[..., str]] = {
+    "hook-table": plugin_api.hook_table,
+    "hooks": plugin_api.hooks,
+    "host-api": plugin_api.host_api,
+    "public-names": plugin_api.public_names,
+    "plugin-readmes": readmes.plugin_readmes,
+}
+
+
+@cache
+def expanded(page: str) -> str:
+    """The Markdown of a page, with its generated parts."""
+    return re.sub(r"^::: (.+)$", lambda line: _part(*line[1].split()), page, flags=re.MULTILINE)
+
+
+def _part(name: str, *arguments: str) -> str:
+    return PARTS[name](*arguments)

@@ -1,0 +1,30 @@
+"""The READMEs of the supplied plugins, as sections of one page."""
+
+import re
+import tomllib
+from pathlib import Path
+
+from kruntimes_core.framework.configuration import SUPPLIED
+from reference.markup import paragraphs
+
+_PLUGINS = Path(__file__).parents[3] / "plugins"
+
+
+def plugin_readmes(which: str) -> str:
+    """A section for each `default` plugin, in calling order, or for each `optional` one."""
+    folders = {_plugin_name(folder): folder for folder in sorted(_PLUGINS.glob("*/"))}
+    names = {"default": SUPPLIED, "optional": [name for name in folders if name not in SUPPLIED]}[which]
+    return paragraphs(*(_section(name, folders[name]) for name in names))
+
+
+def _plugin_name(folder: Path) -> str:
+    project = tomllib.loads((folder / "pyproject.toml").read_text())["project"]
+    ((name,),) = project["entry-points"].values()
+    return name
+
+
+def _section(name: str, folder: Path) -> str:
+    # The page says once how to install a plugin, so the last section of each README is left out.
+    text = (folder / "README.md").read_text().partition("\n")[2].partition("\n## Install\n")[0]
+    lowered = re.sub(r"^##", "####", text.strip(), flags=re.MULTILINE)
+    return paragraphs(f"### {name}", f"Distribution: `{folder.name}`.", lowered)
