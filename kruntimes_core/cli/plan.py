@@ -129,7 +129,7 @@ def plan(
 
     --if changes the Runs that --explain names, or else every Pending Run.
 
-    Exit codes: 0 every pending Run got an answer, 1 a Run waits or fails, 2 bad input or a broken plugin.
+    Exit codes: 0 no Pending Run waits or fails, 1 a Run waits or fails, 2 bad input or a broken plugin.
     """
     if runs and not (explain and (filenames or live)):
         raise click.UsageError(f"unexpected argument {runs[0]!r}: did you mean -f {quote(runs[0])}?")

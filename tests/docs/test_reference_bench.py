@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kruntimes_core.cli.bench.report import ROWS
-from kruntimes_core.lab.bench.live.load import MOST_RUNS, BenchLoad
+from kruntimes_core.lab.bench.live.load import BenchLoad
 from kruntimes_core.lab.bench.live.results import API_VERSION, Results, RoundResult
 from kruntimes_core.lab.bench.live.scheduler import PLACEHOLDERS
 from kruntimes_core.lab.invariants import Invariant
@@ -15,7 +15,6 @@ from tests.docs.pages import first_column, page
 
 DOCUMENT = page("docs/reference/formats.md")
 HOW_TO = page("docs/benchmarking.md")
-COMMAND = page("docs/reference/cli.md").section("kruntimes bench")
 
 
 @pytest.fixture(scope="module")
@@ -76,14 +75,6 @@ def test_the_rules_are_the_invariants() -> None:
     assert first_column(HOW_TO.section("Rules of placement")) == [rule.value for rule in Invariant]
 
 
-def test_the_most_runs_of_a_round_are_said() -> None:
-    (runs,) = [line for line in COMMAND.splitlines() if line.startswith("| `--runs N`")]
-    (rate,) = [line for line in COMMAND.splitlines() if line.startswith("| `--rate N`")]
-    assert f"at most {MOST_RUNS:,}" in runs
-    assert f"at most {MOST_RUNS:,} Runs" in rate
-
-
 @pytest.mark.parametrize("name", PLACEHOLDERS)
 def test_every_placeholder_is_named(name: str) -> None:
-    assert f"`{{{name}}}`" in COMMAND
     assert f"`{{{name}}}`" in HOW_TO.section("Compare with another scheduler")

@@ -1,65 +1,19 @@
 """The reference of the commands and of the plan document is what the code says."""
 
 import json
-import re
 import signal
-from collections.abc import Iterator
 from typing import Any
 
-import click
 import pytest
 
 from kruntimes_core.cli.commands import Exit
-from kruntimes_core.cli.main import app, main
-from kruntimes_core.cli.options import FORMS
+from kruntimes_core.cli.main import main
 from kruntimes_core.engine.decisions import Outcome
 from kruntimes_core.framework.configuration import ActivationState
 from tests.docs.pages import ROOT, first_column, page, rows
 
 COMMAND = page("docs/reference/cli.md")
 DOCUMENT = page("docs/reference/formats.md")
-
-
-def leaves(command: click.Command, path: str) -> Iterator[tuple[str, click.Command]]:
-    """Every command that does something by itself, with the words that call it."""
-    if not isinstance(command, click.Group):
-        yield path, command
-        return
-    if getattr(command, "works_alone", False):
-        yield path, command
-    for name in command.list_commands(click.Context(command)):
-        below = command.get_command(click.Context(command), name)
-        assert below is not None
-        yield from leaves(below, f"{path} {name}")
-
-
-COMMANDS = {"kruntimes": app, **dict(leaves(app, "kruntimes"))}
-DESCRIBED = {
-    title: COMMAND.section(title) for title in re.findall(r"^## (kruntimes.*)$", COMMAND.text, re.MULTILINE)
-}
-DESCRIBED["kruntimes scheduler"] = page("docs/reference/scheduler.md").section("Options")
-SHARED = {cell.split()[0] for cell in first_column(COMMAND.section("Shared options"))}
-
-
-def test_every_command_is_described() -> None:
-    assert sorted(DESCRIBED) == sorted(COMMANDS)
-
-
-@pytest.mark.parametrize("path", COMMANDS)
-def test_a_command_has_these_options(path: str) -> None:
-    said = re.findall(r"(?<!\S)--?[\w-]+", " ".join(c for c in first_column(DESCRIBED[path]) if c[0] == "-"))
-    for sentence in re.findall(r"^Shared options: (.+?)\n\n", DESCRIBED[path], re.MULTILINE | re.DOTALL):
-        said += SHARED.intersection(re.findall(r"`(--[\w-]+)`", sentence))
-    options = [one for one in COMMANDS[path].params if isinstance(one, click.Option)]
-    taken = [option for parameter in options for option in parameter.opts]
-    assert sorted(option.strip(",") for option in said) == sorted(
-        taken + ["-h", "--help"] * (path == "kruntimes")
-    )
-
-
-@pytest.mark.parametrize("path", ["kruntimes plan", "kruntimes plugins list"])
-def test_the_forms_of_output_are_named(path: str) -> None:
-    assert all(f"`{form}`" in DESCRIBED[path] for form in FORMS)
 
 
 def test_exit_codes_are_those_of_the_command() -> None:
@@ -69,7 +23,7 @@ def test_exit_codes_are_those_of_the_command() -> None:
 
 
 def test_states_of_plugins_are_those_that_are_shown() -> None:
-    listed = [cell for cell in first_column(DESCRIBED["kruntimes plugins list"]) if cell[0] != "-"]
+    listed = [cell for cell in first_column(COMMAND.section("kruntimes plugins list")) if cell[0] != "-"]
     assert listed == [state.value for state in ActivationState]
 
 

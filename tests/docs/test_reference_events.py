@@ -20,5 +20,4 @@ def test_the_outcomes_are_those_that_are_counted() -> None:
 
 
 def test_the_lanes_are_named_beside_their_metric() -> None:
-    (row,) = [row for row in rows(EVENTS.section("Event metrics")) if "queue" in row[0]]
-    assert all(f"`{lane.value}`" in row[2] or lane.value in row[2] for lane in Lane)
+    assert all(f"`{lane.value}`" in EVENTS.section("Event metrics") for lane in Lane)

@@ -10,6 +10,8 @@ from pathlib import Path
 import kruntimes_core
 from kruntimes_core.framework.hookspecs import argument_names, hook_names
 from kruntimes_core.framework.plugin_registry import PluginRegistry
+from reference.commands import contexts
+from reference.keys import FILES, models
 from tests.docs.pages import ROOT
 
 
@@ -38,7 +40,19 @@ def offered() -> dict[str, dict[str, set[str]]]:
     plugins = [
         folder.name.removeprefix("kruntimes-").title().replace("-", "") for folder in ROOT.glob("plugins/*/")
     ]
+    options = {
+        context.command_path: {word for one in context.command.params for word in one.opts if word[0] == "-"}
+        for context in contexts()
+    }
+    assert "--pods-for" in options["kruntimes simulate"]
     return {
+        "reference/scheduler": {"Options": options.pop("kruntimes scheduler")},
+        "reference/cli": options,
+        "reference/formats": {
+            model.__name__: {field.alias for field in model.model_fields.values()}
+            for top in FILES.values()
+            for model in models(top)
+        },
         "reference/plugin-api": {
             **{hook: set(argument_names(hook)) for hook in hook_names()},
             **{name: attributes(name) for name in kruntimes_core.__all__ if name != "hookimpl"},

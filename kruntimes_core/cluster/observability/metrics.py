@@ -51,7 +51,7 @@ class Metrics(Collector):
         self._profiles = profiles
         self._cycle_seconds = self._histogram(
             "sync_duration_seconds",
-            "Duration of a scheduling cycle's plan, by the host's clock.",
+            "Duration of a scheduling cycle's plan. A batched retry counts as one plan.",
             _CYCLE_BUCKETS,
             self._runtime,
         )
@@ -220,11 +220,16 @@ class Metrics(Collector):
 
         self.counter(
             "filter_rejections",
-            "Runtime Pods rejected by a filter, once for each evaluation.",
+            "How often filters rejected a Runtime Pod. A cached result counts like a new one.",
             ("plugin", "reason"),
             rejections,
         )
-        self.counter("plugin_errors", "Failures of plugins, by plugin and hook.", ("plugin", "hook"), errors)
+        self.counter(
+            "plugin_errors",
+            "Exceptions of plugins, and results that break the contract of a hook.",
+            ("plugin", "hook"),
+            errors,
+        )
 
         def early_retries() -> Samples:
             none: Samples = {(one.name,): 0.0 for one in self.plugins.values() if "filter" in one.hooks}
@@ -239,7 +244,13 @@ class Metrics(Collector):
 
     def _register_versions(self) -> None:
         build = {"version": __version__, "python": platform.python_version()}
-        self._sources.append(lambda: [InfoMetricFamily(PREFIX + "build", "This scheduler.", value=build)])
+        self._sources.append(
+            lambda: [
+                InfoMetricFamily(
+                    PREFIX + "build", "The versions of the scheduler and of Python; always 1.", value=build
+                )
+            ]
+        )
         self._sources.append(lambda: [_plugin_info(self._profiles)])
 
 
@@ -260,7 +271,9 @@ def _without_created(family: Metric) -> Metric:
 
 def _plugin_info(profiles: Profiles) -> Metric:
     family = InfoMetricFamily(
-        PREFIX + "plugin", "The active plugins.", labels=("plugin", "distribution", "version")
+        PREFIX + "plugin",
+        "The active plugins and their packages; always 1.",
+        labels=("plugin", "distribution", "version"),
     )
     active = {
         (one.name, one.distribution, one.version) for profile in profiles.all for one in profile.plugins

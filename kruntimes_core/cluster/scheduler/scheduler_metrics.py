@@ -67,7 +67,10 @@ def register_scheduler_metrics(
         permissions.samples,
     )
     metrics.counter(
-        "log_lines_lost", "Lines of the log that could not be written.", (), lambda: {(): log.lost}
+        "log_lines_lost",
+        "Lines of the log that could not be written, as when the reader stops or the disk is full.",
+        (),
+        lambda: {(): log.lost},
     )
 
 
@@ -86,7 +89,7 @@ def register_pending_runs(
         ("pending_runs", "Pending Runs, by where they stand.", ("state",)),
         (
             "waiting_runs",
-            "Runs that are held back, by what holds them back now.",
+            "Runs that cannot be placed now, by the plugin and the reason that block them.",
             ("plugin", "reason", "tier"),
         ),
         ("oldest_waiting_seconds", "How long the oldest Run of a tier has been Pending.", ("tier",)),
@@ -169,7 +172,9 @@ def _register_requests(metrics: Metrics, dispatcher: ApiDispatcher) -> None:
         ("request", "outcome"),
         lambda: {**requests, **counted(dispatcher.outcomes)},
     )
-    metrics.gauge("requests_in_flight", "Requests without an answer.", (), lambda: {(): dispatcher.in_flight})
+    metrics.gauge(
+        "requests_in_flight", "Requests without a response.", (), lambda: {(): dispatcher.in_flight}
+    )
     metrics.gauge(
         "writes_outcome_unknown",
         "Writes whose outcome is unknown: they may have been applied, or may still be.",
@@ -198,7 +203,7 @@ def _register_plugin_worker(metrics: Metrics, plugin_worker: PluginWorker) -> No
     metrics.register(lambda: plugin_worker.hook_durations.collect(metrics.plugins.values()))
     metrics.gauge(
         "plugin_stuck_calls",
-        "Calls that were abandoned and have not returned, by plugin.",
+        "Calls of plugins that were abandoned and have not returned. Each blocks its profile.",
         ("plugin",),
         lambda: {**{(name,): 0.0 for name in metrics.plugins}, **_stuck(plugin_worker)},
     )

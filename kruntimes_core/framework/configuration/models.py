@@ -139,19 +139,22 @@ def named(value: Any) -> Any:
 
 
 class EnabledPlugin(Section):
-    """A plugin that this profile names. A bare string is the name alone."""
+    """A plugin that this profile enables. A bare string stands for a mapping with only `name`."""
 
     name: Name
     """The plugin's name, as `kruntimes plugins list` shows it."""
 
     weight: int = Field(default=1, ge=1, le=1_000)
-    """Factor of the plugin's normalized score (0..100) in a Pod's total; no effect on plugins that do not
-    score. 1, the default, makes all scorers equal. At 1,000 one point of this scorer outweighs the full score
-    of nine others at 1, so a higher weight would change nothing.
+    """The factor of the plugin's normalized score (0..100) in a Pod's total. It has no effect on plugins that
+    do not score. At 1,000, one point of this scorer outweighs the full score of nine others at 1, so a higher
+    weight would change nothing.
     """
 
     arguments: dict[str, Any] | None = Field(default=None, repr=False)
-    """What the plugin is built with, checked against its own `Arguments`. Default: the plugin's."""
+    """The mapping with which the plugin is built, checked against its own `Arguments`; an unknown key is
+    refused. Only JSON values are allowed: text, finite numbers, booleans, null, lists, and mappings with text
+    as keys.
+    """
 
 
 NameOrPlugin = Annotated[EnabledPlugin, BeforeValidator(named, json_schema_input_type=str | EnabledPlugin)]
@@ -159,15 +162,16 @@ NameOrPlugin = Annotated[EnabledPlugin, BeforeValidator(named, json_schema_input
 
 
 class PluginSet(Section):
-    """Which plugins decide. Without any entry: what is installed and on by default."""
+    """Which plugins decide. Without any entry, those that are installed and on by default do."""
 
     disabled: Annotated[tuple[Name, ...], Listed] = ()
-    """Plugins that are not called, and not imported. `"*"` leaves only those named in `enabled`, in
-    their order. Empty by default: what is installed is meant to be used."""
+    """A list of plugins that are neither called nor imported. `"*"` leaves only those in `enabled`, in the
+    order of that list.
+    """
 
     enabled: Annotated[tuple[NameOrPlugin, ...], Listed] = ()
-    """Plugins with their weight and arguments. An entry for a plugin that is on by default configures it
-    without moving it; others follow the supplied ones in this order.
+    """A list of plugins, by name or with weight and arguments. An entry for a plugin that is on by default
+    configures it without moving it. Other plugins follow the default ones in the order of this list.
     """
 
 
@@ -178,10 +182,10 @@ class ProfileSection(Section):
     """
 
     name: Name
-    """What records and metrics call it; unique, and not `default`."""
+    """Its name in records and metrics. It must be unique, and not `default`."""
 
     runtimes: Annotated[tuple[RuntimeName, ...], Listed] = Field(min_length=1)
-    """The Runtimes (`spec.runtime`) whose Runs it places; each Runtime belongs to one profile."""
+    """The Runtimes (`spec.runtime`) whose Runs it places, at least one. A Runtime has only one profile."""
 
     plugins: PluginSet = PluginSet()
     """Its plugins; the same defaults as for the default profile."""
@@ -191,35 +195,36 @@ class Backoff(Section):
     """The delay before a Run is tried again after a plugin error, a conflict or a failed write."""
 
     initial_seconds: float = Field(default=1.0, ge=0.001, le=3_600, allow_inf_nan=False)
-    """Seconds after the first failure; each further one doubles it. 1, as for kube-scheduler's Pods:
-    long enough for a watch to catch up."""
+    """The delay after the first failure; each further failure doubles it. The default is kube-scheduler's,
+    and long enough for a watch to catch up.
+    """
 
     max_seconds: float = Field(default=60.0, ge=0.001, le=3_600, allow_inf_nan=False)
-    """Seconds that the delay never exceeds. The default equals the longest retry delay."""
+    """The longest delay, not below `initialSeconds`. The default equals the longest retry delay."""
 
 
 class Events(Section):
     """Which Events (events.k8s.io/v1) are written, and how many."""
 
     after_seconds: float = Field(default=60.0, ge=1, le=86_400, allow_inf_nan=False)
-    """Seconds for which a Run must wait, or fail to be placed, before an Event says so. 60: as long as the
-    longest delay between two tries, and longer than most Pods take to start, so that a passing problem makes
-    no Event.
+    """How long a Run must wait, or fail to be placed, before an Event reports it. The default is the longest
+    delay between two tries, and longer than most Pods take to start, so a passing problem causes no Event.
     """
 
     repeat_seconds: float = Field(default=1_800.0, ge=1, le=3_600, allow_inf_nan=False)
-    """Seconds after which the count of an Event is increased if its cause persists. 1,800, as in Kubernetes'
-    own recorder: twice in the hour for which an API server keeps an Event.
+    """How often the count of an Event is increased while its cause persists. The default is that of
+    Kubernetes' own recorder: twice in the hour for which an API server keeps an Event.
     """
 
     per_second: float = Field(default=5.0, ge=0, le=100, allow_inf_nan=False)
-    """The most Events per second, with a burst of five seconds' worth; 0 for none at all. 5: a fiftieth of
-    what a small API server takes, and enough to report 9,000 waiting Runs every half hour.
+    """The most Events per second, with bursts of five times as many; 0 turns Events off. The default is a
+    fiftieth of what a small API server takes, and enough to report 9,000 waiting Runs every half hour.
     """
 
     placements: bool = False
-    """Whether each bind makes an Event too. False: the condition `Scheduled` of the Run says as much, and
-    an Event costs the API server as much as the bind."""
+    """Whether each bind causes an Event too. An Event costs the API server as much as the bind, and the Run's
+    condition `Scheduled` says the same.
+    """
 
 
 class Configuration(Section):
@@ -232,43 +237,49 @@ class Configuration(Section):
     """The kind of this document."""
 
     plugins: PluginSet = PluginSet()
-    """The plugins of the default profile: of every Run whose Runtime no other profile names."""
+    """The plugins of the default profile, which places every Run whose Runtime has no other profile."""
 
     profiles: Annotated[tuple[ProfileSection, ...], Listed] = ()
-    """Further profiles for some Runtimes. None by default."""
+    """A list of further profiles, each for some Runtimes."""
 
     heartbeat_staleness_seconds: float = Field(default=15.0, ge=1, le=3_600, allow_inf_nan=False)
-    """Seconds after which a Runtime Pod's last probe is no longer trusted. 15, three times the
-    period of runtimed, so that one lost probe takes no Pod away."""
+    """A Runtime Pod whose last heartbeat is older than this takes no Runs. The default is three times the
+    period of runtimed, so that one lost heartbeat takes no Pod away.
+    """
 
     backoff: Backoff = Backoff()
     """Delays after failures."""
 
     sweep_interval_seconds: float = Field(default=30.0, ge=1, le=3_600, allow_inf_nan=False)
-    """Seconds between two retries of every class of waiting Runs, a safety net that should find nothing. 30:
-    seldom enough to cost nothing, soon enough to help.
+    """The time between two sweeps. A sweep tries every class of waiting Runs once more, in case a wakeup was
+    lost. The default is seldom enough to cost nothing, and soon enough to help.
     """
 
     allow_no_capacity_filter: bool = False
-    """Whether to schedule although no active plugin provides capacity. False: without one nothing checks a
-    Pod's readiness, and the host checks its room only when it reserves a Run there.
+    """Whether to start although no active plugin provides capacity. Nothing then checks that a Pod is ready,
+    and the scheduler checks its capacity only when it reserves a Run there.
     """
 
     take_back_stranded_runs: bool = True
-    """Whether a Scheduled Run is made Pending again if its Pod is gone or has ended. True: such a Run has
-    never started, and no other part of the platform moves it on.
+    """Whether a Scheduled Run is made Pending again if its Pod is gone or has ended. Such a Run has never
+    started, and no other part of the platform moves it on: with `false` it stays Scheduled for ever, as with
+    the Go scheduler.
     """
 
     requests_in_flight: int = Field(default=32, ge=1, le=256)
-    """Binds, other status writes and reads at a time; each is a connection. 32: enough to keep an API
-    server busy (with one that answers in 30 ms, a thousand a second), and too few to crowd others out."""
+    """How many binds, other status writes and reads may be in flight, each on a connection of its own. At
+    most an eighth of them, but at least one, are of low priority. The default keeps an API server busy (a
+    thousand a second if it responds in 30 ms) without crowding other clients out.
+    """
 
     events: Events = Events()
     """Events about problems that persist or need an operator."""
 
     metrics_runtime_label: bool = False
-    """Whether the reference scheduler's four metrics have its label `runtime`, for at most 100 Runtimes.
-    False: users choose these names, and /metrics needs no authentication."""
+    """Whether four metrics have the label `runtime`, as in the Go scheduler, for at most 100 Runtimes. It
+    also adds a gauge for autoscalers. It is off by default because users choose these names, and /metrics
+    needs no authentication.
+    """
 
     _origin: Origin = PrivateAttr(default_factory=Origin)
 

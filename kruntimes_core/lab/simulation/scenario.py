@@ -175,7 +175,7 @@ class PodGroup(Section):
     """Their namespace. Default: that of the dump if it has only one, else default."""
 
     pods: int = Field(ge=1, le=MOST_PODS)
-    """How many."""
+    """How many. They are named after their Runtime: py-0, py-1 and so on."""
 
     capacity: Annotated[dict[str, Annotated[int | Fraction, _scalar(_offered)]], AfterValidator(_keys)]
     """What each offers. `runs` is 2 if it is left out, as on a real Pod."""
@@ -184,7 +184,9 @@ class PodGroup(Section):
     """Their labels, besides `runtime`."""
 
     nodes: Annotated[tuple[Annotated[str, AfterValidator(_node_name)], ...], Listed] = ()
-    """The names of the Nodes that they are on, in turn. Default: they are on no Node."""
+    """A list of the Nodes that they are on, in turn. The Pods of `--pods` and `--pods-for` take the same
+    Nodes. Default: they are on no Node.
+    """
 
     start: Time = Field(default=0, alias="from")
     """When they join."""
@@ -211,7 +213,7 @@ class BurstArrivals(Section):
 
 
 class TraceArrivals(Section):
-    """The Runs of a trace. The keys of the stream count where a row has no value."""
+    """The Runs of a trace. The keys of the stream apply where a row has no value."""
 
     file: FileName
     """A CSV, TSV or SWF file, relative to the scenario."""
@@ -224,7 +226,9 @@ class StreamSection(Section):
     """Runs of one kind. It has one of `poisson`, `bursts` and `trace`."""
 
     name: DnsLabel
-    """Unique. It names the Runs, and seeds their random arrivals and durations."""
+    """A unique name, which also seeds the random arrivals and durations. The Runs are NAME-1, NAME-2 and so
+    on; those of a trace keep their names.
+    """
 
     poisson: PoissonArrivals | None = None
     bursts: BurstArrivals | None = None
@@ -251,6 +255,7 @@ class StreamSection(Section):
     """The labels of its Runs. The result is grouped by the label `tenant`."""
 
     affinity: RunAffinity | None = None
+    """The `spec.affinity` of its Runs."""
 
     duration: Duration | None = None
     """How long a Run takes: `2s`, evenly in a range `1s-5s`, or `{exponential: 2s}` with this mean. Required
@@ -270,19 +275,21 @@ class Scenario(Section):
     """The kind of this document."""
 
     seed: int = 0
-    """The seed of random arrivals and durations."""
+    """The seed of random arrivals and durations, unless `--seed` is given."""
 
     start_latency: Time = 0
-    """From the placement of a Run to its start. The Run holds its capacity meanwhile."""
+    """The time from the placement of a Run to its start. The Run uses its capacity meanwhile."""
 
     dump: FileName | None = None
     """Manifests whose Runtime Pods are simulated as idle, relative to the scenario."""
 
     objects: FileName | None = None
-    """Manifests of the Nodes, ConfigMaps and other objects that plugins watch, relative to the scenario."""
+    """A file or folder with the Nodes, ConfigMaps and other objects that plugins watch, relative to the
+    scenario. They are added to those of `dump` or `-f`.
+    """
 
     fleet: Annotated[tuple[PodGroup, ...], Listed] = ()
-    """Pods, in addition to those of the dump."""
+    """A list of groups of Pods, in addition to the Pods of the dump."""
 
     streams: Annotated[tuple[StreamSection, ...], Listed] = Field(min_length=1)
-    """The Runs."""
+    """A list of streams of Runs."""

@@ -8,9 +8,13 @@ import re
 from collections.abc import Callable
 from functools import cache
 
-from reference import plugin_api, readmes
+from reference import commands, keys, metrics, plugin_api, readmes
 
 PARTS: dict[str, Callable[..., str]] = {
+    "command": commands.command,
+    "command-table": commands.command_table,
+    "keys": keys.keys,
+    "metrics": metrics.metrics,
     "hook-table": plugin_api.hook_table,
     "hooks": plugin_api.hooks,
     "host-api": plugin_api.host_api,

@@ -7,7 +7,6 @@ import io
 import re
 import threading
 import urllib.request
-from pathlib import Path
 from urllib.error import HTTPError
 
 import pytest
@@ -39,6 +38,7 @@ from kruntimes_core.engine.counters import Counters, SyncResult
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+from tests.docs.pages import page
 from tests.unit.cluster.event_recorder.scene import EventWay
 from tests.unit.cluster.played import scheduler_scene
 
@@ -95,7 +95,8 @@ def comparer_of(site: Site) -> DryRunComparer:
 
 
 def test_the_reference_names_all_metrics_of_a_host(profiles: Profiles) -> None:
-    page = (Path(__file__).parents[4] / "docs" / "reference" / "metrics-and-events.md").read_text()
+    """The page calls each function that registers metrics, so it must learn of a new one."""
+    text = page("docs/reference/metrics-and-events.md").text
 
     async def scene(site: Site) -> None:
         site.start()
@@ -106,7 +107,7 @@ def test_the_reference_names_all_metrics_of_a_host(profiles: Profiles) -> None:
         site.host.metrics.register_process()
         shown = site.host.metrics.exposition().decode()
         families = re.findall(r"^# HELP (\S+) (?!Deprecated)", shown, re.MULTILINE)
-        assert sorted(set(re.findall(r"`((?:kruntimes_scheduler|process)_\w+)`", page))) == sorted(families)
+        assert sorted(set(re.findall(r"`((?:kruntimes_scheduler|process)_\w+)`", text))) == sorted(families)
 
     play(profiles, scene, events=EventWay().sink(), runtime_label=True)
 

@@ -1,0 +1,65 @@
+"""The metrics, from the names, labels and help texts with which the parts of a scheduler register them."""
+
+import inspect
+from collections.abc import Callable, Sequence
+from unittest.mock import MagicMock
+
+from kruntimes_core.cluster.dry_run.report import register_dry_run_metrics
+from kruntimes_core.cluster.event_recorder.recorder import register_event_metrics
+from kruntimes_core.cluster.leader_election.elector import register_election_metrics
+from kruntimes_core.cluster.observability.metrics import PREFIX, Labels, Metrics
+from kruntimes_core.cluster.scheduler import scheduler_metrics, take_backs
+from kruntimes_core.engine.counters import Counters
+from kruntimes_core.framework.configuration import Configuration, build_profiles
+from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.plugin_execution.hook_durations import HookDurations
+from reference.markup import code, table
+
+_REGISTERED_BY: dict[str, list[Callable[..., None]]] = {
+    "always": [scheduler_metrics.register_scheduler_metrics, take_backs.report_take_backs],
+    "pending": [scheduler_metrics.register_pending_runs],
+    "election": [register_election_metrics],
+    "events": [register_event_metrics],
+    "dry-run": [register_dry_run_metrics],
+    "process": [Metrics.register_process],
+    "runtime-label": [scheduler_metrics.register_missing_pods],
+}
+
+Row = tuple[str, str, str, str]
+
+
+class _Declarations(Metrics):
+    """Notes how counters and gauges are declared. Reading their values would need a running scheduler."""
+
+    def __init__(self) -> None:
+        self._declared: set[Row] = set()
+        super().__init__(Counters(), build_profiles(Configuration(), PluginRegistry()))
+
+    def counter(self, name: str, text: str, labels: Labels, read: object) -> None:
+        self._declared.add(_row(PREFIX + name, labels, "counter", text))
+
+    def gauges(self, gauges: Sequence[tuple[str, str, Labels]], read: object) -> None:
+        self._declared |= {_row(PREFIX + name, labels, "gauge", text) for name, text, labels in gauges}
+
+    def rows(self) -> set[Row]:
+        return self._declared | {
+            _row(one.name, [key for key in one.samples[0].labels if key != "le"], one.type, one.documentation)
+            for one in self.collect()
+        }
+
+
+def metrics(group: str) -> str:
+    """A table of the metrics of a group in `_REGISTERED_BY`."""
+    declarations = _Declarations()
+    listed_elsewhere = set() if group == "always" else declarations.rows()
+    for register in _REGISTERED_BY[group]:
+        parts = {
+            name: MagicMock(hook_durations=HookDurations()) for name in inspect.signature(register).parameters
+        }
+        register(**{name: declarations if name in ("self", "metrics") else parts[name] for name in parts})
+    return table(("metric", "labels", "type", "meaning"), sorted(declarations.rows() - listed_elsewhere))
+
+
+def _row(name: str, labels: Sequence[str], kind: str, text: str) -> Row:
+    suffix = {"counter": "_total", "info": "_info"}.get(kind, "")
+    return f"`{name}{suffix}`", code(labels) or "none", kind, text
