@@ -39,23 +39,10 @@ nav:
       - operate/drain.md
       - operate/simulate.md
       - operate/monitor.md
+      - runbooks.md
       - operate/sizing.md
       - operate/upgrade.md
       - operate/security.md
-  - Runbooks:
-      - runbooks/nobody-decides.md
-      - runbooks/two-decide.md
-      - runbooks/runs-wait-too-long.md
-      - runbooks/runs-never-fit.md
-      - runbooks/heartbeats-stale.md
-      - runbooks/plugin-errors.md
-      - runbooks/plugin-stuck.md
-      - runbooks/writes-in-doubt.md
-      - runbooks/conflicts.md
-      - runbooks/api-errors.md
-      - runbooks/watch-stopped.md
-      - runbooks/missing-permissions.md
-      - runbooks/restarts.md
   - Write plugins:
       - plugins/first-plugin.md
       - plugins/writing.md
@@ -78,4 +65,3 @@ nav:
       - design/faults.md
       - design/architecture.md
       - performance.md
-      - benchmarking.md

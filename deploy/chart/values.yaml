@@ -115,7 +115,7 @@ serviceMonitor:
   # Changes of what was scraped before it is stored, as RelabelConfig.
   metricRelabelings: []
 prometheusRule:
-  # Whether to create a PrometheusRule with alerts, each with a page in docs/runbooks; needs the CRD of the Prometheus Operator. A
+  # Whether to create a PrometheusRule with alerts, each with a section in docs/runbooks.md; needs the CRD of the Prometheus Operator. A
   # dry run has none.
   enabled: false
   # Labels by which a Prometheus finds the PrometheusRule.
@@ -124,7 +124,7 @@ prometheusRule:
   matchers: ""
   # Labels that each alert gets, for example to route it.
   alertLabels: {}
-  # Where the pages of docs/runbooks are served, for the annotation runbook_url. Empty: no such annotation.
+  # The address of the page docs/runbooks.md, for the annotation runbook_url. Empty: no such annotation.
   runbookUrl: ""
   # Names of alerts to leave out.
   disabled: []

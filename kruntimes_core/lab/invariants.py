@@ -1,6 +1,6 @@
 """The rules of placement that must hold after every write that the API server accepted, from any client.
 
-docs/benchmarking.md lists them. This module reads objects itself, not with the scheduler's decoders, so
+docs/performance.md lists them. This module reads objects itself, not with the scheduler's decoders, so
 that a mistake in those cannot hide a broken rule.
 """
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import subprocess
 from collections.abc import Mapping
@@ -18,7 +19,7 @@ from tests.docs.pages import page, rows
 
 ENABLED = {"prometheusRule": {"enabled": True}}
 OPERATOR = page("docs/operate/monitor.md")
-RUNBOOKS = DEPLOY.parent / "docs" / "runbooks"
+RUNBOOKS = page("docs/runbooks.md")
 PREFIX = "KruntimesScheduler"
 
 TARGET = {"job": "kruntimes-scheduler-host", "namespace": "kruntimes-system"}
@@ -319,12 +320,9 @@ def test_every_alert_has_a_runbook_and_a_row_that_says_so() -> None:
     said = [row[:2] for row in rows(OPERATOR.section("The alerts"))]
     assert said == [[alert, " or ".join(found)] for alert, found in severities.items()]
     for rule in rules():
-        runbook = page(rule["annotations"]["runbook"])
-        assert runbook.text.startswith(f"# {rule['alert']}\n\n<!-- ")
-        assert runbook.blocks[0].language == "bash"
-    assert {rule["annotations"]["runbook"] for rule in rules()} == {
-        path.relative_to(DEPLOY.parent).as_posix() for path in RUNBOOKS.glob("*.md")
-    }
+        assert rule["annotations"]["runbook"] == f"{RUNBOOKS.name}#{rule['alert'].lower()}"
+        assert re.match(r"\n\n<!-- .* -->\n```bash\n", RUNBOOKS.section(rule["alert"]))
+    assert RUNBOOKS.anchors == {"runbooks", *(alert.lower() for alert in severities)}
 
 
 def test_alerts_are_routed_linked_and_left_out_as_asked() -> None:
@@ -345,7 +343,7 @@ def test_alerts_are_routed_linked_and_left_out_as_asked() -> None:
     assert all(one["labels"]["team"] == "runs" for one in group["rules"])
     assert all(one["labels"]["severity"] in ("warning", "critical") for one in group["rules"])
     nobody = found[f"{PREFIX}NobodyDecides"]
-    assert nobody["annotations"]["runbook_url"] == "https://docs.example.com/runbooks/nobody-decides/"
+    assert nobody["annotations"]["runbook_url"] == f"{asked['runbookUrl']}#kruntimesschedulernobodydecides"
     assert 'kruntimes_scheduler_deciding{cluster="a",app=~"k.*"}' in nobody["expr"]
     waits = [one["expr"] for one in group["rules"] if one["alert"] == f"{PREFIX}RunsWaitTooLong"]
     assert [expr.rpartition("> ")[2] for expr in waits] == ["60", "300"]

@@ -16,7 +16,7 @@ PAGES = [
     page
     for page in all_pages()
     # Runbooks share a cluster: test_runbooks.py. The switch-over guide needs schedulers: test_swap.py.
-    if page.path.parent.name != "runbooks"
+    if page.name != "docs/runbooks.md"
     and page.name != GUIDE.name
     and any(block.role == ROLE for block in page.blocks)
 ]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -11,17 +12,18 @@ from typing import Any
 
 import pytest
 
-from deployment.chart import DEPLOY, NAMESPACE, Object, render
+from deployment.chart import NAMESPACE, Object, render
 from realcluster.client import PODS, RUNS, Client
 from realcluster.workload import Workload, now_text, workload_in
 from tests.deploy.site import Site
-from tests.docs.pages import Block, Page
+from tests.docs.pages import Block, blocks_of, page
 
 pytestmark = pytest.mark.xdist_group("cluster")
 
 ROLE = "on a cluster"
-RUNBOOKS = {path.stem: Page(path) for path in sorted((DEPLOY.parent / "docs" / "runbooks").glob("*.md"))}
-NEEDS_NODES = {"plugin-stuck"}
+RUNBOOKS = page("docs/runbooks.md")
+PREFIX = "KruntimesScheduler"
+NEEDS_NODES = {"PluginStuck"}
 """What only the log of a Pod tells."""
 
 LEASE = "kruntimes-scheduler.kruntimes.com"
@@ -96,10 +98,10 @@ def spoil(work: Workload, client: Client) -> None:
 
 
 ANSWERS = {
-    "nobody-decides": ["scheduler-0_1", "scheduler-0 "],
-    "two-decide": ["scheduler-0_1", "elsewhere-0_2", "--leader-elect"],
-    "runs-wait-too-long": ["PodTooSmall", "waiting for room", "FailedScheduling"],
-    "runs-never-fit": [
+    "NobodyDecides": ["scheduler-0_1", "scheduler-0 "],
+    "TwoDecide": ["scheduler-0_1", "elsewhere-0_2", "--leader-elect"],
+    "RunsWaitTooLong": ["PodTooSmall", "waiting for room", "FailedScheduling"],
+    "RunsNeverFit": [
         "1 too large for any Pod",
         "runs=9",
         "is-large",
@@ -107,14 +109,14 @@ ANSWERS = {
         "runs:9",
         "kruntimes.io/capacity.runs:3",
     ],
-    "heartbeats-stale": ["NEXT TRY", "silent-0", "T"],
-    "plugin-errors": ["breaks-a-plugin", "note of breaks-a-plugin"],
-    "writes-in-doubt": ["[+]etcd ok", "FailedUpdateStatus"],
-    "conflicts": ["waits", "Pending"],
-    "api-errors": ["[+]etcd ok", "apiserver_flowcontrol_"],
-    "watch-stopped": ["yes", "persistentworkspaces"],
-    "missing-permissions": ["runs.kruntimes.io/status", "[patch]"],
-    "restarts": ["scheduler-0", "OOMKilled", "137", "7"],
+    "HeartbeatsStale": ["NEXT TRY", "silent-0", "T"],
+    "PluginErrors": ["breaks-a-plugin", "note of breaks-a-plugin"],
+    "WritesInDoubt": ["[+]etcd ok", "FailedUpdateStatus"],
+    "Conflicts": ["waits", "Pending"],
+    "ApiErrors": ["[+]etcd ok", "apiserver_flowcontrol_"],
+    "WatchStopped": ["yes", "persistentworkspaces"],
+    "MissingPermissions": ["runs.kruntimes.io/status", "[patch]"],
+    "Restarts": ["scheduler-0", "OOMKilled", "137", "7"],
 }
 """What the answer must show."""
 
@@ -141,7 +143,7 @@ def shell(site: Site, kubectl: str, tmp_path: Path) -> Callable[[str], str]:
 
 
 def blocks(name: str) -> list[Block]:
-    return [block for block in RUNBOOKS[name].blocks if block.role == ROLE]
+    return [block for block in blocks_of(RUNBOOKS.section(PREFIX + name)) if block.role == ROLE]
 
 
 @pytest.mark.usefixtures("wrong")
@@ -152,5 +154,7 @@ def test_the_first_commands_show_what_is_wrong(name: str, shell: Callable[[str],
 
 
 def test_every_runbook_is_tried_but_those_that_need_nodes() -> None:
-    assert RUNBOOKS.keys() == ANSWERS.keys() | NEEDS_NODES
+    assert (
+        set(re.findall(rf"^## {PREFIX}(\w+)$", RUNBOOKS.text, re.MULTILINE)) == ANSWERS.keys() | NEEDS_NODES
+    )
     assert not any(blocks(name) for name in NEEDS_NODES)

@@ -45,11 +45,7 @@ class Page:
     @property
     def blocks(self) -> list[Block]:
         """The fenced blocks, from top to bottom."""
-        found = []
-        for match in _FENCE.finditer(self.text):
-            role, _, target = (match["is"] or "").partition(": ")
-            found.append(Block(match["language"], match["text"], role, target))
-        return found
+        return blocks_of(self.text)
 
     @property
     def prose(self) -> str:
@@ -73,6 +69,15 @@ class Page:
                 end = re.compile(rf"^#{{1,{len(match[1])}}} ", re.MULTILINE).search(self.text, match.end())
                 return self.text[match.end() : end.start() if end else None]
         raise LookupError(f"{self.name} has no section {title!r}")
+
+
+def blocks_of(text: str) -> list[Block]:
+    """The fenced blocks of a page or a section, from top to bottom."""
+    found = []
+    for match in _FENCE.finditer(text):
+        role, _, target = (match["is"] or "").partition(": ")
+        found.append(Block(match["language"], match["text"], role, target))
+    return found
 
 
 def page(name: str) -> Page:

@@ -36,10 +36,7 @@ def test_the_site_loads_nothing_from_elsewhere() -> None:
 def test_the_index_and_the_menu_lead_to_every_page() -> None:
     """The examples are packages, and their pages are read beside their code."""
     pages = {path for path in DOCS.rglob("*.md") if path.relative_to(DOCS).parts[0] != "examples"}
-    alerts = Page(DOCS / "operate" / "monitor.md")
-    runbooks = [link for link in alerts.links if link.startswith("../runbooks/")]
-    linked = {INDEX, *((DOCS / link).resolve() for link in Page(INDEX).links)}
-    linked |= {(alerts.path.parent / link).resolve() for link in runbooks}
+    linked = {INDEX, *((DOCS / link.partition("#")[0]).resolve() for link in Page(INDEX).links)}
     assert sorted(pages - linked) == []
     menu = (ROOT / "mkdocs.yml").read_text()
     assert sorted(path.name for path in pages if f" {path.relative_to(DOCS)}\n" not in menu) == []

@@ -14,7 +14,7 @@ from kruntimes_core.lab.invariants import Invariant
 from tests.docs.pages import first_column, page
 
 DOCUMENT = page("docs/reference/formats.md")
-HOW_TO = page("docs/benchmarking.md")
+HOW_TO = page("docs/performance.md")
 
 
 @pytest.fixture(scope="module")

@@ -4,7 +4,7 @@
 {{- .Values.prometheusRule.matchers | default $service -}}
 {{- end -}}
 
-{{- /* Every alert; its runbook is the page of docs/runbooks with its name. An API server may be away for a minute, and a handover or a
+{{- /* Every alert; its runbook is the section of docs/runbooks.md with its name. An API server may be away for a minute, and a handover or a
      rollout takes about as long: what heals by then is no alert. */ -}}
 {{- define "kruntimes-scheduler.alerts" -}}
 {{- $s := include "kruntimes-scheduler.matchers" . -}}

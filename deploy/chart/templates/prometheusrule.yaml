@@ -12,11 +12,11 @@ spec:
       rules:
         {{- range $rule := fromYamlArray (include "kruntimes-scheduler.alerts" .) }}
         {{- if not (has .alert ($.Values.prometheusRule.disabled | default list)) }}
-        {{- $page := .alert | trimPrefix "KruntimesScheduler" | kebabcase }}
-        {{- $_ := set .annotations "runbook" (printf "docs/runbooks/%s.md" $page) }}
+        {{- $anchor := lower .alert }}
+        {{- $_ := set .annotations "runbook" (printf "docs/runbooks.md#%s" $anchor) }}
         {{- $_ := set . "labels" (merge .labels ($.Values.prometheusRule.alertLabels | default dict)) }}
         {{- with $.Values.prometheusRule.runbookUrl }}
-        {{- $_ := set $rule.annotations "runbook_url" (printf "%s/%s/" (trimSuffix "/" .) $page) }}
+        {{- $_ := set $rule.annotations "runbook_url" (printf "%s#%s" . $anchor) }}
         {{- end }}
         - {{- toYaml . | nindent 10 }}
         {{- end }}
