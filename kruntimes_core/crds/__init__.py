@@ -1,7 +1,7 @@
 """The CustomResourceDefinitions of Run, Runtime and PersistentWorkspace, as package data.
 
 They are here, and not only beside the chart, because the embedded API server of `kruntimes dev` runs from
-the installed wheel; `deploy/crds` holds copies. Every room may import this one, and it imports none.
+the installed wheel; `deploy/crds` holds copies. Every package may import this one, and it imports none.
 """
 
 from __future__ import annotations

@@ -3,6 +3,11 @@
 This package reads an engine and decides nothing. `Questions` copies what the engine knows into a `Question`,
 which contains only values. A driver computes the `Answer` (`kruntimes.io/answer/v1`) from it in slices, on
 the thread that calls plugins.
+
+`answer.py` calls the parts in order. `survey.py` asks every filter about every Pod, without the result cache.
+`suggestions.py` searches for the smallest sets of changes that place the Run, and `replay.py` confirms each
+by letting the waiting Runs take their turns. `summary.py` writes the sentences. A replay must order Runs as
+the engine does, and a property test compares the two.
 """
 
 from kruntimes_core.explanation.answer import ANSWER_API_VERSION, Answer, AnswerDocument, AnswerOptions

@@ -1,1 +1,13 @@
-"""Tools around the scheduler: offline plans, an embedded API server, simulated Runtimes and benches."""
+"""Tools around the scheduler: offline plans, an embedded API server, simulated Runtimes and benches.
+
+`virtual_time.py` is the one driver of the engine under the planner, the simulator, the engine's bench and the
+testing kit. Where to change what:
+
+- what simulated Pods do, or the demo: `runtimes/` and `dev/workload.py`;
+- what happens in a simulation, or its result: `simulation/simulator.py` and `simulation/results.py`;
+- a key of scenarios, or a kind of arrivals: `simulation/scenario.py`, `simulation/scenario_reader.py` and
+  `simulation/streams.py`;
+- a measurement of the engine: a function and a row of `WORKLOADS` in `bench/engine/workloads.py`;
+- the load on a live scheduler: `bench/live/load.py` and `bench/live/round.py`;
+- a rule of placement that the bench checks: `invariants.py`.
+"""

@@ -1,6 +1,8 @@
 """The testing kit: a cluster in virtual time, the contract as tests, and builders of values and objects.
 
 Only `fixtures` needs pytest, and only `strategies` needs hypothesis.
+
+To let `plugins check` find another mistake, add a check to `conformance/suite.py`.
 """
 
 from kruntimes_core.framework.profile import PluginError

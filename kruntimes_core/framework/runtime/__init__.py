@@ -2,6 +2,10 @@
 
 Pure: nothing here knows of queues, binds or clocks. What makes it fast is the result cache, whose one rule is
 that an answer holds until an argument of its hook changes.
+
+Start at `runner.py`, which plans one Run and calls a file for each step. `result_cache.py` keeps the results
+for each Pod, and belongs to the one worker that owns the `Runner`. Every call of a plugin goes through
+`plugin_calls.py`, which refuses results that break the contract of the hook.
 """
 
 from kruntimes_core.framework.runtime.plan_results import (
