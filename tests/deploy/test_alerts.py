@@ -320,9 +320,10 @@ def test_every_alert_has_a_runbook_and_a_row_that_says_so() -> None:
     said = [row[:2] for row in rows(OPERATOR.section("The alerts"))]
     assert said == [[alert, " or ".join(found)] for alert, found in severities.items()]
     for rule in rules():
-        assert rule["annotations"]["runbook"] == f"{RUNBOOKS.name}#{rule['alert'].lower()}"
-        assert re.match(r"\n\n<!-- .* -->\n```bash\n", RUNBOOKS.section(rule["alert"]))
-    assert RUNBOOKS.anchors == {"runbooks", *(alert.lower() for alert in severities)}
+        name = rule["alert"].removeprefix(PREFIX)
+        assert rule["annotations"]["runbook"] == f"{RUNBOOKS.name}#{name.lower()}"
+        assert re.match(r"\n\n<!-- .* -->\n```bash\n", RUNBOOKS.section(name))
+    assert RUNBOOKS.anchors == {"runbooks", *(alert.removeprefix(PREFIX).lower() for alert in severities)}
 
 
 def test_alerts_are_routed_linked_and_left_out_as_asked() -> None:
@@ -343,7 +344,7 @@ def test_alerts_are_routed_linked_and_left_out_as_asked() -> None:
     assert all(one["labels"]["team"] == "runs" for one in group["rules"])
     assert all(one["labels"]["severity"] in ("warning", "critical") for one in group["rules"])
     nobody = found[f"{PREFIX}NobodyDecides"]
-    assert nobody["annotations"]["runbook_url"] == f"{asked['runbookUrl']}#kruntimesschedulernobodydecides"
+    assert nobody["annotations"]["runbook_url"] == f"{asked['runbookUrl']}#nobodydecides"
     assert 'kruntimes_scheduler_deciding{cluster="a",app=~"k.*"}' in nobody["expr"]
     waits = [one["expr"] for one in group["rules"] if one["alert"] == f"{PREFIX}RunsWaitTooLong"]
     assert [expr.rpartition("> ")[2] for expr in waits] == ["60", "300"]

@@ -22,7 +22,6 @@ pytestmark = pytest.mark.xdist_group("cluster")
 
 ROLE = "on a cluster"
 RUNBOOKS = page("docs/runbooks.md")
-PREFIX = "KruntimesScheduler"
 NEEDS_NODES = {"PluginStuck"}
 """What only the log of a Pod tells."""
 
@@ -143,7 +142,7 @@ def shell(site: Site, kubectl: str, tmp_path: Path) -> Callable[[str], str]:
 
 
 def blocks(name: str) -> list[Block]:
-    return [block for block in blocks_of(RUNBOOKS.section(PREFIX + name)) if block.role == ROLE]
+    return [block for block in blocks_of(RUNBOOKS.section(name)) if block.role == ROLE]
 
 
 @pytest.mark.usefixtures("wrong")
@@ -154,7 +153,5 @@ def test_the_first_commands_show_what_is_wrong(name: str, shell: Callable[[str],
 
 
 def test_every_runbook_is_tried_but_those_that_need_nodes() -> None:
-    assert (
-        set(re.findall(rf"^## {PREFIX}(\w+)$", RUNBOOKS.text, re.MULTILINE)) == ANSWERS.keys() | NEEDS_NODES
-    )
+    assert set(re.findall(r"^## (\w+)$", RUNBOOKS.text, re.MULTILINE)) == ANSWERS.keys() | NEEDS_NODES
     assert not any(blocks(name) for name in NEEDS_NODES)

@@ -12,7 +12,7 @@ spec:
       rules:
         {{- range $rule := fromYamlArray (include "kruntimes-scheduler.alerts" .) }}
         {{- if not (has .alert ($.Values.prometheusRule.disabled | default list)) }}
-        {{- $anchor := lower .alert }}
+        {{- $anchor := .alert | trimPrefix "KruntimesScheduler" | lower }}
         {{- $_ := set .annotations "runbook" (printf "docs/runbooks.md#%s" $anchor) }}
         {{- $_ := set . "labels" (merge .labels ($.Values.prometheusRule.alertLabels | default dict)) }}
         {{- with $.Values.prometheusRule.runbookUrl }}
