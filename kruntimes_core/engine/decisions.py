@@ -16,7 +16,7 @@ from kruntimes_core.framework.runtime import PodScores, Runner, Verdict, Waiting
 from kruntimes_core.framework.runtime.plugin_calls import safe_str
 from kruntimes_core.model.bounded import MIB
 from kruntimes_core.model.frozen import FrozenMap
-from kruntimes_core.model.pod import Capacity, RuntimePod
+from kruntimes_core.model.pod import Capacity, RuntimePod, typical_pods
 from kruntimes_core.model.run import Request, Run, run_size
 from kruntimes_core.model.snapshot import Pods, Snapshot
 from kruntimes_core.model.times import format_time
@@ -237,7 +237,7 @@ class NeverFits:
             return decision.permanent
         if self._pods is not decision.snapshot.pods:
             self._pods = decision.snapshot.pods
-            self._capacities = frozenset(pod.capacity for pod in self._pods.values())
+            self._capacities = capacities_of(self._pods)
         return never_fits(self._capacities, decision.run.request)
 
 
@@ -250,6 +250,11 @@ def tier_of(decision: Decision) -> Tier | None:
     if decision.snapshot is not None and decision.snapshot.watched.missing is not None:
         return Tier.ERROR
     return Tier.NEVER if NeverFits().of(decision) else Tier.NOW
+
+
+def capacities_of(pods: Pods) -> frozenset[Capacity]:
+    """The sizes that a Runtime's Pods have, ready or not. The size of a drained Pod is on its way out."""
+    return frozenset([pod.capacity for pod in typical_pods(pods.values())])
 
 
 def never_fits(capacities: Collection[Capacity], request: Request) -> bool:

@@ -11,11 +11,10 @@ from itertools import count
 from typing import Any, ClassVar
 
 from kruntimes_core.engine.cache import Allocation, PodAllocations, carrying
-from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.metadata import UNSCHEDULABLE
-from kruntimes_core.model.pod import RUNTIME_LABEL, Capacity, RuntimePod, Unavailability
+from kruntimes_core.model.pod import RUNTIME_LABEL, Capacity, RuntimePod, Unavailability, undrained
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.selectors import LabelSelector, LabelSet, Operator
@@ -367,7 +366,7 @@ class AddPod(Change):
         name = new_pod_name(model.runtime, taken)
         amounts = {**model.capacity, **self.capacity}
         capacity = Capacity({resource: amount for resource, amount in amounts.items() if amount})
-        idle = carrying(_undrained(model), PodAllocations())
+        idle = carrying(undrained(model), PodAllocations())
         return replace(idle, name=name, uid=name, capacity=capacity, unavailable=None)
 
     def pod_for(self, snapshot: Snapshot) -> RuntimePod:
@@ -446,17 +445,12 @@ class UndrainPod(Change):
 
     def apply(self, situation: Situation) -> Situation:
         """See `Change`."""
-        return situation.with_pod(_undrained(situation.snapshot.pods[self.pod]))
+        return situation.with_pod(undrained(situation.snapshot.pods[self.pod]))
 
     @property
     def text(self) -> str:
         """See `Change`."""
         return f"the annotation {UNSCHEDULABLE} is removed from {self.pod}"
-
-
-def _undrained(pod: RuntimePod) -> RuntimePod:
-    annotations = {key: value for key, value in pod.annotations.items() if key != UNSCHEDULABLE}
-    return replace(pod, annotations=FrozenMap(annotations))
 
 
 @dataclass(frozen=True)

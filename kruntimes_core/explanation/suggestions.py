@@ -48,8 +48,7 @@ from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import InvalidRunResult
 from kruntimes_core.model.hold import Hold
-from kruntimes_core.model.metadata import is_drained
-from kruntimes_core.model.pod import RuntimePod, Unavailability
+from kruntimes_core.model.pod import RuntimePod, Unavailability, typical_pods
 from kruntimes_core.model.selectors import LabelSelector
 from kruntimes_core.model.workspace import WorkspacePhase
 
@@ -138,6 +137,7 @@ class HelpSearch:
         self._survey = survey
         self._run, self._pods = situation.run, situation.snapshot.pods
         self._new_pod = new_pod_name(self._run.runtime, self._pods)
+        self._typical = {pod.name for pod in typical_pods(self._pods.values())}
         self._nearest: list[str] = []
         self._allocations = allocations
         self._limit: FreeLimit | None = None
@@ -322,10 +322,16 @@ class HelpSearch:
         """The Pods to try: one held for the Run, the closest fit among similar rejections, then the next."""
         holds = (one.hold for one in self._backlog.standing.holds)
         held = {hold.pod.name for hold in holds if hold.run.uid == self._run.uid}
-        lacks = {name: self._lacks(self._pods[name]) for name in self._survey.answers}
+        lacks = {}
+        for name in self._survey.answers:
+            lacks[name] = self._lacks(self._pods[name])
+            yield
         seen: Counter[object] = Counter()
         ranks = {}
-        for name in sorted(lacks, key=lambda name: sum(lacks[name].values())):
+        # Among Pods that lack as much, the larger goes first whatever the names are: fewer copies of it help.
+        sizes = {one: sorted(one.items()) for one in {pod.capacity for pod in self._pods.values()}}
+        by_size = sorted(lacks, key=lambda name: sizes[self._pods[name].capacity], reverse=True)
+        for name in sorted(by_size, key=lambda name: sum(lacks[name].values())):
             reasons = [no.reason for no in self._survey.answers[name].values() if isinstance(no, Reject)]
             alike = (self._pods[name].capacity, self._pods[name].unavailable, *reasons, *lacks[name])
             seen[alike] += 1
@@ -373,7 +379,9 @@ class HelpSearch:
             if CAPACITY not in plugin.provides and plugin.name not in self._situation.without:
                 yield WithoutPlugin(plugin.name)
 
-    def _add(self, like: str) -> Change:
+    def _add(self, like: str) -> Change | None:
+        if like and like not in self._typical:
+            return None
         has = self._pods[like].capacity if like else {"runs": 1}
         more = {name: asked for name, asked in sorted(self._run.request.items()) if asked > has.get(name, 0)}
         if not like and self._backlog.lines:  # how many Pods it takes depends on their slots: say them
@@ -426,7 +434,7 @@ class HelpSearch:
         return not any(pod.targets.any(selector) for pod in self._pods.values())
 
     def _undrain(self, name: str) -> Change | None:
-        return UndrainPod(name) if name in self._pods and is_drained(self._pods[name].annotations) else None
+        return UndrainPod(name) if name in self._pods and self._pods[name].drained else None
 
     def _repair(self, name: str) -> Change | None:
         why = self._pods[name].unavailable if name in self._pods and name not in self._ended else None

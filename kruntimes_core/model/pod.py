@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import StrEnum
 from fractions import Fraction
+from typing import Any
 
 from kruntimes_core.model.fields import condition, is_whole, marked_for_deletion, members, text, texts
 from kruntimes_core.model.frozen import CompileCache, FrozenMap, InternedMaps, interned
-from kruntimes_core.model.metadata import SharedMetadata, is_drained
+from kruntimes_core.model.metadata import UNSCHEDULABLE, SharedMetadata, is_drained
 from kruntimes_core.model.quantity import capacity_amount
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import LabelSet
@@ -112,6 +113,28 @@ class RuntimePod:
     def fits(self, request: Request) -> bool:
         """Whether usage + request <= capacity for every requested resource (exact)."""
         return shortage(self, request) is None
+
+
+def offers_capacity(pod: RuntimePod) -> bool:
+    """Whether the Pod's capacity counts as capacity of its Runtime now."""
+    return pod.available and not pod.drained
+
+
+def typical_pods(pods: Collection[RuntimePod]) -> list[RuntimePod]:
+    """Those of a Runtime's Pods that tell what its Pods are like. Drained Pods count only if all are."""
+    return [pod for pod in pods if not pod.drained] or list(pods)
+
+
+def undrained(pod: RuntimePod) -> RuntimePod:
+    """The Pod without the annotation that drains it."""
+    annotations = {key: value for key, value in pod.annotations.items() if key != UNSCHEDULABLE}
+    return replace(pod, annotations=FrozenMap(annotations))
+
+
+def nameless_order(pod: RuntimePod) -> tuple[Any, ...]:
+    """A sort key of all that a copy of the Pod keeps, so that no choice of a Pod to copy depends on names."""
+    maps = (pod.capacity, pod.labels, pod.annotations)
+    return (*(tuple(sorted(one.items())) for one in maps), pod.node or "")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -19,7 +19,6 @@ from kruntimes_core.framework.configuration import (
 from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.framework.profile import ActivePlugin, Hook, Profile, wrap_hooks
-from kruntimes_core.model.metadata import is_drained
 from kruntimes_core.model.pod import RuntimePod, Unavailability
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.watch import Watch
@@ -81,7 +80,7 @@ def supplied_plugins() -> list[ActivePlugin]:
 
 
 def _fit(pod: RuntimePod, state: Request) -> Reject | None:
-    if pod.available and is_drained(pod.annotations):
+    if pod.available and pod.drained:
         return Reject("PodDrained")
     return None if pod.available and pod.fits(state) else Reject(pod.unavailable or "InsufficientCapacity")
 

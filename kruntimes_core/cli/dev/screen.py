@@ -16,7 +16,6 @@ from rich.table import Table
 from rich.text import Text
 
 from kruntimes_core.lab.dev.overview import Overview, PastDecision, short_name
-from kruntimes_core.model.metadata import is_drained
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.output.screen import has_no_reader
 from kruntimes_core.output.text import printable, shortened
@@ -245,7 +244,7 @@ def _pods(pods: Sequence[RuntimePod], width: int, room: int, *, unicode: bool) -
 
 def _name(pod: RuntimePod) -> str:
     name = printable(short_name(pod.namespace, pod.name))
-    return f"{name} (drained)" if is_drained(pod.annotations) else name
+    return f"{name} (drained)" if pod.drained else name
 
 
 def _cells(pod: RuntimePod, resources: Sequence[str], bar: int, *, unicode: bool) -> list[Text]:

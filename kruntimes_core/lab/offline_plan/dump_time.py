@@ -14,7 +14,6 @@ from datetime import datetime
 from kruntimes_core.engine.cache.heartbeats import next_heartbeat
 from kruntimes_core.engine.clock import SECOND, Now, ticks
 from kruntimes_core.model.fields import members
-from kruntimes_core.model.metadata import is_drained
 from kruntimes_core.model.pod import PodObservation, Unavailability
 from kruntimes_core.model.times import parse_time
 
@@ -120,7 +119,7 @@ class PodStates:
 
 def pod_states(pods: Sequence[PodObservation], now: Now, limit: int) -> PodStates:
     """Judge each Pod and its heartbeat as the engine does. limit: in ticks."""
-    states = [(_state(seen, now, limit), is_drained(seen.pod.annotations)) for seen in pods]
+    states = [(_state(seen, now, limit), seen.pod.drained) for seen in pods]
     counts, drained = Counter(state for state, _ in states), states.count((None, True))
     runtimes = {((seen.pod.namespace, seen.pod.runtime), seen.ended) for seen in pods}
     ended = frozenset(runtime for runtime, _ in runtimes if (runtime, False) not in runtimes)

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 from kruntimes_core.lab.simulation.results import Document, simulation_document
 from kruntimes_core.lab.simulation.simulator import CapacityChange, SimulatedRun
 from kruntimes_core.lab.simulation.workload import Workload
+from kruntimes_core.model.pod import offers_capacity
 
 UNPLACED = "runs.unplaced"
 OF_PLACED_RUNS = (
@@ -64,5 +65,5 @@ def _at(part: Document, path: str) -> Any:
 def figures_to_expect(workload: Workload) -> set[Figure]:
     """Which figures a simulation of the workload has, known before it runs."""
     runs = [SimulatedRun(arrival, arrival.at) for arrival in workload.arrivals]
-    joins = [CapacityChange(one.joins, one.pod, 1) for one in workload.pods if one.pod.available]
+    joins = [CapacityChange(one.joins, one.pod, 1) for one in workload.pods if offers_capacity(one.pod)]
     return set(figures_of(simulation_document(runs, joins)))

@@ -6,6 +6,7 @@ from hashlib import sha256
 from struct import Struct
 
 from kruntimes_core.lab.simulation.workload import FleetPod, RunTemplate, Workload
+from kruntimes_core.model.pod import offers_capacity
 
 _LETTERS = 16
 _TIMES = Struct("<dd")
@@ -41,4 +42,4 @@ def _pod(one: FleetPod) -> str:
     pod = one.pod
     times = float(one.joins), None if one.leaves is None else float(one.leaves)
     capacity, labels = sorted(pod.capacity.items()), sorted(pod.labels.items())
-    return ascii((pod.namespace, pod.runtime, capacity, labels, pod.available, times))
+    return ascii((pod.namespace, pod.runtime, capacity, labels, offers_capacity(pod), times))

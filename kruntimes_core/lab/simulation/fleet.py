@@ -22,7 +22,7 @@ from kruntimes_core.lab.simulation.workload import (
 )
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.messages import InputError, counted, plural
-from kruntimes_core.model.pod import DEFAULT_RUNS, RuntimePod
+from kruntimes_core.model.pod import DEFAULT_RUNS, RuntimePod, typical_pods
 from kruntimes_core.model.quantity import capacity_amount
 from kruntimes_core.model.workspace import Workspace
 
@@ -96,7 +96,7 @@ class Fleet:
                 note(f"--capacity names no runs, so each Pod takes {counted(DEFAULT_RUNS, 'Run')} at a time")
         pods: list[FleetPod] = []
         for pool in pools:
-            known = present[pool]
+            known = typical_pods(present[pool])
             offered = given or (known[0].capacity if known else _USUAL_CAPACITY)
             equal = equal_pods(pool, number or len(known) or _USUAL_PODS, offered)
             nodes = cycle([pod.node for pod in known] or [None])
@@ -121,7 +121,9 @@ def read_dump(filenames: Sequence[str], note: Note) -> Fleet:
         )
     left_out = f", without its {counted(len(world.runs), 'Run')}" if world.runs else ""
     unavailable = sum(not one.pod.available for one in pods)
+    drained = sum(one.pod.available and one.pod.drained for one in pods)
     stay = f"; not available throughout: {unavailable}" if unavailable else ""
+    stay += f"; drained throughout: {drained}" if drained else ""
     note(f"simulating the {counted(len(pods), 'Pod')} of {named} as idle{left_out}{stay}")
     return Fleet(
         pods, [seen.workspace for seen in world.workspaces], files, replace(world.watched, follows_dump=False)

@@ -27,7 +27,7 @@ from kruntimes_core.lab.simulation.workload import Arrival, FleetPod, Workload
 from kruntimes_core.lab.virtual_time import VirtualTimeDriver
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.messages import InputError
-from kruntimes_core.model.pod import PodObservation, RuntimePod, Unavailability
+from kruntimes_core.model.pod import PodObservation, RuntimePod, Unavailability, offers_capacity
 from kruntimes_core.model.run import Phase, Run, RunObservation
 from kruntimes_core.model.workspace import WorkspaceObservation
 
@@ -248,7 +248,7 @@ class Simulator(VirtualTimeDriver):
 
     def _join(self, one: FleetPod) -> None:
         self._show(one.pod)
-        if one.pod.available:
+        if offers_capacity(one.pod):
             self.capacity_changes.append(CapacityChange(self.seconds, one.pod, 1))
         if one.leaves is not None:
             self.at(ticks(one.leaves), partial(self._drain, one.pod))
@@ -263,7 +263,7 @@ class Simulator(VirtualTimeDriver):
         if known is None or not known.usage:
             del self._draining[pod.uid]
             self.tell(events.PodGone(namespace=pod.namespace, name=pod.name, uid=pod.uid))
-            if pod.available:
+            if offers_capacity(pod):
                 self.capacity_changes.append(CapacityChange(self.seconds, pod, -1))
 
     def _show(self, pod: RuntimePod) -> None:

@@ -24,7 +24,7 @@ from kruntimes_core.lab.simulation.results import Document, simulation_document
 from kruntimes_core.lab.simulation.simulator import Simulator
 from kruntimes_core.lab.simulation.workload import MOST_PODS, Arrival, FleetPod, Pool, Workload
 from kruntimes_core.model.messages import InputError, counted, quoted
-from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.pod import RuntimePod, nameless_order, typical_pods, undrained
 
 Simulate = Callable[[Workload, str], Simulator]
 """Runs a simulation to its end, with new plugins. The text describes it for a progress bar."""
@@ -66,14 +66,15 @@ def size_runtimes(
 
 def _searches(workload: Workload, conditions: Sequence[Condition], simulate: Simulate) -> list[_Search]:
     arrivals: defaultdict[Pool, list[Arrival]] = defaultdict(list)
-    pods: defaultdict[Pool, list[FleetPod]] = defaultdict(list)
+    pods: defaultdict[Pool, list[RuntimePod]] = defaultdict(list)
     for arrival in workload.arrivals:
         arrivals[arrival.template.pool].append(arrival)
     for one in workload.pods:
-        pods[_pool(one.pod)].append(FleetPod(replace(one.pod, unavailable=None)))
+        pods[_pool(one.pod)].append(one.pod)
     searches, known = [], set()
     for pool in sorted(arrivals):
-        alone = replace(workload, arrivals=arrivals[pool], pods=pods[pool])
+        models = [FleetPod(replace(undrained(pod), unavailable=None)) for pod in typical_pods(pods[pool])]
+        alone = replace(workload, arrivals=arrivals[pool], pods=models)
         figures = figures_to_expect(alone)
         known |= figures
         if own := [condition for condition in conditions if condition.figure in figures]:
@@ -189,11 +190,12 @@ class _Search:
 def _interleaved(pods: Sequence[RuntimePod], by_node: bool) -> tuple[list[RuntimePod], int]:
     """The Pods in an order of which every beginning has their mix, and how many the rarest kind has."""
     kinds: defaultdict[Hashable, list[RuntimePod]] = defaultdict(list)
-    for pod in pods:
+    for pod in sorted(pods, key=nameless_order):
         kinds[frozenset(pod.labels.items()), frozenset(pod.capacity.items()), by_node and pod.node].append(
             pod
         )
-    placed = [(place / len(kind), pod) for kind in kinds.values() for place, pod in enumerate(kind)]
+    commonest_first = sorted(kinds.values(), key=len, reverse=True)
+    placed = [(place / len(kind), pod) for kind in commonest_first for place, pod in enumerate(kind)]
     return [pod for _, pod in sorted(placed, key=lambda one: one[0])], min(map(len, kinds.values()))
 
 

@@ -10,7 +10,7 @@ from typing import Any
 from kruntimes_core.framework.runtime.admission import ReadUsage
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.hold import Hold
-from kruntimes_core.model.pod import Capacity, RuntimePod
+from kruntimes_core.model.pod import Capacity, RuntimePod, offers_capacity
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.usage import NO_USAGE, added
 from kruntimes_core.testing.conformance.cases import Case
@@ -63,7 +63,7 @@ def shares(case: Case, group_label: str) -> Situations:
     """For `group_key`: the group of the case's Run uses more and more, also what no Pod advertises."""
     total: dict[str, Any] = {}
     for pod in case.pods:
-        total = added(total, pod.capacity) if pod.available else total
+        total = added(total, pod.capacity) if offers_capacity(pod) else total
     given = {"group": case.run.labels.get(group_label, ""), "capacity": Capacity(total)}
     return {
         about: given | {"used": FrozenMap(added({}, case.run.request, number))}
@@ -74,7 +74,8 @@ def shares(case: Case, group_label: str) -> Situations:
 def holds(case: Case) -> Situations:
     """For `postfilter`: the Pods of the case are full, and the Run or another one may have a hold."""
     run, now = case.run, case.snapshot.now
-    large = [pod for pod in case.pods if pod.available and replace(pod, usage=FrozenMap()).fits(run.request)]
+    offering = filter(offers_capacity, case.pods)
+    large = [pod for pod in offering if replace(pod, usage=FrozenMap()).fits(run.request)]
     pods = [filled(pod, now + end if end else None) for pod, end in zip(large, _ENDS, strict=False)]
     situations = {"no Pod on which room could be held": holding(run, [], now + YEAR)}
     if not pods:

@@ -8,11 +8,12 @@ import pytest
 
 from kruntimes_core.framework.configuration import Configuration, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
-from kruntimes_core.lab.simulation.results import waits_of
+from kruntimes_core.lab.simulation.results import simulation_document, waits_of
 from kruntimes_core.lab.simulation.simulator import Simulator
 from kruntimes_core.lab.simulation.sizing import parse_target, size_runtimes
 from kruntimes_core.lab.simulation.workload import Arrival, FleetPod, RunTemplate, Workload, equal_pods
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.metadata import UNSCHEDULABLE
 from kruntimes_core.model.run import Request
 
 
@@ -103,3 +104,32 @@ def test_an_unknown_runtime_and_one_without_pods_are_refused():
 def test_a_condition_that_pods_do_not_help_with_is_refused(condition):
     with pytest.raises(InputError):
         parse_target(condition)
+
+
+def changed(one, **fields):
+    return FleetPod(replace(one.pod, **fields))
+
+
+def test_a_drained_pod_is_copied_only_if_there_is_no_other_and_its_copies_are_not_drained():
+    drained = changed(pods(runs=3)[0], name="old", uid="old", annotations={UNSCHEDULABLE: "true"})
+    for others, needed in (([], 2), (pods(), 6)):
+        *_, (answer,) = sized(Workload(pods=[drained, *others], arrivals=burst(6)), "waitSeconds.max<=0")
+        assert answer["pods"] == needed
+
+
+def test_a_drained_pod_adds_nothing_to_the_capacity_of_a_simulation():
+    first, second = pods(2)
+    simulator = simulate(
+        Workload(pods=[changed(first, annotations={UNSCHEDULABLE: "true"}), second], arrivals=burst(2))
+    )
+    (use,) = simulation_document(simulator.runs, simulator.capacity_changes)["utilization"]
+    assert use["mean"] == 1
+
+
+def test_the_answer_does_not_depend_on_which_pod_comes_first():
+    found = set()
+    for sizes in ((1, 3), (3, 1)):
+        given = [changed(one, capacity={"runs": runs}) for one, runs in zip(pods(2), sizes, strict=True)]
+        *_, (answer,) = sized(Workload(pods=given, arrivals=burst(3)), "waitSeconds.max<=0")
+        found.add(answer["pods"])
+    assert len(found) == 1
