@@ -6,9 +6,12 @@ import asyncio
 import time
 from datetime import UTC, datetime
 from random import Random
-from typing import Protocol
+from typing import Protocol, TypeVar
 
 from kruntimes_core.engine.clock import Now
+from kruntimes_core.model.pausing import Pausing
+
+T = TypeVar("T")
 
 # This clock goes on while the machine is suspended, as the clocks of all other machines do: what was trusted
 # before a suspend must not be trusted after it. Elsewhere, fall back to the monotonic clock.
@@ -16,6 +19,7 @@ _ONWARD = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 
 SLICE_TICKS = 5_000
 """5 ms: the time slice for a sweep and any other long task."""
+_SHORT_SLICE_TICKS = 1_000
 
 
 class Clock(Protocol):
@@ -54,6 +58,23 @@ class TimeSlices:
         if self.over:
             await asyncio.sleep(0)
             self.restart()
+
+
+async def in_short_slices(steps: Pausing[T], clock: Clock) -> T:
+    """Compute something for a reader on the loop, and let others have a turn after each millisecond.
+
+    A placement needs several turns of the loop, so these slices are shorter than those of `TimeSlices`.
+    """
+    try:
+        while True:
+            end = clock.now().ticks + _SHORT_SLICE_TICKS
+            next(steps)
+            while clock.now().ticks < end:
+                next(steps)
+            await asyncio.sleep(0)
+    except StopIteration as stop:
+        value: T = stop.value
+        return value
 
 
 LONGEST_RETRY_AFTER_SECONDS = 30.0

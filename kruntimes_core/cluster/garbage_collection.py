@@ -13,8 +13,8 @@ import gc
 import time
 from collections.abc import Callable
 
-THRESHOLDS = (5_000, 4, 1_000)
-"""A collection visits at most 25,000 objects, which takes less than 20 ms."""
+THRESHOLDS = (2_000, 2, 4_000)
+"""A collection visits about 8,000 objects at most, which takes about 5 ms."""
 _YOUNG = 1
 _PAUSE_SECONDS = 60.0
 _FULL_SECONDS = 600.0

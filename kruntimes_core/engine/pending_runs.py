@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import heapq
 from collections import defaultdict
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cache
@@ -17,16 +17,17 @@ from typing import NamedTuple
 from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.clock import SECOND, EngineClock, Now
 from kruntimes_core.engine.current_profiles import CurrentProfiles
-from kruntimes_core.engine.decisions import Tier, never_fits
+from kruntimes_core.engine.decisions import Cause, Tier, capacities_of, never_fits
 from kruntimes_core.engine.runs import Order, RunEntry
 from kruntimes_core.engine.scheduling_queue import Bucket, BucketMember, PendingIndex, PendingState
+from kruntimes_core.model.pausing import Pausing, finished
 from kruntimes_core.model.pod import Capacity, Unavailability
 from kruntimes_core.model.run import Run
 
 __all__ = ["URGENCY", "ListedRun", "PendingGroup", "PendingRuns", "PendingState", "QueueListing"]
 
 URGENCY: Mapping[str | None, int] = {Tier.ERROR: 0, Tier.NEVER: 1, Tier.NOW: 2, None: 3}
-MANY_CLASSES = 1000
+MANY_CLASSES = 200
 _REUSE_TICKS_A_CLASS = SECOND // 2000
 """How long groups are reused, per class: about thirty times what it takes to compute them."""
 
@@ -68,6 +69,7 @@ class PendingGroup:
 
 
 _GroupWithBuckets = tuple[PendingGroup, list[Bucket]]
+_Urgency = tuple[bool, int, int, datetime, int]
 
 
 class ListedRun(NamedTuple):
@@ -104,7 +106,7 @@ class QueueListing:
         self._now = now
         self._tenant_of = tenant_of
 
-    def find_first(self, most: int) -> Iterator[None]:
+    def find_first(self, most: int) -> Pausing[None]:
         """Find the first `most` Runs. Yields after each Run, so the engine may go on meanwhile."""
         if not most:
             return
@@ -152,12 +154,20 @@ class PendingRuns:
 
         namespace: None for all.
         """
-        return [group for group, _ in self._groups(self._buckets(namespace), now)]
+        return finished(self.groups_in_steps(now, namespace))
+
+    def groups_in_steps(self, now: Now, namespace: str | None = None) -> Pausing[list[PendingGroup]]:
+        """As `groups`. The engine may go on between the steps; the counts are those of the first step."""
+        return [group for group, _ in (yield from self._groups(now, namespace))]
 
     def listing(self, now: Now, namespace: str | None = None) -> QueueListing:
         """As `groups`, with what it takes to list their Runs later."""
-        groups = self._groups(self._buckets(namespace), now)
-        return QueueListing(groups, self._index.members(), now, self._tenant_of)
+        return finished(self.listing_in_steps(now, namespace))
+
+    def listing_in_steps(self, now: Now, namespace: str | None = None) -> Pausing[QueueListing]:
+        """As `listing`, in the steps of `groups_in_steps`."""
+        members = self._index.members()
+        return QueueListing((yield from self._groups(now, namespace)), members, now, self._tenant_of)
 
     def recent_groups(self, now: Now, namespace: str | None = None) -> list[PendingGroup]:
         """As `groups`, for readers that may ask at any rate, such as scrapes and open pages.
@@ -165,77 +175,95 @@ class PendingRuns:
         From `MANY_CLASSES` classes on, readers share one result for a while, so that they cannot crowd out
         placements.
         """
-        classes = len(self._index.buckets())
-        if classes < MANY_CLASSES:
+        if len(self._index.buckets()) < MANY_CLASSES:
             self._recent = []
             return self.groups(now, namespace=namespace)
-        if not self._recent or now.ticks >= self._recent_until:
-            self._recent, self._recent_until = self.groups(now), now.ticks + classes * _REUSE_TICKS_A_CLASS
+        if self.needs_shared_groups(now):
+            self.share(self.groups(now), now)
         return [group for group in self._recent if namespace in (None, group.namespace)]
+
+    def needs_shared_groups(self, now: Now) -> bool:
+        """Whether `recent_groups` would have to visit many classes, unless `share` is called first."""
+        expired = not self._recent or now.ticks >= self._recent_until
+        return expired and len(self._index.buckets()) >= MANY_CLASSES
+
+    def share(self, groups: list[PendingGroup], now: Now) -> None:
+        """Let `recent_groups` give these groups of all namespaces for a while."""
+        self._recent = groups
+        self._recent_until = now.ticks + len(self._index.buckets()) * _REUSE_TICKS_A_CLASS
 
     def drop_expired(self, now: Now) -> None:
         """Forget the shared groups when their time is over: they keep deleted Runs in memory."""
         if self._recent and now.ticks >= self._recent_until:
             self._recent = []
 
-    def of(self, entry: RunEntry, now: Now) -> PendingGroup | None:
-        """The group of a Run; None unless the Run is Pending."""
-        bucket = self._index.bucket_of(entry)
-        if bucket is None:
-            return None
-        key = _group_key(bucket)
-        [(group, _)] = self._groups((one for one in self._index.buckets() if _group_key(one) == key), now)
-        return group
+    def cause_of(self, entry: RunEntry, now: Now) -> tuple[Cause | None, datetime | None]:
+        """Why a Pending Run waits, and when a timer will retry it, if one will."""
+        member = self._index.member(entry)
+        return (member.bucket.cause, _next_try(member, now)) if member is not None else (None, None)
 
-    def members(self, namespace: str, runtime: str) -> list[BucketMember]:
-        """The Pending Runs of one Runtime, in no particular order."""
-        return [one for one in self._index.members() if one.bucket.key[:2] == (namespace, runtime)]
+    def members(self) -> list[BucketMember]:
+        """The Pending Runs of this moment, in no particular order. It costs one reference for each."""
+        return self._index.members()
 
     def _tenant_of(self, run: Run) -> str | None:
         if not self._profiles.groups:
             return None
         return self._profiles.dependencies(self._profiles.of(run)).group_of(run)
 
-    def _buckets(self, namespace: str | None) -> Iterator[Bucket]:
-        return (one for one in self._index.buckets() if namespace in (None, one.key.namespace))
-
-    def _groups(self, buckets: Iterable[Bucket], now: Now) -> list[_GroupWithBuckets]:
-        alike: dict[Hashable, list[Bucket]] = {}
-        for bucket in buckets:
-            alike.setdefault(_group_key(bucket), []).append(bucket)
+    def _groups(self, now: Now, namespace: str | None) -> Pausing[list[_GroupWithBuckets]]:
+        # Runs move between buckets while this is paused. Counting first keeps each in exactly one group.
+        buckets = self._index.buckets()
+        firsts, sizes = [one.heap[0] for one in buckets], [one.size for one in buckets]
+        alike: dict[tuple[Hashable, Cause], list[int]] = {}
+        for place, first in enumerate(firsts):
+            if namespace in (None, first.bucket.key.namespace):
+                # Classes that differ only in what no row shows, such as preferences, make one group.
+                alike.setdefault((first.bucket.key[:-1], first.bucket.cause), []).append(place)
+            yield
         pods_of = cache(self._pods)
-        groups = [(self._group(each, pods_of(*each[0].key[:2]), now), each) for each in alike.values()]
-        return sorted(groups, key=lambda pair: _urgency(pair[0]))
+        heap: list[tuple[_Urgency, _GroupWithBuckets]] = []
+        for (_, cause), places in alike.items():
+            oldest, count = min([firsts[one] for one in places]), sum([sizes[one] for one in places])
+            group = _group(oldest, count, cause, pods_of(*oldest.bucket.key[:2]), now)
+            heapq.heappush(heap, (_urgency(group), (group, [firsts[one].bucket for one in places])))
+            yield
+        groups = []
+        while heap:
+            groups.append(heapq.heappop(heap)[-1])
+            yield
+        return groups
 
     def _pods(self, namespace: str, runtime: str) -> _RuntimePods:
-        pods = list(self._cache.pods_of(namespace, runtime).values())
+        by_name = self._cache.pods_of(namespace, runtime)
+        pods = list(by_name.values())
         states = {pod.unavailable for pod in pods}
         stale = Unavailability.HEARTBEAT_STALE in states and None not in states
         ended = bool(pods) and all(self._cache.pods.living_uid(namespace, pod.name) is None for pod in pods)
-        return _RuntimePods(frozenset([pod.capacity for pod in pods]), stale or ended, ended)
+        return _RuntimePods(capacities_of(by_name), stale or ended, ended)
 
-    def _group(self, buckets: Sequence[Bucket], pods: _RuntimePods, now: Now) -> PendingGroup:
-        oldest = min([bucket.heap[0] for bucket in buckets])
-        run, cause = oldest.entry.run, oldest.bucket.cause
-        never = cause.tier is Tier.NOW and never_fits(pods.capacities, run.request)
-        return PendingGroup(
-            namespace=run.namespace,
-            runtime=run.runtime,
-            state=oldest.bucket.key.state,
-            tier=Tier.NEVER if never else cause.tier,
-            plugin=cause.plugin,
-            reason=cause.reason,
-            message=cause.message,
-            outage=pods.outage and cause.tier is Tier.NOW and not never,
-            pods_ended=pods.ended,
-            not_admitted=cause.tier is Tier.NEVER,
-            count=sum([bucket.size for bucket in buckets]),
-            oldest=run,
-            since=oldest.since,
-            arrival=oldest.arrival,
-            held_since=oldest.held_since,
-            next_try=_next_try(oldest, now),
-        )
+
+def _group(oldest: BucketMember, count: int, cause: Cause, pods: _RuntimePods, now: Now) -> PendingGroup:
+    run = oldest.entry.run
+    never = cause.tier is Tier.NOW and never_fits(pods.capacities, run.request)
+    return PendingGroup(
+        namespace=run.namespace,
+        runtime=run.runtime,
+        state=oldest.bucket.key.state,
+        tier=Tier.NEVER if never else cause.tier,
+        plugin=cause.plugin,
+        reason=cause.reason,
+        message=cause.message,
+        outage=pods.outage and cause.tier is Tier.NOW and not never,
+        pods_ended=pods.ended,
+        not_admitted=cause.tier is Tier.NEVER,
+        count=count,
+        oldest=run,
+        since=oldest.since,
+        arrival=oldest.arrival,
+        held_since=oldest.held_since,
+        next_try=_next_try(oldest, now),
+    )
 
 
 def _next_try(member: BucketMember, now: Now) -> datetime | None:
@@ -243,10 +271,6 @@ def _next_try(member: BucketMember, now: Now) -> datetime | None:
     return EngineClock(now).wall_at(at) if at is not None and at > now.ticks else None
 
 
-def _group_key(bucket: Bucket) -> Hashable:
-    """Classes that differ only in what no row shows, such as preferences, make one group."""
-    return (bucket.key[:-1], bucket.cause)
-
-
-def _urgency(group: PendingGroup) -> tuple[bool, int, int, datetime, int]:
+def _urgency(group: PendingGroup) -> _Urgency:
+    """No two groups have the same, because each arrival belongs to one Run."""
     return (not group.outage, URGENCY[group.tier], -group.count, group.since, group.arrival)

@@ -187,7 +187,7 @@ class Answer(Sliced):
     def _count_pods(self, replays: Replays, found: _Findings) -> Pausing[None]:
         now, stays = found.situation, found.decision.plugin in self._unasked
         backlog = found.backlog if stays else found.backlog.including(now.run)
-        waiting = waiting_now(self._question.waiters, now.snapshot) - len(found.first)
+        waiting = (yield from waiting_now(self._question.waiters, now.snapshot)) - len(found.first)
         found.missing_pods = yield from count_missing_pods(
             replays, now.snapshot, now.without, backlog, waiting
         )

@@ -22,6 +22,9 @@ from kruntimes_core.framework.runtime import PreFilterState
 from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.run import Run
 
+RUNS_A_STEP = 100
+"""Of a loop that does little for each Run: a driver reads the clock after each step."""
+
 
 class Waiter(NamedTuple):
     """A Pending Run without a reservation, as values that any thread may read."""
@@ -60,22 +63,34 @@ class Standing:
     """See `Holds.level`."""
 
 
-def waiters_of(members: Iterable[BucketMember], now: Now, holds: bool) -> list[Waiter]:
-    """The Runs that a scheduler would try to place. holds: whether a plugin holds room."""
+def waiters_of(
+    members: Iterable[BucketMember], runtime: tuple[str, str], now: Now, holds: bool
+) -> Pausing[list[Waiter]]:
+    """The Runs of a namespace and Runtime that a scheduler would try to place.
+
+    members: the Pending Runs at the time `now`. The engine may go on between the steps. A Run that it places
+    meanwhile still counts as waiting, as it does in a snapshot of that time.
+    holds: whether a plugin holds capacity.
+    """
     found, clock, cause_of = [], EngineClock(now), cache(attrgetter("cause"))
-    for member in members:
+    shared: dict[tuple[Hashable, ...], tuple[Hashable, ...]] = {}
+    for number, member in enumerate(members):
+        if not number % RUNS_A_STEP:
+            yield
         entry, bucket, seen = member.entry, member.bucket, member.entry.observation
-        if bucket.key.state is PendingState.BINDING or seen.cancel_requested or seen.invalid is not None:
+        if bucket.key[:2] != runtime or bucket.key.state is PendingState.BINDING:
+            continue
+        if seen.cancel_requested or seen.invalid is not None:
             continue
         cause = cause_of(bucket)
         failing = cause.tier is Tier.ERROR
-        state = entry.prefilter_state if entry.stage is Stage.UNSCHEDULABLE else None
+        state = entry.prefilter_state if entry.equivalence_class is bucket.key.held_by else None
         alike: tuple[Hashable, ...] = (id(entry),)
         if state is not None:
             # Equal states may part when the targets change, unless they were made from the same arguments.
             made_from = id(state) if any(state.reads_by_plugin) else 0
-            needs = id(bucket), made_from, seen.run.longest_stay if holds else None
-            alike = (id(entry.equivalence_class), *needs)
+            alike = id(bucket), made_from, seen.run.longest_stay if holds else None
+            alike = shared.setdefault(alike, alike)  # fewer objects make the collector's pauses shorter
         due = None if member.until is None or failing else clock.wall_at(member.until)
         # A Run gets its key after all that have one.
         order = (2, entry.arrival) if entry.stage is Stage.AWAITING_QUEUE_KEY else entry.order
@@ -132,7 +147,11 @@ def backlog_of(
     unasked: plugins that are not called. A Run that one of them holds back is taken to stay behind.
     """
     heap: list[tuple[Any, ...]] = []
-    own_due = next((one.due for one in waiters if one.run.uid == own), None)
+    own_due = None
+    for one in waiters if own else ():
+        if one.run.uid == own:
+            own_due = one.due
+        yield
     for number, one in enumerate(waiters):
         if one.run.uid == own or one.held_by not in unasked:
             # A Run in backoff only counts if time passes. Then it is back before those that wait for longer.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import dropwhile
@@ -10,15 +9,16 @@ from typing import Any
 
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.pending_runs import PendingGroup
-from kruntimes_core.explanation.backlog import Backlog, Standing, Waiter, backlog_of
+from kruntimes_core.explanation.backlog import RUNS_A_STEP, Backlog, Standing, Waiter, backlog_of
 from kruntimes_core.explanation.changes import AddPod
+from kruntimes_core.explanation.pod_to_copy import pod_to_copy
 from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays
 from kruntimes_core.explanation.slices import Pausing, Sliced
 from kruntimes_core.explanation.survey import Surveyor, holding_back_unasked, stateful_plugins
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.model.messages import counted
-from kruntimes_core.model.pod import RuntimePod, Unavailability
-from kruntimes_core.model.snapshot import Pods, Snapshot
+from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.model.times import format_time
 
 MissingPodsDocument = dict[str, Any]
@@ -45,23 +45,25 @@ class MissingPods(Sliced):
             self.waiters, self.standing, holding_back_unasked(instances, stateful)
         )
         shared = Replays(Surveyor(instances), lambda: self.hurried)
-        return (
-            yield from count_missing_pods(
-                shared, self.snapshot, stateful, backlog, waiting_now(self.waiters, self.snapshot)
-            )
-        )
+        waiting = yield from waiting_now(self.waiters, self.snapshot)
+        return (yield from count_missing_pods(shared, self.snapshot, stateful, backlog, waiting))
 
 
-def waiting_now(waiters: Iterable[Waiter], snapshot: Snapshot) -> int:
+def waiting_now(waiters: Sequence[Waiter], snapshot: Snapshot) -> Pausing[int]:
     """How many of the Runs are not in a retry delay."""
-    return sum([one.due is None or one.due <= snapshot.now for one in waiters])
+    waiting = 0
+    for start in range(0, len(waiters), RUNS_A_STEP):
+        some = waiters[start : start + RUNS_A_STEP]
+        waiting += sum([one.due is None or one.due <= snapshot.now for one in some])
+        yield
+    return waiting
 
 
 def count_missing_pods(
     shared: Replays, snapshot: Snapshot, without: frozenset[str], backlog: Backlog, waiting: int
 ) -> Pausing[MissingPodsDocument]:
     """Start Pods until one places no Run. waiting: how many Runs wait, also outside the backlog."""
-    like = _commonest(snapshot.pods)
+    like = yield from pod_to_copy(shared.surveyor, snapshot, without, backlog)
     # Nothing tells what the first Pod of a Runtime offers: assume that each Run fits on it.
     largest: dict[str, int] = {}
     for line in () if like else backlog.lines:
@@ -102,15 +104,6 @@ def _start_pods(replay: Replay, model: RuntimePod, only_one: bool) -> Pausing[bo
     except QueueTooLongError:
         return False
     return True
-
-
-def _commonest(pods: Pods) -> str | None:
-    """A Pod with the capacity that most Pods have; Pods that are being deleted count only if all are."""
-    staying = [pod for pod in pods.values() if pod.unavailable is not Unavailability.TERMINATING]
-    models = staying or list(pods.values())
-    sizes = Counter([pod.capacity for pod in models])
-    best = min(models, key=lambda pod: (-sizes[pod.capacity], bool(pod.unavailable), pod.name), default=None)
-    return best.name if best else None
 
 
 def _text(found: MissingPodsDocument) -> str:

@@ -11,21 +11,23 @@ from kruntimes_core.engine.cache import Allocation
 from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.decisions import WRITE_FAILED, Decision, History, Outcome, PodRejection
 from kruntimes_core.engine.engine import Engine
-from kruntimes_core.engine.runs import RunEntry, Stage, pending_since
-from kruntimes_core.engine.scheduling_queue import EquivalenceClass
-from kruntimes_core.explanation.backlog import GroupUse, Standing, Waiter, waiters_of
+from kruntimes_core.engine.runs import Order, RunEntry, Stage, pending_since
+from kruntimes_core.engine.scheduling_queue import BucketMember
+from kruntimes_core.explanation.backlog import RUNS_A_STEP, GroupUse, Standing, Waiter, waiters_of
 from kruntimes_core.explanation.changes import Situation
 from kruntimes_core.explanation.competition import Competition, RunStandings
 from kruntimes_core.explanation.missing_pods import MissingPods
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import ROOM_HELD
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.pausing import Pausing, finished
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import Phase, RunObservation
 from kruntimes_core.model.snapshot import Pods
 
 QUEUED = "Queued"
 """The reason of a Run that only waits for its turn."""
+_WAITS = (Outcome.WAITING, Outcome.BACKOFF)
 
 
 class NoSuchRunError(InputError):
@@ -56,7 +58,7 @@ class Question:
     tried: bool
     """Whether this engine tried to place the Run."""
     since: datetime | None
-    ahead: int | None
+    ahead: int | None = None
     """How many Runs of its equivalence class are tried before a waiting Run."""
     allocations: tuple[Allocation, ...]
     """What all other Runs hold."""
@@ -113,16 +115,32 @@ class Questions:
 
     def about(self, namespace: str, name: str, now: Now, source: BasisSource) -> Question | None:
         """The question about the Run that has this name now; None if there is none."""
+        return finished(self.about_in_steps(namespace, name, now, source))
+
+    def about_in_steps(
+        self, namespace: str, name: str, now: Now, source: BasisSource
+    ) -> Pausing[Question | None]:
+        """As `about`. The engine may go on between the steps: the question is about the time of the first."""
         entry = self._runs.named(namespace, name)
         if entry is None:
             return None
+        question = self._without_other_runs(entry, now, source)
+        if question.decision.outcome not in _WAITS:
+            return question
+        members, own_class, order = self._pending.members(), entry.equivalence_class, entry.order
+        waiters = yield from waiters_of(members, (namespace, entry.run.runtime), now, self._profiles.holds)
+        ahead = None if own_class is None else (yield from _ahead(members, own_class, order))
+        return replace(question, waiters=waiters, ahead=ahead)
+
+    def _without_other_runs(self, entry: RunEntry, now: Now, source: BasisSource) -> Question:
+        namespace = entry.run.namespace
         seen, failure = entry.observation, entry.write_failure
         pending = seen.phase is Phase.PENDING
         last, kept = (None, ()) if pending else self._journal.last_of(seen.run)
         history = entry.history or kept
         decision = self._of_pending(entry, now) if pending else _of_others(seen, entry.decision or last)
         decided_at = history[-1][0] if history and history[-1][1] is decision.outcome else None
-        waits = decision.outcome in (Outcome.WAITING, Outcome.BACKOFF)
+        waits = decision.outcome in _WAITS
         return Question(
             source=source,
             now=now.wall,
@@ -133,9 +151,7 @@ class Questions:
             history=history if source is BasisSource.HOST else (),
             tried=entry.attempts > 0,
             since=pending_since(entry, now) if pending else decided_at,
-            ahead=_ahead(entry),
             allocations=self._allocations(entry, decision),
-            waiters=self._waiters(namespace, seen.run.runtime, now) if waits else (),
             standing=self._standing(namespace, seen.run.runtime, now) if waits else Standing(),
             competition=self._competition.of_run(entry) if waits else RunStandings(),
             runtimes={key[1]: pods for key, pods in self._cache.runtimes().items() if key[0] == namespace},
@@ -149,16 +165,15 @@ class Questions:
 
     def missing_pods(self, namespace: str, runtime: str, now: Now) -> MissingPods:
         """The question how many more Pods would place the Runs that wait for a Runtime."""
-        snapshot, waiters = (
-            self._cache.snapshot(namespace, runtime, now.wall),
-            self._waiters(namespace, runtime, now),
-        )
-        return MissingPods(
-            self._profiles.current.of(runtime), snapshot, waiters, self._standing(namespace, runtime, now)
-        )
+        return finished(self.missing_pods_in_steps(namespace, runtime, now))
 
-    def _waiters(self, namespace: str, runtime: str, now: Now) -> list[Waiter]:
-        return waiters_of(self._pending.members(namespace, runtime), now, self._profiles.holds)
+    def missing_pods_in_steps(self, namespace: str, runtime: str, now: Now) -> Pausing[MissingPods]:
+        """As `missing_pods`, in the steps of `about_in_steps`."""
+        profile = self._profiles.current.of(runtime)
+        snapshot = self._cache.snapshot(namespace, runtime, now.wall)
+        members, standing = self._pending.members(), self._standing(namespace, runtime, now)
+        waiters = yield from waiters_of(members, (namespace, runtime), now, self._profiles.holds)
+        return MissingPods(profile, snapshot, waiters, standing)
 
     def _standing(self, namespace: str, runtime: str, now: Now) -> Standing:
         groups = self._groups.of_runtime(namespace, runtime)
@@ -176,15 +191,15 @@ class Questions:
 
     def _of_pending(self, entry: RunEntry, now: Now) -> Decision:
         made, run, invalid = entry.decision, entry.run, entry.observation.invalid
-        group = self._pending.of(entry, now) if entry.stage is not Stage.UNSCHEDULABLE else None
-        if group is not None and group.reason == WRITE_FAILED.reason:
+        cause, next_try = self._pending.cause_of(entry, now)
+        if cause and cause.reason == WRITE_FAILED.reason and entry.stage is not Stage.UNSCHEDULABLE:
             failure = entry.write_failure
             return Decision(
                 run=run,
                 outcome=Outcome.BACKOFF,
-                reason=group.reason,
-                message=f"{group.message}: {failure.text}" if failure else group.message,
-                until=group.next_try,
+                reason=cause.reason,
+                message=f"{cause.message}: {failure.text}" if failure else cause.message,
+                until=next_try,
             )
         if made is not None and _stands(made, entry):
             return made
@@ -228,8 +243,10 @@ def _of_others(seen: RunObservation, last: Decision | None) -> Decision:
     return Decision(run=run, outcome=outcome, reason=reason, message=seen.message)
 
 
-def _ahead(entry: RunEntry) -> int | None:
-    waiting = entry.equivalence_class
-    if not isinstance(waiting, EquivalenceClass):
-        return None
-    return sum([other.order < entry.order for other in waiting.members()])
+def _ahead(members: Sequence[BucketMember], own_class: object, order: Order) -> Pausing[int]:
+    ahead = 0
+    for start in range(0, len(members), RUNS_A_STEP):
+        entries = [member.entry for member in members[start : start + RUNS_A_STEP]]
+        ahead += sum([one.order < order for one in entries if one.equivalence_class is own_class])
+        yield
+    return ahead

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Generator
-from typing import Any, TypeVar
+from collections.abc import Callable
+from typing import Any
 
 from kruntimes_core.framework.profile import Profile
+from kruntimes_core.model.pausing import Pausing
 
-T = TypeVar("T")
-Pausing = Generator[None, None, T]
-"""Computes a value, and yields wherever its driver may pause it."""
+__all__ = ["Pausing", "Sliced"]
 
 
 class Sliced(ABC):

@@ -6,11 +6,10 @@ import asyncio
 import json
 import re
 from collections.abc import Callable, Iterator, Mapping
-from itertools import islice
 from typing import Any
 
 from kruntimes_core.cluster.client.errors import ApiFailure
-from kruntimes_core.cluster.clock import Clock, TimeSlices
+from kruntimes_core.cluster.clock import Clock, in_short_slices
 from kruntimes_core.cluster.dry_run.comparer import DryRunComparer
 from kruntimes_core.cluster.dry_run.report import report_document
 from kruntimes_core.cluster.observability.endpoints import Endpoints, Page, PageError
@@ -39,8 +38,6 @@ from kruntimes_core.server.web.live_page import LivePage
 REPORT_PATH = "/dry-run"
 _MOST_CHANGES = 32
 """The limit for one what-if, because the scheduling loop applies its changes without a pause."""
-_RUNS_A_STEP = 100
-"""Reading the clock takes longer than sorting one Run."""
 _HEADINGS = ("KIND", "PLUGIN", "REASON", "RUNS", "CLEAR", "LAST")
 InForce = Callable[[], tuple[Configuration, PluginRegistry, Profiles]]
 """Gives the present configuration, its plugins, and the profiles built from it."""
@@ -52,7 +49,7 @@ def endpoints_of(host: Scheduler, clock: Clock, in_force: InForce, log: Log) -> 
     return Endpoints(
         alive=host.alive,
         ready=host.ready,
-        metrics=host.metrics.negotiated,
+        metrics=host.scrape,
         problems=RequestProblems(log, clock),
         debug=debug_pages(host, clock, in_force),
         counts={REPORT_PATH: report_page(host.comparer, clock, names=False)} if host.comparer else None,
@@ -85,7 +82,7 @@ def queue_page(host: Scheduler, clock: Clock) -> Page:
             raise PageError(404, f"this scheduler does not watch the namespace {quoted(namespace)}")
         if not host.deciding:
             raise PageError(503, "this scheduler is not deciding: ask the leader")
-        await host.missing_pods.refresh(host.pending_groups(namespace) or ())
+        await host.missing_pods.refresh(await host.read_pending_groups(namespace) or ())
         groups, listed = await _queue(host, clock, namespace, int(runs))
         missing, now = host.missing_pods.latest(groups), clock.now().wall
         standings = Competition(host.engine).standings(namespace)
@@ -101,10 +98,9 @@ async def _queue(
 ) -> tuple[list[PendingGroup], list[ListedRun]]:
     """The groups and their first Runs. The Runs are sorted in time slices, between placements."""
     if not runs:
-        return host.engine.pending.recent_groups(clock.now(), namespace), []
-    slices, listing = TimeSlices(clock), host.engine.pending.listing(clock.now(), namespace)
-    for _ in islice(listing.find_first(runs), 0, None, _RUNS_A_STEP):
-        await slices.give_way()
+        return await host.read_pending_groups(namespace) or [], []
+    listing = await in_short_slices(host.engine.pending.listing_in_steps(clock.now(), namespace), clock)
+    await in_short_slices(listing.find_first(runs), clock)
     return listing.groups, listing.runs
 
 

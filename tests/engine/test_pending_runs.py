@@ -155,7 +155,8 @@ def test_runs_with_a_class_each_are_one_group_if_they_need_the_same() -> None:
     assert rows(host) == [("waiting", "never", "Closed", 1), ("waiting", "now", "Closed", 2)]
     entry = host.engine.find(NAMESPACE, "b")
     assert entry is not None
-    assert host.engine.pending.of(entry, host.now) == groups(host)[1]
+    cause, next_try = host.engine.pending.cause_of(entry, host.now)
+    assert (cause.reason, next_try) == ("Closed", opens)
     assert groups(host)[1].next_try == opens
     assert groups(host, namespace="another") == []
 

@@ -61,7 +61,7 @@ PageContent = tuple[str | AsyncGenerator[str, None], str]
 """A text, whole or in pieces that are sent as they come, and its media type."""
 Page = Callable[[Mapping[str, str]], PageContent | Awaitable[PageContent]]
 """A debug page: from a query to its content. It may raise `PageError`; any other `InputError` is a 400."""
-Exposition = Callable[[str], tuple[bytes, str]]
+Exposition = Callable[[str], tuple[bytes, str] | Awaitable[tuple[bytes, str]]]
 """From an `Accept` header to metrics and their type."""
 _Pages = Mapping[str, RequestFunction]
 NO_SUCH_PAGE = "404: Not Found\n"
@@ -202,7 +202,8 @@ def _checks_page(alive: Checks, ready: Checks) -> Page:
 
 def _exposition(metrics: Exposition) -> RequestFunction:
     async def answer(request: web.BaseRequest) -> web.Response:
-        body, content_type = metrics(",".join(request.headers.getall("Accept", [])))
+        content = metrics(",".join(request.headers.getall("Accept", [])))
+        body, content_type = content if isinstance(content, tuple) else await content
         return web.Response(body=body, headers={"Content-Type": content_type})
 
     return answer

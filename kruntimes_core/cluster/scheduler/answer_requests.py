@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from weakref import WeakKeyDictionary
 
-from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.clock import Clock, in_short_slices
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.plugin_work import AnswerWork, WorkResult
@@ -19,6 +19,7 @@ from kruntimes_core.explanation import (
     AnswerOptions,
     BasisSource,
     MissingPodsDocument,
+    Question,
     Questions,
     Sliced,
 )
@@ -69,9 +70,7 @@ class AnswerRequests:
         entry = self._engine.find(namespace, name)
         profile = self._engine.profiles.of(entry.run.runtime if entry is not None else "")
         async with self._shares[profile.name].turns:
-            while question := Questions(self._engine).about(
-                namespace, name, self._clock.now(), BasisSource.HOST
-            ):
+            while question := await self._question(namespace, name):
                 answer = Answer(question, options)
                 if result := await self._computed(answer, question.profile):
                     return answer.without_plugins(result) if isinstance(result, str) else result
@@ -80,9 +79,14 @@ class AnswerRequests:
     async def missing_pods(self, namespace: str, runtime: str) -> MissingPodsDocument | None:
         """How many more Pods the Runtime needs; None if its plugins cannot be asked."""
         while True:
-            count = Questions(self._engine).missing_pods(namespace, runtime, self._clock.now())
+            steps = Questions(self._engine).missing_pods_in_steps(namespace, runtime, self._clock.now())
+            count = await in_short_slices(steps, self._clock)
             if result := await self._computed(count, count.profile):
                 return None if isinstance(result, str) else result
+
+    async def _question(self, namespace: str, name: str) -> Question | None:
+        steps = Questions(self._engine).about_in_steps(namespace, name, self._clock.now(), BasisSource.HOST)
+        return await in_short_slices(steps, self._clock)
 
     async def _computed(self, answer: Sliced, profile: Profile) -> AnswerDocument | str | None:
         """The document, or why the plugins could not be asked. None if a reload replaced the profile."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Awaitable, Callable, Hashable, Sequence
 from contextlib import suppress
 from weakref import ref
 
@@ -34,7 +34,7 @@ class MissingPodCounts:
         engine: Engine,
         answers: AnswerRequests,
         clock: Clock,
-        groups: Callable[[], Sequence[PendingGroup] | None],
+        groups: Callable[[], Awaitable[Sequence[PendingGroup] | None]],
         log: Log,
     ) -> None:
         """groups: gives None while this scheduler does not decide."""
@@ -66,7 +66,7 @@ class MissingPodCounts:
         """Count for the Runtimes where something changed, one at a time, until cancelled."""
         while True:
             await self._wanted.wait()
-            began, groups = self._clock.now().ticks, self._groups() or ()
+            began, groups = self._clock.now().ticks, await self._groups() or ()
             if began > self._wanted_until:
                 self._wanted.clear()
                 groups = ()

@@ -10,7 +10,7 @@ from random import Random
 
 from kruntimes_core.cluster.api_dispatcher import ApiDispatcher
 from kruntimes_core.cluster.client.transport import ReadOnlyTransport, Transport
-from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.clock import Clock, in_short_slices
 from kruntimes_core.cluster.dry_run.comparer import DryRunComparer, DryRunSettings
 from kruntimes_core.cluster.event_recorder.recorder import EventRecorder, EventSink, register_event_metrics
 from kruntimes_core.cluster.informers.event_handler import resource_event_handlers, watched_object_handler
@@ -94,6 +94,7 @@ class Scheduler:
         self.engine = Engine(profiles, settings, clock.now())
         self.metrics = Metrics(self.engine.counters, profiles, runtime_label=runtime_label)
         self.namespaces = namespaces
+        self._grouping = asyncio.Lock()
         decoder = Decoder()
 
         self.event_recorder = None
@@ -176,7 +177,7 @@ class Scheduler:
             wake=self._wakeup.set,
         )
         self.answers = AnswerRequests(self.engine, plugin_worker, clock, self._wakeup.set)
-        self.missing_pods = MissingPodCounts(self.engine, self.answers, clock, self.pending_groups, log)
+        self.missing_pods = MissingPodCounts(self.engine, self.answers, clock, self.read_pending_groups, log)
         self._loop = SchedulingLoop(
             engine=self.engine,
             answers=self.answers,
@@ -267,6 +268,20 @@ class Scheduler:
         if not self.deciding:
             return None
         return self.engine.pending.recent_groups(self._clock.now(), namespace)
+
+    async def read_pending_groups(self, namespace: str | None = None) -> list[PendingGroup] | None:
+        """As `pending_groups`, but many classes are visited in slices, between placements."""
+        pending = self.engine.pending
+        async with self._grouping:
+            if self.deciding and pending.needs_shared_groups(now := self._clock.now()):
+                groups = await in_short_slices(pending.groups_in_steps(now), self._clock)
+                pending.share(groups, self._clock.now())
+        return self.pending_groups(namespace)
+
+    async def scrape(self, accept: str) -> tuple[bytes, str]:
+        """See `Metrics.negotiated`. The gauges cannot pause, so the groups that they read are made first."""
+        await self.read_pending_groups()
+        return self.metrics.negotiated(accept)
 
     async def run(self) -> None:
         """Watch, decide and write until `stop`; then start no new cycle, and finish requests in flight.

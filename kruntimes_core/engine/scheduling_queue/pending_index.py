@@ -102,6 +102,10 @@ class PendingIndex:
         member = self._members.get(entry)
         return member.bucket if member is not None else None
 
+    def member(self, entry: RunEntry) -> BucketMember | None:
+        """A Run in its bucket, if it is Pending."""
+        return self._members.get(entry)
+
     def members(self) -> list[BucketMember]:
         """The Runs of all buckets at this moment, in no particular order."""
         return list(self._members.values())

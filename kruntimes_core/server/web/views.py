@@ -21,7 +21,6 @@ from kruntimes_core.explanation import AnswerOptions, Competition
 from kruntimes_core.explanation.competition import Standings
 from kruntimes_core.explanation.queue_document import by_reason, group_document, outage_text, row_document
 from kruntimes_core.model.messages import InputError
-from kruntimes_core.model.metadata import is_drained
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.snapshot import Pods
 
@@ -90,7 +89,7 @@ class WaitingView(View):
 
     async def read(self, now: Now) -> Callable[[], Values]:
         """See `View`."""
-        groups = self._host.pending_groups(namespace=self.filters["namespace"] or None) or []
+        groups = await self._host.read_pending_groups(namespace=self.filters["namespace"] or None) or []
         missing = [
             one for one in self._host.missing_pods.latest(groups) if self._wants("runtime", one["runtime"])
         ]
@@ -155,22 +154,21 @@ class PodsView(View):
         urgency = loads if self.filters["sort"] else [_URGENCY.get(state, 0) for state in states]
         rows = Rows(sorted(wanted, key=urgency.__getitem__, reverse=True), self.page)
         page = [(found[place], states[place]) for place in rows.shown]
-        drained = {pod.name for pod, _ in page if is_drained(pod.annotations)}
+        drained = {pod.name for pod, _ in page if pod.drained}
         left = [one for one in held if one.pod_name in drained] if drained else []
         shown = [_pod_row(pod, state, cached(pod.namespace, pod.name), left) for pod, state in page]
         return {"counts": Counter(states), "rows": rows, "pods": shown}
 
 
 def _pod_row(pod: RuntimePod, state: str, cached: CachedPod, held: Iterable[Allocation]) -> Values:
-    drained = is_drained(pod.annotations)
     return {
         "pod": pod,
         "state": state,
-        "drained": drained,
+        "drained": pod.drained,
         "ended": cached.observation.ended,
         "heartbeat": max(cached.heartbeat_age, 0) / SECOND if cached.observation.probed_at else None,
         "runs": pod.targets.total(),
-        "remaining": sorted(one.run_name for one in held if one.is_on(pod)) if drained else [],
+        "remaining": sorted(one.run_name for one in held if one.is_on(pod)) if pod.drained else [],
         "resources": _resources(pod),
     }
 
@@ -190,7 +188,7 @@ def _loads(pods: Iterable[RuntimePod]) -> list[float]:
 
 
 def _state(pod: RuntimePod, load: float) -> str:
-    if pod.unavailable or is_drained(pod.annotations):
+    if pod.unavailable or pod.drained:
         return "unavailable" if pod.unavailable else "drained"
     return "full" if load >= 1 else "busy" if load else "idle"
 
@@ -252,7 +250,7 @@ class RunView(View):
         if not self._host.deciding:
             return lambda: {"answer": None, "problem": "Only the scheduler that decides can answer."}
         name, engine = self.filters["run"], self._host.engine
-        searched = [self.filters["namespace"]] if self.filters["namespace"] else self._namespaces(now)
+        searched = [self.filters["namespace"]] if self.filters["namespace"] else await self._namespaces()
         entries = {namespace: entry for namespace in searched if (entry := engine.find(namespace, name))}
         state = [(entry.observation.version, entry.history) for entry in entries.values()]
         loop = asyncio.get_running_loop()
@@ -263,11 +261,11 @@ class RunView(View):
             self._last = state, loop.time() + _ANSWER_SECONDS + pods * _ANSWER_SECONDS_A_POD, values
         return self._last[2].copy
 
-    def _namespaces(self, now: Now) -> list[str]:
+    async def _namespaces(self) -> list[str]:
         """Those with Runtime Pods, Pending Runs or recent decisions."""
         engine = self._host.engine
         found = {namespace for namespace, _ in engine.cache.runtimes()}
-        found.update(group.namespace for group in engine.pending.recent_groups(now))
+        found.update(group.namespace for group in await self._host.read_pending_groups() or ())
         return sorted(found.union(made.run.namespace for made in engine.journal.latest))
 
     async def _answer(self, namespaces: list[str], name: str) -> Values:

@@ -21,6 +21,8 @@ FAIR_SHARE = {"name": "FairShare", "arguments": {"tenantLabel": COHORT_LABEL}}
 _PODS, _RUNS_A_POD = 4, 8
 _GIB = 2**30
 _DAY_SECONDS = 86_400
+_SHORT_KIND = 2
+"""This kind, and every third after it, has a timeout of less than a day."""
 
 
 class Difference(Enum):
@@ -60,7 +62,7 @@ class CrowdedCluster(MeasuredCluster):
     """Four Pods with eight active Runs each. The end of any of them lets exactly one waiting Run start.
 
     If timeouts differ, the first waiting Run needs a whole Pod, and each Pod has one Run that stays for a
-    day. So a hold lasts, and only the shorter half of the timeouts end before its start.
+    day. So a hold lasts, and only a third of the timeouts end before its start.
     """
 
     def __init__(self, crowd: Crowd, runs: int, kinds: int, profiles: Profiles) -> None:
@@ -75,7 +77,7 @@ class CrowdedCluster(MeasuredCluster):
     def running(self) -> Iterator[BenchRun]:
         """The active Runs that a workload may end."""
         for place in range(self._staying, _PODS * _RUNS_A_POD):
-            kind = 0 if self._staying else place % self._kinds
+            kind = _SHORT_KIND if self._staying else place % self._kinds
             yield self._of_kind(kind, self._started(place))
 
     def ended(self, running: int) -> Iterator[BenchRun]:
@@ -100,8 +102,7 @@ class CrowdedCluster(MeasuredCluster):
         elif self._difference is Difference.REQUEST:
             run = self._run({"memory": _GIB + kind}, status)
         else:
-            # Neighbours in the queue alternate between the shorter and the longer half.
-            seconds = _DAY_SECONDS // 2 + kind % 2 * _DAY_SECONDS + kind
+            seconds = _DAY_SECONDS // 2 + kind + (0 if kind % 3 == _SHORT_KIND else _DAY_SECONDS)
             run = self._run({"cpu": 1}, status, timeout_seconds=seconds)
         self._kind_by_name[run.name] = kind
         return run

@@ -54,23 +54,22 @@ def _longest(steps: Iterator[None], clock: ReadNanoseconds) -> float:
 
 def _why(driver: EngineDriver) -> Iterator[None]:
     last = next(reversed(driver.runs.values()))
-    question = Questions(driver.engine).about(last.pool.namespace, last.name, driver.now, BasisSource.HOST)
-    yield
+    questions, namespace = Questions(driver.engine), last.pool.namespace
+    question = yield from questions.about_in_steps(namespace, last.name, driver.now, BasisSource.HOST)
     if question is not None:
         yield from _computed(Answer(question, AnswerOptions()), question.profile)
 
 
 def _queue(driver: EngineDriver) -> Iterator[None]:
-    listing = driver.engine.pending.listing(driver.now)
-    yield
+    listing = yield from driver.engine.pending.listing_in_steps(driver.now)
     yield from listing.find_first(len(driver.runs))
     Competition(driver.engine).standings()
 
 
 def _missing_pods(driver: EngineDriver) -> Iterator[None]:
     (pool,) = driver.cluster.pools
-    count = Questions(driver.engine).missing_pods(pool.namespace, pool.runtime, driver.now)
-    yield
+    questions = Questions(driver.engine)
+    count = yield from questions.missing_pods_in_steps(pool.namespace, pool.runtime, driver.now)
     yield from _computed(count, count.profile)
 
 

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 from urllib.error import HTTPError
 
 import pytest
 from virtual.site import Site, play
 
+from kruntimes_core.cluster import clock
 from kruntimes_core.cluster.scheduler import answer_requests
 from kruntimes_core.engine import pending_runs
 from kruntimes_core.framework.configuration import Profiles
@@ -60,5 +62,25 @@ def test_no_change_of_a_what_if_is_ignored(
         with pytest.raises(HTTPError, match="503") as refused:
             await terminal.page(f"{ANSWER}&if=request.gpu=0")
         refused.value.close()
+
+    play(profiles, scene)
+
+
+def test_readers_let_the_loop_go_on_while_they_visit_runs_and_classes(
+    profiles: Profiles, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pending_runs, "MANY_CLASSES", 1)
+    monkeypatch.setattr(clock, "_SHORT_SLICE_TICKS", 0)
+
+    async def scene(site: Site) -> None:
+        await started(site, capsys)
+        await site.passes(1)
+        scrape = asyncio.create_task(site.host.scrape(""))
+        count = asyncio.create_task(site.host.answers.missing_pods(NAMESPACE, "py"))
+        await asyncio.sleep(0)
+        assert not scrape.done()
+        assert not site.host.answers.submit_next(site.clock.now())
+        assert b'pending_runs{state="waiting"} 1' in (await scrape)[0]
+        assert (await count)["notHelped"] == 1
 
     play(profiles, scene)

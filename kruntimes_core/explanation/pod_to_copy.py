@@ -1,0 +1,94 @@
+"""Which Pod the count of missing Pods copies. The choice does not depend on the names of the Pods."""
+
+from __future__ import annotations
+
+import heapq
+from collections import Counter
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from kruntimes_core.explanation.backlog import Backlog
+from kruntimes_core.explanation.changes import AddPod, Situation
+from kruntimes_core.explanation.slices import Pausing
+from kruntimes_core.explanation.survey import Surveyor, in_time
+from kruntimes_core.framework.profile import PluginError
+from kruntimes_core.framework.runtime import PreFilterState
+from kruntimes_core.model.pod import RuntimePod, Unavailability, nameless_order, typical_pods
+from kruntimes_core.model.snapshot import Pods, Snapshot
+
+_MOST_LINES = 20
+"""The filters are asked about this many lines of the backlog at most: the longest ones."""
+
+
+class _Asked(NamedTuple):
+    """The first Run of a line, which stands for so many Runs."""
+
+    situation: Situation
+    state: PreFilterState
+    runs: int
+
+
+def pod_to_copy(
+    surveyor: Surveyor, snapshot: Snapshot, without: frozenset[str], backlog: Backlog
+) -> Pausing[str | None]:
+    """Of the Pods with the commonest capacity, one whose copy the filters accept for the most waiting Runs.
+
+    None if the Runtime has no Pod. without: the plugins that are not called.
+    """
+    models = yield from _one_of_each_kind(snapshot.pods)
+    if len(models) <= 1:
+        return models[0].name if models else None
+    asked = yield from _longest_lines(surveyor, snapshot, without, backlog)
+    best, fewest = models[0], sum(one.runs for one in asked)
+    for model in models:
+        copy, rejected = AddPod(model.name).pod_for(snapshot), 0
+        for situation, state, runs in asked:
+            if rejected >= fewest:
+                break
+            rejected += 0 if surveyor.passes(situation, state, copy) else runs
+            yield
+        if rejected < fewest:
+            best, fewest = model, rejected
+        if not fewest:
+            break
+    return best.name
+
+
+def _one_of_each_kind(pods: Pods) -> Pausing[list[RuntimePod]]:
+    """Among the Pods with the commonest capacity, one for each different copy; the commonest kind first.
+
+    Pods that are being deleted count only if all are.
+    """
+    staying = [pod for pod in pods.values() if pod.unavailable is not Unavailability.TERMINATING]
+    typical = typical_pods(staying or pods.values())
+    sizes = Counter([pod.capacity for pod in typical])
+    most = max(sizes.values(), default=0)
+    kinds: dict[tuple[Any, ...], list[RuntimePod]] = {}
+    for pod in typical:
+        if sizes[pod.capacity] == most:
+            kinds.setdefault(nameless_order(pod), []).append(pod)
+        yield
+    models = [(_shown(kinds[kind]), len(kinds[kind])) for kind in sorted(kinds)]
+    # Of sizes that are equally common the larger goes first, as in the suggestions.
+    models.sort(key=lambda one: (one[1], one[0].available, sorted(one[0].capacity.items())), reverse=True)
+    return [pod for pod, _ in models]
+
+
+def _shown(alike: Sequence[RuntimePod]) -> RuntimePod:
+    """All of these Pods give the same count, so here the name may decide."""
+    return min(alike, key=lambda pod: (not pod.available, pod.name))
+
+
+def _longest_lines(
+    surveyor: Surveyor, snapshot: Snapshot, without: frozenset[str], backlog: Backlog
+) -> Pausing[list[_Asked]]:
+    asked = []
+    for line in heapq.nlargest(_MOST_LINES, backlog.lines, key=len):
+        situation = Situation(line[0][1].run, snapshot, without)
+        try:
+            if isinstance(state := surveyor.prefilter(situation), PreFilterState):
+                asked.append(_Asked(situation, state, len(line)))
+        except PluginError as error:  # such a Run gets no Pod, whichever is copied
+            in_time(error)
+        yield
+    return asked

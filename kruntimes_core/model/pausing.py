@@ -1,0 +1,20 @@
+"""Long computations in short steps, so that the scheduler can place Runs in between."""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from typing import TypeVar
+
+T = TypeVar("T")
+Pausing = Generator[None, None, T]
+"""Computes a value, and yields wherever its driver may pause it."""
+
+
+def finished(steps: Pausing[T]) -> T:
+    """The value, computed without a pause."""
+    try:
+        while True:
+            next(steps)
+    except StopIteration as end:
+        value: T = end.value
+        return value

@@ -1,0 +1,77 @@
+"""A question is collected in steps that do not grow with the queue, and the engine may go on in between."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+import pytest
+from counting.effort import counted_lines
+
+from kruntimes_core.engine.engine import Settings
+from kruntimes_core.explanation import BasisSource, Questions
+from kruntimes_core.lab.bench.engine.crowd import Crowd, Difference
+from kruntimes_core.lab.bench.engine.driver import EngineDriver, EngineSetup, Stopwatch
+from kruntimes_core.lab.bench.engine.variety import free_slots
+from kruntimes_core.model.pausing import finished
+from kruntimes_core.testing.plugins import installed_profiles
+
+POOL = ("bench-0", "bench")
+
+
+def crowded(runs: int, kinds: int):
+    return Crowd("", Difference.REQUEST).prepared(runs, kinds, EngineSetup(installed_profiles(), Settings()))
+
+
+def why(driver: EngineDriver):
+    last = next(reversed(driver.runs))
+    return Questions(driver.engine).about_in_steps(POOL[0], last, driver.now, BasisSource.HOST)
+
+
+def missing_pods(driver: EngineDriver):
+    return Questions(driver.engine).missing_pods_in_steps(*POOL, driver.now)
+
+
+def groups(driver: EngineDriver):
+    return driver.engine.pending.groups_in_steps(driver.now)
+
+
+def longest_step(steps: Iterator[None]) -> int:
+    """In lines of code."""
+    longest = before = 0
+    with counted_lines() as lines:
+        for _ in steps:
+            longest, before = max(longest, lines() - before), lines()
+    return max(longest, lines() - before)
+
+
+@pytest.mark.parametrize("question", [why, missing_pods])
+def test_no_step_grows_with_the_runs(question: Callable[[EngineDriver], Iterator[None]]) -> None:
+    few, many = (longest_step(question(crowded(runs, 2)[0])) for runs in (200, 800))
+    assert many <= few * 1.1
+
+
+def test_only_the_counting_of_classes_is_done_in_one_step() -> None:
+    """It takes two lines for a class, and making its group takes fifty."""
+    few, many = (longest_step(groups(crowded(kinds, kinds)[0])) for kinds in (100, 200))
+    assert many - few <= 2 * 100
+
+
+def test_runs_that_are_placed_meanwhile_wait_in_the_question_as_in_its_snapshot() -> None:
+    driver, cluster = crowded(250, 2)
+    before, steps = finished(missing_pods(driver)), missing_pods(driver)
+    next(steps)
+    free_slots(driver, cluster, 5, Stopwatch())
+    meanwhile = finished(steps)
+    assert driver.placed == 5
+    assert meanwhile.snapshot.pods is before.snapshot.pods
+    assert [one.run for one in meanwhile.waiters] == [one.run for one in before.waiters]
+    counts = [one.advance(one.profile, lambda: False) for one in (before, meanwhile)]
+    assert counts[0] == counts[1]
+
+
+def test_groups_count_each_run_once_although_classes_end_meanwhile() -> None:
+    driver, cluster = crowded(6, 6)
+    before, steps = driver.engine.pending.groups(driver.now), groups(driver)
+    next(steps)
+    free_slots(driver, cluster, 3, Stopwatch())
+    assert finished(steps) == before
