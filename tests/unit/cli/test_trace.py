@@ -136,4 +136,4 @@ def test_a_timeout_is_kept_only_where_it_gives_a_latest_end(trace):
     }
     _, out, _ = trace([run(name, 0, 0, 9, spec={"timeout": "5s", **spec}) for name, spec in specs.items()])
     timeouts = {row["name"]: row["timeout"] for row in csv.DictReader(io.StringIO(out))}
-    assert timeouts == {"task": "5", "retried": "", "function": ""}
+    assert timeouts == {"task": "5", "retried": "", "function": "5"}
