@@ -6,6 +6,7 @@ import asyncio
 import json
 from collections import Counter
 from collections.abc import Callable, Coroutine, Sequence
+from typing import NamedTuple
 
 from kruntimes_core.cluster.api_answers import FailureLog, read_answer, write_answer
 from kruntimes_core.cluster.client.resources import RUNS
@@ -277,6 +278,16 @@ class ApiDispatcher:
         self._answered(request, answer)
 
 
+class _UnknownWrite(NamedTuple):
+    """The few fields that are needed of a write. The whole write would keep its Run in memory."""
+
+    namespace: str
+    name: str
+    uid: str
+    guard: str
+    unknown_since: int
+
+
 class UnknownOutcomes:
     """Writes with an unknown outcome. Each is kept until its Run has another version, or does not exist any
     more: then the write cannot be applied later.
@@ -286,27 +297,34 @@ class UnknownOutcomes:
 
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
-        self._writes: dict[tuple[str, str], tuple[Write, int]] = {}
+        self._writes: dict[tuple[str, str], _UnknownWrite] = {}
+        self._left = 0
+        """The number of writes that were left when resolved ones were last dropped."""
 
     def written(self, write: Write, answer: WriteAnswer, now: int) -> None:
         """Note an answer. Call this before the engine gets the answer. now: in ticks."""
         if isinstance(answer, OutcomeUnknown):
+            # Nothing reports that a write is resolved, and `since` may never be called. A search each time
+            # the table has doubled bounds its size, at a constant cost for each write.
+            if len(self._writes) > 2 * self._left:
+                self._drop_resolved()
             # The newest is enough. It has the same guard as the write before, or that write cannot be
             # applied.
-            self._writes[write.namespace, write.uid] = write, now
+            unknown = _UnknownWrite(write.namespace, write.name, write.uid, write.guard, now)
+            self._writes[write.namespace, write.uid] = unknown
         elif isinstance(answer, Applied):
             self._writes.pop((write.namespace, write.uid), None)
 
     def since(self, moment: int) -> int:
         """The number of writes whose outcome became unknown at `moment` (ticks) or later."""
-        self._writes = {
-            key: (write, at)
-            for key, (write, at) in self._writes.items()
-            if at >= moment and self._may_be_applied(write)
-        }
-        return len(self._writes)
+        self._drop_resolved()
+        return sum(write.unknown_since >= moment for write in self._writes.values())
 
-    def _may_be_applied(self, write: Write) -> bool:
+    def _drop_resolved(self) -> None:
+        self._writes = {key: write for key, write in self._writes.items() if self._may_be_applied(write)}
+        self._left = len(self._writes)
+
+    def _may_be_applied(self, write: _UnknownWrite) -> bool:
         """Whether the newest known version of the Run is still the one that the write requires."""
         entry = self._engine.find(write.namespace, write.name)
         if entry is None or entry.run.uid != write.uid:

@@ -6,6 +6,7 @@ memory after each of ten rounds of creating and deleting, and with 5,000 Runs of
 
 from __future__ import annotations
 
+import builtins
 import gc
 import resource
 import subprocess
@@ -13,7 +14,9 @@ import sys
 from collections.abc import Callable, Iterator
 from datetime import timedelta
 from functools import partial
+from importlib.machinery import ModuleSpec
 from pathlib import Path
+from types import FunctionType, ModuleType
 from typing import Any
 
 from kruntimes_core.engine.api_calls import Applied, Write, WriteKind
@@ -189,6 +192,31 @@ def fill(scheduler: Scheduler, runs: int, met: bool, prefix: str = "terms") -> N
         scheduler.create(name, partial(many_terms, name, met))
     scheduler.settle()
     scheduler.pass_time()
+
+
+_PACKAGES = ("kruntimes_core.model", "kruntimes_core.framework", "kruntimes_core.engine")
+
+
+def megabytes(scheduler: object) -> float:
+    """The size of all that a scheduler and the globals of its modules refer to.
+
+    Not what the process has allocated: that includes other tests' threads and the interpreter's own tables.
+    """
+    gc.collect()
+    todo = [
+        scheduler,
+        *(vars(module) for name, module in sys.modules.copy().items() if name.startswith(_PACKAGES)),
+    ]
+    found = {id(vars(builtins)): None}
+    while todo:
+        value = todo.pop()
+        if id(value) in found or issubclass(type(value), ModuleType | type | ModuleSpec):
+            continue
+        found[id(value)] = value
+        todo += (value.__closure__ or ()) if isinstance(value, FunctionType) else gc.get_referents(value)
+        if isinstance(value, dict):
+            todo += value  # the collector does not visit keys that are texts
+    return sum(map(sys.getsizeof, found.values())) / 1_000_000
 
 
 def resident() -> float:

@@ -2,13 +2,8 @@
 
 from __future__ import annotations
 
-import builtins
-import gc
-import sys
 import weakref
 from functools import partial
-from importlib.machinery import ModuleSpec
-from types import FunctionType, ModuleType
 from typing import Any
 
 import pytest
@@ -21,35 +16,10 @@ from kruntimes_core.model.selectors import Affinity
 from kruntimes_core.testing import make_affinity, make_run, matching
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.objects import Object
-from tests.engine.large_selectors import NAMESPACE, Scheduler, fill, one_large, rounds
+from tests.engine.large_selectors import NAMESPACE, Scheduler, fill, megabytes, one_large, rounds
 
 VALUES = 1_000
 """Of one selector: 15 kB as text, 100 kB as objects."""
-
-
-ROOMS = ("kruntimes_core.model", "kruntimes_core.framework", "kruntimes_core.engine")
-
-
-def megabytes(scheduler: Scheduler) -> float:
-    """The size of all that a scheduler and the globals of its modules refer to.
-
-    Not what the process has allocated: that includes other tests' threads and the interpreter's own tables.
-    """
-    gc.collect()
-    todo = [
-        scheduler,
-        *(vars(module) for name, module in sys.modules.copy().items() if name.startswith(ROOMS)),
-    ]
-    found = {id(vars(builtins)): None}
-    while todo:
-        value = todo.pop()
-        if id(value) in found or issubclass(type(value), ModuleType | type | ModuleSpec):
-            continue
-        found[id(value)] = value
-        todo += (value.__closure__ or ()) if isinstance(value, FunctionType) else gc.get_referents(value)
-        if isinstance(value, dict):
-            todo += value  # the collector does not visit keys that are texts
-    return sum(map(sys.getsizeof, found.values())) / 1_000_000
 
 
 def test_large_runs_that_come_and_go_leave_nothing_behind() -> None:
