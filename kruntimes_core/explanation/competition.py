@@ -17,6 +17,7 @@ from kruntimes_core.engine.scheduling_queue import Bucket, EquivalenceClass, Gro
 from kruntimes_core.framework.runtime import WaitingMessage
 from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.messages import counted
+from kruntimes_core.model.pausing import Pausing, finished
 from kruntimes_core.model.pod import Capacity
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.times import format_time
@@ -97,6 +98,12 @@ class Competition:
 
     def standings(self, namespace: str | None = None, runtime: str | None = None) -> Standings:
         """Of one namespace and Runtime; None for all. This visits each class and tenant, but no Run."""
+        return finished(self.standings_in_steps(namespace, runtime))
+
+    def standings_in_steps(
+        self, namespace: str | None = None, runtime: str | None = None
+    ) -> Pausing[Standings]:
+        """As `standings`. Each step reads one class or tenant, and the engine may go on in between."""
 
         def wanted(its_namespace: str, its_runtime: str) -> bool:
             return namespace in (None, its_namespace) and runtime in (None, its_runtime)
@@ -104,9 +111,21 @@ class Competition:
         holds = [hold for hold in self._holds.all() if wanted(hold.run.namespace, hold.run.runtime)]
         if not self._profiles.counts_usage:
             return Standings(holds)
-        buckets = [bucket for bucket in self._queue.index.buckets() if wanted(*bucket.key[:2])]
-        groups = [group for group in self._queue.groups if wanted(group.namespace, group.runtime)]
-        return Standings(holds, self._shares(groups, buckets), _limited(buckets))
+        buckets_of: dict[_Tenant, list[Bucket]] = {}
+        shares, limited = [], []
+        for bucket in list(self._queue.index.buckets()):
+            held_by = bucket.key.held_by
+            if bucket.size and isinstance(held_by, EquivalenceClass) and wanted(*bucket.key[:2]):
+                buckets_of.setdefault((*bucket.key[:2], held_by.group), []).append(bucket)
+                limited += _limited([bucket])
+            yield
+        for group in list(self._queue.groups):
+            if wanted(group.namespace, group.runtime):
+                shares += self._shares(
+                    [group], buckets_of.get((group.namespace, group.runtime, group.name), ())
+                )
+            yield
+        return Standings(holds, shares, limited)
 
     def of_run(self, entry: RunEntry) -> RunStandings:
         """Of a Run that waits."""

@@ -17,7 +17,6 @@ from kruntimes_core.cluster.observability.http_server import RequestProblems
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 from kruntimes_core.engine.pending_runs import ListedRun, PendingGroup
-from kruntimes_core.explanation import Competition
 from kruntimes_core.explanation.queue_document import queue_document
 from kruntimes_core.framework.configuration import (
     Configuration,
@@ -85,7 +84,7 @@ def queue_page(host: Scheduler, clock: Clock) -> Page:
         await host.missing_pods.refresh(await host.read_pending_groups(namespace) or ())
         groups, listed = await _queue(host, clock, namespace, int(runs))
         missing, now = host.missing_pods.latest(groups), clock.now().wall
-        standings = Competition(host.engine).standings(namespace)
+        standings = await host.read_standings(namespace)
         return await asyncio.to_thread(
             lambda: json_page(queue_document(groups, now, listed, "host", missing, standings))
         )

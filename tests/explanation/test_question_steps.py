@@ -8,8 +8,8 @@ import pytest
 from counting.effort import counted_lines
 
 from kruntimes_core.engine.engine import Settings
-from kruntimes_core.explanation import BasisSource, Questions
-from kruntimes_core.lab.bench.engine.crowd import Crowd, Difference
+from kruntimes_core.explanation import BasisSource, Competition, Questions
+from kruntimes_core.lab.bench.engine.crowd import FAIR_SHARE, Crowd, Difference
 from kruntimes_core.lab.bench.engine.driver import EngineDriver, EngineSetup, Stopwatch
 from kruntimes_core.lab.bench.engine.variety import free_slots
 from kruntimes_core.model.pausing import finished
@@ -54,6 +54,14 @@ def test_only_the_counting_of_classes_is_done_in_one_step() -> None:
     """It takes two lines for a class, and making its group takes fifty."""
     few, many = (longest_step(groups(crowded(kinds, kinds)[0])) for kinds in (100, 200))
     assert many - few <= 2 * 100
+
+
+def test_no_step_of_the_standings_grows_with_the_tenants() -> None:
+    crowd, setup = Crowd("", Difference.TENANT, (FAIR_SHARE,)), EngineSetup(installed_profiles(), Settings())
+    engines = (crowd.prepared(tenants, tenants, setup)[0].engine for tenants in (40, 160))
+    few, many = (longest_step(Competition(engine).standings_in_steps()) for engine in engines)
+    # Only the list of the groups is made in one step.
+    assert many - few <= 2 * 120
 
 
 def test_runs_that_are_placed_meanwhile_wait_in_the_question_as_in_its_snapshot() -> None:

@@ -42,6 +42,7 @@ from kruntimes_core.engine.clock import Now, ticks
 from kruntimes_core.engine.engine import Engine, Settings
 from kruntimes_core.engine.pending_runs import PendingGroup
 from kruntimes_core.engine.runs import RunEntry
+from kruntimes_core.explanation.competition import Competition, Standings
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.run import RunObservation
@@ -277,6 +278,11 @@ class Scheduler:
                 groups = await in_short_slices(pending.groups_in_steps(now), self._clock)
                 pending.share(groups, self._clock.now())
         return self.pending_groups(namespace)
+
+    async def read_standings(self, namespace: str | None = None, runtime: str | None = None) -> Standings:
+        """The holds, shares and limits, read in slices between placements. None stands for all."""
+        steps = Competition(self.engine).standings_in_steps(namespace, runtime)
+        return await in_short_slices(steps, self._clock)
 
     async def scrape(self, accept: str) -> tuple[bytes, str]:
         """See `Metrics.negotiated`. The gauges cannot pause, so the groups that they read are made first."""

@@ -17,7 +17,7 @@ from kruntimes_core.engine.cache.pods import CachedPod
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.decisions import Decision, Outcome, Tier
 from kruntimes_core.engine.pending_runs import PendingGroup
-from kruntimes_core.explanation import AnswerOptions, Competition
+from kruntimes_core.explanation import AnswerOptions
 from kruntimes_core.explanation.competition import Standings
 from kruntimes_core.explanation.queue_document import by_reason, group_document, outage_text, row_document
 from kruntimes_core.model.messages import InputError
@@ -94,9 +94,7 @@ class WaitingView(View):
             one for one in self._host.missing_pods.latest(groups) if self._wants("runtime", one["runtime"])
         ]
         where = self.filters["namespace"] or None, self.filters["runtime"] or None
-        return partial(
-            self._values, groups, missing, Competition(self._host.engine).standings(*where), now.wall
-        )
+        return partial(self._values, groups, missing, await self._host.read_standings(*where), now.wall)
 
     def _values(
         self, groups: list[PendingGroup], missing: list[Values], standings: Standings, now: datetime

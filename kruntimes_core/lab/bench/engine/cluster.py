@@ -123,8 +123,8 @@ class MeasuredCluster:
             pool, pod = self._pod(place % self.pods_in_all)
             yield self.new_run(pool, cohort, {"cpu": 1}, status=on_pod(pod, "Running"))
 
-    def ended(self, running: int) -> Iterator[BenchRun]:
-        """The Runs that have ended: all known Runs that are not running."""
+    def others(self, running: int) -> Iterator[BenchRun]:
+        """The other known Runs, which no workload touches. They have ended."""
         for place in range(max(self.shape.known - running, 0)):
             pool, pod = self._pod(place % self.pods_in_all)
             yield self.new_run(pool, place, {"cpu": 1}, status=on_pod(pod, "Succeeded"))

@@ -80,7 +80,7 @@ class CrowdedCluster(MeasuredCluster):
             kind = _SHORT_KIND if self._staying else place % self._kinds
             yield self._of_kind(kind, self._started(place))
 
-    def ended(self, running: int) -> Iterator[BenchRun]:
+    def others(self, running: int) -> Iterator[BenchRun]:
         """The Runs that no workload touches: here, those that stay for a day."""
         for place in range(self._staying):
             yield self._run({"cpu": 1}, self._started(place), timeout_seconds=_DAY_SECONDS)

@@ -203,7 +203,7 @@ class EngineDriver(VirtualTimeDriver):
             if follow and self.cluster.full:
                 self.running.extend(self.known([run]))
             yield run
-        yield from self.cluster.ended(running)
+        yield from self.cluster.others(running)
         for run in self.cluster.waiting():
             if follow:
                 self.known([run])

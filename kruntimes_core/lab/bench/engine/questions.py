@@ -63,7 +63,7 @@ def _why(driver: EngineDriver) -> Iterator[None]:
 def _queue(driver: EngineDriver) -> Iterator[None]:
     listing = yield from driver.engine.pending.listing_in_steps(driver.now)
     yield from listing.find_first(len(driver.runs))
-    Competition(driver.engine).standings()
+    yield from Competition(driver.engine).standings_in_steps()
 
 
 def _missing_pods(driver: EngineDriver) -> Iterator[None]:

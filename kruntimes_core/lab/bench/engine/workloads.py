@@ -275,7 +275,7 @@ def restart(driver: EngineDriver, watch: Stopwatch) -> int:
 def _lists(driver: EngineDriver) -> tuple[PodsListed, RunsListed]:
     cluster = driver.cluster
     running = list(cluster.running())
-    runs = [*running, *cluster.ended(len(running)), *cluster.waiting()]
+    runs = [*running, *cluster.others(len(running)), *cluster.waiting()]
     runs += [cluster.arrival(place) for place in range(cluster.shape.runs)]
     pods = tuple(cluster.pods(driver.now.wall))
     return PodsListed(observations=pods), RunsListed(observations=tuple(run.observation() for run in runs))
