@@ -21,8 +21,6 @@ FAIR_SHARE = {"name": "FairShare", "arguments": {"tenantLabel": COHORT_LABEL}}
 _PODS, _RUNS_A_POD = 4, 8
 _GIB = 2**30
 _DAY_SECONDS = 86_400
-_SHORT_KIND = 2
-"""This kind, and every third after it, has a timeout of less than a day."""
 
 
 class Difference(Enum):
@@ -61,8 +59,9 @@ def many_kinds(shape: Shape) -> int:
 class CrowdedCluster(MeasuredCluster):
     """Four Pods with eight active Runs each. The end of any of them lets exactly one waiting Run start.
 
-    If timeouts differ, the first waiting Run needs a whole Pod, and each Pod has one Run that stays for a
-    day. So a hold lasts, and only a third of the timeouts end before its start.
+    If timeouts differ, the first waiting Run needs a whole Pod. It has a hold on the first Pod, where one Run
+    stays for a day, because the other Pods are full of functions. So each slot is freed on the held Pod, and
+    only the third of the waiting Runs whose timeout is less than a day may use it.
     """
 
     def __init__(self, crowd: Crowd, runs: int, kinds: int, profiles: Profiles) -> None:
@@ -72,22 +71,26 @@ class CrowdedCluster(MeasuredCluster):
         slots, gibs = (2, 1) if crowd.scarce_memory else (1, 2)
         memory = gibs * _RUNS_A_POD * (_GIB + kinds)
         self._capacity = {"runs": slots * _RUNS_A_POD, "cpu": _RUNS_A_POD, "memory": memory}
-        self._staying = _PODS if crowd.difference is Difference.TIMEOUT else 0
+        self._has_hold = crowd.difference is Difference.TIMEOUT
 
     def running(self) -> Iterator[BenchRun]:
         """The active Runs that a workload may end."""
-        for place in range(self._staying, _PODS * _RUNS_A_POD):
-            kind = _SHORT_KIND if self._staying else place % self._kinds
-            yield self._of_kind(kind, self._started(place))
+        if self._has_hold:
+            yield from (self._of_kind(0, self._started(0)) for _ in range(_RUNS_A_POD - 1))
+            return
+        for place in range(_PODS * _RUNS_A_POD):
+            yield self._of_kind(place % self._kinds, self._started(place % _PODS))
 
     def others(self, running: int) -> Iterator[BenchRun]:
-        """The Runs that no workload touches: here, those that stay for a day."""
-        for place in range(self._staying):
-            yield self._run({"cpu": 1}, self._started(place), timeout_seconds=_DAY_SECONDS)
+        """The active Runs that stay, if there is a hold."""
+        if self._has_hold:
+            yield self._run({"cpu": 1}, self._started(0), timeout=f"{_DAY_SECONDS}s")
+            for pod in list(range(1, _PODS)) * _RUNS_A_POD:
+                yield self._run({"cpu": 1}, self._started(pod), mode={"function": {}})
 
     def waiting(self) -> Iterator[BenchRun]:
         """The waiting Runs, the kinds in turn."""
-        if self._staying:
+        if self._has_hold:
             yield self._run({"cpu": _RUNS_A_POD}, {"phase": "Pending"})
         for place in range(self.shape.waiting):
             yield self._of_kind(place % self._kinds, {"phase": "Pending"})
@@ -102,19 +105,18 @@ class CrowdedCluster(MeasuredCluster):
         elif self._difference is Difference.REQUEST:
             run = self._run({"memory": _GIB + kind}, status)
         else:
-            seconds = _DAY_SECONDS // 2 + kind + (0 if kind % 3 == _SHORT_KIND else _DAY_SECONDS)
-            run = self._run({"cpu": 1}, status, timeout_seconds=seconds)
+            seconds = _DAY_SECONDS // 2 + kind + (_DAY_SECONDS if kind % 3 else 0)
+            run = self._run({"cpu": 1}, status, timeout=f"{seconds}s")
         self._kind_by_name[run.name] = kind
         return run
 
     def _run(
-        self, request: dict[str, int], status: Mapping[str, Any], tenant: int = 0, timeout_seconds: int = 0
+        self, request: dict[str, int], status: Mapping[str, Any], tenant: int = 0, **spec: object
     ) -> BenchRun:
         (pool,), name = self.pools, f"run-{next(self._names):07}"
         obj = run_object(name, pool.runtime, {COHORT_LABEL: f"c{tenant}"}, {"runs": 1, **request})
-        if timeout_seconds:
-            obj["spec"]["timeout"] = f"{timeout_seconds}s"
+        obj["spec"] |= spec
         return BenchRun(pool, self._stored(pool, obj, status), self._decoder, self.next_version)
 
-    def _started(self, place: int) -> Mapping[str, Any]:
-        return {**on_pod(self._pod(place % _PODS)[1], "Running"), "startTime": format_time(START)}
+    def _started(self, pod: int) -> Mapping[str, Any]:
+        return {**on_pod(self._pod(pod)[1], "Running"), "startTime": format_time(START)}
