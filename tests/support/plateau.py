@@ -160,4 +160,4 @@ async def _print_rounds(number: int) -> None:
 
 
 if __name__ == "__main__":
-    run_virtual(_print_rounds(int(sys.argv[1]) if sys.argv[1:] else 100))
+    run_virtual(_print_rounds(int(sys.argv[1]) if sys.argv[1:] else 80))
