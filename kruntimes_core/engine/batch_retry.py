@@ -17,8 +17,7 @@ from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_cycle import SchedulingCycle
 from kruntimes_core.engine.scheduling_queue import EquivalenceClass, SchedulingQueue
-from kruntimes_core.framework.profile import Profile
-from kruntimes_core.framework.runtime import PlanOutcome, PluginFailure, ScheduleResult, Unschedulable
+from kruntimes_core.framework.runtime import PlanOutcome, PluginFailure, Unschedulable
 
 # The most classes in one batch. New work waits for the batch, even if it sorts earlier in the queue.
 _BATCH_SIZE = 64
@@ -33,8 +32,6 @@ class BatchRetry:
     _cycle: SchedulingCycle
     _failures: FailureHandler
     _counters: Counters
-    _alone: bool = False
-    """Whether the last batch had one class only, on purpose."""
 
     # Take
 
@@ -47,13 +44,9 @@ class BatchRetry:
         if retry is None:
             return None
         retries = [retry]
-        # Freed room mostly goes to the first group, and to take and queue all others again costs as much as
-        # their plans. So with groups, every other batch has one class.
-        self._alone = first.group is not None and not self._alone
-        size = 1 if self._alone else _BATCH_SIZE
-        while len(retries) < size and (next_retry := self._next_class(retry)) is not None:
+        while len(retries) < _BATCH_SIZE and (next_retry := self._next_class(retries[-1])) is not None:
             retries.append(next_retry)
-        next_plan = self._next_run(retry.profile)
+        next_plan = self._next_run(retries[-1])
         return BatchRetryWork(
             cycle=next_plan.cycle if next_plan is not None else retry,
             run=next_plan.run if next_plan is not None else retry.run,
@@ -77,10 +70,26 @@ class BatchRetry:
 
     def _to_plan(self, entry: RunEntry) -> bool:
         """Whether a Run is to be planned, and not to be cancelled, delayed or failed."""
-        return self._queue.eligible(entry) and self._queue.groups.error(entry.run) is None
+        return self._queue.eligible(entry) and self._queue.groups.error(entry) is None
+
+    def _ends_batch(self, last: Cycle) -> bool:
+        """Whether the result of this retry decides which Run comes next.
+
+        It does if it may change a hold, or if it may pass an offer of capacity on to a class that still
+        sleeps or to a later Run of its own class.
+        """
+        waiting = last.equivalence_class
+        held = last.holds is not None and bool(last.holds.held) and waiting is not None and waiting.size > 1
+        return (
+            held
+            or last.may_change_holds
+            or (waiting is not None and self._queue.unschedulable.ends_offer(waiting))
+        )
 
     def _next_class(self, like: Cycle) -> Cycle | None:
         """The retry of the class that is next in the queue, if it is of the same Runtime and profile."""
+        if self._ends_batch(like):
+            return None
         waiting, first = self._queue.active.peek(), like.equivalence_class
         if not isinstance(waiting, EquivalenceClass) or first is None or waiting.key[:3] != first.key[:3]:
             return None
@@ -89,10 +98,10 @@ class BatchRetry:
             self._queue.active.pop_peeked()
         return retry
 
-    def _next_run(self, profile: Profile) -> PlanWork | None:
+    def _next_run(self, last: Cycle) -> PlanWork | None:
         """The plan of the Run that is next in the queue, if it has the same profile."""
-        entry = self._queue.active.peek()
-        if not isinstance(entry, RunEntry) or self._profiles.of(entry.run) is not profile:
+        entry = None if self._ends_batch(last) else self._queue.active.peek()
+        if not isinstance(entry, RunEntry) or self._profiles.of(entry.run) is not last.profile:
             return None
         if not self._to_plan(entry):  # cancel or fail it only after the retries
             return None
@@ -106,13 +115,8 @@ class BatchRetry:
         outcomes = self._abandoned(work, result) if isinstance(result, PluginFailure) else result
         # Only the last retry can reserve a Pod, so one check of the snapshot covers all retries.
         current = bool(outcomes) and self._cycle.still_current(work.retries[0])
-        skips = False
-        for place, (retry, outcome) in enumerate(zip(work.retries, outcomes, strict=False)):
-            if skips and isinstance(outcome, ScheduleResult):
-                outcomes = outcomes[:place]  # the Run that a class skips to may come before this one
-                break
+        for retry, outcome in zip(work.retries, outcomes, strict=False):
             self._finish_retry(work, retry, outcome, current)
-            skips = skips or (retry.equivalence_class is not None and retry.equivalence_class.skips)
         for retry in work.retries[len(outcomes) :]:
             self._cycle.end(retry)
         next_plan = work.next_plan
@@ -120,7 +124,7 @@ class BatchRetry:
             return
         if next_plan.cycle.void:
             self._cycle.end(next_plan.cycle)
-        elif len(outcomes) > len(work.retries) and not skips:
+        elif len(outcomes) > len(work.retries):
             self._finish_plan(next_plan, outcomes[-1], first=False)
         else:
             self._cycle.end(next_plan.cycle)
@@ -140,7 +144,7 @@ class BatchRetry:
         waiting = retry.equivalence_class
         if retry.void or waiting is None:  # the Run left the class: try the next Run
             self._cycle.end(retry)
-        elif isinstance(outcome, Unschedulable) and outcome.prefilter_state.class_key == waiting.key[3]:
+        elif isinstance(outcome, Unschedulable) and outcome.prefilter_state.class_key == waiting.key.states:
             if self._cycle.still_holds(retry, outcome):
                 self._counters.rejected(outcome.rejections)
                 self._failures.unschedulable(retry, outcome, current)

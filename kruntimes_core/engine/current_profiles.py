@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.framework.hookspecs import GROUP_HOOKS
+from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.model.run import Run
 
@@ -30,7 +32,11 @@ class ProfileDependencies:
     holds: bool
     """A plugin implements `postfilter`: Runs with equal states may then differ in which Pods they may use."""
     group_label: str | None
-    """The label that puts Runs into groups, if a plugin implements `group_key`."""
+    """The label that puts Runs into groups, if a plugin implements `group_key` or `group_cost`."""
+    group_keys: bool
+    """A plugin implements `group_key`."""
+    capacity_plugins: frozenset[str]
+    """The plugins that reject a Pod for a lack of capacity, or because it is held."""
 
     @classmethod
     def of(cls, profile: Profile) -> ProfileDependencies:
@@ -48,7 +54,13 @@ class ProfileDependencies:
             snapshot_counts=any("snapshot" in n for _, n in [*names["prefilter"], *names["filter"]]),
             reserves=bool(names["reserve"]),
             holds=bool(profile.implementing("postfilter")),
-            group_label=next((plugin.group_label for plugin in profile.implementing("group_key")), None),
+            group_label=next(
+                (one.group_label for one in profile.plugins if one.hooks.keys() & GROUP_HOOKS), None
+            ),
+            group_keys=bool(profile.implementing("group_key")),
+            capacity_plugins=frozenset(
+                one.name for one in profile.plugins if CAPACITY in one.provides or "postfilter" in one.hooks
+            ),
         )
 
     def group_of(self, run: Run) -> str | None:
@@ -76,7 +88,7 @@ class CurrentProfiles:
         self._dependencies = {profile: ProfileDependencies.of(profile) for profile in profiles.all}
         hooks = {hook for profile in profiles.all for plugin in profile.plugins for hook in plugin.hooks}
         self.holds = "postfilter" in hooks
-        self.groups = "group_key" in hooks
+        self.groups = not hooks.isdisjoint(GROUP_HOOKS)
         self.counts_usage = self.groups or "admit" in hooks
 
     @property

@@ -16,9 +16,8 @@ from kruntimes_core.framework.profile import (
 from kruntimes_core.framework.runtime import (
     HoldsView,
     PreFilterState,
-    Unschedulable,
 )
-from kruntimes_core.framework.runtime.postfilter import held_rejection
+from kruntimes_core.framework.runtime.holds_view import held_rejection
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
 
@@ -40,7 +39,6 @@ class Cycle:
     """The prefilter state from the last plan of a waiting Run."""
     holds: HoldsView | None = None
     """The holds when the snapshot was taken; None unless the profile has `postfilter`."""
-    holds_version: int = 0
     turned_down: Mapping[str, PodRejection] = NONE_TURNED_DOWN
     """Pods that refused the reservation in this cycle, by name."""
     overtaken: bool = False
@@ -72,22 +70,22 @@ class Cycle:
         self.snapshot = snapshot
         self.version = version
 
-    def see(self, holds: HoldsView | None, version: int) -> None:
+    def see(self, holds: HoldsView | None) -> None:
         """Go on with the holds as they are now."""
         self.holds = holds
-        self.holds_version = version
 
-    def changes_hold(self, outcome: Unschedulable) -> bool:
-        """Whether a plan begins, moves or ends the Run's hold."""
-        return self.holds is not None and outcome.hold is not self.holds.own
+    @property
+    def may_change_holds(self) -> bool:
+        """Whether the plan may begin, move or end a hold. The plans of later Runs depend on its result."""
+        return self.holds is not None and (self.holds.asked or self.holds.own is not None)
 
     @property
     def excluded(self) -> Mapping[str, PodRejection]:
         """For the record: the Pods that the Run may not use although the filters may let them pass."""
-        if self.holds is None or not self.holds.barred:
+        if self.holds is None or not (barred := self.holds.barred):
             return self.turned_down
         plugin = self.profile.implementing("postfilter")[0].name
-        held = {pod: PodRejection(plugin, held_rejection(hold)) for pod, hold in self.holds.barred.items()}
+        held = {pod: PodRejection(plugin, held_rejection(hold)) for pod, hold in barred.items()}
         return {**held, **self.turned_down}
 
     def turn_down(self, plugin: str | None, rejects: Mapping[str, Reject]) -> None:

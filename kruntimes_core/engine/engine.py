@@ -29,7 +29,6 @@ from kruntimes_core.engine.counters import Counters, WakeupSource
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import Journal
 from kruntimes_core.engine.failure_handling import FailureHandler
-from kruntimes_core.engine.holds import Holds
 from kruntimes_core.engine.keep_work import KeepWork
 from kruntimes_core.engine.outcome_resolver import OutcomeResolver
 from kruntimes_core.engine.pending_runs import PendingRuns
@@ -108,8 +107,8 @@ class Engine:
         self._kept_last = False
         """Whether the last work was for `keep`."""
         self.groups = queue.groups
-        self.holds = holds = Holds(clock, cache, queue)
-        queue.left = holds.end
+        self.holds = queue.holds
+        queue.unschedulable.pods_of = cache.pods_of
         self._count_usage()
         self.pending = PendingRuns(queue.index, cache, current)
         self._assumed = assumed = AssumedRuns(cache, current, clock)
@@ -118,7 +117,9 @@ class Engine:
         if settings.take_back:
             runs.changed = self.stranded.run_changed
 
-        self._run_handlers = run_handlers = RunEventHandlers(runs, cache, queue, assumed, calls, counters)
+        self._run_handlers = run_handlers = RunEventHandlers(
+            clock, runs, cache, queue, assumed, calls, counters
+        )
         self._binding_cycle = binding = BindingCycle(
             clock, runs, cache, queue, assumed, calls, run_handlers, journal, counters
         )
@@ -126,13 +127,11 @@ class Engine:
 
         corrections = TextCorrections(settings.correction_delay, clock, timers, queue, self._writes_wait)
         failures = FailureHandler(
-            settings.text_delay, clock, current, queue, holds, calls, journal, counters, corrections
+            settings.text_delay, clock, current, queue, calls, journal, counters, corrections
         )
-        cycle = SchedulingCycle(
-            clock, current, cache, queue, assumed, holds, calls, failures, journal, counters
-        )
+        cycle = SchedulingCycle(clock, current, cache, queue, assumed, calls, failures, journal, counters)
         batch = BatchRetry(current, queue, cycle, failures, counters)
-        self._schedule_one = ScheduleOne(clock, current, queue, cycle, batch, failures, journal)
+        self._schedule_one = ScheduleOne(clock, current, cache, queue, cycle, batch, failures, journal)
         self.stuck_runs = StuckRuns(
             settings.backoff_max, runs, queue, assumed, calls, cycle, binding, counters
         )
@@ -259,7 +258,7 @@ class Engine:
         """Begin to decide, as soon as all resources are listed."""
         self._clock.advance(now)
         self._leads = True
-        self.groups.forget_history()
+        self.groups.reset()
 
     def stand_down(self, now: Now) -> None:
         """Stop deciding and sending. Answers to calls in flight are still handled."""
@@ -281,7 +280,7 @@ class Engine:
         self._clock.advance(now)
         former = self.current_profiles.queue_plugin
         self.current_profiles.replace(profiles)
-        self.holds.clear()
+        self.queue.forget_groups_and_holds()
         self.watches.reload()
         self.queue.unschedulable.activate_all(WakeupSource.RELOAD)
         self._count_usage()
@@ -295,6 +294,11 @@ class Engine:
                 self.queue.requeue(entry, None if queued else WakeupSource.RELOAD)
 
     # A driver may read the following between its calls; reading changes nothing
+
+    @property
+    def now(self) -> Now:
+        """The time of the last call."""
+        return self._clock.now
 
     @property
     def profiles(self) -> Profiles:
@@ -390,7 +394,6 @@ class Engine:
         return work
 
     def _count_usage(self) -> None:
-        self.groups.clear()
         self.cache.count_usage(self.groups if self.current_profiles.counts_usage else None)
 
     def _arm_sweep(self) -> None:

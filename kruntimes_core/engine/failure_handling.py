@@ -11,7 +11,6 @@ from kruntimes_core.engine.counters import OTHER, Counters, SyncResult
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.cycle import Cycle
 from kruntimes_core.engine.decisions import PLUGIN_ERROR, Cause, Decision, Journal, Outcome
-from kruntimes_core.engine.holds import Holds
 from kruntimes_core.engine.plugin_work import QueueKeyWork
 from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue import SMALLEST_PAUSE, EquivalenceClass, SchedulingQueue
@@ -32,7 +31,6 @@ class FailureHandler:
     _clock: EngineClock
     _profiles: CurrentProfiles
     _queue: SchedulingQueue
-    _holds: Holds
     _calls: CallQueue
     _journal: Journal
     _counters: Counters
@@ -52,12 +50,7 @@ class FailureHandler:
         if cycle.turned_down:
             self._queue.back_off(entry, Cause.of_message(message))
         else:
-            # If holds have changed meanwhile, the outcome is not current, and the plugin is asked again.
-            if cycle.changes_hold(outcome) and cycle.holds_version == self._holds.version:
-                self._holds.set(entry, outcome.hold)
-            waiting = self._queue.add_unschedulable(entry, cycle.profile, outcome, current)
-            if outcome.held and not waiting.awake:
-                self._backfill(waiting, outcome)
+            waiting = self._queue.add_unschedulable(entry, cycle.profile, outcome, current, cycle.holds)
             if outcome.retry_at is not None:
                 self._retry_at(cycle, outcome, outcome.retry_at, waiting)
         if is_news(entry.decision, cycle.equivalence_class, message):
@@ -73,11 +66,6 @@ class FailureHandler:
             entry.decide(latest, self._journal, self._clock.now.wall)
         if isinstance(entry.equivalence_class, EquivalenceClass):
             self._corrections.answered(entry.equivalence_class, entry)
-
-    def _backfill(self, waiting: EquivalenceClass, outcome: Unschedulable) -> None:
-        """A Run that only holds keep waiting does not block its class: a shorter Run may pass."""
-        if (passing := self._holds.first_passing(waiting, outcome.held)) is not None:
-            self._queue.unschedulable.skip_to(waiting, passing)
 
     def _retry_at(
         self, cycle: Cycle, outcome: Unschedulable, moment: datetime, waiting: EquivalenceClass

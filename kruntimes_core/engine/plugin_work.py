@@ -6,7 +6,7 @@ Work holds only values, so it can run on a different thread than the engine. The
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Set
+from collections.abc import Callable, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any
@@ -16,8 +16,8 @@ from kruntimes_core.engine.decisions import Decision
 from kruntimes_core.engine.keep_work import KeepWork, kept_value
 from kruntimes_core.engine.runners import Runners, as_plugin_error, or_failure
 from kruntimes_core.engine.runs import Assumption, RunEntry
-from kruntimes_core.engine.scheduling_queue import Group, check_key
-from kruntimes_core.framework.hookspecs import Reject
+from kruntimes_core.engine.scheduling_queue import DueGroups, Group, GroupResult, Groups, check_key
+from kruntimes_core.framework.hookspecs import GROUP_HOOKS, Reject
 from kruntimes_core.framework.profile import (
     ActivePlugin,
     Hook,
@@ -37,6 +37,7 @@ from kruntimes_core.framework.runtime import (
     best_pod,
     plugin_calls,
 )
+from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.pod import Capacity
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
@@ -61,6 +62,9 @@ class QueueKeyWork:
     """The greatest key of the Runs placed so far."""
     last_of_runtime: Any
     """The same among the Runs of its namespace and Runtime."""
+    group: str | None
+    last_of_group: Any
+    durations: Sequence[float]
     sample: Any
     """Another key of the plugin, or None: the new one must be comparable with it."""
 
@@ -71,7 +75,8 @@ class QueueKeyWork:
             plugin = runners.plugins(self.owner)[self.owner.plugins.index(self.plugin)]
             with as_plugin_error(self.plugin, "queue_key"):
                 call = plugin_calls.positional(plugin.hooks["queue_key"], plugin_calls.QUEUE_KEY)
-                key = call(self.run, self.now, self.last, self.last_of_runtime)
+                placed = (self.last, self.last_of_runtime, self.group, self.last_of_group)
+                key = call(self.run, self.now, *placed, self.durations)
                 check_key(self.plugin, key, self.sample, self.last)
                 return key
 
@@ -83,31 +88,51 @@ class QueueKeyWork:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class GroupKeyWork:
-    """Call `group_key` for some groups of one profile."""
+class GroupWork:
+    """Call `group_key` and `group_cost` for some groups of one Runtime."""
 
     profile: Profile
     groups: tuple[Group, ...]
     arguments: tuple[tuple[str, Mapping[str, int], Capacity], ...]
     """For each group."""
 
-    def execute(self, runners: Runners) -> list[float | PluginError] | PluginFailure:
-        """For each group its key, or why it has none."""
+    @classmethod
+    def of(cls, due: DueGroups) -> GroupWork:
+        """The work for groups as they are now."""
+        arguments = [(group.name, FrozenMap(group.used), due.capacity) for group in due.groups]
+        return cls(profile=due.profile, groups=tuple(due.groups), arguments=tuple(arguments))
 
-        def group_keys() -> list[float | PluginError]:
-            plugin = runners.of(self.profile).profile.implementing("group_key")[0]
-            call = plugin_calls.positional(plugin.hooks["group_key"], plugin_calls.GROUP_KEY)
-            keys: list[float | PluginError] = []
-            for arguments in self.arguments:
-                try:
-                    keys.append(plugin_calls.check_group_key(plugin, call(*arguments)))
-                except BaseException as raised:  # noqa: BLE001 - whatever a plugin raises is its own error
-                    keys.append(error := plugin_calls.plugin_error(plugin, "group_key", raised))
-                    if error.overtime:
-                        raise error from None
-            return keys
+    def execute(self, runners: Runners) -> list[GroupResult | PluginError] | PluginFailure:
+        """The result for each group, or why it has none."""
+        return or_failure(lambda: self.call(runners.of(self.profile).profile))
 
-        return or_failure(group_keys)
+    def call(self, instances: Profile) -> list[GroupResult | PluginError]:
+        """The same with these instances of the plugins. Raises `PluginError` if a call was interrupted."""
+        plugin = next(one for one in instances.plugins if one.hooks.keys() & GROUP_HOOKS)
+        key, cost = (
+            plugin_calls.positional(plugin.hooks[hook], plugin_calls.GROUP) if hook in plugin.hooks else None
+            for hook in GROUP_HOOKS
+        )
+        results: list[GroupResult | PluginError] = []
+        for group, used, capacity in self.arguments:
+            hook = "group_key"
+            try:
+                its_key = plugin_calls.check_group_key(plugin, key(group, used, capacity)) if key else 0.0
+                hook, its_cost = "group_cost", None
+                if cost and used:
+                    its_cost = plugin_calls.check_group_cost(plugin, cost(group, used, capacity))
+                results.append(GroupResult(its_key, its_cost))
+            except BaseException as raised:  # noqa: BLE001 - whatever a plugin raises is its own error
+                results.append(error := plugin_calls.plugin_error(plugin, hook, raised))
+                if error.overtime:
+                    raise error from None
+        return results
+
+    def finish(self, groups: Groups, result: list[GroupResult | PluginError] | PluginFailure) -> None:
+        """Give the groups their results."""
+        results = [result.error] * len(self.groups) if isinstance(result, PluginFailure) else result
+        for group, one in zip(self.groups, results, strict=True):
+            groups.ranked(group, one)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -149,7 +174,7 @@ class CheckWork(RunWork):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BatchRetryWork(RunWork):
-    """Plan the first Runs of some classes on one snapshot, until one finds a Pod or changes a hold.
+    """Plan the first Runs of some classes on one snapshot, until one finds a Pod.
 
     Most Pod changes help no waiting Run. A retry then costs a few lookups in the result cache instead of a
     full cycle. The field `cycle` is the cycle of `next_plan` if there is one, else the first retry.
@@ -171,7 +196,7 @@ class BatchRetryWork(RunWork):
             except PluginError as error:
                 return [*outcomes, PluginFailure(error)]
             outcomes.append(outcome)
-            if not isinstance(outcome, Unschedulable) or runner.calls > limit or retry.changes_hold(outcome):
+            if not isinstance(outcome, Unschedulable) or runner.calls > limit:
                 return outcomes
         return outcomes if self.next_plan is None else [*outcomes, self.next_plan.execute(runners)]
 
@@ -247,14 +272,7 @@ class UnreserveWork:
 
 
 Work = (
-    KeepWork
-    | QueueKeyWork
-    | GroupKeyWork
-    | PlanWork
-    | BatchRetryWork
-    | CheckWork
-    | ReserveWork
-    | UnreserveWork
+    KeepWork | QueueKeyWork | GroupWork | PlanWork | BatchRetryWork | CheckWork | ReserveWork | UnreserveWork
 )
 WorkResult = Any
 """Whatever the work's `execute` returned."""

@@ -19,7 +19,8 @@ from kruntimes_core.engine.profile_queue import ProfileQueue
 from kruntimes_core.engine.runs import Assumption, RunEntry
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import ScheduleResult
-from kruntimes_core.model.times import END_OF_TIME, after
+from kruntimes_core.model.pod import ActiveRun
+from kruntimes_core.model.run import Request, Run
 
 
 class AssumedRuns:
@@ -52,18 +53,19 @@ class AssumedRuns:
         """Update the Run's allocation in the cache: from its status, else from its assumption."""
         held = entry.allocation() or _assumed_allocation(entry.assumption)
         if held is not None and self._profiles.holds:
-            held = replace(held, latest_end=self._latest_end(entry))
+            held = replace(held, active=self._active(entry, held))
         self._cache.allocate(entry.key, held, cause)
 
-    def _latest_end(self, entry: RunEntry) -> datetime:
-        """Counted from the Run's start; while its status has no time, from when it was first seen there."""
-        stay, started = entry.run.longest_stay, entry.observation.started_at
-        if stay is None:
-            return END_OF_TIME
+    def _active(self, entry: RunEntry, allocation: Allocation) -> ActiveRun:
+        """The Run as holds see it. A start in the future comes from a Node whose clock is ahead."""
+        run, started, now = entry.run, entry.observation.started_at, self._clock.now.wall
+        if started is not None and started > now:
+            started = None
         known = self._cache.allocation(entry.key)
-        if started is None and known is not None and known.latest_end is not None:
-            return known.latest_end
-        return after(started or self._clock.now.wall, stay)
+        # Each change of the start is a change of the Pod, and only a timeout needs the exact time.
+        if known and known.active and known.place == allocation.place and not (started and run.longest_stay):
+            started = known.active.started
+        return active_run(run, allocation.request, started or now)
 
     def end(self, entry: RunEntry, bound: bool, cause: WakeupSource) -> None:
         """End the Run's assumption, if any. bound: whether the Run was observed on the chosen Pod.
@@ -96,6 +98,11 @@ class AssumedRuns:
     def profiles_due(self) -> list[Profile]:
         """The profiles whose plugins are to get an `unreserve`."""
         return [work.assumption.profile for work in self._unreserves]
+
+
+def active_run(run: Run, request: Request, started: datetime) -> ActiveRun:
+    """A Run on its Pod."""
+    return ActiveRun(request=request, started=started, longest_stay=run.longest_stay, function=run.function)
 
 
 def _assumed_allocation(assumption: Assumption | None) -> Allocation | None:

@@ -7,19 +7,21 @@ from dataclasses import dataclass, field, replace
 
 from kruntimes_core.engine.api_calls import CallQueue, PendingBind
 from kruntimes_core.engine.cache import Cache
+from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.counters import Counters, SyncResult, WakeupSource
 from kruntimes_core.engine.decisions import WRITE_FAILED
 from kruntimes_core.engine.reserve import AssumedRuns
 from kruntimes_core.engine.runs import Assumption, RunEntry, Runs, Stage
 from kruntimes_core.engine.scheduling_queue import SchedulingQueue
 from kruntimes_core.model.metadata import newer, newer_than_list, older, version_number, within_list
-from kruntimes_core.model.run import Phase, RunObservation
+from kruntimes_core.model.run import TERMINAL_PHASES, Phase, RunObservation
 
 
 @dataclass(slots=True, eq=False)
 class RunEventHandlers:
     """Handles the events of Runs, and the results of their writes."""
 
+    _clock: EngineClock
     _runs: Runs
     _cache: Cache
     _queue: SchedulingQueue
@@ -46,8 +48,11 @@ class RunEventHandlers:
     def gone(self, namespace: str, name: str, uid: str) -> None:
         """Remove a deleted Run. A newer Run of the same name stays."""
         entry = self._runs.get((namespace, uid)) if uid else self._runs.named(namespace, name)
-        if entry is not None:
-            self.forget(entry)
+        if entry is None:
+            return
+        if entry.observation.active:
+            self._note_duration(entry.observation, entry.observation)
+        self.forget(entry)
 
     def listed(self, observations: Iterable[RunObservation], version: str, namespace: str | None) -> None:
         """Apply a complete list. Its Runs arrive in order of creation, then by name."""
@@ -117,6 +122,8 @@ class RunEventHandlers:
         if seen.active:
             self._active(entry)
         elif seen.phase is not Phase.PENDING:
+            if before is None or before.phase not in TERMINAL_PHASES:
+                self._note_duration(seen, before)
             self._ended(entry, _released(was_active))
         else:
             self._pending(entry, before, was_active)
@@ -142,6 +149,14 @@ class RunEventHandlers:
         self._stop(entry)
         self._assumed.end(entry, bound=False, cause=cause)
         self._assumed.allocate(entry, cause)
+
+    def _note_duration(self, last: RunObservation, before: RunObservation | None) -> None:
+        """A Run has ended or is deleted. Without times in its status, it counts only if it ran until now."""
+        started, ended = last.started_at, last.ended_at
+        if before is not None and before.active and (started is None or ended is None):
+            started, ended = before.started_at, self._clock.now.wall
+        if started is not None and ended is not None:
+            self._cache.durations.add(last.run.namespace, last.run.runtime, started, ended)
 
     def _pending(self, entry: RunEntry, before: RunObservation | None, was_active: bool) -> None:
         # Start the retry delay now, even if this is a standby that tries the Run much later.

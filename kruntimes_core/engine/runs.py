@@ -149,7 +149,9 @@ class RunEntry:
     equivalence_class: object | None = None
     """The class in which the Run waits; only the scheduling queue uses it."""
     holder: bool = False
-    """Whether room is held for the Run, which then waits in a class of its own."""
+    """Whether the Run has a hold. It then waits in a class of its own."""
+    level_at_arrival: float = 0.0
+    """The level of the Runtime's shares when the Run began to wait (`scheduling_queue/shares.py`)."""
     assumption: Assumption | None = None
     refused_in: str = ""
     """The version for which a write last failed. A second failure on it is not a race, and backs off.
@@ -280,8 +282,12 @@ class RunEntry:
         self.prefilter_state = prefilter_state
 
     def hold(self, holder: bool) -> None:
-        """Note whether room is held for the Run."""
+        """Note whether the Run has a hold."""
         self.holder = holder
+
+    def note_level(self, level: float) -> None:
+        """See `level_at_arrival`."""
+        self.level_at_arrival = level
 
     # Deciding
 

@@ -9,13 +9,14 @@ from collections.abc import Set
 from dataclasses import dataclass, field
 
 from kruntimes_core.engine.batch_retry import BatchRetry
+from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import RETRY_DELAY, Decision, Journal, Outcome
 from kruntimes_core.engine.failure_handling import FailureHandler
 from kruntimes_core.engine.plugin_work import (
     BatchRetryWork,
-    GroupKeyWork,
+    GroupWork,
     PlanWork,
     QueueKeyWork,
     RunWork,
@@ -28,12 +29,12 @@ from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_cycle import SchedulingCycle
 from kruntimes_core.engine.scheduling_queue import EquivalenceClass, SchedulingQueue
 from kruntimes_core.framework.runtime import PluginFailure
-from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.run import Phase
 
 # The sweep gets one in this many cycles, even if the queue is never empty.
 _SWEEP_SHARE = 16
-# Use may change faster than keys are computed. After so many tries, Runs go by the keys that there are.
+# The use of groups may change faster than the plugin is called. After so many calls in a row, a Run is
+# scheduled with the ranks that the groups have then.
 _KEY_TRIES = 3
 CANCELLED_MESSAGE = "cancelled before it was assigned to a runtime pod"
 
@@ -44,6 +45,7 @@ class ScheduleOne:
 
     _clock: EngineClock
     _profiles: CurrentProfiles
+    _cache: Cache
     _queue: SchedulingQueue
     _cycle: SchedulingCycle
     _batch_retry: BatchRetry
@@ -77,7 +79,7 @@ class ScheduleOne:
         """Retry every sleeping class once, between other work, to recover from any lost wakeup."""
         for waiting in self._queue.unschedulable.classes():
             if not waiting.awake and not waiting.in_cycle:
-                self._sweeping.add(waiting.key[2], waiting)
+                self._sweeping.add(waiting.key.profile, waiting)
 
     def _take_queue_key(self, busy: Set[str], later: Set[str]) -> QueueKeyWork | None:
         plugin, owner = self._profiles.queue_plugin, self._profiles.current.queue_profile
@@ -86,6 +88,7 @@ class ScheduleOne:
         entry = self._queue.next_awaiting_key(later)
         if entry is None:
             return None
+        group = self._queue.group_name(entry)
         return QueueKeyWork(
             entry=entry,
             token=entry.token,
@@ -96,19 +99,15 @@ class ScheduleOne:
             now=self._clock.now.wall,
             last=self._queue.greatest_key,
             last_of_runtime=self._queue.greatest_key_beside(entry),
+            group=group,
+            last_of_group=self._queue.greatest_key_beside(entry, group),
+            durations=self._cache.durations.of(entry.run.namespace, entry.run.runtime),
             sample=self._queue.last_key,
         )
 
-    def _take_group_keys(self, without: Set[str]) -> GroupKeyWork | None:
-        self._queue.unschedulable.flush_changes()
-        groups = self._queue.groups
-        due = groups.take_due(without)
-        if not due:
-            return None
-        arguments = [
-            (one.name, FrozenMap(one.used), groups.capacity(one.namespace, one.runtime)) for one in due
-        ]
-        return GroupKeyWork(profile=due[0].profile, groups=tuple(due), arguments=tuple(arguments))
+    def _take_group_keys(self, without: Set[str]) -> GroupWork | None:
+        due = self._queue.groups.take_due(without)
+        return GroupWork.of(due) if due is not None else None
 
     def _take_run(self, without: Set[str]) -> PlanWork | BatchRetryWork | None:
         if self._sweeping and self._taken % _SWEEP_SHARE == 0 and (work := self._take_swept(without)):
@@ -123,6 +122,8 @@ class ScheduleOne:
         while (waiting := self._sweeping.pop(without)) is not None:
             self._queue.unschedulable.flush_changes()  # a class that a change wakes needs no rescue
             if waiting.awake or waiting.in_cycle or not waiting.size:
+                continue
+            if self._queue.unschedulable.is_offered_capacity(waiting):
                 continue
             waiting.begin_sweep()
             work = self._start_class(waiting)
@@ -155,7 +156,7 @@ class ScheduleOne:
             self._note(entry, Outcome.BACKOFF, RETRY_DELAY.reason, entry.retry_delay_until)
         elif seen.invalid is not None:
             self._failures.end(entry, Phase.FAILED, seen.invalid.reason, seen.invalid.message)
-        elif (error := self._queue.groups.error(entry.run)) is not None:
+        elif (error := self._queue.groups.error(entry)) is not None:
             self._failures.plugin_failed(self._cycle.cycle(entry), error)
         else:
             return self._cycle.begin(self._cycle.cycle(entry, equivalence_class))
@@ -182,11 +183,8 @@ class ScheduleOne:
             self._batch_retry.finish(work, result)
         elif isinstance(work, QueueKeyWork):
             self._keyed(work, result)
-        elif isinstance(work, GroupKeyWork):
-            answers = [result.error] * len(work.groups) if isinstance(result, PluginFailure) else result
-            for group, answer in zip(work.groups, answers, strict=True):
-                self._queue.groups.keyed(group, answer)
-                self._queue.active.push_group(group)
+        elif isinstance(work, GroupWork):
+            work.finish(self._queue.groups, result)
         elif isinstance(work, RunWork):
             self._cycle.finish(work, result)
 

@@ -19,7 +19,6 @@ from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.cycle import Cycle
 from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY, Journal, Outcome
 from kruntimes_core.engine.failure_handling import FailureHandler
-from kruntimes_core.engine.holds import Holds
 from kruntimes_core.engine.plugin_work import CheckWork, PlanWork, ReserveAnswer, ReserveWork
 from kruntimes_core.engine.profile_queue import ProfileQueue
 from kruntimes_core.engine.reserve import AssumedRuns
@@ -54,7 +53,6 @@ class SchedulingCycle:
     _cache: Cache
     _queue: SchedulingQueue
     _assumed: AssumedRuns
-    _holds: Holds
     _calls: CallQueue
     _failures: FailureHandler
     _journal: Journal
@@ -77,7 +75,7 @@ class SchedulingCycle:
             snapshot = self._cache.snapshot(run.namespace, run.runtime, self._clock.now.wall)
         cycle = Cycle(entry, entry.token, run, profile, snapshot, version, waiting, entry.prefilter_state)
         if self._profiles.holds:
-            self._see_holds(cycle, again=like is not None)
+            self._see_holds(cycle)
         return cycle
 
     def begin(self, cycle: Cycle) -> PlanWork:
@@ -175,7 +173,7 @@ class SchedulingCycle:
             if checked is None:
                 return False
             chosen = checked
-        if cycle.holds is not None and chosen.pod.name in self._holds.view(cycle.entry).barred:
+        if cycle.holds is not None and self._queue.holds_view(cycle.entry).bars(chosen.pod.name):
             return False
         assumption = self._assumed.assume(cycle.entry, chosen, cycle.profile)
         if assumption is None:
@@ -233,9 +231,7 @@ class SchedulingCycle:
         entry, waiting = cycle.entry, cycle.equivalence_class
         self._calls.put(entry, PendingBind(assumption))
         entry.attempt_ended()
-        self._queue.placed(entry)
-        if cycle.holds is not None:
-            self._holds.placed(entry)
+        self._queue.placed(entry, assumption.pod)
         standing = entry.observation.message
         decision = cycle.decision(
             outcome=Outcome.SCHEDULED,
@@ -277,7 +273,7 @@ class SchedulingCycle:
         pods = self._cache.pods_of(run.namespace, run.runtime)
         if pods.changed_since(cycle.snapshot.pods.mark) != []:
             return False
-        if cycle.holds is not None and cycle.holds_version != self._holds.version:
+        if cycle.holds is not None and cycle.holds.version != self._queue.holds.version:
             return False
         any_change = self._profiles.dependencies(cycle.profile).any_change
         return not (any_change and cycle.version != self._cache.version(run.namespace))
@@ -304,6 +300,6 @@ class SchedulingCycle:
         cycle.renew(self._profiles.of(run), snapshot, self._cache.version(run.namespace))
         self._see_holds(cycle)
 
-    def _see_holds(self, cycle: Cycle, again: bool = False) -> None:
+    def _see_holds(self, cycle: Cycle) -> None:
         holds = self._profiles.dependencies(cycle.profile).holds
-        cycle.see(self._holds.view(cycle.entry, again) if holds else None, self._holds.version)
+        cycle.see(self._queue.holds_view(cycle.entry, cycle.equivalence_class) if holds else None)

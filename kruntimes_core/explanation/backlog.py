@@ -7,18 +7,16 @@ from collections.abc import Container, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import cache
-from math import inf
 from operator import attrgetter
 from sys import maxsize
 from typing import Any, NamedTuple
 
 from kruntimes_core.engine.clock import EngineClock, Now
 from kruntimes_core.engine.decisions import Tier
-from kruntimes_core.engine.holds import Held
 from kruntimes_core.engine.runs import Order, Stage
-from kruntimes_core.engine.scheduling_queue import BucketMember, PendingState
+from kruntimes_core.engine.scheduling_queue import BucketMember, GroupRecord, PendingState, SharesRecord
 from kruntimes_core.explanation.slices import Pausing
-from kruntimes_core.framework.runtime import PreFilterState
+from kruntimes_core.framework.runtime import Held
 from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.run import Run
 
@@ -40,15 +38,8 @@ class Waiter(NamedTuple):
     """When its backoff ends."""
     failing: bool = False
     """Whether `held_by` fails for it. Then it takes no room unless that plugin is disabled."""
-    state: PreFilterState | None = None
-    """What the prefilters said, if it waits in a class."""
-
-
-class GroupUse(NamedTuple):
-    """What the Runs of a group use now, and the accumulated use that orders groups with equal keys."""
-
-    used: Mapping[str, int]
-    accumulated: float
+    level_at_arrival: float | None = None
+    """See `RunEntry.level_at_arrival`; None for a Run that does not wait for a Pod yet."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,11 +47,7 @@ class Standing:
     """What decides between the waiting Runs of a Runtime, besides the order of the queue."""
 
     holds: tuple[Held, ...] = ()
-    passed: tuple[str, ...] = ()
-    """The UIDs of the Runs that are asked first when a hold ends."""
-    groups: Mapping[str, GroupUse] = field(default_factory=dict)
-    level: float = -inf
-    """See `Holds.level`."""
+    shares: SharesRecord = field(default_factory=SharesRecord)
 
 
 def waiters_of(
@@ -94,7 +81,8 @@ def waiters_of(
         due = None if member.until is None or failing else clock.wall_at(member.until)
         # A Run gets its key after all that have one.
         order = (2, entry.arrival) if entry.stage is Stage.AWAITING_QUEUE_KEY else entry.order
-        found.append(Waiter(order, entry.arrival, seen.run, alike, cause.plugin, due, failing, state))
+        level = entry.level_at_arrival if member.until is None else None
+        found.append(Waiter(order, entry.arrival, seen.run, alike, cause.plugin, due, failing, level))
     return found
 
 
@@ -118,25 +106,21 @@ class Backlog:
         place, waiter = maxsize, Waiter((3,), maxsize, run, (None,))
         if self.own is not None and not again:
             place, was = self.own
-            alike, state = (was.alike, was.state) if was.run == run else ((None,), None)
-            waiter = Waiter(was.order, was.arrival, run, alike, state=state)
+            waiter = was._replace(run=run, held_by=None, due=None, failing=False)
         holds = [one for one in self.standing.holds if one.hold.run.uid != run.uid or one.hold.run == run]
-        passed = [uid for uid in self.standing.passed if uid != run.uid or not again]
-        standing = replace(self.standing, holds=tuple(holds), passed=tuple(passed))
+        standing = replace(self.standing, holds=tuple(holds))
         return Backlog([*self.lines, [(place, waiter)]], self.own, _least(self.least, run), standing)
 
     def after_reload(self) -> Backlog:
-        """A reload of the configuration ends all holds, and forgets accumulated use."""
-        groups = {name: GroupUse(use.used, 0.0) for name, use in self.standing.groups.items()}
-        return replace(self, standing=Standing(groups=groups))
+        """A reload of the configuration ends all holds, and resets all charges."""
+        groups = {name: GroupRecord(0.0, used=one.used) for name, one in self.standing.shares.groups.items()}
+        return replace(self, standing=Standing(shares=SharesRecord(groups=groups)))
 
     def holds_against(self, run: Run, group: str | None, again: bool = False) -> tuple[Hold, ...]:
         """The holds that the Run of the question must respect. again: see `including`."""
         own = self.own[1] if self.own is not None and not again else None
         others = (one for one in self.standing.holds if one.hold.run.uid != run.uid)
-        return tuple(
-            one.hold for one in others if not (own and one.ignored_by(own.arrival, own.order, group))
-        )
+        return tuple(one.hold for one in others if own is None or one.binds(group, own.order))
 
 
 def backlog_of(

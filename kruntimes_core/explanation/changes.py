@@ -77,7 +77,7 @@ def carried(snapshot: Snapshot, allocation: Allocation, sign: int) -> Snapshot:
     """The snapshot after a Run has started (`sign` 1) or ended (-1). Its Pods must be `detached`."""
     pods = snapshot.pods
     if (pod := pods.get(allocation.pod_name)) is not None and allocation.is_on(pod):
-        held = PodAllocations(pod.usage, pod.targets, pod.latest_ends).changed_by(allocation, sign)
+        held = PodAllocations(pod.usage, pod.targets, pod.runs).changed_by(allocation, sign)
         pods = pods.replacing(pod.name, carrying(pod, held))
     usage = snapshot.usage.changed_by(allocation.labels, allocation.request, sign)
     return replace(

@@ -1,11 +1,11 @@
 """How Runs compete: the holds, each tenant's share, and the limits, for `why`, `queue`, `plan` and the page.
 
-Users know the groups of `group_key` as tenants, because "group" means a row of the queue to them.
+Users know the groups of `group_cost` and `group_key` as tenants, because "group" means a row of the queue to
+them.
 """
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.runs import RunEntry
-from kruntimes_core.engine.scheduling_queue import Bucket, EquivalenceClass, Group
+from kruntimes_core.engine.scheduling_queue import Bucket, EquivalenceClass, Group, Shares, dominant_share
 from kruntimes_core.framework.runtime import WaitingMessage
 from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.messages import counted
@@ -24,6 +24,13 @@ from kruntimes_core.model.times import format_time
 
 Document = dict[str, Any]
 _TOLD_HOLDS = 5
+_TENANTS_A_STEP = 100
+_NO_STANDING = "Tenants get free capacity by what they have used, not in order of arrival"
+_STANDINGS = {
+    "ahead": "It is ahead of its share, so tenants that have had less go first",
+    "behind": "It is behind its share, so it goes before tenants that have had more",
+    "even": "It has had about its share, and takes turns with the other tenants",
+}
 _Tenant = tuple[str, str, str | None]
 """(namespace, Runtime, name)."""
 
@@ -35,6 +42,7 @@ class _Share(NamedTuple):
     capacity: Capacity
     share: float
     waiting: int
+    standing: str | None
 
 
 class _Limited(NamedTuple):
@@ -95,6 +103,7 @@ class Competition:
         self._profiles = engine.current_profiles
         self._queue = engine.queue
         self._holds = engine.holds
+        self._engine = engine
 
     def standings(self, namespace: str | None = None, runtime: str | None = None) -> Standings:
         """Of one namespace and Runtime; None for all. This visits each class and tenant, but no Run."""
@@ -103,7 +112,7 @@ class Competition:
     def standings_in_steps(
         self, namespace: str | None = None, runtime: str | None = None
     ) -> Pausing[Standings]:
-        """As `standings`. Each step reads one class or tenant, and the engine may go on in between."""
+        """As `standings`. Each step reads one class or some tenants, and the engine may go on in between."""
 
         def wanted(its_namespace: str, its_runtime: str) -> bool:
             return namespace in (None, its_namespace) and runtime in (None, its_runtime)
@@ -111,45 +120,43 @@ class Competition:
         holds = [hold for hold in self._holds.all() if wanted(hold.run.namespace, hold.run.runtime)]
         if not self._profiles.counts_usage:
             return Standings(holds)
-        buckets_of: dict[_Tenant, list[Bucket]] = {}
         shares, limited = [], []
         for bucket in list(self._queue.index.buckets()):
-            held_by = bucket.key.held_by
-            if bucket.size and isinstance(held_by, EquivalenceClass) and wanted(*bucket.key[:2]):
-                buckets_of.setdefault((*bucket.key[:2], held_by.group), []).append(bucket)
+            if bucket.size and wanted(*bucket.key[:2]):
                 limited += _limited([bucket])
             yield
-        for group in list(self._queue.groups):
-            if wanted(group.namespace, group.runtime):
-                shares += self._shares(
-                    [group], buckets_of.get((group.namespace, group.runtime, group.name), ())
-                )
-            yield
+        for one in [one for one in self._queue.groups if wanted(one.namespace, one.runtime)]:
+            groups = list(one.groups.values())
+            for start in range(0, len(groups), _TENANTS_A_STEP):
+                shares += self._shares(one, groups[start : start + _TENANTS_A_STEP])
+                yield
         return Standings(holds, shares, limited)
 
     def of_run(self, entry: RunEntry) -> RunStandings:
         """Of a Run that waits."""
-        run, view, bucket = entry.run, self._holds.view(entry), self._queue.index.bucket_of(entry)
+        run, view, bucket = entry.run, self._queue.holds_view(entry), self._queue.index.bucket_of(entry)
         name = self._profiles.dependencies(self._profiles.of(run)).group_of(run)
-        group = None if name is None else self._queue.groups.of_runtime(run.namespace, run.runtime).get(name)
-        shares = self._shares([group], self._queue.index.buckets()) if group is not None else ()
+        runtime = self._queue.groups.of_runtime(run.namespace, run.runtime)
+        group = runtime.groups.get(name or "") if runtime is not None else None
+        shares = self._shares(runtime, [group]) if runtime is not None and group is not None else ()
         holds = [*view.others, *([view.own] if view.own else [])]
         limited = _limited([bucket] if bucket is not None else [])
         return RunStandings(Standings(holds, shares, limited), run.uid, frozenset(view.barred))
 
-    def _shares(self, groups: Iterable[Group], buckets: Iterable[Bucket]) -> list[_Share]:
-        waiting: Counter[_Tenant] = Counter()
-        for bucket in buckets:
-            if isinstance(held_by := bucket.key.held_by, EquivalenceClass):
-                waiting[(*held_by.key[:2], held_by.group)] += bucket.size
-        shares = []
-        for group in groups:
-            tenant = (group.namespace, group.runtime, group.name)
-            if group.used or waiting[tenant]:
-                label = self._profiles.dependencies(group.profile).group_label
-                capacity = self._queue.groups.capacity(group.namespace, group.runtime)
-                shares.append(_Share(tenant, label, group.used, capacity, group.share, waiting[tenant]))
-        return shares
+    def _shares(self, shares: Shares, groups: Sequence[Group]) -> list[_Share]:
+        label = self._profiles.dependencies(shares.profile).group_label
+        return [
+            _Share(
+                (shares.namespace, shares.runtime, group.name),
+                label,
+                group.used,
+                shares.capacity,
+                dominant_share(group.used, shares.capacity) if group.used else 0.0,
+                group.waiting,
+                standing,
+            )
+            for group, standing in zip(groups, shares.standings(groups, self._engine.now.ticks), strict=True)
+        ]
 
 
 def competition_sentences(answer: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
@@ -161,13 +168,13 @@ def competition_sentences(answer: Mapping[str, Any]) -> Iterator[tuple[str, str]
         bars = f". This Run could delay {hold['run']}, so it does not go there" if hold["bars"] else ""
         yield "Hold", hold["text"] + bars
     if len(holds) > _TOLD_HOLDS:
-        yield "Hold", f"room is held on {counted(len(holds) - _TOLD_HOLDS, 'other Pod')}"
+        yield "Hold", f"capacity is held on {counted(len(holds) - _TOLD_HOLDS, 'other Pod')}"
     if share := answer.get("share"):
         tenant = f"its tenant {share['tenant']}"
         who = tenant if share["tenant"] else f"its tenant, the Runs without the label {share['label']},"
         uses = f"{share['share']:.0%} of the Runtime" + (f" ({share['uses']})" if share["used"] else "")
         has = f"{who} uses {uses} and has {counted(share['waiting'], 'waiting Run')}"
-        yield "Share", f"{has}. Freed room goes to tenants by their use, not in order of arrival"
+        yield "Share", f"{has}. {_STANDINGS.get(share.get('standing'), _NO_STANDING)}"
 
 
 def tenant_text(tenant: str | None) -> str:
@@ -219,6 +226,7 @@ def _share_document(share: _Share) -> Document:
         "used": used,
         "share": round(share.share, 4),
         "waiting": share.waiting,
+        "standing": share.standing,
         "uses": ", ".join(amounts) or "nothing",
     }
 

@@ -12,8 +12,8 @@ from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.decisions import WRITE_FAILED, Decision, History, Outcome, PodRejection
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.runs import Order, RunEntry, Stage, pending_since
-from kruntimes_core.engine.scheduling_queue import BucketMember
-from kruntimes_core.explanation.backlog import RUNS_A_STEP, GroupUse, Standing, Waiter, waiters_of
+from kruntimes_core.engine.scheduling_queue import BucketMember, SharesRecord
+from kruntimes_core.explanation.backlog import RUNS_A_STEP, Standing, Waiter, waiters_of
 from kruntimes_core.explanation.changes import Situation
 from kruntimes_core.explanation.competition import Competition, RunStandings
 from kruntimes_core.explanation.missing_pods import MissingPods
@@ -176,11 +176,11 @@ class Questions:
         return MissingPods(profile, snapshot, waiters, standing)
 
     def _standing(self, namespace: str, runtime: str, now: Now) -> Standing:
-        groups = self._groups.of_runtime(namespace, runtime)
-        uses = {name: GroupUse(group.used, group.rank(now.ticks)[1]) for name, group in groups.items()}
-        return Standing(
-            *self._holds.of_runtime(namespace, runtime), uses, self._holds.level(namespace, runtime)
+        holds, shares = (
+            self._holds.of_runtime(namespace, runtime),
+            self._groups.of_runtime(namespace, runtime),
         )
+        return Standing(tuple(holds.values()), shares.record(now.ticks) if shares else SharesRecord())
 
     def _allocations(self, entry: RunEntry, decision: Decision) -> tuple[Allocation, ...]:
         """None for the snapshot of a past decision: the Runs of that time are not known."""

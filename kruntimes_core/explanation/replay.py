@@ -1,28 +1,27 @@
 """A replay: the waiting Runs of a Runtime take their turns on a changed snapshot, with the real plugins.
 
-It follows the engine: the first Run that passes is placed, and a change wakes the Runs that it may help.
+The first Run that passes is placed, and a change wakes the Runs that it may help, as in the engine.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from datetime import timedelta
 from itertools import count
 
 from kruntimes_core.engine.cache import Allocation
+from kruntimes_core.engine.reserve import active_run
 from kruntimes_core.explanation.backlog import Backlog, Waiter
 from kruntimes_core.explanation.changes import Situation, carried
+from kruntimes_core.explanation.replay_queue import ReplayQueue, Turn
 from kruntimes_core.explanation.slices import Pausing
 from kruntimes_core.explanation.survey import Surveyor, in_time
-from kruntimes_core.explanation.turns import Turns
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import ScheduleResult, Unschedulable
 from kruntimes_core.model.messages import counted
-from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.pod import RuntimePod, offers_capacity
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.snapshot import Pods, Snapshot
-from kruntimes_core.model.times import after
 
 MOST_PLANS = 25_000
 """For one replay."""
@@ -70,16 +69,15 @@ class Replay:
         self.own_pod: str | None = None
         self._later = [line for line in backlog.lines if not _competes(line[0][1], snapshot, without)]
         lines = [line for line in backlog.lines if _competes(line[0][1], snapshot, without)]
-        self._turns = Turns(self._runner.profile, snapshot, lines, backlog.standing)
-        for allocation in started:
-            self._turns.use(allocation, 1)
+        self._queue = ReplayQueue(self._runner.profile, snapshot)
+        self._filling = self._queue.fill(lines, backlog.standing, snapshot.pods, started)
         self._least = Request(backlog.least or {})
         self._open = Pods({name: pod for name, pod in snapshot.pods.items() if self._is_open(pod)})
         """The Pods that may take some Run. Only these are planned on, unless a plugin looks at all."""
         hooks = (hook for plugin in self._runner.profile.plugins for hook in plugin.hooks.values())
-        self._sees_all = self._turns.needs.holds or any("snapshot" in hook.names for hook in hooks)
+        self._sees_all = self._queue.needs.holds or any("snapshot" in hook.names for hook in hooks)
         self._names = self._new_names()
-        self._turns.looks += len(lines) + len(snapshot.pods)
+        self._queue.looks += len(snapshot.pods)
 
     @classmethod
     def of(cls, shared: Replays, situation: Situation, backlog: Backlog, again: bool = False) -> Replay:
@@ -89,34 +87,37 @@ class Replay:
 
     def rest(self) -> Backlog:
         """The other Runs that still wait."""
-        rest = self._turns.rest(self._backlog, self._own.uid if self._own else "")
-        return replace(rest, lines=[*rest.lines, *self._later])
+        lines, standing = self._queue.rest(self._own.uid if self._own else "")
+        return replace(self._backlog, lines=[*lines, *self._later], standing=standing)
 
     def settle(self) -> Pausing[None]:
         """Place Runs until none passes. Raises `QueueTooLongError`, and `PluginError` for the own Run."""
-        turns = self._turns
-        while self.own_pod is None and (self._open or turns.needs.holds):
+        queue = self._queue
+        yield from self._filling
+        while self.own_pod is None and (self._open or queue.needs.holds):
             self._spend()
-            if (turn := turns.pop()) is None:
+            yield from queue.rank_groups()
+            if (turn := queue.pop()) is None:
                 break
-            calls, result = self._runner.calls, self._plan(turn.waiter)
-            turns.looks += self._runner.calls - calls
+            calls, result = self._runner.calls, self._plan(turn) if queue.has_rank(turn) else None
+            queue.looks += self._runner.calls - calls
             if isinstance(result, Unschedulable):
-                turns.sleep(turn, result)
-            elif result is not None and turn.waiter.run is self._own:
+                queue.sleep(turn, result)
+            elif result is None:
+                queue.leave(turn, None)
+            elif turn.entry.run is self._own:
                 self.own_pod = result.pod.name
             else:
-                if result is not None:
-                    self._place(turn.waiter.run, result.pod)
-                turns.leave(turn)
+                self._place(turn.entry.run, result.pod)
+                queue.leave(turn, result.pod)
             yield
 
     def start(self, model: RuntimePod) -> Pausing[int]:
         """Start a copy of an idle Pod, and settle. Returns how many other Runs that places."""
         name, before = next(self._names), len(self.placed)
-        pods = self.snapshot.pods.replacing(name, replace(model, name=name, uid=name))
-        self._turns.offer(model)
-        self._changed(replace(self.snapshot, pods=pods), name)
+        pod = replace(model, name=name, uid=name)
+        self._changed(replace(self.snapshot, pods=self.snapshot.pods.replacing(name, pod)), name)
+        self._queue.pod_started(pod, self.snapshot)
         yield from self.settle()
         return len(self.placed) - before
 
@@ -126,10 +127,10 @@ class Replay:
         yield
         yield from self.settle()
 
-    def _plan(self, waiter: Waiter) -> ScheduleResult | Unschedulable | None:
+    def _plan(self, turn: Turn) -> ScheduleResult | Unschedulable | None:
         """None for a Run that leaves the queue: it is invalid, or a plugin fails for it."""
         excluded: set[str] = set()
-        run, holds = waiter.run, self._turns.view(waiter, self.snapshot)
+        run, holds = turn.entry.run, turn.holds
         snapshot = self.snapshot if self._sees_all else replace(self.snapshot, pods=self._open)
         while True:
             try:
@@ -144,17 +145,18 @@ class Replay:
             excluded |= {name for name, pod in snapshot.pods.items() if not pod.fits(run.request)}
 
     def _place(self, run: Run, pod: RuntimePod) -> None:
-        end = after(self.snapshot.now, run.longest_stay or timedelta.max) if self._turns.needs.holds else None
+        active = active_run(run, run.request, self.snapshot.now) if self._queue.needs.holds else None
         self.placed.append(
-            Allocation(run.namespace, pod.name, pod.uid, run.request, run.labels, run.name, run.runtime, end)
+            Allocation(
+                run.namespace, pod.name, pod.uid, run.request, run.labels, run.name, run.runtime, active
+            )
         )
-        self._turns.placing(run)
         self._carry(self.placed[-1], 1)
 
     def _carry(self, allocation: Allocation, sign: int) -> None:
-        if allocation.runtime == self.snapshot.runtime:
-            self._turns.use(allocation, sign)
-        self._changed(carried(self.snapshot, allocation, sign), allocation.pod_name)
+        before = self.snapshot
+        self._changed(carried(before, allocation, sign), allocation.pod_name)
+        self._queue.allocated(allocation, sign, before, self.snapshot)
 
     def _changed(self, snapshot: Snapshot, name: str) -> None:
         """Go on with another snapshot, in which this Pod differs."""
@@ -162,25 +164,16 @@ class Replay:
         is_open = pod is not None and self._is_open(pod)
         if is_open or name in self._open:
             self._open = self._open.replacing(name, pod if is_open else None)
-        wakes_all = self._turns.needs.any_change or (self._turns.needs.holds and pod is not None)
-
-        def helps(waiter: Waiter, outcome: Unschedulable) -> bool:
-            if wakes_all or (pod is not None and is_open and pod.fits(waiter.run.request)):
-                return True
-            used_alike = outcome.usage_reads is None or outcome.usage_reads.hold(snapshot.usage)
-            return not (used_alike and outcome.prefilter_state.holds(snapshot))
-
-        self._turns.wake(snapshot, helps)
 
     def _is_open(self, pod: RuntimePod) -> bool:
-        return pod.unavailable is None and pod.fits(self._least)
+        return offers_capacity(pod) and pod.fits(self._least)
 
     def _new_names(self) -> Iterator[str]:
         names = (f"{self.snapshot.runtime}-new-{number}" for number in count(1))
         return (name for name in names if name not in self.snapshot.pods)
 
     def _spend(self) -> None:
-        plans, self._turns.looks = divmod(self._turns.looks + _LOOKS_A_PLAN, _LOOKS_A_PLAN)
+        plans, self._queue.looks = divmod(self._queue.looks + _LOOKS_A_PLAN, _LOOKS_A_PLAN)
         self._plans += plans
         self._shared.plans_left -= plans
         spent = self._plans > MOST_PLANS or self._shared.plans_left < 0 or self._shared.hurried()

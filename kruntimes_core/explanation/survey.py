@@ -29,7 +29,7 @@ from kruntimes_core.framework.runtime import (
     plugin_calls,
 )
 from kruntimes_core.framework.runtime.admission import Admission, AdmissionResult
-from kruntimes_core.framework.runtime.postfilter import held_rejection
+from kruntimes_core.framework.runtime.holds_view import held_rejection
 from kruntimes_core.framework.runtime.prefilter import PreFilters, PreFilterState
 from kruntimes_core.framework.runtime.waiting_message import (
     HELD_COMPLETION,
@@ -169,7 +169,9 @@ class Surveyor:
         """Makes plans without these plugins, with a result cache of its own."""
         if without not in self._runners:
             self._runners[without] = Runner(
-                self._only(without, "group_key", "admit", "filter", "postfilter", "score", "normalize")
+                self._only(
+                    without, "group_key", "group_cost", "admit", "filter", "postfilter", "score", "normalize"
+                )
             )
         return self._runners[without]
 

@@ -14,7 +14,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 import pluggy
@@ -84,14 +84,18 @@ class Reject:
 
 @dataclass(frozen=True, slots=True)
 class Nomination:
-    """The answer of `postfilter`.
+    """The result of `postfilter`.
 
-    pod: the name of the Pod on which room is held for the Run from now on; None for no hold.
+    pod: the name of the Pod that is held for the Run from now on; None for no hold.
     retry_at: a time with a time zone, at which the plugin wants to be asked again even if nothing changes.
+    expected_duration: how long a Run without a timeout is expected to take at most. Such a Run may use the
+    held Pod if it would then end in time, and once it has lasted longer, it is expected to stay. Give it also
+    without a Pod, because it decides which Pods the Run waits for. With None, only timeouts count.
     """
 
     pod: str | None = None
     retry_at: datetime | None = None
+    expected_duration: timedelta | None = None
 
 
 class InvalidRun(Exception):  # noqa: N818 - a public name
@@ -111,7 +115,16 @@ class SchedulerHooks:
     """The hooks that a plugin may implement, in the order in which a cycle calls them."""
 
     @hookspec
-    def queue_key(self, run: Run, now: datetime, last: Any, last_of_runtime: Any) -> Any:
+    def queue_key(
+        self,
+        run: Run,
+        now: datetime,
+        last: Any,
+        last_of_runtime: Any,
+        group: str | None,
+        last_of_group: Any,
+        durations: Sequence[float],
+    ) -> Any:
         """Give the place of a Run in the queue: smaller keys leave it first.
 
         Called once for each attempt of a Run, when the attempt first becomes eligible, in order of arrival,
@@ -120,21 +133,36 @@ class SchedulerHooks:
 
         run: the Run. now: the time, aware and UTC. last: the greatest key of the Runs placed so far, or None.
         last_of_runtime: the same among the Runs of this Run's namespace and Runtime, which share its Pods.
+        group: the Run's group if a plugin orders groups, and else None. Keys count only within a group.
+        last_of_group: the greatest key placed so far in that group; without groups, `last_of_runtime`.
+        durations: how many seconds each of the last 200 Runs took that ended in the Runtime, the latest last.
         Returns: a key that can be compared with all other keys of this plugin.
         """
 
     @hookspec
     def group_key(self, group: str, used: Mapping[str, int], capacity: Capacity) -> float:
-        """Give the place of a group of Runs in the queue of one Runtime: the smallest key gets room first.
+        """Give the place of a group of Runs in the queue of one Runtime: a smaller key always goes first.
 
         The plugin's attribute `group_label` names the label whose value is a Run's group; Runs without it are
-        the group "". Called for a group with Runs to try, when an argument has changed. Equal keys go to the
-        group that has used less lately. Within a group, `queue_key` or the order of arrival holds. At most
-        one plugin of a host may implement this hook.
+        the group "". Called while Runs wait in the Runtime, for each group whose arguments have changed.
+        Between equal keys, the charge decides (see `group_cost`). Within a group, Runs go by `queue_key` or
+        in order of arrival. At most one plugin may implement this hook and `group_cost`.
 
         used: the sum of the requests of the group's active and assumed Runs of this namespace and Runtime.
-        capacity: the sum of the capacities of the Runtime's available Pods.
-        Returns: a real number.
+        capacity: the sum of the capacities of the Runtime's Pods that are available and not drained.
+        Returns: a real number. Without this hook, all groups have the same key.
+        """
+
+    @hookspec
+    def group_cost(self, group: str, used: Mapping[str, int], capacity: Capacity) -> float:
+        """Say what the present use of a group costs per second, so that groups share a Runtime over time.
+
+        While Runs wait in the Runtime, the scheduler adds the cost up to the group's charge, and the group
+        with the smallest charge goes first. So a group whose use costs half as much gets twice the time.
+        Called as `group_key` is, with the same arguments, but never for a group that uses nothing.
+
+        Returns: a real number that is not negative. Without this hook, the cost is the greatest fraction that
+        the group uses of any resource.
         """
 
     @hookspec
@@ -195,20 +223,31 @@ class SchedulerHooks:
 
     @hookspec
     def postfilter(
-        self, run: Run, hold: Hold | None, holds: Sequence[Hold], candidates: Iterable[Hold], now: datetime
+        self,
+        run: Run,
+        hold: Hold | None,
+        holds: Sequence[Hold],
+        candidates: Iterable[Hold],
+        now: datetime,
+        durations: Sequence[float],
     ) -> Nomination | None:
-        """Say where room is to be held for a Run that was admitted, but found no Pod.
+        """Say which Pod is to be held for a Run that was admitted, but found no Pod.
 
-        A later Run goes to a held Pod only if it cannot delay the holder. Called for each holder and for the
-        first of equal Runs, in the order of the queue, and again when a Pod of the Runtime changes or a hold
-        ends. At most one plugin of a host may implement this hook.
+        Another Run goes to a held Pod only if it cannot delay the holder, or if it is before the holder in
+        the queue of the same group. At most one plugin may implement this hook.
 
-        hold: the Run's own, if it has one that can still come true. holds: those of the Runtime's other Runs.
-        candidates: the holds that the Run could have: one for each Pod that no other Run holds,
-        that lacks room now, and that would pass the filters if its Runs had ended. The earliest start
-        comes first, then the least lack of room. They are computed as they are read. With `group_key` active,
-        there are none while it is the turn of other groups, and none on Pods where no Run is smaller.
-        Returns: a `Nomination`, or None for no hold. A hold lasts only as long as each call names its Pod.
+        Called in each plan that finds no Pod. After each change of a Pod or a hold, the first Runs of the
+        queue are planned again, until every Pod has a Run that waits for it. A holder is planned again when
+        its Pod changes, and after any change if the last call read `candidates`.
+
+        hold: the Run's own, if its Pod can still be held. holds: those of the Runtime's other Runs.
+        candidates: the holds that the Run could have now. There is one for each Pod that no other Run holds,
+        that lacks capacity, and that would pass the filters if its Runs had ended. Unless the Run has a hold
+        already, the Pods that an earlier Run waits for are left out. The earliest start comes first, and then
+        the Pod that lacks least. They are computed only if they are read.
+        durations: as for `queue_key`.
+        Returns: a `Nomination`, or None for no hold. A hold lasts only as long as each call names its Pod,
+        and `can_start` is true for it.
         """
 
     @hookspec
@@ -255,10 +294,14 @@ class SchedulerHooks:
         """
 
 
-SINGLE_HOOKS = {"queue_key": "order the queue", "group_key": "order groups", "postfilter": "hold room"}
-"""The hooks that only one plugin of a host may implement, and what it then does."""
-NEWER_HOOKS = frozenset({"group_key", "admit", "postfilter"})
-"""Since host API 1.1. An older plugin may use these names for functions of its own."""
+GROUP_HOOKS = ("group_key", "group_cost")
+SINGLE_HOOKS = {("queue_key",): "order the queue", GROUP_HOOKS: "order groups", ("postfilter",): "hold Pods"}
+"""The hooks that only one plugin may implement, and what it then does."""
+HOST_APIS = ("1.0", "1.1", "1.2")
+"""The versions of the host API. Each only adds to the one before."""
+NEWER_HOOKS = {"group_key": "1.1", "admit": "1.1", "postfilter": "1.1", "group_cost": "1.2"}
+"""The version that added a hook. An older plugin may use these names for functions of its own."""
+NEWER_ARGUMENTS = {"watched": "1.1", "durations": "1.2", "last_of_group": "1.2"}
 
 
 def hook_names() -> tuple[str, ...]:

@@ -3,7 +3,7 @@
 from kruntimes_core.framework.hookspecs import InvalidRun, Nomination, Reject, hookimpl
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.hold import Hold
-from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
+from kruntimes_core.model.pod import ActiveRun, Capacity, RuntimePod, Unavailability
 from kruntimes_core.model.quantity import Ratio
 from kruntimes_core.model.quantity import request_amount as parse_amount
 from kruntimes_core.model.run import Request, Run
@@ -23,6 +23,7 @@ from kruntimes_core.model.watch import Watch
 from kruntimes_core.model.workspace import Workspace, WorkspacePhase
 
 __all__ = [
+    "ActiveRun",
     "Affinity",
     "AffinityTerm",
     "Capacity",

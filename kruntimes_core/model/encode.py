@@ -67,6 +67,7 @@ def encode_run(seen: RunObservation, now: datetime) -> Object:
         assignedPodUID=seen.assigned_pod_uid,
         attempt=run.attempt,
         startTime=encode_time(seen.started_at),
+        completionTime=encode_time(seen.ended_at),
         message=seen.message,
         conditions=list(seen.conditions) or (seen.stopped_at and [stopped]),
     )

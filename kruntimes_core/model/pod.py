@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from enum import StrEnum
 from fractions import Fraction
 from typing import Any
@@ -16,7 +16,7 @@ from kruntimes_core.model.quantity import capacity_amount
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import LabelSet
 from kruntimes_core.model.targets import Targets
-from kruntimes_core.model.times import parse_time
+from kruntimes_core.model.times import END_OF_TIME, after, parse_time
 from kruntimes_core.model.validation import amounts, check_optional_text, check_text, member
 
 RUNTIME_LABEL = "runtime"
@@ -47,6 +47,24 @@ class Unavailability(StrEnum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ActiveRun:
+    """A Run that uses a Pod now, or is assumed on it."""
+
+    request: Request
+    started: datetime
+    """When it started, or was placed if it has not started yet. It is never in the future."""
+    longest_stay: timedelta | None = None
+    """See `Run.longest_stay`."""
+    function: bool = False
+    """See `Run.function`."""
+
+    @property
+    def latest_end(self) -> datetime:
+        """When its timeout ends it; `datetime.max` without a `longest_stay`."""
+        return END_OF_TIME if self.longest_stay is None else after(self.started, self.longest_stay)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RuntimePod:
     """One warm Runtime Pod with what it holds. `usage` and `targets` include assumed Runs."""
 
@@ -67,6 +85,8 @@ class RuntimePod:
 
     `datetime.max` for a Run without a `longest_stay`. Empty unless a plugin with `postfilter` is active.
     """
+    runs: tuple[ActiveRun, ...] = ()
+    """Its Runs, in the order of `latest_ends`. Empty unless a plugin with `postfilter` is active."""
 
     def __post_init__(self) -> None:
         """Take plain mappings for all maps. Raises: `TypeError`, `ValueError`."""
@@ -156,6 +176,22 @@ class PodObservation:
 def has_ended(obj: Mapping[str, object]) -> bool:
     """Whether a Pod object is Succeeded or Failed: its containers never start again."""
     return members(obj.get("status")).get("phase") in ("Succeeded", "Failed")
+
+
+def fits(
+    capacity: Mapping[str, int | Fraction], usage: Mapping[str, int], request: Mapping[str, int]
+) -> bool:
+    """Whether usage + request <= capacity for every requested resource."""
+    for resource, amount in request.items():
+        # An amount of zero is no request, so it fits even where the resource is overcommitted.
+        if amount and usage.get(resource, 0) + amount > capacity.get(resource, 0):
+            return False
+    return True
+
+
+def lacks_capacity(pod: RuntimePod, request: Request) -> bool:
+    """Whether a request does not fit on an available Pod now, but would fit if the Pod's Runs had ended."""
+    return pod.available and fits(pod.capacity, {}, request) and not fits(pod.capacity, pod.usage, request)
 
 
 def shortage(pod: RuntimePod, request: Request) -> str | None:

@@ -11,6 +11,7 @@ from collections.abc import Hashable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
+from functools import lru_cache
 from math import ceil
 from typing import Any, NamedTuple
 from weakref import WeakValueDictionary
@@ -105,8 +106,8 @@ class Run:
 
     @property
     def longest_stay(self) -> timedelta | None:
-        """How long the Run uses a Pod at most. None for a function, and for a Run that is retried there."""
-        return None if self.function or self.max_attempts > 1 else self.timeout
+        """How long the Run uses a Pod at most: its timeout. None for a Run that may be retried there."""
+        return None if self.max_attempts > 1 else self.timeout
 
     def __post_init__(self) -> None:
         """Take plain mappings for labels, annotations and request. Raises: `TypeError`, `ValueError`."""
@@ -212,7 +213,9 @@ class RunObservation:
     stopped_at: datetime | None = None
     """lastTransitionTime of the condition `Running` = False; a retry delay counts from it."""
     started_at: datetime | None = None
-    """`status.startTime`, else the time of the bind; only for an active Run with a timeout."""
+    """`status.startTime`, or the time of the bind for an active Run that has not started."""
+    ended_at: datetime | None = None
+    """`status.completionTime` of a Run that has ended."""
     backoff_seconds: float = 1.0
     """`spec.retryPolicy.backoff`; 1 when missing, unreadable, zero or negative."""
     cancel_requested: bool = False
@@ -241,6 +244,8 @@ _MAPS = (("labels", LabelSet), ("annotations", FrozenMap), ("request", Request))
 _MAP_TYPES = tuple(kind for _, kind in _MAPS)
 _PHASES = {phase.value: phase for phase in Phase}
 _DEFAULT_BACKOFF_SECONDS = 1.0
+_LONGEST_TIME = 64
+_parsed_time = lru_cache(maxsize=1_024)(parse_time)
 _RUNS = "runs"
 _REQUESTS = "spec.resources.requests"
 
@@ -275,7 +280,6 @@ class RunDecoder:
         desired = before if before is not None and unchanged else self._desired(fields)
         metadata, status = members(fields.get("metadata")), members(fields.get("status"))
         phase, conditions = _phase(status.get("phase")), status.get("conditions")
-        timed = desired.run.timeout is not None and phase in ACTIVE_PHASES
         return RunObservation(
             run=desired.run,
             version=text(metadata.get("resourceVersion")),
@@ -286,7 +290,8 @@ class RunDecoder:
             message=interned(text(status.get("message"))),
             conditions=tuple(conditions) if phase is Phase.PENDING and isinstance(conditions, list) else (),
             stopped_at=_stopped_at(conditions),
-            started_at=_started_at(status) if timed else None,
+            started_at=_started_at(status, phase),
+            ended_at=_shared_time(status.get("completionTime")) if phase in TERMINAL_PHASES else None,
             backoff_seconds=desired.backoff_seconds,
             cancel_requested=desired.cancel_requested,
             deleting=marked_for_deletion(metadata),
@@ -405,9 +410,18 @@ def _stopped_at(conditions: object) -> datetime | None:
     return parse_time(running.get("lastTransitionTime")) if running.get("status") == "False" else None
 
 
-def _started_at(status: Mapping[str, object]) -> datetime | None:
-    scheduled = condition(status.get("conditions"), "Scheduled")
-    return parse_time(status.get("startTime")) or parse_time(scheduled.get("lastTransitionTime"))
+def _started_at(status: Mapping[str, object], phase: Phase) -> datetime | None:
+    if phase is Phase.PENDING:
+        return None
+    started = _shared_time(status.get("startTime"))
+    if started is None and phase in ACTIVE_PHASES:
+        return _shared_time(condition(status.get("conditions"), "Scheduled").get("lastTransitionTime"))
+    return started
+
+
+def _shared_time(value: object) -> datetime | None:
+    """The API has whole seconds, so many Runs can share one object for a time."""
+    return _parsed_time(value) if type(value) is str and len(value) <= _LONGEST_TIME else None
 
 
 def _timeout(value: object) -> timedelta | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import TypeVar, overload
@@ -101,7 +101,9 @@ class Snapshot:
     now: datetime = datetime(1970, 1, 1, tzinfo=UTC)
     """The time of the cycle, aware and UTC. It is the only clock that a plugin may use."""
     usage: Usage = field(default_factory=lambda: NO_USAGE, compare=False, repr=False)
-    """The namespace's usage; empty unless a plugin with `admit` or `group_key` is active."""
+    """The namespace's usage; empty unless a plugin with `admit`, `group_key` or `group_cost` is active."""
+    durations: Sequence[float] = field(default=(), compare=False, repr=False)
+    """How many seconds each of the last 200 Runs took that ended in the Runtime, the latest last."""
     watched: Watched = field(default_factory=lambda: NOTHING_WATCHED, compare=False, repr=False)
     """Opaque, and not for plugins. A hook takes the parameter `watched`, whose reads wake Runs."""
 

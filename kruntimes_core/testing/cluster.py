@@ -106,8 +106,8 @@ class Cluster:
         """
         built = active_plugin(plugin, arguments, weight)
         for other in self._plugins.values():
-            for hook, job in SINGLE_HOOKS.items():
-                if other.name != built.name and hook in other.hooks and hook in built.hooks:
+            for hooks, job in SINGLE_HOOKS.items():
+                if other.name != built.name and other.hooks.keys() & hooks and built.hooks.keys() & hooks:
                     does = job.replace(" ", "s ", 1)
                     raise ValueError(
                         f"{other.name} already {does}, and only one plugin may: disable it first"

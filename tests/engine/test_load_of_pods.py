@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import fields, replace
+from datetime import timedelta
 
-from kruntimes_core import FrozenMap, RuntimePod, Unavailability
+from kruntimes_core import ActiveRun, FrozenMap, RuntimePod, Unavailability
 from kruntimes_core.engine.cache import PodAllocations, carrying
 from kruntimes_core.testing import make_pod, make_run, make_targets
 from kruntimes_core.testing.builders import NOW
@@ -24,7 +25,12 @@ def test_carrying_a_load_keeps_every_other_field() -> None:
     )
     default = RuntimePod(namespace="", name="", uid="", runtime="")
     carried = [field.name for field in fields(PodAllocations)]
-    named = [field.name for field in fields(RuntimePod) if field.name not in carried]
+    named = [field.name for field in fields(RuntimePod) if field.name not in (*carried, "latest_ends")]
     assert [name for name in named if getattr(pod, name) == getattr(default, name)] == []
-    load = PodAllocations(FrozenMap({"runs": 3}), make_targets([{"app": "a"}]), ((NOW, make_run().request),))
-    assert carrying(pod, load) == replace(pod, **{name: getattr(load, name) for name in carried})
+    run = ActiveRun(request=make_run().request, started=NOW, longest_stay=timedelta(seconds=5))
+    load = PodAllocations(FrozenMap({"runs": 3}), make_targets([{"app": "a"}]), (run,))
+    assert carrying(pod, load) == replace(
+        pod,
+        latest_ends=((NOW + timedelta(seconds=5), run.request),),
+        **{name: getattr(load, name) for name in carried},
+    )

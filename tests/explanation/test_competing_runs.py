@@ -265,7 +265,7 @@ def test_a_hold_shows_in_the_funnel_and_a_tenant_that_uses_less_goes_first(shari
     host.pod(runs=9, capacity={"cpu": 4})
     for name, tenant, cpu in (("running", "x", 2), ("large", "x", 4), ("r", "x", 2), ("other", "z", 4)):
         host.run(name, labels={"tenant": tenant}, requests={"cpu": cpu})
-        host.settle()
+        host.advance(1)
     answer = ask(host)
     assert (answer["reason"], answer["plugin"]) == ("RoomHeld", "Backfill")
     assert answer["groups"][0]["text"] == "Backfill: RoomHeld (held for large)"

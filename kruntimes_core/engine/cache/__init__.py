@@ -1,6 +1,6 @@
 """The scheduler's cache of the cluster: Pods with what they carry, workspaces, targets, snapshots."""
 
-from kruntimes_core.engine.cache.cache import Cache, CacheEventHandler
+from kruntimes_core.engine.cache.cache import Cache, CacheEventHandler, offered_capacity
 from kruntimes_core.engine.cache.heartbeats import next_heartbeat
 from kruntimes_core.engine.cache.pods import (
     Allocation,
@@ -25,4 +25,5 @@ __all__ = [
     "RunKey",
     "carrying",
     "next_heartbeat",
+    "offered_capacity",
 ]

@@ -10,11 +10,12 @@ from typing import Protocol
 
 from immutables import Map
 
+from kruntimes_core.engine.cache.durations import RecentDurations
 from kruntimes_core.engine.cache.pods import Allocation, Allocations, PodCache, RunKey
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.model.kept_values import NOTHING_WATCHED, Watched
 from kruntimes_core.model.metadata import newer_than_list, older, within_list
-from kruntimes_core.model.pod import Capacity, RuntimePod
+from kruntimes_core.model.pod import Capacity, RuntimePod, offers_capacity
 from kruntimes_core.model.selectors import LabelSet
 from kruntimes_core.model.snapshot import Pods, Snapshot
 from kruntimes_core.model.targets import Targets
@@ -25,16 +26,18 @@ from kruntimes_core.model.workspace import Workspace, WorkspaceObservation
 class CacheEventHandler(Protocol):
     """Notified of each change of a value, at once. The scheduling queue implements it."""
 
-    def pod_changed(self, namespace: str, runtime: str, cause: WakeupSource) -> None:
-        """A Pod of the Runtime is new, changed or gone."""
+    def pod_changed(
+        self, namespace: str, runtime: str, name: str, pod: RuntimePod | None, cause: WakeupSource
+    ) -> None:
+        """A Pod of the Runtime is new or changed, or gone if `pod` is None."""
 
     def targets_changed(
         self, namespace: str, labels: LabelSet, before: Targets, after: Targets, cause: WakeupSource
     ) -> None:
         """The namespace has more or fewer targets with these labels."""
 
-    def usage_changed(self, namespace: str, usage: Usage, cause: WakeupSource) -> None:
-        """The Runs of the namespace use more or less; only while usage is counted."""
+    def usage_changed(self, namespace: str, labels: LabelSet, usage: Usage, cause: WakeupSource) -> None:
+        """A Run with these labels began or ended; only while usage is counted."""
 
     def workspace_changed(self, namespace: str, name: str) -> None:
         """A workspace is new, changed or gone."""
@@ -50,7 +53,7 @@ class UsageHandler(Protocol):
         """An allocation began or ended."""
 
     def offered(self, namespace: str, runtime: str, capacity: Capacity, sign: int) -> None:
-        """A Pod with this capacity became available, or is not any more."""
+        """A Pod with this capacity began or ceased to take new Runs."""
 
 
 @dataclass(slots=True)
@@ -88,6 +91,7 @@ class Cache:
         self.watched: Callable[[str], Watched] = lambda runtime: NOTHING_WATCHED
         """What the plugins of a Runtime keep of other objects."""
         self.pods = PodCache(self._put_pod, self._allocations, heartbeat_staleness)
+        self.durations = RecentDurations()
         self.workspaces = WorkspaceCache(self._put_workspace)
         self.workspaces_forbidden_in: frozenset[str | None] = frozenset()
         """The namespaces whose workspaces the scheduler may not read; None stands for all."""
@@ -106,6 +110,7 @@ class Cache:
             workspaces_forbidden=not self.workspaces_forbidden_in.isdisjoint((None, namespace)),
             now=wall,
             usage=info.usage,
+            durations=self.durations.of(namespace, runtime),
             watched=self.watched(runtime),
         )
 
@@ -156,8 +161,8 @@ class Cache:
     def allocate(self, run: RunKey, allocation: Allocation | None, cause: WakeupSource) -> None:
         """Set what a Run holds: as observed, as assumed, or nothing. cause: the source of any wakeups."""
         changes = self._allocations.replace(run, allocation)
-        if len(changes) > 1 and changes[0][0] == replace(changes[1][0], latest_end=changes[0][0].latest_end):
-            self.pods.allocation_changed(changes[1][0], cause)  # only the Pod knows of ends
+        if len(changes) > 1 and changes[0][0] == replace(changes[1][0], active=changes[0][0].active):
+            self.pods.allocation_changed(changes[1][0], cause)  # only the Pod knows the starts
             return
         for changed, sign in changes:
             self.pods.allocation_changed(changed, cause)
@@ -174,8 +179,8 @@ class Cache:
             return
         for (namespace, runtime), pods in self.runtimes().items():
             for pod in pods.values():
-                if pod.available:
-                    handler.offered(namespace, runtime, pod.capacity, 1)
+                if (capacity := offered_capacity(pod)) is not None:
+                    handler.offered(namespace, runtime, capacity, 1)
         for allocation in self._allocations.all():
             self._count(handler, allocation, 1, WakeupSource.RELOAD)
 
@@ -183,7 +188,7 @@ class Cache:
         info = self._infos[allocation.namespace]
         info.usage = info.usage.changed_by(allocation.labels, allocation.request, sign)
         handler.allocated(allocation, sign)
-        self._handler.usage_changed(allocation.namespace, info.usage, cause)
+        self._handler.usage_changed(allocation.namespace, allocation.labels, info.usage, cause)
 
     def forbid_workspaces(self, namespace: str | None, forbidden: bool) -> None:
         """Set whether the workspaces of a namespace (None: of all) may not be read."""
@@ -200,15 +205,16 @@ class Cache:
     ) -> None:
         info = self._infos[namespace]
         pods = info.pods.get(runtime, self._no_pods)
-        if self._usage_handler is not None and (before := _offer(pods.get(name))) != (after := _offer(pod)):
-            for capacity, sign in ((after, 1), (before, -1)):
+        if self._usage_handler is not None:
+            before, after = offered_capacity(pods.get(name)), offered_capacity(pod)
+            for capacity, sign in ((after, 1), (before, -1)) if before != after else ():
                 if capacity is not None:
                     self._usage_handler.offered(namespace, runtime, capacity, sign)
         info.pods[runtime] = pods.replacing(name, pod)
         if pod is None and not info.pods[runtime]:
             del info.pods[runtime]
         self._changed(namespace, info)
-        self._handler.pod_changed(namespace, runtime, cause)
+        self._handler.pod_changed(namespace, runtime, name, pod, cause)
 
     def _put_workspace(self, namespace: str, name: str, workspace: Workspace | None) -> None:
         info = self._infos[namespace]
@@ -237,8 +243,9 @@ class Cache:
             del self._infos[namespace]
 
 
-def _offer(pod: RuntimePod | None) -> Capacity | None:
-    return pod.capacity if pod is not None and pod.available else None
+def offered_capacity(pod: RuntimePod | None) -> Capacity | None:
+    """What a Pod adds to the capacity of its Runtime; None if it takes no new Runs."""
+    return pod.capacity if pod is not None and offers_capacity(pod) else None
 
 
 class WorkspaceCache:

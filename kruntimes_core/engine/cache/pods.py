@@ -10,8 +10,7 @@ import heapq
 from bisect import insort
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
-from datetime import datetime
-from operator import itemgetter
+from operator import attrgetter
 from typing import NamedTuple
 
 from kruntimes_core.engine.cache.heartbeats import Heartbeat, LastHeartbeats, next_heartbeat
@@ -19,7 +18,7 @@ from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.metadata import newer_than_list, older, within_list
-from kruntimes_core.model.pod import PodObservation, RuntimePod, Unavailability
+from kruntimes_core.model.pod import ActiveRun, PodObservation, RuntimePod, Unavailability
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import LabelSet
 from kruntimes_core.model.targets import Targets
@@ -33,6 +32,7 @@ PodKey = tuple[str, str]
 """(namespace, name)."""
 PodChanged = Callable[[str, str, str, RuntimePod | None, WakeupSource], None]
 """Called with namespace, Runtime, name, the new value (None: the Pod is gone), and what caused the change."""
+_latest_end = attrgetter("latest_end")
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +46,7 @@ class Allocation:
     labels: LabelSet
     run_name: str = field(default="", compare=False)
     runtime: str = ""
-    latest_end: datetime | None = None
+    active: ActiveRun | None = None
     """Known only while holds need it: each change of it is a change of the Pod."""
 
     @property
@@ -67,26 +67,27 @@ class PodAllocations:
 
     usage: FrozenMap[str, int] = field(default_factory=FrozenMap)
     targets: Targets = field(default_factory=Targets)
-    latest_ends: tuple[tuple[datetime, Request], ...] = ()
+    runs: tuple[ActiveRun, ...] = ()
+    """In the order of their latest ends."""
 
     def changed_by(self, allocation: Allocation, sign: int) -> PodAllocations:
         """The sum after adding (`sign` 1) or removing (-1) an allocation."""
-        usage, ends = FrozenMap(added(self.usage, allocation.request, sign)), self.latest_ends
-        if allocation.latest_end is not None:
-            end, changed = (allocation.latest_end, allocation.request), list(ends)
+        usage, runs = FrozenMap(added(self.usage, allocation.request, sign)), self.runs
+        if (run := allocation.active) is not None:
+            changed = list(runs)
             if sign > 0:
-                insort(changed, end, key=itemgetter(0))
-            elif end in changed:
-                changed.remove(end)
-            ends = tuple(changed)
-        return PodAllocations(usage, self.targets.changed_by(allocation.labels, sign), ends)
+                insort(changed, run, key=_latest_end)
+            elif run in changed:
+                changed.remove(run)
+            runs = tuple(changed)
+        return PodAllocations(usage, self.targets.changed_by(allocation.labels, sign), runs)
 
     def __add__(self, other: PodAllocations) -> PodAllocations:
         targets = self.targets
         for labels, number in other.targets.items():
             targets = targets.changed_by(labels, number)
-        ends = tuple(sorted(self.latest_ends + other.latest_ends, key=itemgetter(0)))
-        return PodAllocations(FrozenMap(added(self.usage, other.usage)), targets, ends)
+        runs = tuple(sorted(self.runs + other.runs, key=_latest_end))
+        return PodAllocations(FrozenMap(added(self.usage, other.usage)), targets, runs)
 
 
 class Allocations:
@@ -332,7 +333,8 @@ def carrying(pod: RuntimePod, carried: PodAllocations) -> RuntimePod:
         usage=carried.usage,
         targets=carried.targets,
         unavailable=pod.unavailable,
-        latest_ends=carried.latest_ends,
+        latest_ends=tuple([(run.latest_end, run.request) for run in carried.runs]) if carried.runs else (),
+        runs=carried.runs,
     )
 
 

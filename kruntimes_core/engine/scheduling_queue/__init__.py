@@ -2,7 +2,7 @@
 
 from kruntimes_core.engine.scheduling_queue.backoff import RunBackoff
 from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass
-from kruntimes_core.engine.scheduling_queue.groups import Group, Groups
+from kruntimes_core.engine.scheduling_queue.groups import DueGroups, GroupResult, Groups
 from kruntimes_core.engine.scheduling_queue.pending_index import (
     Bucket,
     BucketMember,
@@ -11,19 +11,32 @@ from kruntimes_core.engine.scheduling_queue.pending_index import (
 )
 from kruntimes_core.engine.scheduling_queue.queue_sort import check_key
 from kruntimes_core.engine.scheduling_queue.scheduling_queue import SMALLEST_PAUSE, SchedulingQueue
+from kruntimes_core.engine.scheduling_queue.shares import (
+    Group,
+    GroupRecord,
+    Shares,
+    SharesRecord,
+    dominant_share,
+)
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
 
 __all__ = [
     "SMALLEST_PAUSE",
     "Bucket",
     "BucketMember",
+    "DueGroups",
     "EquivalenceClass",
     "Group",
+    "GroupRecord",
+    "GroupResult",
     "Groups",
     "PendingIndex",
     "PendingState",
     "RunBackoff",
     "SchedulingQueue",
+    "Shares",
+    "SharesRecord",
     "UnschedulableRuns",
     "check_key",
+    "dominant_share",
 ]

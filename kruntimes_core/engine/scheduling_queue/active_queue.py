@@ -4,36 +4,55 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Set
-from math import inf
+from dataclasses import dataclass, field
 
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.profile_queue import NO_PROFILES
 from kruntimes_core.engine.runs import Order, RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass
-from kruntimes_core.engine.scheduling_queue.groups import Group, Groups
+from kruntimes_core.engine.scheduling_queue.group_order import GroupOrder
+from kruntimes_core.engine.scheduling_queue.groups import Groups
 from kruntimes_core.engine.scheduling_queue.queue_sort import turn_of
-from kruntimes_core.model.run import Run
+from kruntimes_core.engine.scheduling_queue.shares import Group
 
 _CLEANED_EVERY = 1024
 
 _Item = tuple[Order, int, RunEntry | EquivalenceClass, int]
 """(order, serial number, target, token). The unique number keeps the heap from comparing targets."""
-_GroupItem = tuple[tuple[float, float], Order, int, Group, int]
-"""(rank, order of its first item, serial number, group, token)."""
+
+
+@dataclass(slots=True, eq=False)
+class _GroupedRuntime:
+    """The items of a Runtime that has groups."""
+
+    key: tuple[str, str]
+    heaps: dict[Group, list[_Item]] = field(default_factory=dict)
+    groups: GroupOrder = field(default_factory=GroupOrder)
+    entry: _RuntimeItem | None = None
+    """Its one entry in the heap of Runtimes that is not stale."""
+
+
+_RuntimeItem = tuple[Order, int, tuple[str, str]]
+"""(order of its next item, serial number, namespace and Runtime)."""
 
 
 class ActiveQueue:
     """Runs in their order; a class takes the position of its first Run.
 
-    Each profile has a heap of its own, so that leaving out a profile costs nothing for each of its Runs.
-    With groups, each group has a heap, and the profile's holds the groups: a new key then moves one item.
+    Nothing is removed from the middle of a heap. An item is stale if the token of its target has changed, and
+    it is dropped when it comes to the top.
+
+    Each profile has a heap of its own, so that leaving out a profile costs nothing for each of its Runs. With
+    groups, each group has a heap, and the next item of a Runtime is the first of its first group. The ranks
+    of different Runtimes cannot be compared, so Runtimes go by the order of their next items.
     """
 
     def __init__(self, profiles: CurrentProfiles, groups: Groups) -> None:
         self._profiles = profiles
         self._groups = groups
         self._heaps: dict[str, list[_Item]] = {}
-        self._group_heaps: dict[str, list[_GroupItem]] = {}
+        self._grouped: dict[tuple[str, str], _GroupedRuntime] = {}
+        self._runtime_heaps: dict[str, list[_RuntimeItem]] = {}
         self._without: Set[str] = NO_PROFILES
         self._peeked: list[_Item] = []
         """The heap whose first item `peek` gave last."""
@@ -41,34 +60,29 @@ class ActiveQueue:
         self._cleaned_at = _CLEANED_EVERY
 
     def push(self, entry: RunEntry) -> None:
-        """Queue a Run, unless it is queued."""
-        if entry.stage is not Stage.QUEUED:
+        """Queue a Run, unless it is queued in its group already."""
+        former = group = None
+        if self._profiles.groups:
+            former, group = self._groups.of(entry), self._groups.join(entry)
+        if entry.stage is not Stage.QUEUED or group is not former:
             entry.enter(Stage.QUEUED)
-            self._push(self._profiles.of(entry.run).name, entry.run, turn_of(entry), entry)
-
-    def push_first(self, entry: RunEntry) -> None:
-        """Queue a Run ahead of all groups, whatever their keys are."""
-        run, profile = entry.run, self._profiles.of(entry.run)
-        entry.enter(Stage.QUEUED)
-        self._number += 1
-        item = (entry.order, self._number, entry, entry.token)
-        self.push_group(Group("", run.namespace, run.runtime, profile, key=-inf, heap=[item]))
+            self._push(self._profiles.of(entry.run).name, group, turn_of(entry), entry)
 
     def push_class(self, waiting: EquivalenceClass) -> None:
         """Queue a class at the place of its first Run."""
         first = waiting.first()
         if first is not None:
             waiting.void()
-            self._push(waiting.key[2], first.run, first.order, waiting)
+            self._push(waiting.key.profile, self._groups.of(first), first.order, waiting)
 
-    def push_group(self, group: Group) -> None:
-        """Queue a group at the place that its key and its first item have now."""
-        if group.heap:
-            self._number += 1
-            group.token += 1
-            rank = group.rank(self._groups.clock.now.ticks)
-            item = (rank, group.heap[0][0], self._number, group, group.token)
-            heapq.heappush(self._group_heaps.setdefault(group.profile.name, []), item)
+    def rerank(self, group: Group) -> None:
+        """The rank of a group has changed."""
+        if (runtime := self._grouped.get((group.namespace, group.runtime))) is not None:
+            runtime.groups.rerank(group)
+
+    def forget_groups(self) -> None:
+        """Drop the items of all groups. The caller queues their Runs again."""
+        self._grouped, self._runtime_heaps = {}, {}
 
     def pop(self, without: Set[str] = NO_PROFILES) -> RunEntry | EquivalenceClass | None:
         """The Run or class that is next; None when nothing can be tried. without: names of profiles."""
@@ -88,10 +102,10 @@ class ActiveQueue:
         for profile, heap in self._heaps.items():
             if profile not in self._without and self._has_first(heap) and (best is None or heap[0] < best[0]):
                 best = heap
-        for profile, groups in self._group_heaps.items():
-            first = self._first_group(groups) if profile not in self._without else None
-            if first is not None and (best is None or first.heap[0] < best[0]):
-                best = first.heap
+        for profile, runtimes in self._runtime_heaps.items():
+            first = self._next_of_runtimes(runtimes) if profile not in self._without else None
+            if first is not None and (best is None or first[0] < best[0]):
+                best = first
         if best is None:
             return None
         self._peeked = best
@@ -103,8 +117,7 @@ class ActiveQueue:
     def _has_first(self, heap: list[_Item]) -> bool:
         """Drop stale entries from the top of a heap. Returns whether one is left."""
         while heap:
-            order, _, target, token = heap[0]
-            moved = False
+            order, number, target, token = heap[0]
             if token == target.token:
                 if isinstance(target, RunEntry):
                     return True
@@ -112,52 +125,76 @@ class ActiveQueue:
                 if first is not None and target.awake and not target.in_cycle:
                     if first.order == order:
                         return True
-                    moved = True
+                    heapq.heapreplace(heap, (first.order, number, target, token))
+                    continue
             heapq.heappop(heap)
-            if moved and not isinstance(target, RunEntry):
-                self.push_class(target)
         return False
 
-    def _first_group(self, groups: list[_GroupItem]) -> Group | None:
-        """The group whose turn it is. Stale entries are dropped, as by `_has_first`."""
-        while groups:
-            item = groups[0]
-            _, order, _, group, token = item
-            current = token == group.token and self._has_first(group.heap)
-            if not groups or groups[0] is not item:
-                continue  # a class of the group has moved, and the group with it
-            if current and token == group.token and group.heap[0][0] is order:
-                return group
-            heapq.heappop(groups)
-            if current and token == group.token:
-                self.push_group(group)
+    def _next_of_runtimes(self, runtimes: list[_RuntimeItem]) -> list[_Item] | None:
+        """The heap of the group whose turn it is, in the first Runtime."""
+        while runtimes:
+            order, number, key = entry = runtimes[0]
+            runtime = self._grouped.get(key)
+            if runtime is None or runtime.entry is not entry:
+                heapq.heappop(runtimes)
+            elif (heap := self._next_of_groups(runtime)) is None:
+                del self._grouped[key]
+            elif heap[0][0] is order or len(runtimes) == 1:
+                return heap
+            else:
+                runtime.entry = (heap[0][0], number, key)
+                heapq.heapreplace(runtimes, runtime.entry)
         return None
 
-    def _push(self, profile: str, run: Run, order: Order, target: RunEntry | EquivalenceClass) -> None:
+    def _next_of_groups(self, runtime: _GroupedRuntime) -> list[_Item] | None:
+        self._groups.advance(*runtime.key)
+        while (group := runtime.groups.first()) is not None:
+            if self._has_first(runtime.heaps[group]):
+                return runtime.heaps[group]
+            del runtime.heaps[group]
+            runtime.groups.remove(group)
+        return None
+
+    def _push(
+        self, profile: str, group: Group | None, order: Order, target: RunEntry | EquivalenceClass
+    ) -> None:
         self._number += 1
-        item = (order, self._number, target, target.token)
-        group = self._groups.of(run)
-        if group is None:
-            heapq.heappush(self._heaps.setdefault(profile, []), item)
-        else:
-            heapq.heappush(group.heap, item)
-            self._groups.queued(group)
-            if group.heap[0] is item:
-                self.push_group(group)
+        heap = self._heaps.setdefault(profile, []) if group is None else self._heap_of(profile, group, order)
+        heapq.heappush(heap, (order, self._number, target, target.token))
         if self._number >= self._cleaned_at:
-            self._drop_void()
+            self._drop_stale()
+
+    def _heap_of(self, profile: str, group: Group, order: Order) -> list[_Item]:
+        """The heap of a group, for a new item with this order."""
+        key = (group.namespace, group.runtime)
+        runtime = self._grouped.get(key) or self._grouped.setdefault(key, _GroupedRuntime(key))
+        if runtime.entry is None or order < runtime.entry[0]:
+            runtime.entry = (order, self._number, key)
+            heapq.heappush(self._runtime_heaps.setdefault(profile, []), runtime.entry)
+        if group not in runtime.heaps:
+            runtime.heaps[group] = []
+            runtime.groups.put(group)
+        return runtime.heaps[group]
 
     def _all_heaps(self) -> list[list[_Item]]:
-        items = [item for groups in self._group_heaps.values() for item in groups]
-        return [*self._heaps.values(), *[group.heap for *_, group, token in items if token == group.token]]
+        grouped = [heap for runtime in self._grouped.values() for heap in runtime.heaps.values()]
+        return [*self._heaps.values(), *grouped]
 
-    def _drop_void(self) -> None:
-        """Drop stale entries. A standby never pops, so they would keep deleted Runs in memory."""
+    def _drop_stale(self) -> None:
+        """A standby never pops, so stale entries would keep deleted Runs in memory."""
         for heap in self._all_heaps():
             heap[:] = [item for item in heap if item[3] == item[2].token]
             heapq.heapify(heap)
-        for groups in self._group_heaps.values():
-            groups[:] = [item for item in groups if item[4] == item[3].token and item[3].heap]
-            heapq.heapify(groups)
+        for runtime in list(self._grouped.values()):
+            for group in [group for group, heap in runtime.heaps.items() if not heap]:
+                del runtime.heaps[group]
+                runtime.groups.remove(group)
+            if not runtime.heaps:
+                del self._grouped[runtime.key]
+        for runtimes in self._runtime_heaps.values():
+            runtimes[:] = [
+                one for one in runtimes if one[2] in self._grouped and self._grouped[one[2]].entry is one
+            ]
+            heapq.heapify(runtimes)
         # A long queue is looked at less often, so that a push costs the same however long it is.
         self._cleaned_at = self._number + max(len(self), _CLEANED_EVERY)

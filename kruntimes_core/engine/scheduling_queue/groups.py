@@ -1,178 +1,219 @@
-"""Groups: what the Runs of each tenant use on a Runtime, and so whose turn it is.
-
-A plugin's `group_key` orders the groups by what they use now. Equal keys go by accumulated use, or a group
-with short Runs would lose its slot to the others at each end (docs/design/scheduling.md).
-"""
+"""Groups: keeps the shares of every Runtime up to date, and says when to call the plugin for a group."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Set
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterator, Mapping, Set
 from itertools import islice
-from math import exp, inf
-from typing import Any
+from math import inf
+from typing import NamedTuple
 
 from kruntimes_core.engine.cache import Allocation
-from kruntimes_core.engine.clock import SECOND, EngineClock
+from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.current_profiles import CurrentProfiles
+from kruntimes_core.engine.runs import RunEntry
+from kruntimes_core.engine.scheduling_queue.shares import Group, Shares, SharesRecord, dominant_share
 from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.model.pod import Capacity
-from kruntimes_core.model.run import Run
 from kruntimes_core.model.usage import added
 
-_MEMORY = 3_600 * SECOND
-"""In ticks: the time in which accumulated use decays to 1/e."""
-_IDLE_GROUPS = 4_096
-"""Users write labels. When so many groups were added, those without Runs are forgotten."""
-_KEYS_AT_ONCE = 1_000
-_NO_CAPACITY = Capacity()
+_GROUPS_AT_ONCE = 250
 
 
-@dataclass(slots=True, eq=False)
-class Group:
-    """The Runs of one namespace and Runtime with the same value of the group label."""
+class GroupResult(NamedTuple):
+    """What the plugin returned for a group. cost: None if the plugin has no `group_cost`."""
 
-    name: str
-    namespace: str
-    runtime: str
+    key: float
+    cost: float | None
+
+
+class DueGroups(NamedTuple):
+    """Groups of one Runtime for which the plugin is to be called."""
+
     profile: Profile
-    used: Mapping[str, int] = field(default_factory=dict)
-    """Replaced, never changed, so that any thread may read it."""
-    key: float = 0.0
-    stale: bool = True
-    """Whether an argument of `group_key` has changed since the last call."""
-    error: PluginError | None = None
-    share: float = 0.0
-    """The greatest fraction of a resource's capacity that it uses."""
-    accumulated: float = 0.0
-    """The decaying mean of `share`, as of `counted_at`."""
-    counted_at: int = 0
-    heap: list[Any] = field(default_factory=list)
-    """Its part of the active queue, which alone uses this and `token`."""
-    token: int = 0
-
-    def rank(self, now: int) -> tuple[float, float]:
-        """Its place among the groups: the smallest goes first. now: in ticks."""
-        kept = exp((self.counted_at - now) / _MEMORY)
-        # Exact while no time passes, so that rounding breaks no tie.
-        return self.key, self.accumulated * kept + self.share * (1 - kept)
+    capacity: Capacity
+    groups: list[Group]
 
 
 class Groups:
-    """All groups, and the available capacity of each Runtime. It is the cache's `UsageHandler`."""
+    """The shares of all Runtimes whose profile has groups. It is the cache's `UsageHandler`."""
 
     def __init__(self, profiles: CurrentProfiles, clock: EngineClock) -> None:
         self._profiles = profiles
-        self.clock = clock
-        self.clear()
+        self._clock = clock
+        self.reranked: Callable[[Group], None] = lambda group: None
+        """Called when the rank of a group has changed for another reason than time."""
+        self._shares: dict[tuple[str, str], Shares] = {}
+        self._due: dict[str, dict[Shares, None]] = {}
+        """By profile: the Runtimes in which Runs wait and groups are outdated."""
+        self._waiting: dict[RunEntry, Group] = {}
+        self._joined = 0
 
     def clear(self) -> None:
-        """Forget everything, before usage is counted anew."""
-        self._groups: dict[tuple[str, str], dict[str, Group]] = {}
-        self._capacities: dict[tuple[str, str], Capacity] = {}
-        self._due: dict[str, dict[Group, None]] = {}
-        """The stale groups that have Runs to try, by profile."""
-        self._until_tidied = _IDLE_GROUPS
+        """Forget everything, before usage is counted anew and all Runs are queued again."""
+        self._shares, self._due, self._waiting = {}, {}, {}
 
     # Reading
 
-    def of(self, run: Run) -> Group | None:
-        """The group of a Run; None if its profile has no groups."""
-        if not self._profiles.groups:
-            return None
-        return self._group(run.namespace, run.runtime, run.labels)
+    def __iter__(self) -> Iterator[Shares]:
+        return iter(self._shares.values())
 
-    def of_runtime(self, namespace: str, runtime: str) -> Mapping[str, Group]:
-        """The groups of a Runtime by name, with some that have no Runs any more."""
-        return self._groups.get((namespace, runtime), {})
+    def of(self, entry: RunEntry) -> Group | None:
+        """The group of a Run that waits for a Pod; None if its profile has no groups."""
+        return self._waiting.get(entry)
 
-    def capacity(self, namespace: str, runtime: str) -> Capacity:
-        """The sum over the available Pods of a Runtime."""
-        return self._capacities.get((namespace, runtime), _NO_CAPACITY)
+    def of_runtime(self, namespace: str, runtime: str) -> Shares | None:
+        """The shares of a Runtime, if it has groups."""
+        return self._shares.get((namespace, runtime))
 
-    def error(self, run: Run) -> PluginError | None:
-        """Why the group of a Run has no key."""
-        group = self.of(run)
+    def error(self, entry: RunEntry) -> PluginError | None:
+        """Why the group of a waiting Run has no rank."""
+        group = self._waiting.get(entry)
         return group.error if group is not None else None
 
-    def __iter__(self) -> Iterator[Group]:
-        return (group for groups in self._groups.values() for group in groups.values())
+    def advance(self, namespace: str, runtime: str) -> None:
+        """Bring the ranks of a Runtime's groups up to the present."""
+        if (shares := self._shares.get((namespace, runtime))) is not None:
+            shares.advance(self._clock.now.ticks)
+
+    # Runs that wait
+
+    def join(self, entry: RunEntry) -> Group | None:
+        """Count a Run as waiting in the group that its labels name now, and return that group."""
+        run, former = entry.run, self._waiting.get(entry)
+        name = self._profiles.dependencies(self._profiles.of(run)).group_of(run)
+        if name is None or (former is not None and former.name == name):
+            return former
+        shares = self._current(run.namespace, run.runtime)
+        group = self._waiting[entry] = shares.group(name)
+        self._joined += 1
+        shares.begin_waiting(group, self._joined)
+        entry.note_level(shares.level)
+        if former is not None:
+            shares.end_waiting(former)
+        if group.waiting == 1 or group.error is not None:
+            self._outdate(shares, group)
+        return group
+
+    def leave(self, entry: RunEntry, placed: bool = False) -> None:
+        """A Run does not wait for a Pod any more."""
+        group = self._waiting.pop(entry, None)
+        if group is None:
+            return
+        shares = self._current(group.namespace, group.runtime)
+        if placed:
+            shares.placed(group, entry.level_at_arrival)
+            self.reranked(group)
+        shares.end_waiting(group)
+        self._tidy(shares)
+
+    def reset(self) -> None:
+        """Let all charges begin at zero, so that a leader's order does not depend on its time as a standby."""
+        for entry in self._waiting:
+            entry.note_level(0.0)
+        for shares in self:
+            self.restore(shares.namespace, shares.runtime, None)
+
+    def restore(self, namespace: str, runtime: str, record: SharesRecord | None) -> None:
+        """Take over the charges of a copy, after the waiting Runs have joined. None resets them."""
+        if (shares := self._shares.get((namespace, runtime))) is None:
+            return
+        shares.advance(self._clock.now.ticks)
+        if record is None:
+            shares.reset()
+        else:
+            shares.restore(record)
+        for group in shares.groups.values():
+            self._joined = max(self._joined, group.since)
+            self.reranked(group)
 
     # Events of the cache
 
     def allocated(self, allocation: Allocation, sign: int) -> None:
         """See `UsageHandler`."""
-        group = self._group(allocation.namespace, allocation.runtime, allocation.labels)
-        if group is not None:
-            group.used = added(group.used, allocation.request, sign)
-            self._changed(group)
+        label = self._label(allocation.runtime)
+        if label is not None:
+            name = allocation.labels.get(label, "")
+            self.use(allocation.namespace, allocation.runtime, name, allocation.request, sign)
+
+    def use(self, namespace: str, runtime: str, name: str, amounts: Mapping[str, int], sign: int) -> None:
+        """A group uses more (`sign` 1) or less (-1)."""
+        shares = self._current(namespace, runtime)
+        group = shares.group(name)
+        group.used = added(group.used, amounts, sign)
+        shares.update(group)
+        if group.used or group.waiting:
+            self._outdate(shares, group)
+        self._tidy(shares)
 
     def offered(self, namespace: str, runtime: str, capacity: Capacity, sign: int) -> None:
         """See `UsageHandler`."""
-        if total := added(self._capacities.pop((namespace, runtime), _NO_CAPACITY), capacity, sign):
-            self._capacities[namespace, runtime] = Capacity(total)
-        for group in self.of_runtime(namespace, runtime).values():
-            self._changed(group)
+        if self._label(runtime) is None:
+            return
+        shares = self._current(namespace, runtime)
+        shares.capacity = Capacity(added(shares.capacity, capacity, sign))
+        has_keys = self._profiles.dependencies(shares.profile).group_keys
+        for group in shares.groups.values() if has_keys else shares.running:
+            self._outdate(shares, group)
+        self._tidy(shares)
 
-    def forget_history(self) -> None:
-        """Let accumulated use begin at zero, so that a leader's order does not depend on its age."""
-        for group in self:
-            group.accumulated, group.counted_at = 0.0, self.clock.now.ticks
+    # Calls of the plugin
 
-    # Keys
+    def take_due(self, without: Set[str]) -> DueGroups | None:
+        """The next groups for which the plugin is to be called. without: names of profiles."""
+        for profile in [name for name in self._due if name not in without] if self._due else ():
+            runtimes = self._due[profile]
+            shares = next(iter(runtimes))
+            groups = list(islice(shares.outdated, _GROUPS_AT_ONCE))
+            for group in groups:
+                del shares.outdated[group]
+            if not shares.outdated:
+                self._not_due(shares)
+            return DueGroups(shares.profile, shares.capacity, groups)
+        return None
 
-    def queued(self, group: Group) -> None:
-        """The group has a Run to try, and so needs a current key."""
-        if group.stale or group.error is not None:
-            self._due.setdefault(group.profile.name, {})[group] = None
-
-    def take_due(self, without: Set[str]) -> list[Group]:
-        """Groups of one profile for which `group_key` is to be called. without: names of profiles."""
-        profile = next((name for name in self._due if name not in without), None)
-        if profile is None:
-            return []
-        due = self._due[profile]
-        groups = list(islice(due, _KEYS_AT_ONCE))
-        for group in groups:
-            group.stale = False
-            del due[group]
-        if not due:
-            del self._due[profile]
-        return groups
-
-    def keyed(self, group: Group, answer: float | PluginError) -> None:
-        """Keep what the plugin answered. A group without a key goes last."""
-        group.key, group.error = (inf, answer) if isinstance(answer, PluginError) else (answer, None)
+    def ranked(self, group: Group, result: GroupResult | PluginError) -> None:
+        """Keep what the plugin returned. A group for which it failed goes last."""
+        shares = self._shares.get((group.namespace, group.runtime))
+        if shares is None or shares.groups.get(group.name) is not group:
+            return
+        shares.advance(self._clock.now.ticks)
+        group.error = result if isinstance(result, PluginError) else None
+        group.key, cost = GroupResult(inf, None) if isinstance(result, PluginError) else result
+        group.cost = cost if cost is not None and group.used else dominant_share(group.used, shares.capacity)
+        self.reranked(group)
 
     # Inside
 
-    def _group(self, namespace: str, runtime: str, labels: Mapping[str, str]) -> Group | None:
-        profile = self._profiles.current.of(runtime)
-        label = self._profiles.dependencies(profile).group_label
-        if label is None:
-            return None
-        name = labels.get(label, "")
-        group = self.of_runtime(namespace, runtime).get(name)
-        if group is None:
-            self._tidy()
-            group = Group(name, namespace, runtime, profile, counted_at=self.clock.now.ticks)
-            self._groups.setdefault((namespace, runtime), {})[name] = group
-        return group
+    def _label(self, runtime: str) -> str | None:
+        return self._profiles.dependencies(self._profiles.current.of(runtime)).group_label
 
-    def _changed(self, group: Group) -> None:
-        now, capacity = self.clock.now.ticks, self.capacity(group.namespace, group.runtime)
-        group.accumulated, group.counted_at = group.rank(now)[1], now
-        shares = [amount / capacity[name] for name, amount in group.used.items() if name in capacity]
-        group.share, group.stale = float(max(shares, default=0)), True
-        if group.heap:
-            self.queued(group)
+    def _current(self, namespace: str, runtime: str) -> Shares:
+        """The shares of a Runtime, charged up to the present."""
+        now, shares = self._clock.now.ticks, self._shares.get((namespace, runtime))
+        if shares is None:
+            profile = self._profiles.current.of(runtime)
+            shares = self._shares[namespace, runtime] = Shares(namespace, runtime, profile, now)
+        shares.advance(now)
+        return shares
 
-    def _tidy(self) -> None:
-        self._until_tidied -= 1
-        if self._until_tidied > 0:
-            return
-        kept = [group for group in self if group.used or group.heap]
-        self._groups = {}
-        for group in kept:
-            self._groups.setdefault((group.namespace, group.runtime), {})[group.name] = group
-        self._until_tidied = _IDLE_GROUPS + len(kept)
+    def _outdate(self, shares: Shares, group: Group) -> None:
+        """An argument of the plugin has changed. The call is put off until some Run of the Runtime waits."""
+        if group.used or self._profiles.dependencies(shares.profile).group_keys:
+            shares.outdated[group] = None
+        else:
+            group.key, group.error = 0.0, None
+        self.reranked(group)
+        if shares.waiting and shares.outdated:
+            self._due.setdefault(shares.profile.name, {})[shares] = None
+
+    def _not_due(self, shares: Shares) -> None:
+        runtimes = self._due.get(shares.profile.name, {})
+        runtimes.pop(shares, None)
+        if not runtimes:
+            self._due.pop(shares.profile.name, None)
+
+    def _tidy(self, shares: Shares) -> None:
+        if not (shares.waiting and shares.outdated):
+            self._not_due(shares)
+        if not shares.groups and not shares.capacity:
+            del self._shares[shares.namespace, shares.runtime]

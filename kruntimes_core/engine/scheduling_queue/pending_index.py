@@ -134,6 +134,12 @@ class PendingIndex:
         bucket.size += 1
         heapq.heappush(bucket.heap, member)
 
+    def clear(self) -> None:
+        """Take all Runs out."""
+        for bucket in self._buckets.values():
+            bucket.heap.clear()
+        self._buckets, self._members = {}, {}
+
     def requeued(self, entry: RunEntry) -> None:
         """Mark a Run as queued. A Run whose cause has a tier keeps that cause until it has been tried."""
         bucket = self.bucket_of(entry)

@@ -1,8 +1,17 @@
-"""The scheduling queue: active Runs, Runs in backoff or awaiting a queue key, and unschedulable ones."""
+"""The scheduling queue: which Pending Run is tried next.
+
+Each Pending Run is in exactly one place, unless it is being scheduled or bound: it awaits its queue key, is
+in the active queue, is in backoff, or waits in an equivalence class. For example, a new Run gets its key and
+enters the active queue. If its plan finds no Pod, it joins a class. When a slot becomes free, the class
+enters the active queue at the place of its first Run, and that Run is planned again.
+
+The queue also keeps what decides between waiting Runs: the shares of groups, and the holds. It calls no
+plugin and knows no API, so an explanation can replay the future on a queue of its own.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Set
+from collections.abc import Iterable, Set
 from datetime import datetime
 
 from kruntimes_core.engine.clock import SECOND, EngineClock, Timers
@@ -15,21 +24,27 @@ from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue
 from kruntimes_core.engine.scheduling_queue.backoff import RunBackoff
 from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass
 from kruntimes_core.engine.scheduling_queue.groups import Groups
+from kruntimes_core.engine.scheduling_queue.holds import Holds
 from kruntimes_core.engine.scheduling_queue.pending_index import PendingIndex, PendingState
 from kruntimes_core.engine.scheduling_queue.queue_sort import by_arrival, by_key, greatest, key_of
+from kruntimes_core.engine.scheduling_queue.shares import Group
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
 from kruntimes_core.framework.profile import Profile
-from kruntimes_core.framework.runtime import Unschedulable
+from kruntimes_core.framework.runtime import NO_PODS, Held, HoldsView, Unschedulable
 from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
+from kruntimes_core.model.hold import Hold
+from kruntimes_core.model.pod import RuntimePod
 
-# At 1 KiB per key, enough for the 8,192 Runtimes that placed a Run most recently.
+# At 1 KiB per key, enough for the 8,192 Runtimes and groups that placed a Run most recently.
 _KEYS_BYTES = 16 * MIB
 SMALLEST_PAUSE = SECOND // 10
 """In ticks. Stops a plugin from keeping the host busy with one immediate `retry_at` after another."""
 
+_AFTER_REFUSAL = (Stage.BACKOFF, Stage.AWAITING_READ)
+
 
 class SchedulingQueue:
-    """Holds each Pending Run exactly once, unless the Run is being scheduled or bound."""
+    """The Pending Runs of all namespaces and Runtimes."""
 
     def __init__(
         self,
@@ -45,18 +60,21 @@ class SchedulingQueue:
         self._timers = timers
         self.groups = Groups(profiles, clock)
         self.active = ActiveQueue(profiles, self.groups)
-        self.unschedulable = UnschedulableRuns(self.active, counters)
+        self.holds = Holds()
+        self.unschedulable = UnschedulableRuns(self.active, self.groups, self.holds, clock, counters)
+        self.groups.reranked = self._rerank
+        self.holds.changed = self.unschedulable.hold_changed
         self.index = PendingIndex(clock)
         self._awaiting_key: ProfileQueue[RunEntry] = ProfileQueue()
         """In order of arrival."""
         self.arrivals = 0
         """The `arrival` of the Run that came last."""
-        self.left: Callable[[RunEntry], None] = lambda entry: None
-        """Called when a Run stops waiting for room: it ends, is gone, or waits for something else."""
         self.greatest_key: object = None
         """The greatest queue key of the Runs placed so far."""
-        self._greatest_keys: BoundedCache[tuple[str, str], object] = BoundedCache(_KEYS_BYTES, KIB)
-        """The same by namespace and Runtime."""
+        self._greatest_keys: BoundedCache[tuple[str, str, str | None], object] = BoundedCache(
+            _KEYS_BYTES, KIB
+        )
+        """The same by namespace, Runtime and group; None stands for all groups."""
         self.last_key: object = None
         """The queue key that was given last."""
 
@@ -64,6 +82,13 @@ class SchedulingQueue:
     def awaiting_key_size(self) -> int:
         """How many Runs wait for their queue key."""
         return len(self._awaiting_key)
+
+    def close(self) -> None:
+        """Break the reference cycles of a queue that is no longer used."""
+        self.groups.reranked = lambda group: None
+        self.holds.changed = lambda pod, renewed: None
+        self.unschedulable.close()
+        self.index.clear()
 
     # Into the queue
 
@@ -76,6 +101,8 @@ class SchedulingQueue:
     def requeue(self, entry: RunEntry, cause: WakeupSource | None = None) -> None:
         """Queue a Run. If its queue key is missing or outdated, `queue_key` is called first."""
         self.index.requeued(entry)
+        if self._profiles.holds:
+            self._resume_hold(entry)
         if not self._needs_key(entry):
             self.unschedulable.activate(entry, cause)
         elif entry.stage is not Stage.AWAITING_QUEUE_KEY:
@@ -89,20 +116,26 @@ class SchedulingQueue:
         return entry.keyed_for != _keyed_for(entry) and self.eligible(entry)
 
     def add_unschedulable(
-        self, entry: RunEntry, profile: Profile, outcome: Unschedulable, current: bool
+        self, entry: RunEntry, profile: Profile, outcome: Unschedulable, current: bool, view: HoldsView | None
     ) -> EquivalenceClass:
-        """Let a Run wait in its class. current: see `UnschedulableRuns.add`."""
-        waiting = self.unschedulable.add(
-            entry, profile.name, outcome, self._profiles.dependencies(profile), current
-        )
+        """Let a Run wait in its class, with the hold that its plan gave it. See `UnschedulableRuns.add`."""
+        # If the holds have changed since the plan, it is not current, and the plugin is asked again.
+        if view is not None and view.version == self.holds.version:
+            self.give_hold(entry, outcome.postfilter.hold if outcome.postfilter is not None else None)
+        dependencies = self._profiles.dependencies(profile)
+        waiting = self.unschedulable.add(entry, profile.name, outcome, dependencies, current, view)
         self.index.put(entry, PendingState.WAITING, waiting)
         return waiting
 
     def enter(self, entry: RunEntry, stage: Stage) -> None:
-        """Take a Run out of its class, if it waits, and move it to a stage."""
+        """Move a Run to a stage in which it does not wait for a Pod."""
         self.unschedulable.remove(entry)
+        former = entry.stage
         entry.enter(stage)
-        self.left(entry)
+        if self._profiles.groups:
+            self.groups.leave(entry)
+        if self._profiles.holds and not self._keeps_hold(entry, former):
+            self.holds.end(entry)
         if stage is Stage.IDLE:
             self.index.remove(entry)
         elif stage is Stage.ENDING:
@@ -138,18 +171,22 @@ class SchedulingQueue:
         self.last_key = key
         entry.set_order(by_key(key, entry.arrival), _keyed_for(entry))
 
-    def placed(self, entry: RunEntry) -> None:
+    def placed(self, entry: RunEntry, pod: RuntimePod) -> None:
         """Note a placement, and update the greatest keys, which later calls of `queue_key` receive."""
         self.index.put(entry, PendingState.BINDING)
+        self.groups.leave(entry, placed=True)
+        if entry.holder:
+            self.holds.suspend(entry, pod)
         key = key_of(entry.order)
         if key is not None:
             self.greatest_key = greatest(self.greatest_key, key)
-            beside = greatest(self.greatest_key_beside(entry), key)
-            self._greatest_keys.keep((entry.run.namespace, entry.run.runtime), beside, KIB)
+            for group in {None, self.group_name(entry)}:
+                beside = greatest(self.greatest_key_beside(entry, group), key)
+                self._greatest_keys.keep((entry.run.namespace, entry.run.runtime, group), beside, KIB)
 
-    def greatest_key_beside(self, entry: RunEntry) -> object:
-        """The greatest queue key placed so far in the namespace and Runtime of a Run, or None."""
-        return self._greatest_keys.get((entry.run.namespace, entry.run.runtime))
+    def greatest_key_beside(self, entry: RunEntry, group: str | None = None) -> object:
+        """The greatest queue key placed so far in a Run's namespace and Runtime, or in one group there."""
+        return self._greatest_keys.get((entry.run.namespace, entry.run.runtime, group))
 
     def forget_keys(self, entries: Iterable[RunEntry]) -> None:
         """Order Runs by arrival again: another plugin orders the queue, or none."""
@@ -157,6 +194,80 @@ class SchedulingQueue:
         self._greatest_keys = BoundedCache(_KEYS_BYTES, KIB)
         for entry in entries:
             entry.set_order(by_arrival(entry.arrival), None)
+
+    # Groups and holds
+
+    def forget_groups_and_holds(self) -> None:
+        """The profiles have changed. The caller counts usage anew, and queues all Runs again."""
+        self.holds.clear()
+        self.groups.clear()
+        self.active.forget_groups()
+
+    def holds_view(self, entry: RunEntry, waiting: EquivalenceClass | None = None) -> HoldsView:
+        """The holds of a Runtime as they are for this Run now. waiting: the class whose first Run it is."""
+        run = entry.run
+        return HoldsView(
+            run=run,
+            group=self.group_name(entry),
+            order=entry.order,
+            now=self._clock.now.wall,
+            version=self.holds.version,
+            held=self.holds.of_runtime(run.namespace, run.runtime),
+            own=self.holds.of(entry),
+            may_hold=self.unschedulable.may_hold(waiting) if waiting is not None else NO_PODS,
+        )
+
+    def give_hold(self, entry: RunEntry, hold: Hold | None) -> None:
+        """Begin, renew or move the hold of a Run. None ends it."""
+        if hold is None:
+            self.holds.end(entry)
+            return
+        self.holds.set(entry, Held(hold, self.group_name(entry), entry.order))
+        # The Pod may have changed since the snapshot of the plan.
+        pod = self._present(hold.pod)
+        if pod is not None and pod is not hold.pod:
+            self.holds.follow(pod)
+
+    def _keeps_hold(self, entry: RunEntry, former: Stage) -> bool:
+        """Whether a Run keeps its hold in the stage that it has just entered.
+
+        After a refused bind it does so for one backoff, or others would take the capacity that it waited for.
+        """
+        if entry.stage not in _AFTER_REFUSAL:
+            return False
+        if not self._resume_hold(entry):
+            return former is Stage.AWAITING_READ and entry.holder and entry.failures <= 1
+        self._timers.at(
+            self.backoff.until(1) + 1,
+            lambda: entry.holder and entry.stage in _AFTER_REFUSAL,
+            lambda: self.holds.end(entry),
+        )
+        return True
+
+    def _resume_hold(self, entry: RunEntry) -> bool:
+        """Resume the hold of a Run whose bind has failed for the first time. Returns whether it has one."""
+        hold = self.holds.suspended(entry)
+        if hold is None:
+            return False
+        pod = self._present(hold.pod)
+        if pod is None or entry.failures > 1:
+            self.holds.end(entry)
+            return False
+        for other in self.holds.resume(entry, pod):
+            self.unschedulable.wake_class_of(other, WakeupSource.RESERVATION_RELEASED)
+        return entry.holder
+
+    def _present(self, pod: RuntimePod) -> RuntimePod | None:
+        found = self.unschedulable.pods_of(pod.namespace, pod.runtime).get(pod.name)
+        return found if found is not None and found.uid == pod.uid else None
+
+    def group_name(self, entry: RunEntry) -> str | None:
+        """The name of a Run's group; None if its profile has no groups."""
+        return self._profiles.dependencies(self._profiles.of(entry.run)).group_of(entry.run)
+
+    def _rerank(self, group: Group) -> None:
+        self.active.rerank(group)
+        self.unschedulable.rerank(group)
 
     # Backoff
 

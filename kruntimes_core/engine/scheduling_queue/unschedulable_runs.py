@@ -1,46 +1,90 @@
-"""Unschedulable Runs, and what wakes them: a change wakes the Runs whose answers depend on it.
+"""Unschedulable Runs, and what wakes them: a change wakes the Runs whose last results depend on it.
 
-Changes are noted as they happen and turned into queue entries when the next work is taken, so a
-hundred changes of one Runtime's Pods wake each class once (docs/design/scheduling.md).
+Changes are noted as they happen and turned into queue entries when the next work is taken, so a hundred
+changes of one Runtime's Pods wake a class once at most (docs/design/scheduling.md).
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from typing import Any
+from collections.abc import Callable, Sequence
 
+from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.counters import Counters, WakeupSource
 from kruntimes_core.engine.current_profiles import ProfileDependencies
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue
-from kruntimes_core.engine.scheduling_queue.equivalence_class import ClassKey, EquivalenceClass, class_key
-from kruntimes_core.framework.runtime import PreFilterState, Unschedulable, WaitingMessage
+from kruntimes_core.engine.scheduling_queue.capacity_offer import CapacityOffer
+from kruntimes_core.engine.scheduling_queue.dependency_index import DependencyIndex, UsageIndex, discard
+from kruntimes_core.engine.scheduling_queue.equivalence_class import (
+    ClassKey,
+    EquivalenceClass,
+    HoldTurn,
+    WakesAt,
+    class_key,
+)
+from kruntimes_core.engine.scheduling_queue.groups import Groups
+from kruntimes_core.engine.scheduling_queue.hold_search import HoldSearch
+from kruntimes_core.engine.scheduling_queue.holds import Holds
+from kruntimes_core.engine.scheduling_queue.need_index import Need
+from kruntimes_core.engine.scheduling_queue.shares import Group
+from kruntimes_core.engine.scheduling_queue.waiting_classes import WaitingClasses
+from kruntimes_core.framework.runtime import NO_PODS, HoldsView, Unschedulable
 from kruntimes_core.framework.runtime.watch_reads import ReadKey
-from kruntimes_core.model.selectors import LabelSelector, LabelSet
+from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.selectors import LabelSet
+from kruntimes_core.model.snapshot import Pods
 from kruntimes_core.model.targets import Targets
 from kruntimes_core.model.usage import Usage
 
-_Entries = dict[RunEntry, None]
-"""An ordered set."""
+_OF_THE_POD_ITSELF = (WakeupSource.RUNTIME_POD, WakeupSource.TIMER)
+"""With any other cause, only the Runs on a Pod have changed."""
+
+
+class _WaitingRuntime:
+    """The classes of one Runtime, and the changes of its Pods that have not reached them yet."""
+
+    def __init__(self, key: ClassKey, groups: Groups, holds: bool) -> None:
+        self.key = (key.namespace, key.runtime)
+        self.classes: dict[EquivalenceClass, None] = {}
+        self.woken_by_any_change: dict[EquivalenceClass, None] = {}
+        self.order = WaitingClasses(groups)
+        self.offer = CapacityOffer(self.order)
+        self.search = HoldSearch(self.order) if holds else None
+        self.changes = 0
+        """How often its Pods and holds have changed."""
+        self.pod_changed: WakeupSource | None = None
+        """The cause of a change of a Pod itself, which wakes all classes."""
+        self.anything_changed: WakeupSource | None = None
 
 
 class UnschedulableRuns:
-    """All unschedulable Runs: their classes, and indexes by what their answers depend on.
+    """All unschedulable Runs: their classes, and indexes by what their last results depend on.
 
     It handles the events of the cache (`cache.CacheEventHandler`).
     """
 
-    def __init__(self, active: ActiveQueue, counters: Counters) -> None:
+    def __init__(
+        self, active: ActiveQueue, groups: Groups, holds: Holds, clock: EngineClock, counters: Counters
+    ) -> None:
         self._active = active
+        self._groups = groups
+        self._holds = holds
+        self._clock = clock
         self._counters = counters
+        self.pods_of: Callable[[str, str], Pods] = lambda namespace, runtime: Pods()
+        """Gives the present Pods of a namespace and Runtime."""
+        self.keeps_reasons_current = True
+        """False where nobody reads why Runs wait. Then no class is woken for a Pod that it does not fit."""
         self._classes: dict[ClassKey, EquivalenceClass] = {}
-        self._by_runtime: dict[tuple[str, str], dict[ClassKey, EquivalenceClass]] = {}
-        self._any_change: dict[str, dict[ClassKey, EquivalenceClass]] = {}
-        self._reading_usage: dict[str, dict[ClassKey, EquivalenceClass]] = {}
-        self._reading_watched: dict[str, dict[ClassKey, EquivalenceClass]] = {}
+        self._runtimes: dict[tuple[str, str], _WaitingRuntime] = {}
+        self._any_change: dict[str, dict[EquivalenceClass, None]] = {}
+        """By namespace."""
+        self._reading_usage = UsageIndex()
+        self._reading_watched: dict[str, dict[EquivalenceClass, None]] = {}
         """By profile."""
         self._dependencies = DependencyIndex()
-        self._changed_runtimes: dict[tuple[str, str], WakeupSource] = {}
+        self._changed_runtimes: dict[_WaitingRuntime, None] = {}
+        """The Runtimes in which `flush_changes` may find a class to wake."""
         self._changed_namespaces: dict[str, WakeupSource] = {}
 
     # Waiting
@@ -52,40 +96,42 @@ class UnschedulableRuns:
         outcome: Unschedulable,
         dependencies: ProfileDependencies,
         current: bool,
+        view: HoldsView | None,
     ) -> EquivalenceClass:
-        """Add a Run to its class, or keep it there. current: `outcome` covers all changes so far.
+        """Add a Run to its class, or keep it there. view: the holds that its plan saw.
 
-        The class goes to sleep when its answer is known to hold, else it stays in the queue.
+        current: whether the plan has seen all changes so far. Only then does the class go to sleep.
         """
         waiting, state = entry.equivalence_class, outcome.prefilter_state
-        if not isinstance(waiting, EquivalenceClass) or waiting.of_holder != entry.holder:
+        if not isinstance(waiting, EquivalenceClass) or (waiting.key.holder is not None) != entry.holder:
             self.remove(entry)
             key = class_key(entry, profile, state.class_key, dependencies)
-            waiting = self._classes.get(key) or self._new_class(key, dependencies, outcome.waiting_message)
+            waiting = self._classes.get(key) or self._new_class(key, entry, dependencies, outcome)
             waiting.add(entry)
             self._dependencies.add(entry, state)
             if not current:
                 self._wake(waiting, None)
+            elif waiting.awake and not waiting.in_cycle and waiting.first() is entry:
+                self._active.push_class(waiting)
         elif entry.prefilter_state is not None and entry.prefilter_state is not state:
             self._dependencies.remove(entry, entry.prefilter_state)
             self._dependencies.add(entry, state)
         if entry.prefilter_state is not state:
             entry.answered_from(state)
-        waiting.answered(entry, outcome)
-        if outcome.watch_reads:
-            self._reading_watched.setdefault(profile, {})[waiting.key] = waiting
-        if outcome.usage_reads is not None:
-            self._reading_usage.setdefault(waiting.key[0], {})[waiting.key] = waiting
-        # With holds, only the answer for the first Run says that the others need no try.
-        if current and (not dependencies.holds or (not waiting.skips and waiting.first() is entry)):
-            waiting.sleep()
+        runtime = self._runtimes[waiting.key[:2]]
+        runtime.order.moved(waiting)
+        self._changed_runtimes[runtime] = None
+        self._answered(runtime, waiting, outcome)
+        if outcome.held:
+            self._barred(runtime, waiting, entry, outcome)
+        elif current:
+            waiting.tried(runtime.changes)
+        # A hold may bind a later Run and not the first, and only the first is asked to begin one.
+        if not dependencies.holds or waiting.first() is entry:
+            self._first_answered(runtime, waiting, entry, outcome, view if current else None)
+            if current:
+                waiting.sleep()
         return waiting
-
-    def skip_to(self, waiting: EquivalenceClass, entry: RunEntry) -> None:
-        """Go on with a later Run of a class, which holds let pass."""
-        waiting.skip_to(entry)
-        if not waiting.in_cycle:
-            self._active.push_class(waiting)
 
     def remove(self, entry: RunEntry) -> None:
         """Take a Run out of its class and of every index; nothing happens if it does not wait."""
@@ -112,24 +158,71 @@ class UnschedulableRuns:
             self._active.push_class(waiting)
         self._tidy(waiting)
 
+    def may_hold(self, waiting: EquivalenceClass) -> frozenset[str] | None:
+        """The Pods on which the first Run of a class may begin a hold now; None for all."""
+        runtime = self._runtimes.get(waiting.key[:2])
+        return runtime.search.may_hold(waiting) if runtime and runtime.search else NO_PODS
+
+    def is_offered_capacity(self, waiting: EquivalenceClass) -> bool:
+        """Whether an offer that is under way in its Runtime may still wake a class."""
+        runtime = self._runtimes.get(waiting.key[:2])
+        return runtime is not None and bool(runtime.offer)
+
+    def ends_offer(self, waiting: EquivalenceClass) -> bool:
+        """Whether an offer has woken this class last, so that sleeping classes may come next."""
+        runtime = self._runtimes.get(waiting.key[:2])
+        return runtime is not None and runtime.offer.goes_on_behind(waiting)
+
     def classes(self) -> list[EquivalenceClass]:
         """All classes."""
         return list(self._classes.values())
 
-    def classes_of(self, namespace: str, runtime: str) -> list[EquivalenceClass]:
-        """The classes of one Runtime."""
-        return list(self._by_runtime.get((namespace, runtime), {}).values())
-
     def __len__(self) -> int:
         return sum(waiting.size for waiting in self._classes.values())
 
-    # Events of the cache
+    def close(self) -> None:
+        """See `SchedulingQueue.close`."""
+        for waiting in self._classes.values():
+            for entry in waiting.members():
+                entry.stop_waiting()
+        for runtime in self._runtimes.values():
+            if runtime.search is not None:
+                runtime.search.restart()
 
-    def pod_changed(self, namespace: str, runtime: str, cause: WakeupSource) -> None:
-        """Try the classes of the Runtime again with the Pods that changed."""
-        if (namespace, runtime) in self._by_runtime:
-            self._changed_runtimes.setdefault((namespace, runtime), cause)
+    # Events of the cache, the holds and the groups
+
+    def pod_changed(
+        self, namespace: str, runtime: str, name: str, pod: RuntimePod | None, cause: WakeupSource
+    ) -> None:
+        """Note which classes of the Runtime are to be tried again."""
+        if pod is not None:
+            self._holds.follow(pod)
         self._namespace_changed(namespace, cause)
+        waiting = self._runtimes.get((namespace, runtime))
+        if waiting is None:
+            return
+        self._offer(waiting, name, cause)
+        waiting.anything_changed = waiting.anything_changed or cause
+        if cause in _OF_THE_POD_ITSELF and self.keeps_reasons_current:
+            waiting.pod_changed = waiting.pod_changed or cause
+        if cause in _OF_THE_POD_ITSELF and waiting.search is not None:
+            waiting.search.sizes_changed(all_classes_woken=self.keeps_reasons_current)
+        if (holder := self._holds.holder_of(namespace, runtime, name)) is not None:
+            self.wake_class_of(holder, cause)
+
+    def hold_changed(self, pod: RuntimePod, renewed: bool) -> None:
+        """A hold began or ended on a Pod, or was renewed and allows other Runs than before."""
+        waiting = self._runtimes.get((pod.namespace, pod.runtime))
+        if waiting is not None:
+            self._offer(waiting, pod.name, WakeupSource.RESERVATION_RELEASED)
+            if not renewed:
+                waiting.anything_changed = waiting.anything_changed or WakeupSource.RESERVATION_RELEASED
+
+    def rerank(self, group: Group) -> None:
+        """The rank of a group has changed."""
+        if (runtime := self._runtimes.get((group.namespace, group.runtime))) is not None:
+            runtime.order.rerank(group)
+            self._changed_runtimes[runtime] = None
 
     def targets_changed(
         self, namespace: str, labels: LabelSet, before: Targets, after: Targets, cause: WakeupSource
@@ -139,10 +232,10 @@ class UnschedulableRuns:
         for entry in self._dependencies.answered_otherwise(namespace, labels, before, after):
             self.activate(entry, WakeupSource.TARGET)
 
-    def usage_changed(self, namespace: str, usage: Usage, cause: WakeupSource) -> None:
+    def usage_changed(self, namespace: str, labels: LabelSet, usage: Usage, cause: WakeupSource) -> None:
         """Wake the classes for which `admit` would now read something else."""
-        for waiting in self._reading_usage.get(namespace, {}).values():
-            if not waiting.awake and waiting.usage_reads is not None and not waiting.usage_reads.hold(usage):
+        for waiting in self._reading_usage.reading(namespace, labels):
+            if waiting.usage_reads is not None and not waiting.usage_reads.hold(usage):
                 self._wake(waiting, cause)
 
     def workspace_changed(self, namespace: str, name: str) -> None:
@@ -154,9 +247,12 @@ class UnschedulableRuns:
     def watched_changed(self, profile: str, keys: Sequence[ReadKey]) -> None:
         """Requeue the Runs whose prefilters read one of these keys, and wake classes for later hooks."""
         for entry in self._dependencies.reading_watched(keys):
-            if isinstance(waiting := entry.equivalence_class, EquivalenceClass) and waiting.key[2] == profile:
+            if (
+                isinstance(waiting := entry.equivalence_class, EquivalenceClass)
+                and waiting.key.profile == profile
+            ):
                 self.activate(entry, WakeupSource.WATCH)
-        for waiting in self._reading_watched.get(profile, {}).values():
+        for waiting in self._reading_watched.get(profile, {}):
             if any(key in reads for reads in waiting.watch_reads for key in keys):
                 self._wake(waiting, WakeupSource.WATCH)
 
@@ -164,20 +260,25 @@ class UnschedulableRuns:
 
     def flush_changes(self) -> None:
         """Turn the changes noted so far into queue entries."""
-        while self._changed_runtimes or self._changed_namespaces:
-            runtimes, self._changed_runtimes = self._changed_runtimes, {}
-            for runtime, cause in runtimes.items():
-                for waiting in list(self._by_runtime.get(runtime, {}).values()):
-                    self._wake(waiting, cause)
+        while self._changed_namespaces:
             namespaces, self._changed_namespaces = self._changed_namespaces, {}
             for namespace, cause in namespaces.items():
-                for waiting in list(self._any_change.get(namespace, {}).values()):
+                for waiting in list(self._any_change.get(namespace, ())):
                     self._wake_for_any_change(waiting, cause)
+        for runtime in list(self._changed_runtimes) if self._changed_runtimes else ():
+            self._wake_classes_of(runtime)
+            if not runtime.offer.awaits_a_run:
+                self._changed_runtimes.pop(runtime, None)
 
     def wake(self, waiting: EquivalenceClass, cause: WakeupSource) -> None:
         """Try one class again, if it still exists."""
         if self._classes.get(waiting.key) is waiting:
             self._wake(waiting, cause)
+
+    def wake_class_of(self, entry: RunEntry, cause: WakeupSource) -> None:
+        """Try the class of a Run again, if the Run waits in one."""
+        if isinstance(entry.equivalence_class, EquivalenceClass):
+            self._wake(entry.equivalence_class, cause)
 
     def activate(self, entry: RunEntry, cause: WakeupSource | None) -> None:
         """Queue one Run by itself, whether it waits or not."""
@@ -186,17 +287,10 @@ class UnschedulableRuns:
         self._active.push(entry)
         self._counters.woken(cause)
 
-    def activate_first(self, entry: RunEntry, cause: WakeupSource) -> None:
-        """The same, ahead of all groups."""
-        self.remove(entry)
-        entry.wake(cause)
-        self._active.push_first(entry)
-        self._counters.woken(cause)
-
     def activate_profile(self, profile: str) -> None:
         """Queue the waiting Runs of a profile: the objects that it watches have come, or are lost."""
         for waiting in self.classes():
-            for entry in waiting.members() if waiting.key[2] == profile else ():
+            for entry in waiting.members() if waiting.key.profile == profile else ():
                 self.activate(entry, WakeupSource.WATCH)
 
     def activate_all(self, cause: WakeupSource) -> None:
@@ -213,18 +307,104 @@ class UnschedulableRuns:
     # Inside
 
     def _new_class(
-        self, key: ClassKey, dependencies: ProfileDependencies, message: WaitingMessage
+        self, key: ClassKey, entry: RunEntry, dependencies: ProfileDependencies, outcome: Unschedulable
     ) -> EquivalenceClass:
-        waiting = self._classes[key] = EquivalenceClass(key, dependencies, message)
-        self._by_runtime.setdefault(key[:2], {})[key] = waiting
+        waiting = EquivalenceClass(
+            key, dependencies, outcome.waiting_message, Need(dict(key.request.items())).of(entry.run)
+        )
+        self._classes[key] = waiting
+        if key[:2] not in self._runtimes:
+            self._runtimes[key[:2]] = _WaitingRuntime(key, self._groups, dependencies.holds)
+        self._runtimes[key[:2]].classes[waiting] = None
         if dependencies.any_change:
-            self._any_change.setdefault(key[0], {})[key] = waiting
+            self._any_change.setdefault(key.namespace, {})[waiting] = None
         return waiting
 
+    def _answered(self, runtime: _WaitingRuntime, waiting: EquivalenceClass, outcome: Unschedulable) -> None:
+        """Keep the result of a plan with the class, and index the class by what that result depends on."""
+        self._reading_usage.remove(waiting)
+        waiting.answered(outcome, self._wakes_at(waiting, outcome))
+        self._reading_usage.add(waiting)
+        if outcome.watch_reads:
+            self._reading_watched.setdefault(waiting.key.profile, {})[waiting] = None
+        if waiting.wakes_at is WakesAt.ANY_CHANGE:
+            runtime.woken_by_any_change[waiting] = None
+        else:
+            runtime.woken_by_any_change.pop(waiting, None)
+
+    def _barred(
+        self, runtime: _WaitingRuntime, waiting: EquivalenceClass, entry: RunEntry, outcome: Unschedulable
+    ) -> None:
+        """Only holds keep a Run waiting, so a Run of its class with a shorter timeout may still pass."""
+        if waiting.size > 1 and (waiting.awake or waiting.swept):
+            waiting.tried(-1)
+            runtime.offer.add(outcome.held, WakeupSource.RESERVATION_RELEASED)
+        runtime.offer.barred(entry)
+
+    def _first_answered(
+        self,
+        runtime: _WaitingRuntime,
+        waiting: EquivalenceClass,
+        entry: RunEntry,
+        outcome: Unschedulable,
+        view: HoldsView | None,
+    ) -> None:
+        turn, former_turn = None, waiting.hold_turn
+        if view is not None and view.asked and outcome.postfilter is not None:
+            turn = HoldTurn(entry.arrival, runtime.changes, view.may_hold, outcome.postfilter.left)
+        waiting.first_answered(outcome, turn)
+        if former_turn is not None and waiting.hold_turn is None and runtime.search is not None:
+            runtime.search.restart()  # whatever woke the class may have changed which Pods it waits for
+
+    def _wakes_at(self, waiting: EquivalenceClass, outcome: Unschedulable) -> WakesAt:
+        message = outcome.waiting_message
+        if message.limit is not None or message.broken:
+            return WakesAt.POD_ITSELF
+        if outcome.postfilter is not None and outcome.postfilter.read_candidates:
+            return WakesAt.ANY_CHANGE
+        lacks_capacity = message.plugin is None or message.plugin in waiting.dependencies.capacity_plugins
+        return (
+            WakesAt.ENOUGH_CAPACITY
+            if lacks_capacity or not self.keeps_reasons_current
+            else WakesAt.ANY_CHANGE
+        )
+
+    def _offer(self, runtime: _WaitingRuntime, pod: str, cause: WakeupSource) -> None:
+        runtime.changes += 1
+        runtime.offer.changed(pod, cause)
+        if runtime.search is not None:
+            runtime.search.pod_changed(pod, runtime.changes)
+        self._changed_runtimes[runtime] = None
+
+    def _wake_classes_of(self, runtime: _WaitingRuntime) -> None:
+        """Wake the classes that the changes concern, and those whose turn it is to be placed or to hold."""
+        if (cause := runtime.pod_changed or runtime.anything_changed) is not None:
+            for waiting in runtime.classes if runtime.pod_changed else runtime.woken_by_any_change:
+                self._wake(waiting, cause)
+            runtime.pod_changed = runtime.anything_changed = None
+        if not (runtime.offer or runtime.search):
+            return
+        pods, changes = self.pods_of(*runtime.key), runtime.changes
+        self._groups.advance(*runtime.key)
+        if runtime.offer:
+            holds = self._holds.of_runtime(*runtime.key)
+            shares = self._groups.of_runtime(*runtime.key)
+            groups = shares.groups if shares is not None else {}
+            for one in runtime.offer.next_candidates(pods, holds, groups, changes, self._clock.now.wall):
+                if isinstance(one, RunEntry):
+                    self.activate(one, runtime.offer.cause)
+                else:
+                    self._wake(one, runtime.offer.cause)
+        if runtime.search is not None and (asked := runtime.search.next_class(pods, changes)) is not None:
+            self._wake(asked, runtime.offer.cause if changes else None)
+
     def _tidy(self, waiting: EquivalenceClass) -> None:
-        """Forget a class without Runs."""
+        """Note that a class may have another first Run, and forget it if it has none."""
         if not waiting.size and not waiting.in_cycle:
             self._drop(waiting)
+        elif (runtime := self._runtimes.get(waiting.key[:2])) is not None and waiting in runtime.classes:
+            runtime.order.moved(waiting)
+            self._changed_runtimes[runtime] = None
 
     def _drop(self, waiting: EquivalenceClass) -> None:
         key = waiting.key
@@ -232,13 +412,21 @@ class UnschedulableRuns:
             return
         waiting.void()
         del self._classes[key]
-        _discard(self._by_runtime, key[:2], key)
-        _discard(self._any_change, key[0], key)
-        _discard(self._reading_usage, key[0], key)
-        _discard(self._reading_watched, key[2], key)
+        discard(self._any_change, key.namespace, waiting)
+        discard(self._reading_watched, key.profile, waiting)
+        self._reading_usage.remove(waiting)
+        runtime = self._runtimes[key[:2]]
+        del runtime.classes[waiting]
+        runtime.woken_by_any_change.pop(waiting, None)
+        runtime.order.remove(waiting)
+        self._changed_runtimes[runtime] = None
+        if not runtime.classes:
+            del self._runtimes[runtime.key], self._changed_runtimes[runtime]
+            if runtime.search is not None:
+                runtime.search.restart()  # a paused search refers to itself
 
     def _wake(self, waiting: EquivalenceClass, cause: WakeupSource | None) -> None:
-        if waiting.awake and not waiting.skips:
+        if waiting.awake:
             return
         waiting.wake(cause)
         if not waiting.in_cycle:
@@ -255,85 +443,3 @@ class UnschedulableRuns:
     def _namespace_changed(self, namespace: str, cause: WakeupSource) -> None:
         if namespace in self._any_change:
             self._changed_namespaces.setdefault(namespace, cause)
-
-
-class DependencyIndex:
-    """Waiting Runs by what their prefilters read of the targets and of `watched`, and by their workspace."""
-
-    def __init__(self) -> None:
-        # Most selectors belong to a single Run. To save memory, that Run is stored without a set.
-        self._by_selector: dict[str, dict[LabelSelector, RunEntry | _Entries]] = {}
-        self._by_all_targets: dict[str, _Entries] = {}
-        self._by_workspace: dict[tuple[str, str], _Entries] = {}
-        self._by_watched: dict[ReadKey, _Entries] = {}
-
-    def add(self, entry: RunEntry, state: PreFilterState) -> None:
-        """Index a waiting Run by what its prefilters read."""
-        namespace = entry.run.namespace
-        for selector in _selectors(state):
-            rows = self._by_selector.setdefault(namespace, {})
-            row = rows.setdefault(selector, entry)
-            if row is not entry:
-                row = rows[selector] = {row: None} if isinstance(row, RunEntry) else row
-                row[entry] = None
-        if state.reads.whole is not None:
-            self._by_all_targets.setdefault(namespace, {})[entry] = None
-        if state.workspace is not None:
-            self._by_workspace.setdefault((namespace, state.workspace.name), {})[entry] = None
-        for key in state.watch_reads or ():
-            self._by_watched.setdefault(key, {})[entry] = None
-
-    def remove(self, entry: RunEntry, state: PreFilterState) -> None:
-        """Remove the index entries that `add` made for this Run and state."""
-        namespace = entry.run.namespace
-        rows = self._by_selector.get(namespace, {})
-        for selector in _selectors(state):
-            row = rows.get(selector)
-            if isinstance(row, dict):
-                row.pop(entry, None)
-            if not row or row is entry:
-                rows.pop(selector, None)
-        if not rows:
-            self._by_selector.pop(namespace, None)
-        _discard(self._by_all_targets, namespace, entry)
-        if state.workspace is not None:
-            _discard(self._by_workspace, (namespace, state.workspace.name), entry)
-        for key in state.watch_reads or ():
-            _discard(self._by_watched, key, entry)
-
-    def answered_otherwise(
-        self, namespace: str, labels: LabelSet, before: Targets, after: Targets
-    ) -> list[RunEntry]:
-        """The Runs whose prefilters may see a difference after a target with `labels` came or went."""
-        found: _Entries = dict(self._by_all_targets.get(namespace, {}))
-        for selector, row in self._by_selector.get(namespace, {}).items():
-            if labels.satisfies(selector):
-                entries = (row,) if isinstance(row, RunEntry) else row
-                flipped = before.any(selector) != after.any(selector)
-                found.update(dict.fromkeys(e for e in entries if flipped or _counts(e, selector)))
-        return list(found)
-
-    def reading_watched(self, keys: Iterable[ReadKey]) -> list[RunEntry]:
-        """The Runs whose prefilters read one of these keys."""
-        return list({entry: None for key in keys for entry in self._by_watched.get(key, ())})
-
-    def naming_workspace(self, namespace: str, workspace: str) -> list[RunEntry]:
-        """The Runs that name a workspace."""
-        return list(self._by_workspace.get((namespace, workspace), ()))
-
-
-def _discard(index: dict[Any, dict[Any, Any]], key: object, member: object) -> None:
-    """Remove a member from an index, and drop its row if that leaves the row empty."""
-    row = index.get(key)
-    if row is not None:
-        row.pop(member, None)
-        if not row:
-            del index[key]
-
-
-def _selectors(state: PreFilterState) -> Iterable[LabelSelector]:
-    return {**dict.fromkeys(state.reads.any_of), **dict.fromkeys(state.reads.count_of)}
-
-
-def _counts(entry: RunEntry, selector: LabelSelector) -> bool:
-    return entry.prefilter_state is not None and selector in entry.prefilter_state.reads.count_of

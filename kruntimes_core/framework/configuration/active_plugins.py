@@ -437,8 +437,8 @@ def _build_again(
 
 
 def _check_queue(profiles: Profiles, origin: Origin) -> None:
-    for hook, job in SINGLE_HOOKS.items():
-        plugins = [plugin for profile in profiles.all for plugin in profile.implementing(hook)]
+    for hooks, job in SINGLE_HOOKS.items():
+        plugins = [one for profile in profiles.all for one in profile.plugins if one.hooks.keys() & hooks]
         origins = {one.name: f"{one.name} ({one.origin})" for one in plugins}
         if len(origins) > 1:
             owners = " and ".join(origins.values())

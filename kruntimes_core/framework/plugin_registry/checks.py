@@ -22,6 +22,9 @@ from packaging.specifiers import InvalidSpecifier, SpecifierSet
 from pydantic import BaseModel
 
 from kruntimes_core.framework.hookspecs import (
+    GROUP_HOOKS,
+    HOST_APIS,
+    NEWER_ARGUMENTS,
     NEWER_HOOKS,
     PROJECT,
     SchedulerHooks,
@@ -131,7 +134,7 @@ def never_called(hooks: Mapping[str, Hook]) -> Iterator[tuple[str, str, str]]:
 
 def unmarked(plugin: object, hooks: Mapping[str, Hook]) -> Iterator[tuple[str, Callable[..., Any]]]:
     """The functions that are named like a newer hook, and are none. An older plugin loads with them."""
-    for name in sorted(NEWER_HOOKS - hooks.keys()):
+    for name in sorted(NEWER_HOOKS.keys() - hooks.keys()):
         attribute = inspect.getattr_static(plugin, name, None)
         if isinstance(attribute, staticmethod | classmethod):
             attribute = attribute.__func__
@@ -141,7 +144,8 @@ def unmarked(plugin: object, hooks: Mapping[str, Hook]) -> Iterator[tuple[str, C
 
 def lowest_host_api(names: Iterable[str]) -> str:
     """The first version of the host API that has all of these hooks and arguments of hooks."""
-    return "1.0" if {*NEWER_HOOKS, "watched"}.isdisjoint(names) else "1.1"
+    added = NEWER_HOOKS | NEWER_ARGUMENTS
+    return max([added[name] for name in names if name in added], key=HOST_APIS.index, default=HOST_APIS[0])
 
 
 def host_api_range(names: Iterable[str]) -> str:
@@ -201,10 +205,16 @@ def _check_marks(plugin: object, found: Sequence[HookImplementation]) -> None:
             )
     marked = {implementation.hook for implementation in found}
     for name in known:
-        if name not in marked and not (name in NEWER_HOOKS and found and accepts(plugin, "1.0")):
+        if name not in marked and not (found and _may_predate(plugin, name)):
             _check_unmarked(name, inspect.getattr_static(plugin, name, None))
     if not found:
         raise InvalidPlugin(f"it has no hooks: mark at least one of {', '.join(known)} with hookimpl")
+
+
+def _may_predate(plugin: object, hook: str) -> bool:
+    """Whether a plugin may have been written before this hook existed."""
+    earlier = HOST_APIS[: HOST_APIS.index(lowest_host_api([hook]))]
+    return any(accepts(plugin, version) for version in earlier)
 
 
 def _check_unmarked(name: str, attribute: object) -> None:
@@ -371,7 +381,7 @@ def _read_declaration(plugin: object, hooks: Mapping[str, Hook]) -> Declaration:
         provides=_provides(_attribute(plugin, "provides", ())),
         normalize_keeps_best=_flag(plugin, "normalize_keeps_best", default=_best_stays_best(plugin)),
         on_by_default=_flag(plugin, "on_by_default", default=True),
-        group_label=_group_label(plugin) if "group_key" in hooks else None,
+        group_label=_group_label(plugin) if hooks.keys() & GROUP_HOOKS else None,
         # An older plugin may have an attribute of this name for a purpose of its own.
         watches=_watches(plugin) if any("watched" in hook.names for hook in hooks.values()) else {},
     )
@@ -394,7 +404,7 @@ def _group_label(plugin: object) -> str | None:
     if label is None and inspect.isclass(plugin):
         return None
     if not isinstance(label, str) or not is_qualified_name(label):
-        raise InvalidPlugin(f"it has group_key, but group_label is {_short(label)}: make it a label's key")
+        raise InvalidPlugin(f"it orders groups, but group_label is {_short(label)}: make it a label's key")
     return str.__str__(label)
 
 
@@ -473,7 +483,7 @@ def _check_host_api(value: Any) -> None:
             f'host_api is {_short(value)}: make it a version range, as in ">=1,<2"'
         ) from error
     # A minor version only adds, so a plugin that pins an earlier one works here too.
-    if not any(accepted.contains(version, prereleases=True) for version in ("1.0", HOST_API)):
+    if not any(accepted.contains(version, prereleases=True) for version in HOST_APIS):
         raise InvalidPlugin(
             f"it works with host API {value}, but this host has {HOST_API}: install a matching version"
         )

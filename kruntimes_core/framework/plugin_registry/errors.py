@@ -9,10 +9,11 @@ from contextlib import contextmanager
 from types import CodeType
 
 from kruntimes_core import __version__
+from kruntimes_core.framework.hookspecs import HOST_APIS
 from kruntimes_core.framework.runtime.plugin_calls import describe
 from kruntimes_core.model.messages import InputError
 
-HOST_API = "1.1"
+HOST_API = HOST_APIS[-1]
 """The version of the hooks and value types. A plugin may restrict it: `host_api = ">=1,<2"`."""
 
 HOST = f"kruntimes-core {__version__}"

@@ -144,8 +144,8 @@ def _plugin_classes(tree: ast.Module) -> list[str]:
     file for host API 1.0, a helper class may have a method `admit`.
     """
     classes = [node for node in tree.body if isinstance(node, ast.ClassDef)]
-    older = frozenset(hook_names()) - NEWER_HOOKS
-    newer = frozenset() if _has_name(tree, older) else NEWER_HOOKS
+    older = frozenset(hook_names() - NEWER_HOOKS.keys())
+    newer = frozenset(() if _has_name(tree, older) else NEWER_HOOKS)
     for is_hook in (_is_marked, partial(_is_named, older), partial(_is_named, newer)):
         bases: dict[str, set[str]] = {}
         for node in classes:

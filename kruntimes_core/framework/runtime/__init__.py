@@ -8,6 +8,7 @@ for each Pod, and belongs to the one worker that owns the `Runner`. Every call o
 `plugin_calls.py`, which refuses results that break the contract of the hook.
 """
 
+from kruntimes_core.framework.runtime.holds_view import NO_PODS, Held, HoldsView
 from kruntimes_core.framework.runtime.plan_results import (
     PlanOutcome,
     PlanResult,
@@ -18,7 +19,6 @@ from kruntimes_core.framework.runtime.plan_results import (
     Verdict,
     best_pod,
 )
-from kruntimes_core.framework.runtime.postfilter import NO_HOLDS, HoldsView
 from kruntimes_core.framework.runtime.prefilter import InvalidRunResult, PreFilterState
 from kruntimes_core.framework.runtime.runner import Runner
 from kruntimes_core.framework.runtime.waiting_message import (
@@ -31,9 +31,10 @@ from kruntimes_core.framework.runtime.waiting_message import (
 
 __all__ = [
     "BASE_COMPLETION",
-    "NO_HOLDS",
+    "NO_PODS",
     "NO_RUNTIME_PODS",
     "ROOM_HELD",
+    "Held",
     "HoldsView",
     "InvalidRunResult",
     "PlanOutcome",

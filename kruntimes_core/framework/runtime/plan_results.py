@@ -56,6 +56,18 @@ class ScheduleResult(PlanResult):
     pod: RuntimePod
 
 
+@dataclass(frozen=True, slots=True)
+class HoldResult:
+    """What came of `postfilter`."""
+
+    hold: Hold | None = None
+    """The hold that the Run is to have from now on."""
+    read_candidates: bool = False
+    """Whether the plugin looked at other Pods for that hold, so that their changes may move it."""
+    left: frozenset[str] | None = frozenset()
+    """Of the Pods on which the Run could have begun a hold, those that it does not wait for; None for all."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Unschedulable(PlanResult):
     """No feasible Pod: the Run waits."""
@@ -67,8 +79,8 @@ class Unschedulable(PlanResult):
     """The plugin that named this time."""
     held: tuple[str, ...] = ()
     """The Pods that passed the filters, but are held for other Runs."""
-    hold: Hold | None = None
-    """The hold that the Run is to have from now on."""
+    postfilter: HoldResult | None = None
+    """None if `postfilter` was not called. The Run then has no hold."""
     watch_reads: tuple[Container[ReadKey], ...] = ()
     """The keys of `watched` that hooks after `prefilter` read."""
 

@@ -11,7 +11,7 @@ import re
 import traceback
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from itertools import chain
 from numbers import Real
 from pathlib import PurePath
@@ -26,6 +26,7 @@ from kruntimes_core.model.quantity import Ratio
 from kruntimes_core.model.validation import whole
 
 MAX_SCORE = 100
+_GREATEST_COST = 1e100
 _LONGEST_PROBLEM = 500
 # Python's error text for `signal.signal`, `signal.set_wakeup_fd` and the signal handlers of a loop.
 _OF_SIGNALS = "only works in main thread"
@@ -41,9 +42,9 @@ NORMALIZE = ("scores", "state", "run", "snapshot")
 RESERVE = ("pod", "state", "run")
 UNRESERVE = ("pod", "state", "run", "bound")
 ADMIT = ("state", "usage", "watched")
-POSTFILTER = ("run", "hold", "holds", "candidates", "now")
-GROUP_KEY = ("group", "used", "capacity")
-QUEUE_KEY = ("run", "now", "last", "last_of_runtime")
+POSTFILTER = ("run", "hold", "holds", "candidates", "now", "durations")
+GROUP = ("group", "used", "capacity")
+QUEUE_KEY = ("run", "now", "last", "last_of_runtime", "group", "last_of_group", "durations")
 
 
 def positional(hook: Hook, canonical: Sequence[str]) -> Callable[..., Any]:
@@ -133,17 +134,21 @@ def check_rejection(plugin: ActivePlugin, answer: Any, hook: str = "filter") -> 
     )
 
 
-def check_nomination(plugin: ActivePlugin, answer: Any) -> tuple[str | None, datetime | None]:
-    """The Pod and the time of a postfilter's answer, as plain values."""
+def check_nomination(plugin: ActivePlugin, answer: Any) -> Nomination:
+    """The result of a postfilter, with plain values."""
     if answer is None:
-        return None, None
+        return Nomination()
     if not isinstance(answer, Nomination) or not isinstance(answer.pod, str | None):
         problem = f"returned {safe_repr(answer)}; return None, or a Nomination with the name of a Pod"
         raise plugin.error("postfilter", problem)
-    pod, retry_at = answer.pod, answer.retry_at
-    return (
+    pod, retry_at, expected = answer.pod, answer.retry_at, answer.expected_duration
+    if expected is not None and not (isinstance(expected, timedelta) and expected > timedelta(0)):
+        problem = f"gave expected_duration {safe_repr(expected)}; use a positive timedelta"
+        raise plugin.error("postfilter", problem)
+    return Nomination(
         str.__str__(pod) if pod is not None else None,
         _plain_time(plugin, "postfilter", retry_at) if retry_at is not None else None,
+        timedelta(expected.days, expected.seconds, expected.microseconds) if expected is not None else None,
     )
 
 
@@ -151,6 +156,13 @@ def check_group_key(plugin: ActivePlugin, answer: Any) -> float:
     """The key of a group as a float, so that the queue compares keys without running a plugin's code."""
     if isinstance(answer, bool) or not isinstance(answer, Real) or answer != answer:
         raise plugin.error("group_key", f"returned {safe_repr(answer)}; return an int, a float or a Fraction")
+    return float(answer)
+
+
+def check_group_cost(plugin: ActivePlugin, answer: Any) -> float:
+    """The cost of a group as a float. It is bounded, so that no sum of costs becomes infinite."""
+    if isinstance(answer, bool) or not isinstance(answer, Real) or not 0 <= float(answer) <= _GREATEST_COST:
+        raise plugin.error("group_cost", f"returned {safe_repr(answer)}; return a number from 0 to 1e100")
     return float(answer)
 
 

@@ -7,7 +7,7 @@ of one int: a thousand Pods are 128 bytes, and an intersection is one `&`.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Set
+from collections.abc import Iterable, Mapping, Set
 from itertools import compress
 
 from kruntimes_core.model.pod import RuntimePod
@@ -95,6 +95,18 @@ class PodSet:
             elif self.pods[position] is not pod:
                 self._put(position, pod)
         self._followed = pods
+
+    def mirror(self, other: PodSet, changed: Mapping[int, RuntimePod]) -> None:
+        """Take the positions of another set, with these values for the Pods that changed there."""
+        for position in members(self.present & ~other.present):
+            self.pods[position] = None
+            self._changed_at.pop(position)
+            self.turn += 1
+        self.pods += [None] * (len(other.pods) - len(self.pods))
+        self.present, self._positions = other.present, other._positions
+        self._by_name, self._ascending = other._by_name, other._ascending
+        for position, pod in changed.items():
+            self._put(position, pod)
 
     def pod(self, position: int) -> RuntimePod:
         """The Pod at a position. Raises `LookupError` where there is none."""

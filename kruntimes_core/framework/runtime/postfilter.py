@@ -1,61 +1,37 @@
-"""PostFilter: a Run found no Pod, and a plugin chooses among the Pods on which room could be held for it."""
+"""PostFilter: a Run found no Pod, and a plugin chooses among the Pods that could be held for it."""
 
 from __future__ import annotations
 
-from bisect import bisect_left, insort
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from datetime import datetime
-from itertools import chain
-from math import inf
-from typing import Any
+from datetime import datetime, timedelta
+from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
 
-from kruntimes_core.framework.hookspecs import Reject
+from kruntimes_core.framework.hookspecs import Nomination
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import plugin_calls
 from kruntimes_core.framework.runtime.filter import FilterAnswers, Filters
-from kruntimes_core.framework.runtime.pod_set import PodSet, members
+from kruntimes_core.framework.runtime.holds_view import HoldsView
+from kruntimes_core.framework.runtime.plan_results import HoldResult
+from kruntimes_core.framework.runtime.pod_set import PodSet, bits_of, members
 from kruntimes_core.framework.runtime.result_cache import PlanInputs, ResultCache
-from kruntimes_core.framework.runtime.waiting_message import ROOM_HELD
 from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
 from kruntimes_core.model.frozen import FrozenMap
-from kruntimes_core.model.hold import Hold, forecast
-from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.hold import OVERDUE, Hold, fits_beside_staying, stays_from
+from kruntimes_core.model.pod import RuntimePod, lacks_capacity, offers_capacity
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.snapshot import Pods
+from kruntimes_core.model.times import END_OF_TIME, after
 
-_RANKINGS_BYTES = 32 * MIB
-_RANK_BYTES = 256
-_OVERDUE_SECONDS = 60
-"""A Run that is this far past its timeout may stay for ever, so its Pod is the last candidate."""
+_LACKING_BYTES = 8 * MIB
 _IDLE: FrozenMap[str, int] = FrozenMap()
-
-
-@dataclass(frozen=True, slots=True)
-class HoldsView:
-    """The holds of a Runtime, as they are for one Run."""
-
-    own: Hold | None = None
-    others: tuple[Hold, ...] = ()
-    barred: Mapping[str, Hold] = field(default_factory=dict)
-    """The Pods that the Run may not use, by name."""
-    passed: bool = False
-    """Whether the Run's group had its turn, which went to a later Run."""
-    in_turn: bool = True
-    """False while room is due to other groups: a new hold would take it from them."""
-
-
-NO_HOLDS = HoldsView()
-
-
-def held_rejection(hold: Hold) -> Reject:
-    """What a record or an answer says of a Pod that a hold keeps from a Run."""
-    return Reject(ROOM_HELD, f"held for {hold.run.name}")
+_SHORTEST_PAUSE = timedelta(seconds=1)
+"""The expected duration may grow while the holder waits, and would then be reached in ever smaller steps."""
 
 
 class PostFilter:
-    """The `postfilter` of one profile, with what it takes to find candidates without visiting each Pod."""
+    """The `postfilter` of one profile. To find the Pods that a Run could hold, it visits those that changed."""
 
     def __init__(self, profile: Profile, reuse: bool = True) -> None:
         self.plugin = profile.implementing("postfilter")[0]
@@ -64,77 +40,117 @@ class PostFilter:
         pure = Profile(plugins=tuple(replace(p, hooks={}) if p.stateful else p for p in profile.plugins))
         self._filters = Filters(pure, reuse)
         self._cache: ResultCache[FilterAnswers, Any] = ResultCache(self._filters.caches, ())
-        self._groups = bool(profile.implementing("group_key"))
-        self._idle: WeakKeyDictionary[PodSet, _IdlePods] = WeakKeyDictionary()
-        self._rankings: BoundedCache[tuple[PodSet, Request, bool], _Ranking] = BoundedCache(
-            _RANKINGS_BYTES, _RANKINGS_BYTES
+        self._facts: WeakKeyDictionary[PodSet, _PodFacts] = WeakKeyDictionary()
+        self._lacking: BoundedCache[tuple[PodSet, Request], tuple[int, int]] = BoundedCache(
+            _LACKING_BYTES, _LACKING_BYTES
         )
+        """For each request: the `turn` of the Pods, and the set of those that lacked capacity for it then."""
 
-    def run(self, inputs: PlanInputs, view: HoldsView) -> tuple[Hold | None, datetime | None]:
-        """The hold that the Run is to have, and when to ask again. Raises `PluginError`."""
-        own = view.own if view.own is not None and self._can_hold(inputs, view.own.pod) else None
+    def run(self, inputs: PlanInputs, view: HoldsView) -> tuple[HoldResult, datetime | None]:
+        """What becomes of the Run's hold, and when to call the plugin again. Raises `PluginError`."""
+        now, own = inputs.snapshot.now, view.own
+        if own is not None and not self._is_valid(inputs, own):
+            own = None
         candidates = _Candidates(self, inputs, view, own)
         try:
-            answer = self._call(inputs.run, own, view.others, candidates, inputs.snapshot.now)
-            name, retry_at = plugin_calls.check_nomination(self.plugin, answer)
+            result = self._call(inputs.run, own, view.others, candidates, now, inputs.snapshot.durations)
+            nomination = plugin_calls.check_nomination(self.plugin, result)
         except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
             raise plugin_calls.plugin_error(self.plugin, "postfilter", error) from None
+        hold, retry_at = self._hold(inputs, view, candidates, nomination), nomination.retry_at
+        if hold is not None:
+            return HoldResult(hold, read_candidates=candidates.read), _review_time(hold, retry_at, now)
+        if view.own is not None or not view.asked:
+            return HoldResult(), retry_at
+        return HoldResult(left=self._not_waited_for(inputs, view, nomination.expected_duration)), retry_at
+
+    def open_to(self, inputs: PlanInputs, view: HoldsView) -> int:
+        """The set of the Pods on which the queue lets the Run have a hold."""
+        pods, facts = inputs.pods, self._facts_of(inputs)
+        may_hold = None if view.own is not None else view.may_hold
+        among = facts.usable if may_hold is None else facts.usable & pods.named(may_hold)
+        taken = view.held.keys() - {view.own.pod.name} if view.own is not None else view.held.keys()
+        return among & ~pods.named(taken) if among else 0
+
+    def holdable(self, inputs: PlanInputs, among: int, expected_duration: timedelta | None) -> int:
+        """Of the set `among`, the Pods that lack only capacity that will be freed there."""
+        pods, request, now = inputs.pods, inputs.run.request, inputs.snapshot.now
+        among &= self._lacking_capacity(inputs) if among else 0
+        among = self._passing_idle(inputs, among) if among else 0
+        suspects = self._facts_of(inputs).with_staying_runs(expected_duration, now) if among else 0
+        for position in members(among & suspects):
+            if not fits_beside_staying(pods.pod(position), request, expected_duration, now):
+                among ^= 1 << position
+        return among
+
+    def _is_valid(self, inputs: PlanInputs, hold: Hold) -> bool:
+        """Whether the Pod can still be held. The plugin judges the Runs there by its expected duration."""
+        pod = inputs.snapshot.pods.get(hold.pod.name)
+        if pod is None or pod.uid != hold.pod.uid:
+            return False
+        return bool(self.holdable(inputs, inputs.pods.named({pod.name}), None))
+
+    def _hold(
+        self, inputs: PlanInputs, view: HoldsView, candidates: _Candidates, nomination: Nomination
+    ) -> Hold | None:
+        """The hold on the nominated Pod; None if the Run may not have one there now."""
+        name, expected, now = nomination.pod, nomination.expected_duration, inputs.snapshot.now
         if name is None:
-            return None, retry_at
-        if own is not None and name == own.pod.name:
-            return own, retry_at
-        pod = inputs.snapshot.pods.get(name)
-        if pod is None or name in candidates.taken or not self._can_hold(inputs, pod):
+            return None
+        pod, named = inputs.snapshot.pods.get(name), inputs.pods.named({name})
+        taken = name in view.held and view.held[name].hold is not view.own
+        if pod is None or taken or pod.fits(inputs.run.request) or not self._may_name(inputs, pod, named):
             problem = f"nominated {plugin_calls.safe_repr(name)}; name the Pod of one of the candidates"
             raise self.plugin.error("postfilter", problem)
-        return candidates.on(pod), retry_at
+        if not self.holdable(inputs, named & self.open_to(inputs, view), expected):
+            return None
+        return replace(candidates.on(pod), expected_duration=expected, renewed=now)
 
-    def pods(self, inputs: PlanInputs, passed: bool) -> Iterator[RuntimePod]:
-        """The Pods on which room could be held for the Run, the most promising first."""
-        # The turn of a group is no help to a Run that its own smaller Runs pass on other Pods.
-        by_shares = self._groups and not passed
-        key = (inputs.pods, inputs.run.request, by_shares)
-        ranking = self._rankings.get(key)
-        if ranking is None or ranking.size != len(inputs.pods):
-            ranking = ranking or _Ranking(by_shares)
-            ranking.size = len(inputs.pods)
-            self._rankings.keep(key, ranking, KIB + _RANK_BYTES * ranking.size)
-        if not ranking.follow(inputs):
-            return
-        idle, passing = self._passing_idle(inputs)
-        for pod in ranking.pods(inputs) if passing else ():
-            if idle.named({pod.name}) & passing:
-                yield pod
+    def _may_name(self, inputs: PlanInputs, pod: RuntimePod, named: int) -> bool:
+        return lacks_capacity(pod, inputs.run.request) and bool(self._passing_idle(inputs, named))
 
-    def _can_hold(self, inputs: PlanInputs, pod: RuntimePod) -> bool:
-        current = inputs.snapshot.pods.get(pod.name)
-        if current is None or current.uid != pod.uid or not _lacks_only_room(current, inputs.run.request):
-            return False
-        return bool(self._passing_idle(inputs, pod.name)[1])
+    def _not_waited_for(
+        self, inputs: PlanInputs, view: HoldsView, expected_duration: timedelta | None
+    ) -> frozenset[str] | None:
+        """See `HoldResult.left`."""
+        among = self.open_to(inputs, view)
+        waited_for = self.holdable(inputs, among, expected_duration)
+        if among and not waited_for:
+            return view.may_hold
+        return frozenset([inputs.pods.pod(position).name for position in members(among ^ waited_for)])
 
-    def _passing_idle(self, inputs: PlanInputs, name: str | None = None) -> tuple[PodSet, int]:
-        """The Pods without usage, and which of them pass the filters. name: ask about this one alone."""
-        idle = self._idle.get(inputs.pods) or self._idle.setdefault(inputs.pods, _IdlePods())
-        idle.follow(inputs.snapshot.pods)
+    def _lacking_capacity(self, inputs: PlanInputs) -> int:
+        pods, request = inputs.pods, inputs.run.request
+        turn, lacking = self._lacking.get((pods, request)) or (0, 0)
+        if turn != pods.turn:
+            changed = pods.changed_after(turn)
+            found = [position for position in members(changed) if lacks_capacity(pods.pod(position), request)]
+            lacking = (lacking & ~changed | bits_of(found)) & pods.present
+            self._lacking.keep((pods, request), (pods.turn, lacking), KIB + len(pods) // 8)
+        return lacking
+
+    def _passing_idle(self, inputs: PlanInputs, among: int) -> int:
+        """Of the set `among`, the Pods that would pass the filters if their Runs had ended."""
+        idle = self._facts_of(inputs)
         emptied = PlanInputs(inputs.run, replace(inputs.snapshot, pods=idle.pods), inputs.state, idle.set)
-        among = idle.set.present if name is None else idle.set.named({name})
         passing = self._filters.run(emptied, self._cache.of(emptied).filters, among).feasible
         inputs.watch_reads += emptied.watch_reads
-        return idle.set, passing
+        return passing
+
+    def _facts_of(self, inputs: PlanInputs) -> _PodFacts:
+        facts = self._facts.get(inputs.pods) or self._facts.setdefault(inputs.pods, _PodFacts())
+        facts.follow(inputs.pods)
+        return facts
 
 
 class _Candidates:
-    """The argument `candidates`. Most calls do not look at it."""
+    """The argument `candidates`. Most calls do not read it, so it is computed when it is read."""
 
-    __slots__ = ("_inputs", "_own", "_postfilter", "_view")
+    __slots__ = ("_inputs", "_own", "_postfilter", "_view", "read")
 
     def __init__(self, postfilter: PostFilter, inputs: PlanInputs, view: HoldsView, own: Hold | None) -> None:
         self._postfilter, self._inputs, self._view, self._own = postfilter, inputs, view, own
-
-    @property
-    def taken(self) -> set[str]:
-        """The Pods that other Runs hold."""
-        return {other.pod.name for other in self._view.others}
+        self.read = False
 
     def on(self, pod: RuntimePod) -> Hold:
         """The hold that the Run would have on a Pod."""
@@ -144,85 +160,90 @@ class _Candidates:
         return Hold(run=inputs.run, pod=pod, since=inputs.snapshot.now, moves=own.moves + 1 if own else 0)
 
     def __iter__(self) -> Iterator[Hold]:
-        if self._own is None and not (self._view.in_turn or self._view.passed):
-            return iter(())
-        taken, pods = self.taken, self._postfilter.pods(self._inputs, self._view.passed)
-        return (self.on(pod) for pod in pods if pod.name not in taken)
+        self.read = True
+        postfilter, inputs = self._postfilter, self._inputs
+        holdable = postfilter.holdable(inputs, postfilter.open_to(inputs, self._view), None)
+        holds = [self.on(inputs.pods.pod(position)) for position in members(holdable)]
+        return iter(sorted(holds, key=lambda hold: _prospect(hold, inputs.snapshot.now)))
 
 
-class _IdlePods:
-    """A Runtime's Pods without usage. Targets stay: a hold keeps room, and does nothing for affinity."""
+class _Oldest(NamedTuple):
+    """The times from which it follows whether any Run on a Pod is expected to stay."""
 
-    def __init__(self) -> None:
-        self.pods = Pods()
-        self.set = PodSet()
-        self._followed: Pods | None = None
-
-    def follow(self, pods: Pods) -> None:
-        """Make them match a snapshot's Pods."""
-        changed = pods.changed_since(self._followed.mark) if self._followed is not None else None
-        for name in dict.fromkeys(changed) if changed is not None else sorted({*pods, *self.pods}):
-            if (pod := pods.get(name)) is not None:
-                self.pods = self.pods.replacing(name, replace(pod, usage=_IDLE, latest_ends=()))
-            elif name in self.pods:
-                self.pods = self.pods.replacing(name, None)
-        self._followed = pods
-        self.set.follow(self.pods)
+    function: bool
+    """Whether the Pod has a function without a timeout."""
+    start: datetime
+    """The earliest start of a Run without a timeout."""
+    overdue: datetime
 
 
-_Rank = tuple[float, float, str, int]
-"""The start as a timestamp, the greatest share of a resource that is lacking, the name, and the position."""
+@dataclass(slots=True, eq=False)
+class _PodFacts:
+    """What holds need to know of a Runtime's Pods for any Run. Pods have the same positions as in plans."""
 
+    pods: Pods = field(default_factory=Pods)
+    """The Pods without usage. Targets stay, because a hold keeps capacity and does nothing for affinity."""
+    set: PodSet = field(default_factory=PodSet)
+    usable: int = 0
+    """The set of the Pods that are available and not drained."""
+    _oldest: dict[int, _Oldest] = field(default_factory=dict)
+    _turn: int = 0
 
-class _Ranking:
-    """The Pods that lack room for one request, by how soon they may have it."""
-
-    def __init__(self, groups: bool) -> None:
-        """groups: leave out Pods on which any end makes room. A hold would only override the shares there."""
-        self._groups = groups
-        self.size = 0
-        """The number of Pods for which its memory is counted."""
-        self._turn = 0
-        self._ranks: dict[int, _Rank] = {}
-        self._sorted: list[_Rank] = []
-
-    def follow(self, inputs: PlanInputs) -> bool:
-        """Rank the Pods again that have changed. Returns whether any Pod has a rank."""
-        pods, ranks, request = inputs.pods, self._sorted, inputs.run.request
-        for position in members(pods.changed_after(self._turn)):
-            if (former := self._ranks.pop(position, None)) is not None:
-                del ranks[bisect_left(ranks, former)]
-            pod = pods.pod(position)
-            if not (self._groups and _any_end_makes_room(pod, request)) and _lacks_only_room(pod, request):
-                self._ranks[position] = rank = (*_prospect(pod, request), pod.name, position)
-                insort(ranks, rank)
+    def follow(self, pods: PodSet) -> None:
+        """Look again at the Pods that changed."""
+        if self._turn == pods.turn:
+            return
+        changed = pods.changed_after(self._turn)
+        for position in members(self.set.present & (changed | ~pods.present)):
+            self.pods = self.pods.replacing(self.set.pod(position).name, None)
+            self._oldest.pop(position, None)
+        current = {position: pods.pod(position) for position in members(changed)}
+        idle = {at: replace(pod, usage=_IDLE, latest_ends=(), runs=()) for at, pod in current.items()}
+        for pod in idle.values():
+            self.pods = self.pods.replacing(pod.name, pod)
+        self.set.mirror(pods, idle)
+        self._oldest.update({position: _oldest(pod) for position, pod in current.items() if pod.runs})
+        usable = [position for position, pod in current.items() if offers_capacity(pod)]
+        self.usable = (self.usable & ~changed | bits_of(usable)) & pods.present
         self._turn = pods.turn
-        return bool(ranks)
 
-    def pods(self, inputs: PlanInputs) -> Iterator[RuntimePod]:
-        """The Pods in order."""
-        pods, ranks = inputs.pods, self._sorted
-        overdue = bisect_left(ranks, (inputs.snapshot.now.timestamp() - _OVERDUE_SECONDS,))
-        for place in chain(range(overdue, len(ranks)), range(overdue)):
-            if (found := pods.pods[ranks[place][-1]]) is not None:  # a rank outlives its Pod
-                yield found
-
-
-def _lacks_only_room(pod: RuntimePod, request: Request) -> bool:
-    large_enough = all(amount <= pod.capacity.get(resource, 0) for resource, amount in request.items())
-    return pod.available and large_enough and not pod.fits(request)
-
-
-def _any_end_makes_room(pod: RuntimePod, request: Request) -> bool:
-    """Whether each Run on the Pod has at least the request's amount of each resource that is lacking."""
-    for resource, amount in request.items():
-        lacking = pod.usage.get(resource, 0) + amount - pod.capacity.get(resource, 0)
-        if lacking > 0 and any(other.get(resource, 0) < amount for _, other in pod.latest_ends):
-            return False
-    return True
+    def with_staying_runs(self, expected_duration: timedelta | None, now: datetime) -> int:
+        """The set of the Pods that have a Run that is expected to stay."""
+        oldest: Mapping[int, _Oldest] = self._oldest
+        if expected_duration is None:
+            return bits_of([position for position, one in oldest.items() if one.function])
+        return bits_of(
+            [
+                position
+                for position, (function, start, overdue) in oldest.items()
+                if function or now - start >= expected_duration or overdue <= now
+            ]
+        )
 
 
-def _prospect(pod: RuntimePod, request: Request) -> tuple[float, float]:
-    start, _ = forecast(pod, request)
-    needed = [(pod.usage.get(name, 0) + amount) / pod.capacity[name] for name, amount in request.items()]
-    return start.timestamp() if start is not None else inf, float(max(needed))
+def _oldest(pod: RuntimePod) -> _Oldest:
+    endless = [run for run in pod.runs if run.longest_stay is None]
+    return _Oldest(
+        function=any(run.function for run in endless),
+        start=min([run.started for run in endless], default=END_OF_TIME),
+        overdue=after(min([run.latest_end for run in pod.runs]), OVERDUE),
+    )
+
+
+def _review_time(hold: Hold, asked_for: datetime | None, now: datetime) -> datetime | None:
+    """The time that the plugin asked for, or the earlier one from which another Run is expected to stay."""
+    moments = [stays_from(run, hold.expected_duration) for run in hold.pod.runs]
+    staying = min([moment for moment in moments if now < moment < END_OF_TIME], default=None)
+    if staying is None:
+        return asked_for
+    staying = max(staying, after(now, _SHORTEST_PAUSE))
+    return min(staying, asked_for) if asked_for is not None and asked_for > now else staying
+
+
+def _prospect(hold: Hold, now: datetime) -> tuple[bool, datetime, float, str]:
+    """The place of a candidate: by its start, then by how much it lacks. A Pod with a stuck Run is last."""
+    pod, start = hold.pod, hold.start or END_OF_TIME
+    needed = [
+        (pod.usage.get(name, 0) + amount) / pod.capacity[name] for name, amount in hold.run.request.items()
+    ]
+    return now - start > OVERDUE, start, float(max(needed)), pod.name

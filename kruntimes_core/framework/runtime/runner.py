@@ -13,9 +13,10 @@ from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime.admission import Admission, UsageReads
 from kruntimes_core.framework.runtime.filter import FilterAnswers, FilterResult, Filters
+from kruntimes_core.framework.runtime.holds_view import HoldsView
 from kruntimes_core.framework.runtime.plan_results import PodScores, ScheduleResult, Unschedulable, Verdict
-from kruntimes_core.framework.runtime.pod_set import PodSet, members
-from kruntimes_core.framework.runtime.postfilter import HoldsView, PostFilter
+from kruntimes_core.framework.runtime.pod_set import PodSet, bits_of, members
+from kruntimes_core.framework.runtime.postfilter import PostFilter
 from kruntimes_core.framework.runtime.prefilter import InvalidRunResult, PreFilters, PreFilterState
 from kruntimes_core.framework.runtime.result_cache import CachedResults, PlanInputs, ResultCache
 from kruntimes_core.framework.runtime.score import ScoreAnswers, Scorers
@@ -100,7 +101,7 @@ class Runner:
         filtered = self._filters.run(inputs, results.filters, pods.present)
         self.calls += inputs.calls
         feasible = filtered.feasible & ~pods.named(excluded) if excluded else filtered.feasible
-        held = feasible & pods.named(holds.barred.keys()) if feasible and holds and holds.barred else 0
+        held = _barred(pods, feasible, holds) if feasible and holds and holds.held else 0
         feasible ^= held
         if not feasible:
             outcome = self._unschedulable(inputs, results, filtered, reads)
@@ -217,18 +218,16 @@ class Runner:
         if self._postfilter is None:
             return outcome
         name = self._postfilter.plugin.name
-        hold, retry_at = self._postfilter.run(inputs, holds)
+        result, retry_at = self._postfilter.run(inputs, holds)
         if held:
             text = waiting_text(HELD_COMPLETION, inputs.run.runtime)
-            outcome = replace(
-                outcome,
-                held=tuple([inputs.pods.pod(position).name for position in members(held)]),
-                waiting_message=WaitingMessage(ROOM_HELD, text, name, len(self._filters.caches)),
-            )
+            message = WaitingMessage(ROOM_HELD, text, name, len(self._filters.caches))
+            names = tuple([inputs.pods.pod(position).name for position in members(held)])
+            outcome = replace(outcome, held=names, waiting_message=message)
         if retry_at and inputs.snapshot.now < retry_at <= (outcome.retry_at or retry_at):
             # Without `retry_by`: a time that is near is no sign of polling here.
-            return replace(outcome, hold=hold, retry_at=retry_at, retry_by=None)
-        return outcome if hold is None else replace(outcome, hold=hold)
+            return replace(outcome, postfilter=result, retry_at=retry_at, retry_by=None)
+        return replace(outcome, postfilter=result)
 
     def _unschedulable(
         self, inputs: PlanInputs, results: Results, filtered: FilterResult, reads: UsageReads | None
@@ -270,6 +269,13 @@ class Runner:
                 self._pod_sets[key] = pods
         pods.follow(snapshot.pods)
         return pods
+
+
+def _barred(pods: PodSet, feasible: int, holds: HoldsView) -> int:
+    """Of the feasible Pods, the set of those that holds keep from the Run."""
+    few = feasible.bit_count() <= len(holds.held)
+    suspects = members(feasible if few else feasible & pods.named(holds.held.keys()))
+    return bits_of([position for position in suspects if holds.bars(pods.pod(position).name)])
 
 
 def _without_objects(missing: MissingObjects, run: Run) -> Unschedulable:

@@ -32,7 +32,16 @@ def check_queue_keys(trial: Trial, cases: Sequence[Case]) -> None:
     for case in cases if "queue_key" in trial.plugin.hooks else ():
         # Two Runs that differ only in name: their keys tie in the first parts, so later parts are compared.
         for one in (case, _another_run(case, "twin")):
-            key = trial.call("queue_key", one, last=last, last_of_runtime=last, others=keys)
+            key = trial.call(
+                "queue_key",
+                one,
+                last=last,
+                last_of_runtime=last,
+                last_of_group=last,
+                group=None,
+                durations=(),
+                others=keys,
+            )
             if key is not NO_ANSWER:
                 keys.append(key)
         last = greatest(last, keys[len(keys) // 2]) if keys else None

@@ -96,7 +96,14 @@ def holds(case: Case) -> Situations:
 
 def holding(run: Run, pods: Sequence[RuntimePod], now: datetime, own: Hold | None = None) -> dict[str, Any]:
     """The arguments of `postfilter` where room could be held on these Pods, and no other Run holds any."""
-    return {"run": run, "hold": own, "holds": (), "candidates": Candidates(run, pods, now, own), "now": now}
+    return {
+        "run": run,
+        "hold": own,
+        "holds": (),
+        "candidates": Candidates(run, pods, now, own),
+        "now": now,
+        "durations": (),
+    }
 
 
 def filled(pod: RuntimePod, end: datetime | None = None) -> RuntimePod:

@@ -207,11 +207,12 @@ class Trial:
             raise self.plugin.error("keep", problem) from None
 
     def _valid_nomination(self, answer: Any, candidates: Sequence[str]) -> Nomination:
-        name, retry_at = plugin_calls.check_nomination(self.plugin, answer)
+        nomination = plugin_calls.check_nomination(self.plugin, answer)
+        name = nomination.pod
         if name is not None and name not in candidates:
             problem = f"nominated {brief(name)}; name the Pod of one of the candidates"
             raise self.plugin.error("postfilter", problem)
-        return Nomination(name, retry_at)
+        return nomination
 
     def _report_raised(self, hook: str, error: BaseException, example: str) -> None:
         frames = list(traceback.walk_tb(error.__traceback__))

@@ -72,17 +72,6 @@ def test_a_large_run_starts_beside_a_stream_of_small_ones(others):
     assert 10 <= waits[1] <= 30
 
 
-def test_a_large_run_starts_although_the_small_ones_of_its_tenant_keep_its_share_up():
-    # The hold is free only just after a Run of `a` was placed, and then `a` has the smallest key.
-    arrivals = (
-        runs("a", [0] * 300, 3, cpu=1) + runs("b", [0.5], 3, cpu=4) + runs("b", [0] + [1] * 60, 7, cpu=1)
-    )
-    arrivals = [one._replace(name="large") if one.template.request["cpu"] == 4 else one for one in arrivals]
-    competition = Competition([backfill(), fair_share(weights={"a": 100})], arrivals, cpu=8)
-    competition.advance(60)
-    assert competition.wait_of("large") is not None
-
-
 def backlog(
     weights,
     slots,
@@ -128,10 +117,6 @@ def test_a_tenant_that_waits_for_something_else_keeps_nobody_from_a_hold():
     competition = Competition([fair_share(), backfill()], arrivals, cpu=8)
     competition.advance(90)
     assert competition.wait_of("large") < 10
-
-
-def test_each_tenant_with_a_share_below_one_slot_gets_one():
-    assert backlog({"a": 1, "b": 1, "c": 20}, 9, 130) == pytest.approx({"a": 1, "b": 1, "c": 7})
 
 
 @pytest.mark.parametrize("limit", [None, 1], ids=["shares", "limits"])

@@ -33,15 +33,10 @@ def test_the_plugin_sees_the_available_capacity_and_is_asked_only_when_an_argume
     asked = [
         (one["group"], dict(one["used"]), dict(one["capacity"]))
         for _, hook, one in calls
-        if hook == "group_key"
+        if hook == "group_cost"
     ]
     used, both, one = {"runs": 2, "cpu": 6}, {"runs": 2, "cpu": 16}, {"runs": 1, "cpu": 8}
-    assert sorted(asked, key=lambda call: call[0]) == [
-        ("a", used, both),
-        ("a", used, one),
-        ("b", {}, both),
-        ("b", {}, one),
-    ]
+    assert asked == [("a", used, both), ("a", used, one)]
 
 
 def test_a_reload_counts_the_runs_that_are_active_already():
@@ -127,11 +122,11 @@ def test_a_filter_may_not_reject_for_good():
     assert "only admit may" in str(host.engine.find("team-a", "r").decision.error)
 
 
-def test_groups_without_runs_are_forgotten(monkeypatch):
-    monkeypatch.setattr("kruntimes_core.engine.scheduling_queue.groups._IDLE_GROUPS", 10)
+def test_groups_without_runs_are_forgotten():
     host = host_with(backfill(), fair_share())
     for number in range(40):
         submit(host, "r", 1, tenant=f"t{number}", uid=str(number))
         host.settle()
         host.delete("r")
-    assert len(list(host.engine.groups)) <= 11
+    host.settle()
+    assert [list(shares.groups) for shares in host.engine.groups] == [[]]

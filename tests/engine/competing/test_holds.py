@@ -90,25 +90,38 @@ def test_a_shorter_run_that_does_not_take_the_gap_hands_it_on():
 
 def test_runs_are_woken_when_the_start_moves():
     host = holding()
-    submit(host, "small", 1, timeout=110)
+    host.advance(10)
+    submit(host, "small", 1, timeout=100)
     assert placed(host) == []
     host.change("on-py-0", status={"startTime": time_text(NOW + timedelta(seconds=10))})
     assert placed(host) == ["small"]
     assert host.engine.holds.all()[0].start == NOW + timedelta(seconds=110)
 
 
-@pytest.mark.parametrize("spec", [FUNCTION, RETRIED])
-def test_a_function_or_a_run_that_is_retried_has_no_latest_end(spec):
+def test_a_start_in_the_future_does_not_put_off_the_holder():
     host = holding()
-    submit(host, "small", 1, timeout=1, spec=spec)
+    host.change("on-py-0", status={"startTime": time_text(NOW + timedelta(hours=1))})
+    submit(host, "small", 1, timeout=101)
     assert placed(host) == []
+    assert host.engine.holds.all()[0].start == NOW + timedelta(seconds=100)
+
+
+@pytest.mark.parametrize(
+    ("spec", "timeout", "expected"), [(FUNCTION, 1, ["small"]), (FUNCTION, None, []), (RETRIED, 1, [])]
+)
+def test_the_timeout_of_a_function_counts_and_that_of_a_retried_run_does_not(spec, timeout, expected):
+    host = holding()
+    submit(host, "small", 1, timeout=timeout, spec=spec)
+    assert placed(host) == expected
 
 
 def test_a_hold_that_is_made_during_a_plan_is_honoured_at_the_commit():
     host = host_with(backfill())
     submit(host, "on", 4, pod="py-0")
     submit(host, "large", 8)
-    submit(host, "small", 1)
+    host.observe()
+    host.work_once()
+    submit(host, "small", 1, timeout=900)
     host.observe()
     first, second = host.take(), host.take()
     assert isinstance(second, PlanWork)
@@ -120,36 +133,29 @@ def test_a_hold_that_is_made_during_a_plan_is_honoured_at_the_commit():
 def test_a_run_that_waited_before_the_holder_ignores_the_hold():
     host = host_with(backfill())
     submit(host, "on", 4, pod="py-0")
-    submit(host, "early", 1, affinity=affinity_object(required=[term_object({"app": "db"})]))
+    submit(host, "early", 1, timeout=900, affinity=affinity_object(required=[term_object({"app": "db"})]))
     submit(host, "large", 8)
     assert holds(host) == {"large": "py-0"}
     host.change("on", metadata={"labels": {"app": "db"}})
     assert placed(host) == ["early"]
 
 
-def test_it_still_does_behind_a_newcomer_of_a_higher_priority():
-    host = host_with(backfill(), active_plugin("FairQueue"))
-    beside_db = affinity_object(required=[term_object({"app": "db"})])
-    submit(host, "on", 4, pod="py-0")
-    submit(host, "gap", 4, pod="py-0")
-    submit(host, "early", 1, affinity=beside_db)
-    submit(host, "large", 8)
-    assert holds(host) == {"large": "py-0"}
-    host.change("on", metadata={"labels": {"app": "db"}})
-    submit(host, "urgent", 1, timeout=500, affinity=beside_db, labels={"priority": "3"})
-    host.settle()
-    host.end("gap")
-    assert placed(host) == ["early"]
-
-
-def test_a_later_run_does_not_ignore_it_whatever_its_priority_and_share():
+def test_only_a_run_of_a_higher_priority_in_the_same_group_ignores_the_hold():
     host = holding(active_plugin("FairQueue"), fair_share())
+    submit(host, "other-tenant", 1, timeout=900, tenant="b", labels={"priority": "3"})
+    submit(host, "later", 1, timeout=900)
     submit(host, "urgent", 1, labels={"priority": "3"})
-    submit(host, "newcomer", 1, tenant="b")
-    submit(host, "urgent-and-large", 8, labels={"priority": "3"})
-    host.settle()
-    host.end("on-py-0")
-    assert placed(host) == ["large"]
+    assert placed(host) == ["urgent"]
+    assert host.engine.holds.all()[0].start is None
+
+
+def test_an_urgent_run_that_waits_gets_capacity_that_becomes_free_on_the_held_pod():
+    host = holding(active_plugin("FairQueue"))
+    submit(host, "gap", 4, timeout=10, pod="py-0")
+    submit(host, "urgent", 1, labels={"priority": "3"})
+    assert placed(host) == []
+    host.end("gap")
+    assert placed(host) == ["urgent"]
 
 
 def test_a_run_that_waits_for_its_limit_holds_nothing():

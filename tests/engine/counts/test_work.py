@@ -295,11 +295,9 @@ def test_a_label_of_one_that_waits_is_one_cycle_and_no_text(full: Crowd) -> None
     assert done.asked["filter"] == 0
 
 
-def test_a_label_of_a_run_that_runs_is_one_evaluation(full: Crowd) -> None:
+def test_a_label_of_a_run_that_runs_on_a_full_pod_costs_no_evaluation(full: Crowd) -> None:
     done = full.count(lambda: full.see_run("x-4", pod="py-0004", labels={"a": "b"}))
-    assert (done.writes, done.reads) == ((), 0)
-    assert done.cycles == 1
-    assert done.pods == {"py-0004"}
+    assert (done.writes, done.reads, done.cycles) == ((), 0, 0)
 
 
 def test_one_of_those_that_wait_is_deleted(full: Crowd) -> None:

@@ -34,7 +34,7 @@ def test_a_wakeup_that_was_lost_is_rescued_by_the_sweep_and_counted(
     full(host)
     waiting = host.engine.queue.unschedulable
     with monkeypatch.context() as lossy:
-        lossy.setattr(waiting, "pod_changed", lambda namespace, runtime, cause: None)
+        lossy.setattr(waiting, "pod_changed", lambda *change: None)
         host.end("x")
         host.settle()
     assert host.pod_of("r") is None
@@ -50,7 +50,7 @@ def test_a_sweep_that_rescues_one_run_goes_on_with_its_class(
         host.run(f"r{number}")
     host.settle()
     with monkeypatch.context() as lossy:
-        lossy.setattr(host.engine.queue.unschedulable, "pod_changed", lambda namespace, runtime, cause: None)
+        lossy.setattr(host.engine.queue.unschedulable, "pod_changed", lambda *change: None)
         host.pod("py-0", runs=3)
         host.settle()
     host.advance(31)
@@ -64,7 +64,7 @@ def test_the_sweep_gets_its_turn_while_the_queue_is_never_empty(
 ) -> None:
     full(host)
     with monkeypatch.context() as lossy:
-        lossy.setattr(host.engine.queue.unschedulable, "pod_changed", lambda namespace, runtime, cause: None)
+        lossy.setattr(host.engine.queue.unschedulable, "pod_changed", lambda *change: None)
         host.end("x")
         host.settle()
     host.advance(29.9)

@@ -4,7 +4,7 @@ from kruntimes_core.framework.hookspecs import argument_names, hook_names
 
 # The arguments that each hook may name (docs/reference/plugin-api.md).
 PROMISED = {
-    "queue_key": ("run", "now", "last", "last_of_runtime"),
+    "queue_key": ("run", "now", "last", "last_of_runtime", "group", "last_of_group", "durations"),
     "group_key": ("group", "used", "capacity"),
     "prefilter": ("request", "labels", "affinity", "workspace", "targets", "run", "snapshot", "watched"),
     "admit": ("state", "usage", "watched"),

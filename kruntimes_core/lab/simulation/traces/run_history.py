@@ -40,8 +40,7 @@ class RecordedRun(NamedTuple):
         """The record of a Run object."""
         seen, status = decoder.run(obj), members(obj.get("status"))
         ended = seen.phase in TERMINAL_PHASES
-        # A simulated Run ends at its timeout. A Run with several attempts may stay for several timeouts.
-        stay = seen.run.timeout if seen.run.max_attempts <= 1 else None
+        stay = seen.run.longest_stay
         return cls(
             seen,
             # A Run that waits for a retry may still have the times of an earlier attempt.

@@ -1,27 +1,38 @@
-"""Backfill: room is held for a Run that has waited long enough, so that smaller Runs cannot starve it.
+"""Backfill: a Pod is held for a Run that has waited long enough, so that smaller Runs cannot starve it.
 
-Later Runs still use the held Pod if they cannot delay the holder. With one hold, given at once, and timeouts
-on all Runs, this is EASY backfill, as batch schedulers know it.
+Other Runs still use the held Pod if they are not expected to delay the holder. With one hold, given at once,
+and timeouts on all Runs, this is EASY backfill, as batch schedulers know it.
+
+The scheduler says which Pods a Run may hold, and keeps other Runs off them. This plugin has the choices: who
+gets a hold, how long Runs are expected to take, which Pod is held, and when the hold moves.
 """
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, timedelta
+from statistics import median
 from typing import ClassVar
 
 from pydantic import BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
-from kruntimes_core import Hold, Nomination, Request, Run, hookimpl
+from kruntimes_core import ActiveRun, Hold, Nomination, Request, Run, hookimpl
 
 _ONE_SLOT = Request({"runs": 1})
 _YEAR = 365 * 86_400
+_LONG_RUNS = 10
+"""A duration counts as normal if so many recent Runs took that long, so that a few outliers do not."""
+_FIRST_REVIEW_SECONDS = 10
+"""The choice of the Pod is reviewed after this time, then after twice as long, and so on."""
+_MOVE_BELOW = 0.5
+"""A hold that moves loses the capacity that it has gathered, so it moves only for a much shorter wait."""
 
 
 class Backfill:
     """Who gets a hold, where, and for how long."""
 
     class Arguments(BaseModel):
-        """Held room stands idle unless short Runs fill it, so holds are few, and not given at once."""
+        """Held capacity is idle unless short Runs fill it, so holds are few, and not given at once."""
 
         model_config = ConfigDict(strict=True, alias_generator=to_camel, use_attribute_docstrings=True)
 
@@ -30,9 +41,9 @@ class Backfill:
         max_holds: int = Field(default=1, ge=1, le=1_000)
         """How many Pods of one Runtime may be held at the same time."""
         give_up_seconds: float = Field(default=300, ge=1, le=_YEAR)
-        """A hold that has not come true so long after its start moves on to another Pod."""
+        """A hold counts on the end of a Run without a timeout at least until that Run has lasted so long."""
 
-    host_api: ClassVar[str] = ">=1.1,<2"
+    host_api: ClassVar[str] = ">=1.2,<2"
     on_by_default: ClassVar[bool] = False
 
     def __init__(self, arguments: Arguments) -> None:
@@ -40,37 +51,76 @@ class Backfill:
 
     @hookimpl
     def postfilter(
-        self, run: Run, hold: Hold | None, holds: Sequence[Hold], candidates: Iterable[Hold], now: datetime
-    ) -> Nomination | None:
-        """Keep or move the Run's hold, or give it the most promising Pod if its time has come."""
-        if hold is not None:
-            return self._keep_or_move(hold, candidates, now)
-        # No Run is smaller than one slot, so none can starve this one.
-        if len(holds) >= self._arguments.max_holds or run.request == _ONE_SLOT:
-            return None
-        if self._arguments.after_seconds and run.created is not None:
-            due = _after(run.created, self._arguments.after_seconds)
-            if now < due:
-                return Nomination(retry_at=due)
-        best = next(iter(candidates), None)
-        return self._keep(best) if best is not None else None
+        self,
+        run: Run,
+        hold: Hold | None,
+        holds: Sequence[Hold],
+        candidates: Iterable[Hold],
+        now: datetime,
+        durations: Sequence[float],
+    ) -> Nomination:
+        """Keep or move the Run's hold, or give it the Pod that will probably be free first."""
+        expected = self._expected_duration(run, now, durations)
+        if hold is None:
+            # No Run is smaller than one slot, so none can starve this one.
+            if len(holds) >= self._arguments.max_holds or run.request == _ONE_SLOT:
+                return Nomination(expected_duration=expected)
+            after_seconds = self._arguments.after_seconds
+            if (
+                after_seconds
+                and run.created is not None
+                and now < (due := _after(run.created, after_seconds))
+            ):
+                return Nomination(retry_at=due, expected_duration=expected)
+        elif not hold.can_start(expected, now):
+            hold = None
+        if hold is None or _next_review(hold, hold.renewed or hold.since) <= now:
+            possible = [one for one in candidates if one.can_start(expected, now)]
+            hold = _choose(hold, possible, now, median(durations) if durations else 0)
+        if hold is None:
+            return Nomination(expected_duration=expected)
+        return Nomination(hold.pod.name, _next_review(hold, now), expected)
 
-    def _keep_or_move(self, hold: Hold, candidates: Iterable[Hold], now: datetime) -> Nomination:
-        if now < self._deadline(hold):
-            return self._keep(hold)
-        others = [other for other in candidates if other.pod.name != hold.pod.name]
-        # Patience grows with each round over all Pods, or Runs that last longer would outlive every hold.
-        rounds = 1 + hold.moves // (len(others) + 1)
-        if not others or now < self._deadline(hold, rounds):
-            return self._keep(hold, rounds)
-        # The next by name, so that every Pod has its turn.
-        return self._keep(min(others, key=lambda other: (other.pod.name < hold.pod.name, other.pod.name)))
+    def _expected_duration(self, holder: Run, now: datetime, durations: Sequence[float]) -> timedelta:
+        """How long a Run without a timeout is expected to take at most."""
+        long_run = sorted(durations)[-_LONG_RUNS] if len(durations) >= _LONG_RUNS else 0
+        # The holder's patience grows as it waits, so that it outlasts any Run that ends at all.
+        waited = (now - holder.created).total_seconds() if holder.created is not None else 0
+        return timedelta(seconds=max(self._arguments.give_up_seconds, 2 * long_run, waited / 2))
 
-    def _keep(self, hold: Hold, rounds: int = 1) -> Nomination:
-        return Nomination(hold.pod.name, retry_at=self._deadline(hold, rounds))
 
-    def _deadline(self, hold: Hold, rounds: int = 1) -> datetime:
-        return _after(max(hold.since, hold.start or hold.since), rounds * self._arguments.give_up_seconds)
+def _choose(own: Hold | None, possible: Sequence[Hold], now: datetime, usual: float) -> Hold | None:
+    """The hold with the shortest likely wait. usual: the median of the recent durations."""
+    best = min(possible, key=lambda one: _likely_wait(one, now, usual), default=None)
+    if own is None or best is None:
+        return own or best
+    return best if _likely_wait(best, now, usual) < _MOVE_BELOW * _likely_wait(own, now, usual) else own
+
+
+def _likely_wait(hold: Hold, now: datetime, usual: float) -> float:
+    """In how many seconds the holder will probably fit."""
+    pod, wait = hold.pod, 0.0
+    needed = Counter({name: pod.usage.get(name, 0) + amount for name, amount in hold.run.request.items()})
+    for run in sorted(pod.runs, key=lambda run: _likely_rest(run, now, usual)):
+        if all(amount <= pod.capacity.get(name, 0) for name, amount in needed.items()):
+            break
+        wait = _likely_rest(run, now, usual)
+        needed.subtract({name: amount for name, amount in run.request.items() if name in needed})
+    return wait
+
+
+def _likely_rest(run: ActiveRun, now: datetime, usual: float) -> float:
+    """A young Run probably ends at the usual age. The further a Run is past that, the longer it goes on."""
+    age = (now - run.started).total_seconds()
+    return max(min(max(abs(age - usual), 1), (run.latest_end - now).total_seconds()), 0)
+
+
+def _next_review(hold: Hold, moment: datetime) -> datetime:
+    """The first review after a moment."""
+    seconds = _FIRST_REVIEW_SECONDS
+    while seconds <= (moment - hold.since).total_seconds():
+        seconds = 2 * seconds + _FIRST_REVIEW_SECONDS
+    return _after(hold.since, seconds)
 
 
 def _after(moment: datetime, seconds: float) -> datetime:

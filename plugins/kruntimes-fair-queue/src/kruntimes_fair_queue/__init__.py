@@ -2,7 +2,8 @@
 
 The rule is self-clocked fair queueing. A Run's key is a virtual finish time: one step after the previous Run
 of its flow (a tenant's Runs of one priority) or after the virtual time, whichever is later. The virtual time
-is the greatest key that was placed or has aged.
+is the greatest key that was placed or has aged. If another plugin orders groups, each group has a virtual
+time of its own, because a group with short Runs would otherwise move the time past all keys of the others.
 """
 
 import logging
@@ -37,7 +38,7 @@ class Flow:
 
 @dataclass(slots=True)
 class VirtualTime:
-    """How far the queue of one Runtime of one namespace has come."""
+    """How far the queue of one Runtime of one namespace, or of one group there, has come."""
 
     reached: int = 0
     records: deque[tuple[datetime, int]] = field(default_factory=deque)
@@ -79,7 +80,7 @@ class FairQueue:
         aging_seconds: float | None = Field(default=None, gt=0, allow_inf_nan=False)
         """A Run that has waited this long goes before all Runs that arrive from then on."""
 
-    host_api: ClassVar[str] = ">=1,<2"
+    host_api: ClassVar[str] = ">=1.2,<2"
     on_by_default: ClassVar[bool] = False
     stateful: ClassVar[bool] = True
 
@@ -91,15 +92,15 @@ class FairQueue:
         self._warnings, self._minute_ends = 0, float("-inf")
 
     @hookimpl
-    def queue_key(self, run: Run, now: datetime, last_of_runtime: int | None) -> int:
+    def queue_key(self, run: Run, now: datetime, group: str | None, last_of_group: int | None) -> int:
         """The virtual time at which the Run is due."""
-        arguments, time = self._arguments, self._time(run.namespace, run.runtime)
-        time.reached = max(time.reached, last_of_runtime or 0)
+        arguments, time = self._arguments, self._time(run.namespace, run.runtime, group)
+        time.reached = max(time.reached, last_of_group or 0)
         if arguments.aging_seconds is not None:
             time.age(now, arguments.aging_seconds)
         tenant, priority = run.labels.get(arguments.tenant_label, ""), self._priority(run)
         weight = arguments.shares.get(tenant, 1) * arguments.priority_factor**priority
-        flow = self._flow(run.namespace, run.runtime, tenant, priority)
+        flow = self._flow(run.namespace, run.runtime, group, tenant, priority)
         flow.finish = max(flow.finish, time.reached) + self._round // weight
         if arguments.aging_seconds is not None:
             time.note(now, flow.finish)

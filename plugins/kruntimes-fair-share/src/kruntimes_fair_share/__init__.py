@@ -1,7 +1,8 @@
-"""FairShare: freed room goes to the tenant that uses least for its weight, and none exceeds its limits.
+"""FairShare: tenants get the time of a Runtime's Pods in proportion to their weights, within their limits.
 
-The rule is dominant resource fairness: a tenant's share is the greatest fraction that it uses of any resource
-of the Runtime. All of it follows from the Runs that are active now, so a failover changes nothing.
+A tenant's use is measured as in dominant resource fairness, by the greatest fraction that it uses of any
+resource of the Runtime. The scheduler adds that up over time, and serves the tenant with the smallest sum
+first.
 """
 
 import re
@@ -62,7 +63,7 @@ class FairShare:
                     raise ValueError(f"name {resource!r} as Runs request it: {found[1]}")
             return given
 
-    host_api: ClassVar[str] = ">=1.1,<2"
+    host_api: ClassVar[str] = ">=1.2,<2"
     on_by_default: ClassVar[bool] = False
     reasons: ClassVar[Mapping[str, str]] = MappingProxyType(
         {
@@ -77,8 +78,8 @@ class FairShare:
         self._limits = arguments.limits
 
     @hookimpl
-    def group_key(self, group: str, used: Mapping[str, int], capacity: Capacity) -> float:
-        """The tenant's dominant share, for its weight."""
+    def group_cost(self, group: str, used: Mapping[str, int], capacity: Capacity) -> float:
+        """The tenant's dominant share, divided by its weight."""
         weight = self._weights.get(group, 1)
         return max(
             [used.get(resource, 0) / (total * weight) for resource, total in capacity.items()], default=0

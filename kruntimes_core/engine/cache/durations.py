@@ -1,0 +1,55 @@
+"""Recent durations: how long the last Runs took that ended in each Runtime."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable, Sequence
+from datetime import datetime
+from typing import NamedTuple
+
+from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
+
+KEPT_DURATIONS = 200
+_RUNTIME_BYTES = 16 * KIB
+
+
+class _Recent(NamedTuple):
+    ends: tuple[float, ...] = ()
+    """As timestamps, in ascending order. A list of Runs is not in the order of their ends."""
+    seconds: tuple[float, ...] = ()
+
+
+_NONE = _Recent()
+
+
+class RecentDurations:
+    """The durations by namespace and Runtime. Runtimes come and go, so the oldest entries are dropped."""
+
+    def __init__(self) -> None:
+        self._recent: BoundedCache[tuple[str, str], _Recent] = BoundedCache(32 * MIB, _RUNTIME_BYTES)
+
+    def of(self, namespace: str, runtime: str) -> Sequence[float]:
+        """The durations in seconds, in the order in which the Runs ended."""
+        return (self._recent.get((namespace, runtime)) or _NONE).seconds
+
+    def add(self, namespace: str, runtime: str, started: datetime, ended: datetime) -> None:
+        """Note a Run that has ended. One that ended before its start has a wrong clock, and is left out."""
+        if ended < started:
+            return
+        ends, seconds = self._recent.get((namespace, runtime)) or _NONE
+        end = ended.timestamp()
+        place = bisect_right(ends, end)
+        ends = (*ends[:place], end, *ends[place:])
+        seconds = (*seconds[:place], (ended - started).total_seconds(), *seconds[place:])
+        self._keep(namespace, runtime, ends, seconds)
+
+    def restore(self, namespace: str, runtime: str, seconds: Iterable[float]) -> None:
+        """Replace the durations of a Runtime by those of a state dump."""
+        restored = tuple(seconds)
+        self._keep(namespace, runtime, (0.0,) * len(restored), restored)
+
+    def _keep(
+        self, namespace: str, runtime: str, ends: tuple[float, ...], seconds: tuple[float, ...]
+    ) -> None:
+        recent = _Recent(ends[-KEPT_DURATIONS:], seconds[-KEPT_DURATIONS:])
+        self._recent.keep((namespace, runtime), recent, _RUNTIME_BYTES)

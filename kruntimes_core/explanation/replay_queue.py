@@ -1,0 +1,197 @@
+"""The queue of a replay: a scheduling queue like the engine's, with copies of a Runtime's waiting Runs.
+
+So the order of Runs, the shares and the holds follow the engine's own code. Time stands still in this queue.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import NamedTuple
+
+from kruntimes_core.engine.cache import Allocation, offered_capacity
+from kruntimes_core.engine.clock import EngineClock, Now, Timers
+from kruntimes_core.engine.counters import Counters, WakeupSource
+from kruntimes_core.engine.current_profiles import CurrentProfiles
+from kruntimes_core.engine.plugin_work import GroupWork
+from kruntimes_core.engine.profile_queue import NO_PROFILES
+from kruntimes_core.engine.runs import RunEntry, Stage
+from kruntimes_core.engine.scheduling_queue import EquivalenceClass, RunBackoff, SchedulingQueue
+from kruntimes_core.engine.scheduling_queue.queue_sort import by_arrival
+from kruntimes_core.explanation.backlog import Line, Standing, Waiter
+from kruntimes_core.explanation.slices import Pausing
+from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.framework.profile import Profile
+from kruntimes_core.framework.runtime import HoldsView, Unschedulable
+from kruntimes_core.model.pod import Capacity, RuntimePod
+from kruntimes_core.model.run import RunObservation
+from kruntimes_core.model.snapshot import Pods, Snapshot
+from kruntimes_core.model.usage import added
+
+_CAUSE = WakeupSource.CAPACITY_RELEASED
+
+
+class Turn(NamedTuple):
+    """The Run to plan next. waiting: the class from which it was taken."""
+
+    entry: RunEntry
+    waiting: EquivalenceClass | None
+    holds: HoldsView | None
+
+
+class ReplayQueue:
+    """Only the first Run of each line is queued. When it leaves or gets a hold, the next one enters."""
+
+    def __init__(self, profile: Profile, snapshot: Snapshot) -> None:
+        profiles, clock = CurrentProfiles(Profiles((profile,))), EngineClock(Now(snapshot.now, 0))
+        self.needs = profiles.dependencies(profile)
+        self.looks = 0
+        """How many Runs, groups and Pods were visited."""
+        self._profile = profile
+        self._runtime = (snapshot.namespace, snapshot.runtime)
+        self._queue = SchedulingQueue(profiles, RunBackoff(clock, 0, 0), clock, Timers(), Counters())
+        self._queue.unschedulable.keeps_reasons_current = False
+        self._see(snapshot.pods)
+        self._level = 0.0
+        self._places: dict[RunEntry, tuple[Line, int]] = {}
+        """For each Run in the queue, its line and its position there."""
+
+    def __del__(self) -> None:
+        # The scheduler seldom collects reference cycles, and may replay long queues all the time.
+        self._queue.close()
+
+    def fill(
+        self, lines: Iterable[Line], standing: Standing, pods: Pods, started: Iterable[Allocation]
+    ) -> Pausing[None]:
+        """Queue the lines. started: Runs that are on the Pods, but not yet in what the groups use."""
+        self._level = standing.shares.level
+        for line in lines:
+            self._enter(line, 0)
+            yield
+        if self.needs.group_label is not None:
+            yield from self._restore_shares(standing, pods, started)
+        entries = {entry.run.uid: entry for entry in self._places} if standing.holds else {}
+        for held in standing.holds if self.needs.holds else ():
+            if (entry := entries.get(held.hold.run.uid)) is not None:
+                self._queue.give_hold(entry, held.hold)
+                self._wait_alone(entry)
+
+    def rest(self, own: str) -> tuple[list[Line], Standing]:
+        """The lines that still wait, without that of the Run with the UID `own`, and the holds and shares."""
+        lines = [line[position:] for entry, (line, position) in self._places.items() if entry.run.uid != own]
+        orders = {entry.run.uid: self.waiter(entry).order for entry in self._places if entry.holder}
+        holds = self._queue.holds.of_runtime(*self._runtime).values()
+        shares = self._queue.groups.of_runtime(*self._runtime)
+        standing = Standing(tuple([held._replace(order=orders[held.hold.run.uid]) for held in holds]))
+        self.looks += len(lines)
+        return lines, replace(standing, shares=shares.record(0)) if shares is not None else standing
+
+    def waiter(self, entry: RunEntry) -> Waiter:
+        """The Run of which an entry is a copy."""
+        line, position = self._places[entry]
+        return line[position][1]
+
+    # Turns
+
+    def rank_groups(self) -> Pausing[None]:
+        """Call the plugin for the groups that have changed. Raises `PluginError` if a call is interrupted."""
+        while (due := self._queue.groups.take_due(NO_PROFILES)) is not None:
+            work = GroupWork.of(due)
+            work.finish(self._queue.groups, work.call(self._profile))
+            self.looks += 5 * len(due.groups)
+            yield
+
+    def pop(self) -> Turn | None:
+        """The next turn; None if all Runs sleep. End it with `sleep` or `leave`."""
+        target = self._queue.pop(NO_PROFILES)
+        waiting = target if isinstance(target, EquivalenceClass) else None
+        entry = (
+            self._queue.unschedulable.begin_cycle(target) if isinstance(target, EquivalenceClass) else target
+        )
+        if entry is None:
+            return None
+        entry.enter(Stage.SCHEDULING)
+        return Turn(entry, waiting, self._queue.holds_view(entry, waiting) if self.needs.holds else None)
+
+    def has_rank(self, turn: Turn) -> bool:
+        """False if the plugin that orders groups has failed for the group of the Run."""
+        return self._queue.groups.error(turn.entry) is None
+
+    def sleep(self, turn: Turn, outcome: Unschedulable) -> None:
+        """The Run found no Pod."""
+        self._queue.add_unschedulable(turn.entry, self._profile, outcome, True, turn.holds)
+        self._end(turn)
+        if turn.entry.holder:
+            self._wait_alone(turn.entry)
+
+    def leave(self, turn: Turn, pod: RuntimePod | None) -> None:
+        """The Run is placed on a Pod, or gets no further try."""
+        line, position = self._places.pop(turn.entry)
+        self._enter(line, position + 1)
+        if pod is not None:
+            self._queue.placed(turn.entry, pod)
+        self._queue.enter(turn.entry, Stage.IDLE)
+        self._end(turn)
+
+    # Changes
+
+    def pod_started(self, pod: RuntimePod, after: Snapshot) -> None:
+        """The Runtime has one more Pod."""
+        self._see(after.pods)
+        if (capacity := offered_capacity(pod)) is not None:
+            self._queue.groups.offered(*self._runtime, capacity, 1)
+        self._queue.unschedulable.pod_changed(*self._runtime, pod.name, pod, WakeupSource.RUNTIME_POD)
+
+    def allocated(self, allocation: Allocation, sign: int, before: Snapshot, after: Snapshot) -> None:
+        """A Run of the namespace has started (`sign` 1) or ended (-1)."""
+        self._see(after.pods)
+        namespace, name, waiting = allocation.namespace, allocation.pod_name, self._queue.unschedulable
+        if allocation.runtime == after.runtime:
+            self._queue.groups.allocated(allocation, sign)
+        if name in after.pods:
+            waiting.pod_changed(*self._runtime, name, after.pods[name], _CAUSE)
+        waiting.usage_changed(namespace, allocation.labels, after.usage, _CAUSE)
+        waiting.targets_changed(namespace, allocation.labels, before.targets, after.targets, _CAUSE)
+
+    # Inside
+
+    def _see(self, pods: Pods) -> None:
+        self._queue.unschedulable.pods_of = lambda namespace, runtime: pods
+
+    def _restore_shares(self, standing: Standing, pods: Pods, started: Iterable[Allocation]) -> Pausing[None]:
+        groups = self._queue.groups
+        for name, group in standing.shares.groups.items():
+            if group.used:
+                groups.use(*self._runtime, name, group.used, 1)
+                yield
+        for allocation in started:
+            groups.allocated(allocation, 1)
+        total: dict[str, int] = {}
+        for pod in pods.values():
+            total = added(total, offered_capacity(pod) or {})
+        groups.offered(*self._runtime, Capacity(total), 1)
+        groups.restore(*self._runtime, standing.shares)
+        self.looks += len(pods) + len(standing.shares.groups)
+
+    def _enter(self, line: Line, position: int) -> None:
+        if position == len(line):
+            return
+        place, waiter = line[position]
+        entry = RunEntry(
+            RunObservation(run=waiter.run, held=waiter.run.request), arrival=place, order=by_arrival(place)
+        )
+        self._places[entry] = line, position
+        self._queue.requeue(entry)
+        # A Run that is created again, or that comes out of its backoff, arrives at the present level.
+        level = waiter.level_at_arrival
+        entry.note_level(self._level if level is None else min(level, self._level))
+        self.looks += 5
+
+    def _wait_alone(self, holder: RunEntry) -> None:
+        line, position = self._places[holder]
+        self._places[holder] = [line[position]], 0
+        self._enter(line, position + 1)
+
+    def _end(self, turn: Turn) -> None:
+        if turn.waiting is not None:
+            self._queue.unschedulable.end_cycle(turn.waiting)
