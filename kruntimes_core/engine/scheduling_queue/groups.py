@@ -107,7 +107,7 @@ class Groups:
         self._tidy(shares)
 
     def reset(self) -> None:
-        """Let all charges begin at zero, so that a leader's order does not depend on its time as a standby."""
+        """Let all charges begin at zero, so that a leader's order does not depend on its age."""
         for entry in self._waiting:
             entry.note_level(0.0)
         for shares in self:

@@ -31,7 +31,7 @@ _SHORTEST_PAUSE = timedelta(seconds=1)
 
 
 class PostFilter:
-    """The `postfilter` of one profile. To find the Pods that a Run could hold, it visits those that changed."""
+    """The `postfilter` of one profile. It visits only the Pods that changed to find those to hold."""
 
     def __init__(self, profile: Profile, reuse: bool = True) -> None:
         self.plugin = profile.implementing("postfilter")[0]
