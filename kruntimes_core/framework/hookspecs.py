@@ -38,7 +38,7 @@ hookimpl = pluggy.HookimplMarker(PROJECT)
 
 @dataclass(frozen=True, slots=True, init=False)
 class Reject:
-    """The answer of a plugin that one Pod cannot take the Run or, from `admit`, that none may.
+    """A plugin's result that one Pod cannot take the Run or, from `admit`, that none may.
 
     reason: a CamelCase name from the plugin's own `reasons`.
     detail: free text for the record of the decision only, never in a status or a metric.
@@ -129,10 +129,12 @@ class SchedulerHooks:
 
         Called once for each attempt of a Run, when the attempt first becomes eligible, in order of arrival,
         on one thread; called again only if the Run's labels change. The Run keeps its key while it waits, and
-        after wakeups and errors. At most one plugin of a host may implement this hook, and may keep state.
+        after wakeups and errors. At most one plugin may implement this hook, and it may keep state. Without
+        such a plugin, Runs leave the queue in order of arrival.
 
         run: the Run. now: the time, aware and UTC. last: the greatest key of the Runs placed so far, or None.
         last_of_runtime: the same among the Runs of this Run's namespace and Runtime, which share its Pods.
+        The scheduler keeps it for at least the 8,192 Runtimes and groups that placed a Run most recently.
         group: the Run's group if a plugin orders groups, and else None. Keys count only within a group.
         last_of_group: the greatest key placed so far in that group; without groups, `last_of_runtime`.
         durations: how many seconds each of the last 200 Runs took that ended in the Runtime, the latest last.
@@ -146,11 +148,14 @@ class SchedulerHooks:
         The plugin's attribute `group_label` names the label whose value is a Run's group; Runs without it are
         the group "". Called while Runs wait in the Runtime, for each group whose arguments have changed.
         Between equal keys, the charge decides (see `group_cost`). Within a group, Runs go by `queue_key` or
-        in order of arrival. At most one plugin may implement this hook and `group_cost`.
+        in order of arrival. At most one plugin may implement this hook and `group_cost`. Their results are
+        reused even if the plugin is `stateful`.
 
-        used: the sum of the requests of the group's active and assumed Runs of this namespace and Runtime.
-        capacity: the sum of the capacities of the Runtime's Pods that are available and not drained.
-        Returns: a real number. Without this hook, all groups have the same key.
+        used: the sum of the requests of the group's active and assumed Runs of this namespace and Runtime. It
+        omits the resources that the group does not use.
+        capacity: the sum of the capacities of the Runtime's Pods that are available and not drained. It is
+        empty if there is no such Pod.
+        Returns: an int, a float or a `Fraction`. Without this hook, all groups have the same key.
         """
 
     @hookspec
@@ -179,17 +184,20 @@ class SchedulerHooks:
     ) -> Any:
         """Prepare this plugin's state for a Run, before any Pod is looked at.
 
-        request, labels, affinity: of the Run. workspace: the PersistentWorkspace that the Run names, of
-        phase `WorkspacePhase.MISSING` when it does not exist, and `FORBIDDEN` when the host may not read
-        workspaces; None when the Run names none.
+        request: the Run's complete request, which always contains `runs`.
+        labels: the Run's labels.
+        affinity: the Run's compiled `spec.affinity`.
+        workspace: the PersistentWorkspace that the Run refers to, or None. Its phase is `MISSING` if it does
+        not exist, and `FORBIDDEN` if the scheduler may not read workspaces.
         targets: the active and assumed Runs of the namespace, by label set.
-        run, snapshot: all data. A `prefilter` that names `run` is called for each Run, and one that names
-        `snapshot` each time.
+        run: the whole Run. A `prefilter` that takes it is called for each Run.
+        snapshot: the Runtime's Pods, the namespace's targets and workspaces, and the time. A `prefilter` that
+        takes it is called in every cycle.
         watched: for each name in the plugin's `watches`, the kept values by `name` or `namespace/name`. It
         can be read only during the call, and counts as changed only if a key that was read has changed.
 
         Returns: None, or the state that the plugin's later hooks get. If states are hashable and equal by
-        value, Runs with equal states share the answers of these hooks.
+        value, Runs with equal states share the results of these hooks.
         Raises: `InvalidRun(reason, message)` for a Run that can never be scheduled.
         """
 
@@ -198,10 +206,12 @@ class SchedulerHooks:
         """Say whether a Run may be placed now, on whichever Pod: the hook for quotas.
 
         Called in each plan before the filters, in the configured order of plugins, until the first rejection.
+        A Run that is rejected here gets no hold.
 
-        usage: what the Runs of the namespace use now. The host notes what the plugin reads of it. It places
-        the Run only if that is still so, and tries a rejected Run again when it changes.
-        Returns: None if it may be, or `Reject(reason)` with a reason from the plugin's `reasons`.
+        state: what this plugin's `prefilter` returned.
+        usage: what the Runs of the namespace use now. The scheduler notes what the plugin reads of it and of
+        `watched`. It places the Run only if that is unchanged, and tries a rejected Run again if it changes.
+        Returns: None to admit the Run, or `Reject(reason)` with a reason from the plugin's `reasons`.
         """
 
     @hookspec
@@ -216,9 +226,11 @@ class SchedulerHooks:
         """Say whether a Run may be placed on a Pod.
 
         Called for each Pod of the Runtime, ready or not, in the configured order of plugins, until
-        the first rejection. state: what this plugin's `prefilter` returned.
+        the first rejection.
 
-        Returns: None if it may be, or `Reject(reason)` with a reason from the plugin's `reasons`.
+        pod: the Pod, with its usage and targets.
+        state: what this plugin's `prefilter` returned.
+        Returns: None to accept the Pod, or `Reject(reason)` with a reason from the plugin's `reasons`.
         """
 
     @hookspec
@@ -234,7 +246,8 @@ class SchedulerHooks:
         """Say which Pod is to be held for a Run that was admitted, but found no Pod.
 
         Another Run goes to a held Pod only if it cannot delay the holder, or if it is before the holder in
-        the queue of the same group. At most one plugin may implement this hook.
+        the queue of the same group. Otherwise it waits with the reason `RoomHeld`. At most one plugin may
+        implement this hook.
 
         Called in each plan that finds no Pod. After each change of a Pod or a hold, the first Runs of the
         queue are planned again, until every Pod has a Run that waits for it. A holder is planned again when
@@ -244,7 +257,7 @@ class SchedulerHooks:
         candidates: the holds that the Run could have now. There is one for each Pod that no other Run holds,
         that lacks capacity, and that would pass the filters if its Runs had ended. Unless the Run has a hold
         already, the Pods that an earlier Run waits for are left out. The earliest start comes first, and then
-        the Pod that lacks least. They are computed only if they are read.
+        the Pod that lacks least. They are computed only if they are read, and have no length or index.
         durations: as for `queue_key`.
         Returns: a `Nomination`, or None for no hold. A hold lasts only as long as each call names its Pod,
         and `can_start` is true for it.
@@ -261,6 +274,8 @@ class SchedulerHooks:
     ) -> Any:
         """Say how good a feasible Pod is; more is better. Never removes a Pod.
 
+        pod: a Pod that passed every filter.
+        state: what this plugin's `prefilter` returned.
         Returns: an int 0..100; if the same plugin has a `normalize`, any value that can be compared with the
         others.
         """
@@ -269,9 +284,11 @@ class SchedulerHooks:
     def normalize(self, scores: Sequence[Any], state: Any, run: Run, snapshot: Snapshot) -> Sequence[int]:
         """Turn this plugin's raw scores of all feasible Pods into 0..100, more is better.
 
-        Called once in a plan, when all raw scores are known. May be skipped if it cannot change which Pod is
+        Called once in a plan, when all raw scores are known. A cycle may plan again, for example after a
+        `reserve` rejected the best Pod. The scheduler may skip the call if it cannot change which Pod is
         chosen (see `normalize_keeps_best`).
 
+        scores: the raw scores of the feasible Pods.
         Returns: one int 0..100 for each score, in the given order.
         """
 
@@ -279,18 +296,24 @@ class SchedulerHooks:
     def reserve(self, pod: RuntimePod, state: Any, run: Run) -> Reject | None:
         """Take what this plugin keeps outside of the snapshot for a Run on its chosen Pod.
 
-        Called in the configured order of plugins, after the host has reserved capacity.
+        Called in the configured order of plugins, after the scheduler has reserved capacity.
 
-        Returns: None, or `Reject(reason)`: then the reservation ends, and the host tries the next best Pod.
+        pod: the chosen Pod, as it was when the Run was reserved on it.
+        Returns: None, or `Reject(reason)`. After a rejection the reservation ends, and the scheduler tries
+        the next best Pod in the same cycle.
         """
 
     @hookspec
     def unreserve(self, pod: RuntimePod, state: Any, run: Run, bound: bool) -> None:
-        """Give back what `reserve` took. Called when the reservation ends, in reverse order of plugins,
-        exactly once for each `reserve` that was called, even if that `reserve` raised. Must be idempotent.
+        """Give back what `reserve` took.
 
+        Called when the reservation ends, in reverse order of plugins, exactly once for each `reserve` that
+        was called, even if that `reserve` rejected the Pod or raised. It must be idempotent. A plugin that
+        has this hook but no `reserve` loads with a warning, because the hook would never be called.
+
+        pod: the Pod for which `reserve` was called.
         bound: True when the Run is bound, and the snapshot shows it on its Pod; False when the bind was
-        refused, the Run or its Pod went away, leadership was lost, or the host stops.
+        refused, the Run or its Pod went away, leadership was lost, or the scheduler stops.
         """
 
 

@@ -36,7 +36,10 @@ class Hold:
     renewed: datetime | None = None
     """When `postfilter` last nominated this Pod; None for a candidate."""
     start: datetime | None = field(init=False)
-    """When the Run fits at the latest, by the timeouts of the Pod's Runs; None if they give no such time."""
+    """When the Run fits at the latest, by the timeouts of the Pod's Runs; None if they give no such time.
+
+    It is in the past if a Run has outlasted its timeout.
+    """
     _expected_start: datetime | None = field(init=False, repr=False, compare=False)
     _usage: Mapping[str, int] = field(init=False, repr=False, compare=False)
     """The usage of the Pod at the expected start, with the holder."""

@@ -66,18 +66,24 @@ class ActiveRun:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RuntimePod:
-    """One warm Runtime Pod with what it holds. `usage` and `targets` include assumed Runs."""
+    """One warm Runtime Pod with what it offers and uses. `usage` and `targets` include assumed Runs."""
 
     namespace: str
     name: str
     uid: str
     runtime: str
+    """The value of its label `runtime`."""
     node: str | None = None
+    """`spec.nodeName`, or None."""
     labels: LabelSet = field(default_factory=LabelSet)
     annotations: FrozenMap[str, str] = field(default_factory=FrozenMap)
+    """Limited like those of a Run, but `kruntimes.io/unschedulable: "true"` is never left out."""
     capacity: Capacity = field(default_factory=lambda: Capacity({"runs": 2}))
+    """What the Pod advertises; `runs` is 2 unless it advertises another number."""
     usage: FrozenMap[str, int] = field(default_factory=FrozenMap)
+    """What its Runs request, by resource."""
     targets: Targets = field(default_factory=Targets)
+    """Its Runs, by label set."""
     unavailable: Unavailability | None = None
     """Why the Pod is not available, or None."""
     latest_ends: tuple[tuple[datetime, Request], ...] = ()
@@ -127,7 +133,7 @@ class RuntimePod:
         return is_drained(self.annotations)
 
     def free(self, resource: str) -> int | Fraction:
-        """Capacity minus usage of a resource; 0 where it is not advertised, or oversold."""
+        """Capacity minus usage of a resource; 0 where it is not advertised, or overcommitted."""
         return max(self.capacity.get(resource, 0) - self.usage.get(resource, 0), 0)
 
     def fits(self, request: Request) -> bool:

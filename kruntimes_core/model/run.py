@@ -79,22 +79,24 @@ class Request(FrozenMap[str, int]):
 class Run:
     """One execution to be placed, as plugins see it.
 
-    It has no status texts, conditions or versions. These change while the Run still requests the same, and
-    the answers of plugins hold until the `Run` changes.
+    It has no status message, conditions or version. These change while the Run still requests the same, and
+    the results of plugins are valid until the `Run` changes.
     """
 
     namespace: str
     name: str
     uid: str
     runtime: str
+    """`spec.runtime`."""
     labels: LabelSet = field(default_factory=LabelSet)
     annotations: FrozenMap[str, str] = field(default_factory=FrozenMap)
+    """At most 4 KiB in all, without `last-applied-configuration`."""
     created: datetime | None = None
     """`metadata.creationTimestamp`, UTC."""
     request: Request = field(default_factory=lambda: Request({"runs": 1}))
     affinity: Affinity = field(default_factory=Affinity)
     workspace: str | None = None
-    """The name of the PersistentWorkspace that the Run is tied to."""
+    """The name of the PersistentWorkspace in its `spec.workspace`, or None."""
     attempt: int = 1
     """`status.attempt`; the first attempt is 1."""
     timeout: timedelta | None = None

@@ -67,3 +67,8 @@ def test_the_readme_of_an_optional_plugin_is_true(name: str) -> None:
     assert not declaration.reasons or dict(rows(readme.section("Reasons"))) == declaration.reasons
     (profile,) = build_profiles(load_configuration(readme.blocks[0].text, readme.name), registry).all
     assert name in [plugin.name for plugin in profile.plugins]
+
+
+def test_the_table_of_hooks_says_which_only_one_plugin_may_implement() -> None:
+    said = {row[0].partition("]")[0][1:]: row[2] for row in rows(API.text.partition("\n## ")[0])}
+    assert (said["queue_key"], said["postfilter"], said["filter"]) == ("one", "one", "any number")

@@ -23,7 +23,7 @@ def hook_table() -> str:
             (
                 f"[`{hook}`](#{hook})",
                 summary(getattr(SchedulerHooks, hook)),
-                "one" if hook in SINGLE_HOOKS else "any number",
+                "one" if any(hook in hooks for hooks in SINGLE_HOOKS) else "any number",
             )
             for hook in hook_names()
         ),
