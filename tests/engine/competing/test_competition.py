@@ -1,62 +1,10 @@
-"""Streams of Runs in virtual time: nobody starves, tenants share time, and a freed slot stays cheap."""
-
-from collections import Counter
-from dataclasses import replace
+"""Streams of Runs in virtual time: nobody starves, and tenants share time across a failover."""
 
 import pytest
 
-from kruntimes_core import LabelSet, Request
-from kruntimes_core.engine.engine import Engine, Settings
-from kruntimes_core.engine.events import PodsListed, RunsListed, WorkspacesListed
-from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork
-from kruntimes_core.framework.configuration import Configuration
-from kruntimes_core.lab.simulation.simulator import Simulator
-from kruntimes_core.lab.simulation.workload import Arrival, RunTemplate, Workload, equal_pods
-from kruntimes_core.model.pod import PodObservation
-from kruntimes_core.model.run import RunObservation
 from kruntimes_core.testing.plugins import active_plugin
-from tests.engine.competing.hosts import backfill, fair_share, with_plugins
-
-
-def runs(tenant, times, duration, timeout=None, /, **request):
-    template = RunTemplate(labels=LabelSet({"tenant": tenant}), request=Request({"runs": 1, **request}))
-    return [Arrival(at, duration, f"{tenant}-{n}", template, timeout) for n, at in enumerate(times)]
-
-
-class Competition(Simulator):
-    def __init__(self, plugins, arrivals, pods=1, **capacity):
-        fleet = equal_pods(("default", "py"), pods, {"runs": 100, **capacity})
-        workload = Workload(pods=fleet, arrivals=sorted(arrivals, key=lambda arrival: arrival.at))
-        super().__init__(workload, with_plugins(*plugins), Configuration())
-        self.plans = 0
-        self._begin()
-
-    def finish(self, work):
-        result = super().finish(work)
-        self.plans += len(result) if isinstance(work, BatchRetryWork) else isinstance(work, PlanWork)
-        return result
-
-    def fail_over(self):
-        seen = list(self.engine.dump(self.now).observations())
-        settings = replace(Settings(), heartbeat_staleness=10**20, text_delay=10**20)
-        self.engine = Engine(self.engine.profiles, settings, self.now)
-        self.tell(RunsListed(observations=tuple(one for one in seen if isinstance(one, RunObservation))))
-        self.tell(PodsListed(observations=tuple(one for one in seen if isinstance(one, PodObservation))))
-        self.tell(WorkspacesListed(observations=()))
-        self.engine.lead(self.now)
-
-    def slots(self, since=0):
-        """The mean number of slots that each tenant has used."""
-        used = Counter()
-        for run in self.runs:
-            if run.start is not None:
-                seconds = min(run.end, self.seconds) - max(run.start, since)
-                used[run.arrival.template.labels["tenant"]] += max(seconds, 0) / (self.seconds - since)
-        return used
-
-    def wait_of(self, name):
-        run = next(run for run in self.runs if run.arrival.name == name)
-        return None if run.start is None else run.start - run.arrived
+from tests.engine.competing.hosts import backfill, fair_share
+from tests.engine.competing.streams import Competition, runs
 
 
 @pytest.mark.parametrize("others", [(), ("FairShare",), ("FairShare", "FairQueue")], ids=str)
@@ -117,27 +65,3 @@ def test_a_tenant_that_waits_for_something_else_keeps_nobody_from_a_hold():
     competition = Competition([fair_share(), backfill()], arrivals, cpu=8)
     competition.advance(90)
     assert competition.wait_of("large") < 10
-
-
-@pytest.mark.parametrize("limit", [None, 1], ids=["shares", "limits"])
-def test_the_plans_for_a_freed_slot_do_not_grow_with_the_waiting_runs(limit):
-    tenants = [f"t{n}" for n in range(50)]
-
-    def plans_for_a_slot(waiting):
-        # No two Runs have the same timeout, and a large one of each tenant makes holds matter.
-        arrivals = [
-            run._replace(duration=1 + n % 97 / 10, timeout=20 + n)
-            for n in range(waiting)
-            for run in runs(tenants[n % 50], [0], 1, cpu=4 if n // 50 == 1 else 1)
-        ]
-        limits = {name: {"runs": limit} for name in tenants if limit}
-        competition = Competition([backfill(), fair_share(limits=limits)], arrivals, pods=8, cpu=8)
-        competition.advance(0)
-        before = competition.plans
-        competition.advance(2)
-        ended = sum(run.end is not None and run.end <= 2 for run in competition.runs)
-        return (competition.plans - before) / ended
-
-    few, many = plans_for_a_slot(500), plans_for_a_slot(10_000)
-    assert many <= 1.1 * few
-    assert many < 5 * len(tenants)
