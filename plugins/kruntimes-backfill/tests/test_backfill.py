@@ -18,19 +18,29 @@ def busy(*pods: str, **arguments: Any) -> Cluster:
 
 
 def held(cluster: Cluster) -> list[str]:
-    """The Pods that are closed to a new Run without a timeout."""
-    name = f"probe-{len(cluster.placed)}-{cluster.now:%H%M%S}"
-    rejections = cluster.place(name, request={"cpu": 1}).rejections
-    cluster.end(name)
-    return [pod for pod, reason in rejections.items() if reason == "RoomHeld"]
+    return sorted(cluster.holds.values())
 
 
-def test_a_later_run_waits_and_the_holder_gets_the_room() -> None:
+def idle(*pods: str, **arguments: Any) -> Cluster:
+    cluster = busy(**arguments)
+    cluster.pods(*pods, runs=16, capacity={"cpu": 8})
+    return cluster
+
+
+def with_history(cluster: Cluster, runs: int, seconds: float) -> None:
+    """Let so many Runs on py-0 end after so many seconds."""
+    names = [f"past-{number}" for number in range(runs)]
+    cluster.running(*names, on="py-0")
+    cluster.advance(seconds)
+    cluster.end(*names)
+
+
+def test_a_later_run_waits_and_the_holder_gets_the_capacity() -> None:
     cluster = busy("py-0")
     cluster.place("large", request={"cpu": 8})
     small = cluster.place("small", request={"cpu": 1})
     assert (small.reason, small.rejections) == ("RoomHeld", {"py-0": "RoomHeld"})
-    assert small.message.endswith("the free room is held for another run")
+    assert small.message.endswith("is held for another run")
     cluster.end("on-py-0")
     cluster.end("large")
     assert cluster.placed == ["large", "small"]
@@ -59,16 +69,22 @@ def test_a_hold_comes_after_the_delay_without_any_other_change() -> None:
     assert held(cluster) == ["py-0"]
 
 
-def test_the_pod_with_the_earliest_start_is_held() -> None:
-    cluster = busy("py-0", "py-2")
-    cluster.pods("py-1", "py-3", runs=8, capacity={"cpu": 8})
-    cluster.running("no-timeout", on="py-1", request={"cpu": 1})
-    cluster.running("sooner", on="py-3", request={"cpu": 7}, timeout=50)
+@pytest.mark.parametrize(("timeout", "pod"), [(10, "py-1"), (None, "py-0")])
+def test_the_pod_whose_run_is_nearest_to_the_usual_age_or_to_its_timeout_is_held(
+    timeout: int | None, pod: str
+) -> None:
+    cluster = idle("py-0", "py-1", "py-2")
+    with_history(cluster, 3, 60)
+    cluster.running("old", on="py-2", request={"cpu": 1})
+    cluster.advance(100)
+    cluster.running("usual", on="py-0", request={"cpu": 7})
+    cluster.advance(40)
+    cluster.running("young", on="py-1", request={"cpu": 4}, timeout=timeout)
     cluster.place("large", request={"cpu": 8})
-    assert held(cluster) == ["py-3"]
+    assert held(cluster) == [pod]
 
 
-def test_without_timeouts_the_pod_that_lacks_least_is_held() -> None:
+def test_among_equal_waits_the_pod_that_lacks_least_is_held() -> None:
     cluster = busy()
     cluster.pods("py-0", "py-1", runs=8, capacity={"cpu": 8})
     cluster.running("a", on="py-0", request={"cpu": 5})
@@ -89,27 +105,59 @@ def test_no_more_pods_are_held_than_allowed(most: int) -> None:
     [{"request": {"cpu": 9}}, {"request": {"cpu": 8}, "affinity": make_affinity(required=[matching(a="b")])}],
     ids=["never fits", "waits for a target"],
 )
-def test_a_run_that_room_does_not_help_holds_nothing(fields: dict[str, Any]) -> None:
+def test_a_run_that_capacity_does_not_help_holds_nothing(fields: dict[str, Any]) -> None:
     cluster = busy("py-0")
     cluster.place("large", **fields)
     assert held(cluster) == []
 
 
-def test_a_hold_moves_on_when_its_start_is_long_past_and_stays_longer_in_each_round() -> None:
-    cluster = busy("py-0", "py-1", giveUpSeconds=30)
+@pytest.mark.parametrize(("timeout", "pod"), [(8, "py-1"), (12, "py-0")])
+def test_at_a_review_a_hold_moves_for_less_than_half_of_the_wait(timeout: int, pod: str) -> None:
+    cluster = idle("py-0")
+    with_history(cluster, 3, 30)
+    cluster.running("first", on="py-0", request={"cpu": 4})
     cluster.place("large", request={"cpu": 8})
-    seen = []
-    for seconds in (129, 1, 29, 1, 59, 1):
-        cluster.advance(seconds)
-        seen += held(cluster)
-    assert seen == ["py-0", "py-1", "py-1", "py-0", "py-0", "py-1"]
-
-
-def test_with_no_other_pod_the_hold_stays() -> None:
-    cluster = busy("py-0", giveUpSeconds=1)
-    cluster.place("large", request={"cpu": 8})
-    cluster.advance(200)
+    cluster.advance(9)
+    # At the review, a second from now, the likely wait on py-0 is 20 s.
+    cluster.pods("py-1", runs=8, capacity={"cpu": 8}, ready=False)
+    cluster.running("second", on="py-1", request={"cpu": 4}, timeout=timeout)
+    cluster.set_ready("py-1", True)
     assert held(cluster) == ["py-0"]
+    cluster.advance(1)
+    assert held(cluster) == [pod]
+
+
+def test_a_hold_ends_when_a_run_outlasts_give_up_seconds_and_returns_when_the_holder_has_waited() -> None:
+    cluster = idle("py-0", giveUpSeconds=30)
+    cluster.running("stays", on="py-0", request={"cpu": 1})
+    cluster.place("large", request={"cpu": 8})
+    cluster.advance(29)
+    assert held(cluster) == ["py-0"]
+    cluster.advance(2)
+    assert held(cluster) == []
+    # The holder has then waited for 200 s, so it counts on Runs of up to 100 s.
+    cluster.advance(109)
+    cluster.running("next", on="py-0", request={"cpu": 1})
+    cluster.advance(60)
+    cluster.end("stays")
+    assert held(cluster) == ["py-0"]
+
+
+@pytest.mark.parametrize(("long_runs", "pods"), [(9, []), (10, ["py-0"])])
+def test_ten_long_runs_in_the_history_make_a_hold_more_patient(long_runs: int, pods: list[str]) -> None:
+    cluster = idle("py-0", giveUpSeconds=10)
+    with_history(cluster, long_runs, 40)
+    cluster.running("on", on="py-0", request={"cpu": 1})
+    cluster.advance(70)
+    cluster.place("large", request={"cpu": 8})
+    assert held(cluster) == pods
+
+
+def test_a_run_of_one_slot_gets_no_hold() -> None:
+    cluster = busy()
+    cluster.pods("py-0", runs=1)
+    cluster.submit("first", "second")
+    assert (cluster.waiting, held(cluster)) == (["second"], [])
 
 
 @pytest.mark.parametrize(
@@ -123,5 +171,5 @@ def test_bad_arguments_are_refused(arguments: dict[str, Any]) -> None:
 
 class TestContract(PluginContract):
     plugin = "Backfill"
-    host_api = "1.1"
+    host_api = "1.2"
     strict = True

@@ -1,4 +1,4 @@
-"""Each guarantee of the README, on the real engine: one Pod with room for one Run, and many that wait."""
+"""Each guarantee of the README, on the real engine: one Pod with one slot, and many that wait."""
 
 from collections import Counter
 from itertools import permutations
@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from kruntimes_core import hookimpl
 from kruntimes_core.testing import Cluster, InputError, PluginContract, make_run
 from kruntimes_fair_queue import FairQueue
 
@@ -43,9 +44,9 @@ def test_tenants_take_turns_and_keep_their_own_order() -> None:
 def test_a_newcomer_waits_for_one_run_of_a_burst_of_ten_thousand() -> None:
     queue, now = FairQueue(FairQueue.Arguments()), Cluster().now
     a, b = make_run(labels={"tenant": "a"}), make_run(labels={"tenant": "b"})
-    keys = [queue.queue_key(a, now, None) for _ in range(10_000)]
+    keys = [queue.queue_key(a, now, None, None) for _ in range(10_000)]
     for placed in (1, 5_000, 9_000):
-        key = queue.queue_key(b, now, keys[placed - 1])
+        key = queue.queue_key(b, now, keys[placed - 1], None)
         assert sum(other <= key for other in keys[placed:]) == 1
 
 
@@ -75,7 +76,7 @@ def test_warnings_are_limited_and_begin_again_after_a_minute(
     for seconds, lines in ((0, 11), (59, 11), (60, 22)):
         monkeypatch.setattr("kruntimes_fair_queue.perf_counter", lambda seconds=seconds: seconds)
         for _ in range(100):
-            queue.queue_key(make_run(labels={"priority": "high"}), now, None)
+            queue.queue_key(make_run(labels={"priority": "high"}), now, None, None)
         assert len(caplog.messages) == lines
     assert caplog.messages[-1].startswith("more Runs have a label priority")
 
@@ -114,6 +115,26 @@ def test_an_urgent_run_passes_the_burst_of_its_own_tenant() -> None:
     assert turns(cluster, 1) == "u"
 
 
+class BFirst:
+    """Orders tenants, as FairShare does."""
+
+    group_label = "tenant"
+
+    @hookimpl
+    def group_key(self, group: str) -> float:
+        return 0 if group == "b" else 1
+
+
+def test_an_urgent_run_goes_first_in_its_group_however_far_another_group_has_come() -> None:
+    cluster = full()
+    cluster.enable(BFirst)
+    burst(cluster, "a", 5)
+    burst(cluster, "b", 20)
+    assert turns(cluster, 19) == "b" * 19
+    cluster.submit("urgent", labels={"tenant": "a", "priority": "1"})
+    assert turns(cluster, 3) == "bua"
+
+
 @pytest.mark.parametrize(("written", "means"), [("high", "0"), ("", "0"), ("1_0", "0"), ("9" * 63, "3")])
 def test_any_label_value_is_some_priority(written: str, means: str) -> None:
     cluster = full()
@@ -142,7 +163,7 @@ WEIGHTS = {"a0": 1, "b0": 1, "c0": 3, "a1": 2, "c1": 6}
         st.tuples(st.sampled_from([*WEIGHTS]), st.integers(1, 9), st.integers(0, 6)), min_size=4, max_size=8
     )
 )
-def test_the_bound_holds_in_every_stretch_of_any_history(history: list[tuple[str, int, int]]) -> None:
+def test_the_bound_is_kept_in_every_stretch_of_any_history(history: list[tuple[str, int, int]]) -> None:
     cluster, waiting = full(shares={"c": 3}, priorityFactor=2), Counter[str]()
     # The most that one flow is ahead of another, over the stretches that end now; times both weights.
     leads = dict.fromkeys(permutations(WEIGHTS, 2), 0)
@@ -170,5 +191,5 @@ def test_bad_arguments_are_named(arguments: dict[str, Any]) -> None:
 
 class TestContract(PluginContract):
     plugin = "FairQueue"
-    host_api = "1.0"
+    host_api = "1.2"
     strict = True

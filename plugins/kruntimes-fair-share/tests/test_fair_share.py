@@ -24,14 +24,14 @@ def placed(cluster: Cluster) -> dict[str, int]:
     return dict(Counter(name[0] for name in cluster.placed))
 
 
-def test_room_is_shared_by_weight_and_runs_without_the_label_are_one_tenant() -> None:
+def test_capacity_is_shared_by_weight_and_runs_without_the_label_are_one_tenant() -> None:
     cluster = sharing(12, weights={"a": 3, "": 2})
     for tenant in "ab-":
         burst(cluster, tenant, 12)
     assert placed(cluster) == {"a": 6, "b": 2, "-": 4}
 
 
-def test_freed_room_goes_to_the_tenant_that_uses_least() -> None:
+def test_between_equal_charges_a_freed_slot_goes_to_the_tenant_that_uses_least() -> None:
     cluster = sharing(4)
     burst(cluster, "a", 8)
     cluster.settle()
@@ -40,6 +40,37 @@ def test_freed_room_goes_to_the_tenant_that_uses_least() -> None:
     cluster.end("a2")
     cluster.end("b0")
     assert cluster.placed[4:] == ["b0", "b1", "a4", "b2"]
+
+
+def take_turns(cluster: Cluster, turns: int, **seconds: float) -> str:
+    """The tenants that get the only slot next. seconds: how long the Runs of each take."""
+    for _ in range(turns):
+        running = cluster.placed[-1]
+        cluster.advance(seconds[running[0]])
+        cluster.end(running)
+    return "".join(name[0] for name in cluster.placed[-turns:])
+
+
+def test_a_single_slot_is_shared_by_weight_over_time() -> None:
+    cluster = sharing(1, weights={"a": 4})
+    for tenant in "ab":
+        burst(cluster, tenant, 20)
+    assert Counter(take_turns(cluster, 15, a=1, b=1)) == {"a": 12, "b": 3}
+
+
+def test_tenants_share_time_and_not_the_number_of_starts() -> None:
+    cluster = sharing(1)
+    for tenant in "ab":
+        burst(cluster, tenant, 20)
+    assert Counter(take_turns(cluster, 15, a=1, b=4)) == {"a": 12, "b": 3}
+
+
+def test_a_newcomer_has_saved_up_nothing() -> None:
+    cluster = sharing(1)
+    burst(cluster, "a", 20)
+    take_turns(cluster, 10, a=1)
+    burst(cluster, "b", 10)
+    assert Counter(take_turns(cluster, 6, a=1, b=1)) == {"a": 3, "b": 3}
 
 
 def test_the_dominant_resource_counts() -> None:
@@ -68,7 +99,7 @@ def test_a_limit_counts_all_runtimes_of_the_namespace_and_no_other() -> None:
     assert cluster.placed == ["far", "js", "py"]
 
 
-def test_a_limit_holds_in_a_burst_and_only_for_its_tenant() -> None:
+def test_a_limit_applies_in_a_burst_and_only_for_its_tenant() -> None:
     cluster = sharing(limits={"a": {"runs": 2}, "": {"runs": 1}})
     for tenant in "a-b":
         burst(cluster, tenant, 8)
@@ -98,5 +129,5 @@ def test_a_name_from_a_resource_quota_is_refused_and_not_a_limit_on_nothing(name
 
 class TestContract(PluginContract):
     plugin = "FairShare"
-    host_api = "1.1"
+    host_api = "1.2"
     strict = True

@@ -8,10 +8,11 @@ gets a hold, how long Runs are expected to take, which Pod is held, and when the
 """
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, datetime, timedelta
+from functools import wraps
 from statistics import median
-from typing import ClassVar
+from typing import Any, ClassVar
 
 from pydantic import BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
@@ -26,6 +27,18 @@ _FIRST_REVIEW_SECONDS = 10
 """The choice of the Pod is reviewed after this time, then after twice as long, and so on."""
 _MOVE_BELOW = 0.5
 """A hold that moves loses the capacity that it has gathered, so it moves only for a much shorter wait."""
+
+
+def _durations_are_optional(hook: Callable[..., Nomination]) -> Callable[..., Nomination]:
+    """A subclass written for version 0.1 passes no `durations`, and a hook itself may have no default."""
+
+    @wraps(hook)
+    def call(*arguments: Any, **named: Any) -> Nomination:
+        if len(arguments) < hook.__code__.co_argcount:
+            named.setdefault("durations", ())
+        return hook(*arguments, **named)
+
+    return call
 
 
 class Backfill:
@@ -50,6 +63,7 @@ class Backfill:
         self._arguments = arguments
 
     @hookimpl
+    @_durations_are_optional
     def postfilter(
         self,
         run: Run,

@@ -9,9 +9,10 @@ time of its own, because a group with short Runs would otherwise move the time p
 import logging
 import re
 from collections import deque
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime
-from functools import lru_cache
+from functools import lru_cache, wraps
 from math import lcm
 from time import perf_counter
 from typing import ClassVar
@@ -59,6 +60,24 @@ class VirtualTime:
             self.records.append((now, key))
 
 
+def _group_is_optional(hook: Callable[..., int]) -> Callable[..., int]:
+    """A subclass written for version 0.2 passes `last_of_runtime` and no group. A hook has no defaults."""
+
+    @wraps(hook)
+    def call(
+        self: object,
+        run: Run,
+        now: datetime,
+        last_of_group: int | None = None,
+        group: str | None = None,
+        *,
+        last_of_runtime: int | None = None,
+    ) -> int:
+        return hook(self, run, now, last_of_group or last_of_runtime, group)
+
+    return call
+
+
 class FairQueue:
     """The order of the queue. Keys are whole numbers, so that equal shares are exactly equal."""
 
@@ -92,7 +111,8 @@ class FairQueue:
         self._warnings, self._minute_ends = 0, float("-inf")
 
     @hookimpl
-    def queue_key(self, run: Run, now: datetime, group: str | None, last_of_group: int | None) -> int:
+    @_group_is_optional
+    def queue_key(self, run: Run, now: datetime, last_of_group: int | None, group: str | None) -> int:
         """The virtual time at which the Run is due."""
         arguments, time = self._arguments, self._time(run.namespace, run.runtime, group)
         time.reached = max(time.reached, last_of_group or 0)

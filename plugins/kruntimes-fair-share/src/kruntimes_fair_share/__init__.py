@@ -6,9 +6,9 @@ first.
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from types import MappingProxyType
-from typing import Annotated, ClassVar, NamedTuple
+from typing import Annotated, Any, ClassVar, NamedTuple
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, field_validator
 from pydantic.alias_generators import to_camel
@@ -28,6 +28,16 @@ class Claim(NamedTuple):
     resource: str
     amount: int
     limit: int
+
+
+class _NoHook:
+    """A method that has the name of a hook and is none. The scheduler would refuse a plain one."""
+
+    def __init__(self, method: Callable[..., float]) -> None:
+        self._method = method
+
+    def __get__(self, plugin: object, owner: type | None = None) -> Any:
+        return self._method.__get__(plugin, owner)
 
 
 class FairShare:
@@ -84,6 +94,11 @@ class FairShare:
         return max(
             [used.get(resource, 0) / (total * weight) for resource, total in capacity.items()], default=0
         )
+
+    @_NoHook
+    def group_key(self, group: str, used: Mapping[str, int], capacity: Capacity) -> float:
+        """The same number, for subclasses written for version 0.1, in which this was the hook."""
+        return self.group_cost(group, used, capacity)
 
     @hookimpl
     def prefilter(self, labels: LabelSet, request: Request) -> tuple[Claim, ...]:

@@ -1,0 +1,127 @@
+"""FairQueue: tenants take turns at the Pods of a Runtime, so one tenant's burst does not starve another.
+
+The rule is self-clocked fair queueing. A Run's key is a virtual finish time: one step after the previous Run
+of its flow (a tenant's Runs of one priority) or after the virtual time, whichever is later. The virtual time
+is the greatest key that was placed or has aged.
+"""
+
+import logging
+import re
+from collections import deque
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import lru_cache
+from math import lcm
+from time import perf_counter
+from typing import ClassVar
+
+from pydantic import BaseModel, ConfigDict, Field, PositiveInt
+from pydantic.alias_generators import to_camel
+
+from kruntimes_core import Run, hookimpl
+
+# Users write labels, so memory needs a bound. A flow that was forgotten begins again as a newcomer.
+_FLOWS, _RUNTIMES = 65_536, 8_192
+_LABEL = r"^([a-z0-9.-]+/)?[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$"
+_WARNINGS_A_MINUTE = 10
+
+_log = logging.getLogger(__name__)
+
+
+@dataclass(slots=True)
+class Flow:
+    """The Runs of one tenant and priority, for one Runtime of one namespace."""
+
+    finish: int = 0
+
+
+@dataclass(slots=True)
+class VirtualTime:
+    """How far the queue of one Runtime of one namespace has come."""
+
+    reached: int = 0
+    records: deque[tuple[datetime, int]] = field(default_factory=deque)
+    """Each key that was greater than all before it, and when it was given."""
+
+    def age(self, now: datetime, seconds: float) -> None:
+        """Advance past all keys that are at least `seconds` old, so that no new Run overtakes their Runs."""
+        while self.records:
+            given, key = self.records[0]
+            if key > self.reached and (now - given).total_seconds() < seconds:
+                return
+            self.reached = max(self.reached, key)
+            self.records.popleft()
+
+    def note(self, now: datetime, key: int) -> None:
+        """Let a new key begin to age."""
+        if not self.records or key > self.records[-1][1]:
+            self.records.append((now, key))
+
+
+class FairQueue:
+    """The order of the queue. Keys are whole numbers, so that equal shares are exactly equal."""
+
+    class Arguments(BaseModel):
+        """Which labels count, and how much."""
+
+        model_config = ConfigDict(alias_generator=to_camel, use_attribute_docstrings=True)
+
+        tenant_label: str = Field(default="tenant", pattern=_LABEL)
+        """The label of a Run that names its tenant. Runs without it are one tenant."""
+        shares: dict[str, PositiveInt] = {}
+        """Shares by tenant; every other tenant has 1."""
+        priority_label: str = Field(default="priority", pattern=_LABEL)
+        """The label of a Run that holds its priority, a whole number; anything else counts as 0."""
+        max_priority: int = Field(default=3, ge=0, le=100)
+        """Higher priorities count as this one. 0 switches priorities off."""
+        priority_factor: int = Field(default=10, ge=2, le=1_000_000)
+        """How many Runs of a priority are placed for one Run of the priority below."""
+        aging_seconds: float | None = Field(default=None, gt=0, allow_inf_nan=False)
+        """A Run that has waited this long goes before all Runs that arrive from then on."""
+
+    host_api: ClassVar[str] = ">=1,<2"
+    on_by_default: ClassVar[bool] = False
+    stateful: ClassVar[bool] = True
+
+    def __init__(self, arguments: Arguments) -> None:
+        self._arguments = arguments
+        self._round: int = lcm(*arguments.shares.values()) * arguments.priority_factor**arguments.max_priority
+        self._flow = lru_cache(_FLOWS)(lambda *_: Flow())
+        self._time = lru_cache(_RUNTIMES)(lambda *_: VirtualTime())
+        self._warnings, self._minute_ends = 0, float("-inf")
+
+    @hookimpl
+    def queue_key(self, run: Run, now: datetime, last_of_runtime: int | None) -> int:
+        """The virtual time at which the Run is due."""
+        arguments, time = self._arguments, self._time(run.namespace, run.runtime)
+        time.reached = max(time.reached, last_of_runtime or 0)
+        if arguments.aging_seconds is not None:
+            time.age(now, arguments.aging_seconds)
+        tenant, priority = run.labels.get(arguments.tenant_label, ""), self._priority(run)
+        weight = arguments.shares.get(tenant, 1) * arguments.priority_factor**priority
+        flow = self._flow(run.namespace, run.runtime, tenant, priority)
+        flow.finish = max(flow.finish, time.reached) + self._round // weight
+        if arguments.aging_seconds is not None:
+            time.note(now, flow.finish)
+        return flow.finish
+
+    def _priority(self, run: Run) -> int:
+        text = run.labels.get(self._arguments.priority_label, "0")
+        if re.fullmatch("[0-9]{1,63}", text):
+            return min(int(text), self._arguments.max_priority)
+        if self._arguments.max_priority:
+            self._warn(run)
+        return 0
+
+    def _warn(self, run: Run) -> None:
+        """Name the Run, and not the label's value: not all who read the log may read Runs."""
+        # Real time, because a simulation passes a year in seconds.
+        if (now := perf_counter()) >= self._minute_ends:
+            self._warnings, self._minute_ends = 0, now + 60
+        self._warnings += 1
+        label = self._arguments.priority_label
+        if self._warnings <= _WARNINGS_A_MINUTE:
+            problem = "the label %s of the Run %s/%s is no whole number, and counts as priority 0"
+            _log.warning(problem, label, run.namespace, run.name)
+        elif self._warnings == _WARNINGS_A_MINUTE + 1:
+            _log.warning("more Runs have a label %s that is no whole number: not named for a minute", label)

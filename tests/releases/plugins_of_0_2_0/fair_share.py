@@ -1,0 +1,110 @@
+"""FairShare: freed room goes to the tenant that uses least for its weight, and none exceeds its limits.
+
+The rule is dominant resource fairness: a tenant's share is the greatest fraction that it uses of any resource
+of the Runtime. All of it follows from the Runs that are active now, so a failover changes nothing.
+"""
+
+import re
+from collections.abc import Mapping
+from types import MappingProxyType
+from typing import Annotated, ClassVar, NamedTuple
+
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, field_validator
+from pydantic.alias_generators import to_camel
+
+from kruntimes_core import Capacity, LabelSet, Reject, Request, Usage, hookimpl, parse_amount
+
+_NAME = "[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
+_LABEL = f"^([a-z0-9.-]+/)?{_NAME}$"
+Amount = Annotated[int, BeforeValidator(parse_amount, json_schema_input_type=int | str)]
+Weight = Annotated[float, Field(ge=1e-6, le=1e6, strict=True)]
+
+
+class Claim(NamedTuple):
+    """What a Run requests of a resource for which its tenant has a limit."""
+
+    tenant: str
+    resource: str
+    amount: int
+    limit: int
+
+
+class FairShare:
+    """The order between tenants, and their limits."""
+
+    class Arguments(BaseModel):
+        """In `weights` and `limits`, the tenant "" stands for the Runs without the label."""
+
+        model_config = ConfigDict(alias_generator=to_camel, use_attribute_docstrings=True)
+
+        tenant_label: str = Field(default="tenant", pattern=_LABEL)
+        """The label of a Run that names its tenant. Runs without it are one tenant."""
+        weights: dict[str, Weight] = {}
+        """Weights by tenant; every other tenant has 1."""
+        limits: dict[str, dict[str, Amount]] = {}
+        """By tenant and resource: the most that its Runs may use, over all Runtimes of the namespace."""
+
+        @field_validator("weights", "limits")
+        @classmethod
+        def _name_tenants(cls, given: dict[str, object]) -> dict[str, object]:
+            # A limit for "*" would limit nobody, in silence.
+            for tenant in given:
+                if tenant and not re.fullmatch(_NAME, tenant):
+                    raise ValueError(f"{tenant!r} is no label value, so no Run has this tenant")
+            return given
+
+        @field_validator("limits")
+        @classmethod
+        def _name_resources(cls, given: dict[str, dict[str, int]]) -> dict[str, dict[str, int]]:
+            # Nor would a name that is copied from a ResourceQuota.
+            for resource in (name for limits in given.values() for name in limits):
+                if found := re.fullmatch(r"(?:requests|limits)\.(.+)", resource):
+                    raise ValueError(f"name {resource!r} as Runs request it: {found[1]}")
+            return given
+
+    host_api: ClassVar[str] = ">=1.1,<2"
+    on_by_default: ClassVar[bool] = False
+    reasons: ClassVar[Mapping[str, str]] = MappingProxyType(
+        {
+            "LargerThanLimit": "a higher limit for its tenant: the run alone requests more",
+            "LimitReached": "other runs of its tenant to end: the tenant's limit is reached",
+        }
+    )
+
+    def __init__(self, arguments: Arguments) -> None:
+        self.group_label = arguments.tenant_label
+        self._weights = arguments.weights
+        self._limits = arguments.limits
+
+    @hookimpl
+    def group_key(self, group: str, used: Mapping[str, int], capacity: Capacity) -> float:
+        """The tenant's dominant share, for its weight."""
+        weight = self._weights.get(group, 1)
+        return max(
+            [used.get(resource, 0) / (total * weight) for resource, total in capacity.items()], default=0
+        )
+
+    @hookimpl
+    def prefilter(self, labels: LabelSet, request: Request) -> tuple[Claim, ...]:
+        """The parts of the request that count against a limit."""
+        tenant = labels.get(self.group_label, "")
+        limits = self._limits.get(tenant, {})
+        return tuple(
+            Claim(tenant, name, request[name], most) for name, most in limits.items() if name in request
+        )
+
+    @hookimpl
+    def admit(self, state: tuple[Claim, ...], usage: Usage) -> Reject | None:
+        """None, or the first limit that the Run would exceed."""
+        for _, resource, amount, limit in state:
+            if amount > limit:
+                return Reject(
+                    "LargerThanLimit", f"{resource}: {amount} requested > limit {limit}", permanent=True
+                )
+        for tenant, resource, amount, limit in state:
+            used = usage.of(self.group_label, tenant).get(resource, 0)
+            if used + amount > limit:
+                return Reject(
+                    "LimitReached", f"{resource}: {used} in use + {amount} requested > limit {limit}"
+                )
+        return None
