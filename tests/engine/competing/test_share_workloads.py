@@ -32,7 +32,7 @@ def test_nobody_saves_up_credit(earlier):
 
 
 def test_use_is_free_while_nobody_waits():
-    calm = runs("a", range(0, 290, 10), 29)
+    calm = runs("a", range(0, 290, 10), 29) + runs("b", [0], 300)
     streams = calm, steady("a", 4, 8, 300, 400), steady("b", 4, 8, 300, 400)
     assert played(380, [fair_share()], *streams, runs=4).share("a", 300) == pytest.approx(0.5, abs=0.1)
 
