@@ -66,10 +66,14 @@ class ReplayQueue:
         """Queue the lines. started: Runs that are on the Pods, but not yet in what the groups use."""
         self._level = standing.shares.level
         for line in lines:
-            self._enter(line, 0)
+            self._join(line, 0)
             yield
+        # Before the Runs are queued, because each new charge would move a group in the queue.
         if self.needs.group_label is not None:
             yield from self._restore_shares(standing, pods, started)
+        for entry in self._places:
+            self._queue.requeue(entry)
+            yield
         entries = {entry.run.uid: entry for entry in self._places} if standing.holds else {}
         for held in standing.holds if self.needs.holds else ():
             if (entry := entries.get(held.hold.run.uid)) is not None:
@@ -174,18 +178,22 @@ class ReplayQueue:
         self.looks += len(pods) + len(standing.shares.groups)
 
     def _enter(self, line: Line, position: int) -> None:
-        if position == len(line):
-            return
+        if position < len(line):
+            self._queue.requeue(self._join(line, position))
+
+    def _join(self, line: Line, position: int) -> RunEntry:
+        """Copy a Run, and count it as waiting in its group."""
         place, waiter = line[position]
         entry = RunEntry(
             RunObservation(run=waiter.run, held=waiter.run.request), arrival=place, order=by_arrival(place)
         )
         self._places[entry] = line, position
-        self._queue.requeue(entry)
+        self._queue.groups.join(entry)
         # A Run that is created again, or that comes out of its backoff, arrives at the present level.
         level = waiter.level_at_arrival
         entry.note_level(self._level if level is None else min(level, self._level))
         self.looks += 5
+        return entry
 
     def _wait_alone(self, holder: RunEntry) -> None:
         line, position = self._places[holder]

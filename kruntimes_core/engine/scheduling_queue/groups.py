@@ -16,7 +16,7 @@ from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.model.pod import Capacity
 from kruntimes_core.model.usage import added
 
-_GROUPS_AT_ONCE = 250
+_GROUPS_AT_ONCE = 100
 
 
 class GroupResult(NamedTuple):
@@ -92,6 +92,7 @@ class Groups:
             shares.end_waiting(former)
         if group.waiting == 1 or group.error is not None:
             self._outdate(shares, group)
+            self.reranked(group)
         return group
 
     def leave(self, entry: RunEntry, placed: bool = False) -> None:
@@ -143,6 +144,8 @@ class Groups:
         shares.update(group)
         if group.used or group.waiting:
             self._outdate(shares, group)
+        if not group.used:  # its cost is 0 from now on
+            self.reranked(group)
         self._tidy(shares)
 
     def offered(self, namespace: str, runtime: str, capacity: Capacity, sign: int) -> None:
@@ -202,7 +205,6 @@ class Groups:
             shares.outdated[group] = None
         else:
             group.key, group.error = 0.0, None
-        self.reranked(group)
         if shares.waiting and shares.outdated:
             self._due.setdefault(shares.profile.name, {})[shares] = None
 
