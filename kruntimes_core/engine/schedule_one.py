@@ -61,7 +61,9 @@ class ScheduleOne:
         """The next piece of work, or None when nothing can be tried now. busy, later: see `Engine.take`."""
         self._taken += 1
         without = busy | later if later else busy
-        work: Work | None = self._cycle.next(without) or self._take_queue_key(busy, later)
+        work: Work | None = self._cycle.next(without)
+        if work is None and self._profiles.current.queue_plugin is not None:
+            work = self._take_queue_key(busy, later)
         if work is not None or not self._profiles.groups:
             return work or self._take_run(without)
         if self._key_tries >= _KEY_TRIES and (work := self._take_run(without)) is not None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import lru_cache
 
 from kruntimes_core.model.fields import texts
 from kruntimes_core.model.frozen import FrozenMap, InternedMaps, interned
@@ -17,6 +18,7 @@ _MAX_ANNOTATION_BYTES = 4_096
 _MAX_UTF8 = 4  # bytes that a character can take
 
 
+@lru_cache(maxsize=64)  # each event compares the same few versions several times
 def version_number(version: str) -> int | None:
     """The version as a positive integer, or None if it is not one."""
     plain = version.isascii() and version.isdigit() and version[0] != "0" and len(version) <= _LONGEST_VERSION

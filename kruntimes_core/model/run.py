@@ -292,7 +292,7 @@ class RunDecoder:
             message=interned(text(status.get("message"))),
             conditions=tuple(conditions) if phase is Phase.PENDING and isinstance(conditions, list) else (),
             stopped_at=_stopped_at(conditions),
-            started_at=_started_at(status, phase),
+            started_at=None if phase is Phase.PENDING else _started_at(status, phase),
             ended_at=_shared_time(status.get("completionTime")) if phase in TERMINAL_PHASES else None,
             backoff_seconds=desired.backoff_seconds,
             cancel_requested=desired.cancel_requested,
@@ -346,7 +346,7 @@ class RunDecoder:
             runtime=interned(text(spec.get("runtime"))),
             labels=self._metadata.labels(metadata.get("labels")),
             annotations=self._metadata.annotations(texts(metadata.get("annotations"))),
-            created=parse_time(metadata.get("creationTimestamp")),
+            created=_shared_time(metadata.get("creationTimestamp")),
             request=resources.request,
             affinity=affinity,
             workspace=workspace,
@@ -413,8 +413,6 @@ def _stopped_at(conditions: object) -> datetime | None:
 
 
 def _started_at(status: Mapping[str, object], phase: Phase) -> datetime | None:
-    if phase is Phase.PENDING:
-        return None
     started = _shared_time(status.get("startTime"))
     if started is None and phase in ACTIVE_PHASES:
         return _shared_time(condition(status.get("conditions"), "Scheduled").get("lastTransitionTime"))

@@ -109,12 +109,25 @@ class Snapshot:
 
     def __post_init__(self) -> None:
         """Raises: `TypeError` for values of other types, `ValueError` for a time without a zone."""
+        # Each cycle makes a snapshot, with the right types, so this cheap check is mostly enough.
+        kinds = (
+            type(self.namespace),
+            type(self.runtime),
+            type(self.pods),
+            type(self.targets),
+            type(self.workspaces),
+        )
+        if kinds == _USUAL_TYPES and type(self.now) is datetime and self.now.tzinfo is UTC:
+            return
         check_text("Snapshot.namespace", self.namespace)
         check_text("Snapshot.runtime", self.runtime)
         check_instance("Snapshot.pods", self.pods, Pods)
         check_instance("Snapshot.targets", self.targets, Targets)
         check_instance("Snapshot.workspaces", self.workspaces, Mapping)
         check_time("Snapshot.now", self.now)
+
+
+_USUAL_TYPES = (str, str, Pods, Targets, Map)
 
 
 def named_workspace(snapshot: Snapshot, name: str | None) -> Workspace | None:

@@ -92,6 +92,8 @@ class DependencyIndex:
         self, namespace: str, labels: LabelSet, before: Targets, after: Targets
     ) -> list[RunEntry]:
         """The Runs whose prefilters may see a difference after a target with `labels` came or went."""
+        if not (self._by_all_targets or self._by_selector):
+            return []
         found: _Entries = dict(self._by_all_targets.get(namespace, {}))
         for selector, row in self._by_selector.get(namespace, {}).items():
             if labels.satisfies(selector):

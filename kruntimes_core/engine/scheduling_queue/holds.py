@@ -91,7 +91,7 @@ class Holds:
 
     def follow(self, pod: RuntimePod) -> None:
         """Give the hold on a Pod the present value of that Pod."""
-        entry = self._entries.get(_place(pod))
+        entry = self._entries.get(_place(pod)) if self._entries else None
         if entry is None:
             return
         held, began = self._holders[entry]

@@ -174,7 +174,8 @@ class SchedulingQueue:
     def placed(self, entry: RunEntry, pod: RuntimePod) -> None:
         """Note a placement, and update the greatest keys, which later calls of `queue_key` receive."""
         self.index.put(entry, PendingState.BINDING)
-        self.groups.leave(entry, placed=True)
+        if self._profiles.groups:
+            self.groups.leave(entry, placed=True)
         if entry.holder:
             self.holds.suspend(entry, pod)
         key = key_of(entry.order)

@@ -265,7 +265,9 @@ class UnschedulableRuns:
             for namespace, cause in namespaces.items():
                 for waiting in list(self._any_change.get(namespace, ())):
                     self._wake_for_any_change(waiting, cause)
-        for runtime in list(self._changed_runtimes) if self._changed_runtimes else ():
+        if not self._changed_runtimes:
+            return
+        for runtime in list(self._changed_runtimes):
             self._wake_classes_of(runtime)
             if not runtime.offer.awaits_a_run:
                 self._changed_runtimes.pop(runtime, None)

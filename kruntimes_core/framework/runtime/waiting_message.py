@@ -14,7 +14,7 @@ BASE_COMPLETION = 'available runtime pods for runtime "{runtime}"'
 
 # The reason of a Run whose Runtime has no Pods at all: no plugin was there to give one.
 NO_RUNTIME_PODS = "NoRuntimePods"
-# The reason of a Run that only holds keep off the Pods with room.
+# The reason of a Run that only holds keep off the Pods with capacity.
 ROOM_HELD = "RoomHeld"
 HELD_COMPLETION = f"{BASE_COMPLETION}: the free room is held for another run"
 
