@@ -341,7 +341,7 @@ class Engine:
 
     def dump(self, now: Now) -> StateDump:
         """All Runs, Pods, workspaces and kept values as they are now, at a reference or a tuple for each."""
-        return StateDump.of(self.runs, self.cache, self.watches, now)
+        return StateDump.of(self.runs, self.cache, self.watches, self.queue, self.current_profiles, now)
 
     def knows(self, key: RunKey) -> bool:
         """Whether the engine has a Run of that namespace and UID."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime, timedelta
 from operator import attrgetter
@@ -11,8 +11,11 @@ from typing import NamedTuple
 
 from kruntimes_core.engine.cache import Cache, CachedPod
 from kruntimes_core.engine.clock import SECOND, Now
+from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import Decision
 from kruntimes_core.engine.runs import RunEntry, Stage
+from kruntimes_core.engine.scheduling_queue import SchedulingQueue
+from kruntimes_core.engine.scheduling_queue.shares import SharesRecord
 from kruntimes_core.engine.watches import Watches
 from kruntimes_core.model.encode import (
     Object,
@@ -22,6 +25,7 @@ from kruntimes_core.model.encode import (
     encode_workspace,
     omit_empty,
 )
+from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.kept_values import NO_VALUES, KeepFailure, KeptValues, plain_value
 from kruntimes_core.model.pod import PodObservation, RuntimePod
 from kruntimes_core.model.run import Phase, RunObservation
@@ -43,6 +47,18 @@ class RunProgress(NamedTuple):
     decision: Decision | None = None
     assumed_on: RuntimePod | None = None
     outcome_unknown: bool = False
+    level_at_arrival: float = 0.0
+
+
+class RuntimeHistory(NamedTuple):
+    """What the engine has learned about a Runtime over time. shares: None while no Run waits."""
+
+    namespace: str
+    runtime: str
+    durations: Sequence[float]
+    group_label: str | None
+    shares: SharesRecord | None
+    holds: list[Hold]
 
 
 class WatchState(NamedTuple):
@@ -63,9 +79,18 @@ class StateDump:
     runs: list[RunObservation | RunProgress]
     """Most Runs need no scheduling, and cost one reference each."""
     watches: list[WatchState]
+    runtimes: list[RuntimeHistory]
 
     @classmethod
-    def of(cls, runs: Iterable[RunEntry], cache: Cache, watches: Watches, now: Now) -> StateDump:
+    def of(
+        cls,
+        runs: Iterable[RunEntry],
+        cache: Cache,
+        watches: Watches,
+        queue: SchedulingQueue,
+        profiles: CurrentProfiles,
+        now: Now,
+    ) -> StateDump:
         """Take the references, between two calls of the engine."""
         idle = Stage.IDLE
         return cls(
@@ -85,6 +110,7 @@ class StateDump:
                 )
                 for one in sorted(watches.stores, key=attrgetter("profile.name", "plugin.name", "name"))
             ],
+            runtimes=_histories(cache, queue, profiles, now),
         )
 
     def observations(self) -> Iterator[RunObservation | PodObservation | WorkspaceObservation]:
@@ -106,6 +132,9 @@ class StateDump:
         for number, watch in enumerate(self.watches):
             yield ",\n" if number else "\n"
             yield from _watch_pieces(watch)
+        yield '], "runtimes": ['
+        for number, history in enumerate(self.runtimes):
+            yield (",\n" if number else "\n") + json.dumps(_runtime(history), separators=(",", ":"))
         yield '], "items": ['
         for number, item in enumerate(self._items()):
             yield (",\n" if number else "\n") + json.dumps(item, separators=(",", ":"))
@@ -136,6 +165,7 @@ class StateDump:
             stage=progress.stage.value,
             arrival=progress.arrival,
             attempts=progress.attempts,
+            levelAtArrival=progress.level_at_arrival,
             decision=decision
             and omit_empty(
                 outcome=decision.outcome, reason=decision.reason, until=encode_time(decision.until)
@@ -145,6 +175,53 @@ class StateDump:
             invalid=seen.invalid and asdict(seen.invalid),
         )
         return {**encode_run(seen, self.now.wall), "scheduler": notes}
+
+
+def _histories(
+    cache: Cache, queue: SchedulingQueue, profiles: CurrentProfiles, now: Now
+) -> list[RuntimeHistory]:
+    durations = cache.durations.all()
+    shares = {(one.namespace, one.runtime): one.record(now.ticks) for one in queue.groups if one.waiting}
+    held = {(hold.pod.namespace, hold.pod.runtime) for hold in queue.holds.all()}
+    return [
+        RuntimeHistory(
+            namespace,
+            runtime,
+            durations.get((namespace, runtime), ()),
+            profiles.dependencies(profiles.current.of(runtime)).group_label,
+            shares.get((namespace, runtime)),
+            [one.hold for one in queue.holds.of_runtime(namespace, runtime).values()],
+        )
+        for namespace, runtime in sorted({*durations, *shares, *held})
+    ]
+
+
+def _runtime(history: RuntimeHistory) -> Object:
+    shares = history.shares
+    charges = shares and {
+        "label": history.group_label,
+        "level": shares.level,
+        "placements": shares.placements,
+        "tenants": {name: {"charge": one.charge, "turn": one.since} for name, one in shares.groups.items()},
+    }
+    return {
+        "namespace": history.namespace,
+        "runtime": history.runtime,
+        "durations": history.durations,
+        "charges": charges,
+        "holds": [_hold(hold) for hold in history.holds],
+    }
+
+
+def _hold(hold: Hold) -> Object:
+    return {
+        "run": hold.run.name,
+        "pod": hold.pod.name,
+        "since": encode_time(hold.since),
+        "renewed": encode_time(hold.renewed),
+        "moves": hold.moves,
+        "expectedSeconds": hold.expected_duration.total_seconds() if hold.expected_duration else None,
+    }
 
 
 def _watch_pieces(watch: WatchState) -> Iterator[str]:
@@ -163,5 +240,12 @@ def _progress(entry: RunEntry) -> RunProgress:
     held = entry.assumption
     pod, unknown = (held.pod, held.outcome_unknown) if held is not None else (None, False)
     return RunProgress(
-        entry.observation, entry.stage, entry.arrival, entry.attempts, entry.decision, pod, unknown
+        entry.observation,
+        entry.stage,
+        entry.arrival,
+        entry.attempts,
+        entry.decision,
+        pod,
+        unknown,
+        entry.level_at_arrival,
     )

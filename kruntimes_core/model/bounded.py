@@ -38,6 +38,10 @@ class BoundedCache(Generic[K, V]):
         found = self._entries.get(key)
         return found[0] if found is not None else None
 
+    def items(self) -> list[tuple[K, V]]:
+        """All that is kept, the oldest first."""
+        return [(key, value) for key, (value, _) in list(self._entries.items())]
+
     def keep(self, key: K, value: V, size: int) -> None:
         """Cache a value, unless it is too large. size: the bytes that the value and its key take."""
         if size > self.largest:

@@ -32,6 +32,10 @@ class RecentDurations:
         """The durations in seconds, in the order in which the Runs ended."""
         return (self._recent.get((namespace, runtime)) or _NONE).seconds
 
+    def all(self) -> dict[tuple[str, str], Sequence[float]]:
+        """The durations of every Runtime, by its namespace and name."""
+        return {runtime: recent.seconds for runtime, recent in self._recent.items()}
+
     def add(self, namespace: str, runtime: str, started: datetime, ended: datetime) -> None:
         """Note a Run that has ended. One that ended before its start has a wrong clock, and is left out."""
         if ended < started:

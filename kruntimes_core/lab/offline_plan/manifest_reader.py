@@ -11,6 +11,7 @@ from typing import TypeVar
 from kruntimes_core.engine.state_dump import ALL_NAMESPACES, DUMP_API_VERSION
 from kruntimes_core.lab.offline_plan.as_stored import store
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, ObjectTimes
+from kruntimes_core.lab.offline_plan.dumped_history import DumpedHistory
 from kruntimes_core.lab.offline_plan.field_lines import Place, name_place, name_places, steps
 from kruntimes_core.lab.offline_plan.manifests import POD, RUN, Identity, Manifest, identify, manifests_in
 from kruntimes_core.lab.offline_plan.planner import PlanInput
@@ -20,7 +21,7 @@ from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.fields import members, text
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.pod import RUNTIME_LABEL, PodObservation
-from kruntimes_core.model.run import InvalidInput, InvalidReason, RunObservation
+from kruntimes_core.model.run import InvalidInput, InvalidReason, Phase, RunObservation
 from kruntimes_core.model.times import parse_time
 from kruntimes_core.model.workspace import WorkspaceObservation
 from kruntimes_core.model.yaml_files import load_documents
@@ -130,6 +131,7 @@ class Reader:
         self._taken: datetime | None = None
         self._forbidden: list[str | None] = []
         self._dumped_plugins: set[str] = set()
+        self._history = DumpedHistory()
 
     def read(self, source: InputSource) -> Iterator[int]:
         """Read the objects of `source`; yields how many count so far, after each of them.
@@ -170,6 +172,7 @@ class Reader:
             ),
             invented_uids=frozenset(known.identity.uid for known in self._known if known.identity.invented),
             watched=WatchedInput(tuple(self._sources), self._namespace),
+            history=self._history,
         )
         names = name_places(
             [*(place for _, place in self._unreadable), *(place for place, _ in self._refused)]
@@ -194,6 +197,7 @@ class Reader:
             raise InputError(
                 f"{name_place(place.at('now'))}: now is not a time: write it as 2026-01-02T03:04:05Z"
             )
+        self._history.read_head(head, place)
         if isinstance(namespaces := head.get("workspacesForbiddenIn"), list):
             self._forbidden += [None if one == ALL_NAMESPACES else text(one) for one in namespaces]
         for plugins in members(head.get("plugins")).values():
@@ -214,6 +218,9 @@ class Reader:
         self._namespaces.add(identity.namespace)
         if not self._known.add(Known(identity, observation, manifest.place)):
             return
+        if isinstance(observation, RunObservation) and observation.phase is Phase.PENDING:
+            notes = members(manifest.content.get("scheduler"))
+            self._history.read_run(observation.run, notes, manifest.place.at("scheduler"))
         if isinstance(observation, RunObservation) and observation.invalid and observation.invalid.unreadable:
             field = manifest.place.at(*steps(manifest.content, observation.invalid.path))
             self._unreadable.append((observation, field))

@@ -40,6 +40,7 @@ from kruntimes_core.explanation.queue_document import QueueDocument, queue_docum
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import CurrentCall, PluginError, Profile
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, PodStates, pod_states
+from kruntimes_core.lab.offline_plan.dumped_history import DumpedHistory
 from kruntimes_core.lab.offline_plan.watched_input import WatchedInput
 from kruntimes_core.lab.virtual_time import VirtualTimeDriver
 from kruntimes_core.model.messages import InputError, object_hint, quoted
@@ -62,6 +63,7 @@ class PlanInput:
     invented_uids: frozenset[str] = frozenset()
     """UIDs that replace a missing `metadata.uid`, as in files written by hand. They must never be shown."""
     watched: WatchedInput = field(default_factory=WatchedInput, compare=False)
+    history: DumpedHistory = field(default_factory=DumpedHistory, compare=False)
 
     def find(self, namespace: str | None, name: str) -> Run:
         """The Run of this name. namespace: None for any. Raises `InputError` unless there is exactly one."""
@@ -119,7 +121,12 @@ class Planner:
         for event in self._lists():
             driver.tell(event)
         driver.work()  # `keep` sees every object before the first decision
+        self._world.history.restore_durations(driver.engine)
         driver.engine.lead(now)
+        # A Run joins its group when it has its queue key, and all keys are given before any Run is tried.
+        while driver.engine.queue.awaiting_key_size and driver.work_once() is not None:
+            pass
+        self._world.history.restore_queue(driver.engine)
         decided = 0
         while driver.step():
             if decided != (decided := len(self._decisions)):
@@ -219,7 +226,7 @@ class Planner:
                 events.WorkspacesListed(observations=(), namespace=namespace, forbidden=True)
                 for namespace in world.workspaces_forbidden_in
             ),
-            events.RunsListed(observations=tuple(o for o in world.runs if inside(o.run.namespace))),
+            *world.history.run_events(o for o in world.runs if inside(o.run.namespace)),
         )
 
     def _pods(self) -> tuple[PodObservation, ...]:

@@ -1,0 +1,186 @@
+"""What the scheduler of a state dump had learned over time: charges, holds, durations and arrivals.
+
+The objects do not tell these. Without them, a plan would serve other tenants and hold other Pods than the
+scheduler does.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from math import inf
+from typing import Annotated, Any, TypeVar
+
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
+from pydantic.alias_generators import to_camel
+
+from kruntimes_core.engine import events
+from kruntimes_core.engine.engine import Engine
+from kruntimes_core.engine.runs import Stage
+from kruntimes_core.engine.scheduling_queue.shares import GroupRecord, SharesRecord
+from kruntimes_core.lab.offline_plan.field_lines import Place, name_place
+from kruntimes_core.model.hold import Hold
+from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.run import Phase, Run, RunObservation
+from kruntimes_core.model.times import END_OF_TIME, parse_time
+
+_LONGEST_SECONDS = 1e12
+"""More than lies between any two times of the API."""
+
+
+def _time(value: object) -> datetime:
+    if (moment := parse_time(value)) is None:
+        raise ValueError("input should be a time, such as 2026-01-02T03:04:05Z")
+    return moment
+
+
+_Time = Annotated[datetime, BeforeValidator(_time)]
+_Charge = Annotated[float, Field(ge=0, allow_inf_nan=False)]
+_Seconds = Annotated[float, Field(ge=0, le=_LONGEST_SECONDS)]
+
+
+class _Part(BaseModel):
+    """Unknown keys are ignored, because a later release may add some."""
+
+    model_config = ConfigDict(strict=True, frozen=True, alias_generator=to_camel, defer_build=True)
+
+
+class _Tenant(_Part):
+    charge: _Charge = 0
+    turn: int | None = Field(default=None, ge=0)
+
+
+class _Charges(_Part):
+    label: str
+    level: _Charge = 0
+    placements: list[_Charge] = []
+    tenants: dict[str, _Tenant] = {}
+
+
+class _Hold(_Part):
+    run: str
+    pod: str
+    since: _Time
+    renewed: _Time | None = None
+    moves: int = Field(default=0, ge=0)
+    expected_seconds: float | None = Field(default=None, gt=0, le=timedelta.max.days * 86_400)
+
+
+class _Runtime(_Part):
+    namespace: str
+    runtime: str
+    durations: list[_Seconds] = []
+    charges: _Charges | None = None
+    holds: list[_Hold] = []
+
+
+class _Head(_Part):
+    runtimes: list[_Runtime] = []
+
+
+class _RunNotes(_Part):
+    arrival: int | None = None
+    level_at_arrival: _Charge = 0
+
+
+P = TypeVar("P", bound=_Part)
+
+
+@dataclass(slots=True)
+class DumpedHistory:
+    """It is empty for other input, and for a dump of a release before 0.3.0."""
+
+    _runtimes: dict[tuple[str, str], _Runtime] = field(default_factory=dict)
+    _runs: dict[tuple[str, str], _RunNotes] = field(default_factory=dict)
+    """Of the Pending Runs, by namespace and UID."""
+    _has_history: bool = False
+
+    def read_head(self, head: Mapping[str, object], place: Place) -> None:
+        """Read the key `runtimes` of a dump. Raises `InputError` with file and line."""
+        self._has_history |= "runtimes" in head
+        for one in _validated(_Head, head, place).runtimes:
+            self._runtimes[one.namespace, one.runtime] = one
+
+    def read_run(self, run: Run, notes: Mapping[str, object], place: Place) -> None:
+        """Read the key `scheduler` of a Pending Run. Raises `InputError` with file and line."""
+        if notes and self._has_history:
+            self._runs[run.namespace, run.uid] = _validated(_RunNotes, notes, place)
+
+    def run_events(self, runs: Iterable[RunObservation]) -> list[events.Event]:
+        """What tells an engine of these Runs, in the order in which they arrived at the scheduler.
+
+        A list is queued by creation times. These are whole seconds, and do not change when a Run is retried.
+        """
+        runs = tuple(runs)
+        if not self._runs:
+            return [events.RunsListed(observations=runs)]
+        pending = sorted((seen for seen in runs if seen.phase is Phase.PENDING), key=self._place)
+        others = tuple(seen for seen in runs if seen.phase is not Phase.PENDING)
+        return [events.RunsListed(observations=others), *map(events.RunObserved, pending)]
+
+    def _place(self, seen: RunObservation) -> tuple[float, datetime, str, str]:
+        """Runs from other files come last."""
+        run, notes = seen.run, self._runs.get((seen.run.namespace, seen.run.uid))
+        return (notes.arrival if notes else None) or inf, run.created or END_OF_TIME, run.namespace, run.name
+
+    def restore_durations(self, engine: Engine) -> None:
+        """Call it after the Runs are listed, and before they get their queue keys."""
+        for (namespace, runtime), one in self._runtimes.items():
+            engine.cache.durations.restore(namespace, runtime, one.durations)
+
+    def restore_queue(self, engine: Engine) -> None:
+        """Call it when the engine leads and the Runs have their queue keys, before the first decision."""
+        levels = {}
+        for key, one in self._runtimes.items():
+            needs = engine.current_profiles.dependencies(engine.profiles.of(one.runtime))
+            # With another label, the same names would stand for other Runs.
+            if one.charges is not None and one.charges.label == needs.group_label:
+                engine.groups.restore(*key, _record(one.charges))
+                levels[key] = one.charges.level
+            for hold in one.holds if needs.holds else ():
+                _give_hold(engine, one, hold)
+        for entry in engine.runs if levels else ():
+            run = entry.run
+            if (level := levels.get((run.namespace, run.runtime))) is not None:
+                # A Run from another file arrives now.
+                notes = self._runs.get((run.namespace, run.uid))
+                entry.note_level(min(notes.level_at_arrival, level) if notes else level)
+
+
+def _record(charges: _Charges) -> SharesRecord:
+    groups = {name: GroupRecord(one.charge, one.turn) for name, one in charges.tenants.items()}
+    return SharesRecord(charges.level, tuple(charges.placements), groups)
+
+
+def _give_hold(engine: Engine, where: _Runtime, dumped: _Hold) -> None:
+    """A hold is left out if its Run or Pod is not in the plan, for example because the user removed it."""
+    namespace, runtime = where.namespace, where.runtime
+    entry, pod = engine.find(namespace, dumped.run), engine.cache.pods_of(namespace, runtime).get(dumped.pod)
+    if entry is None or pod is None or entry.stage is not Stage.QUEUED or entry.run.runtime != runtime:
+        return
+    if engine.queue.eligible(entry) and engine.holds.holder_of(namespace, runtime, pod.name) is None:
+        expected = timedelta(seconds=dumped.expected_seconds) if dumped.expected_seconds else None
+        hold = Hold(
+            run=entry.run,
+            pod=pod,
+            since=dumped.since,
+            moves=dumped.moves,
+            expected_duration=expected,
+            renewed=dumped.renewed,
+        )
+        engine.queue.give_hold(entry, hold)
+
+
+def _validated(model: type[P], content: Mapping[str, Any], place: Place) -> P:
+    try:
+        return model.model_validate(content)
+    except ValidationError as error:
+        first = error.errors()[0]
+        path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
+        said = "input should be a mapping" if first["type"] == "model_type" else first["msg"]
+        problem = said.removeprefix("Value error, ")
+        where = name_place(place.at(*first["loc"]))
+        raise InputError(
+            f"{where}: {path[1:]}: {problem[0].lower()}{problem[1:]}: correct it, or take another dump"
+        ) from None
