@@ -11,7 +11,7 @@ from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable, wrapped
 
 _Document = Mapping[str, Any]
-_HEADINGS = ("RUNTIME", "TENANT", "SHARE", "WAITING", "USES")
+_HEADINGS = ("RUNTIME", "TENANT", "SHARE", "STANDING", "WAITING", "USES")
 _FEW = 10
 
 
@@ -43,7 +43,7 @@ def _weight(share: _Document) -> tuple[bool, float]:
 
 def _row(share: _Document, namespace: str | None) -> tuple[object, ...]:
     tenant, percent = tenant_text(share["tenant"]), f"{share['share']:.0%}"
-    return _runtime(share, namespace), tenant, percent, share["waiting"], share["uses"]
+    return _runtime(share, namespace), tenant, percent, share.get("standing"), share["waiting"], share["uses"]
 
 
 def _runtime(document: _Document, namespace: str | None) -> str:

@@ -194,8 +194,10 @@ def _limited(buckets: Iterable[Bucket]) -> list[_Limited]:
 
 def _hold_document(hold: Hold, now: datetime) -> Document:
     start = format_time(hold.start) if hold.start is not None else None
-    if hold.start is None:
-        when = "starts when enough Runs there have ended: timeouts give no latest start"
+    if hold.pod.fits(hold.run.request):
+        when = "fits there now"
+    elif hold.start is None:
+        when = "starts when enough Runs there have ended; some of them have no timeout or may be retried"
     elif hold.start < now:
         when = f"was to start by {start}, but a Run there is past its timeout"
     else:

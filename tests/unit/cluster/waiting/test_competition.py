@@ -58,7 +58,7 @@ def competing(capsys):
 def test_a_holder_is_tried_on_any_change_and_not_only_when_its_hold_may_move(competing):
     async def scene(site, terminal):
         lines = (await terminal.kruntimes("queue -n team-a"))[1].splitlines()
-        assert "on change or in 4m5" in next(line for line in lines if "InsufficientCapacity" in line)
+        assert "on change or in 5s" in next(line for line in lines if "InsufficientCapacity" in line)
 
     competing(scene)
 
@@ -71,18 +71,18 @@ def test_queue_shows_the_hold_the_limit_and_the_shares(competing):
         assert lines[0] == "6 pending Runs: 1 never admitted, 5 waiting"
         assert lines[lines.index("") :] == [
             "",
-            "Hold in py: py-0 is held for large, which starts when enough Runs there have ended: "
-            "timeouts give no latest start",
+            "Hold in py: py-0 is held for large, which starts when enough Runs there have ended; "
+            "some of them have no timeout or may be retried",
             "",
             "Limit in py: FairShare holds back 1 Run of the tenant red: "
             "LimitReached (cpu: 2 in use + 1 requested > limit 2)",
             "Limit in py: FairShare holds back 1 Run of the tenant red: "
             "LargerThanLimit (cpu: 3 requested > limit 2)",
             "",
-            "RUNTIME   TENANT   SHARE   WAITING   USES",
-            "py        blue     50%     3         cpu=4 of 8, runs=1 of 8",
-            "py        red      25%     2         cpu=2 of 8, runs=1 of 8",
-            "py        green    0%      1         nothing",
+            "RUNTIME   TENANT   SHARE   STANDING   WAITING   USES",
+            "py        blue     50%     ahead      3         cpu=4 of 8, runs=1 of 8",
+            "py        red      25%     even       2         cpu=2 of 8, runs=1 of 8",
+            "py        green    0%      behind     1         nothing",
         ]
         document, reference = await terminal.document("queue -A"), page("docs/reference/formats.md")
         for key, section in (("holds", "A hold"), ("shares", "A share"), ("limits", "A limit")):
@@ -141,11 +141,11 @@ def test_the_page_shows_them_and_a_label_stays_text(competing):
         text = text_of(await view(site, "/"))
         assert "Latest start large py-0 team-a/py" in text
         assert "LimitReached from FairShare cpu: 2 in use + 1 requested > limit 2 red" in text
-        assert "blue team-a/py 50% 3 cpu=4 of 8" in text
+        assert "blue team-a/py 50% ahead of its share 3 cpu=4 of 8" in text
         assert "Shares of the tenants" not in await view(site, "/?runtime=other")
         assert "py-0 is held for large" in text_of(await view(site, "/ui/run?run=b1"))
         # An API server refuses this value, but the page must not rely on that.
-        group = site.host.engine.groups.of_runtime("team-a", "py")["blue"]
+        group = site.host.engine.groups.of_runtime("team-a", "py").groups["blue"]
         group.name = "<i>blue"
         for address in ("/", "/ui/run?run=b1"):
             assert "&lt;i&gt;blue" in await view(site, address)
@@ -167,6 +167,7 @@ def test_a_plan_on_files_says_which_run_holds_which_pod(tmp_path, capsys):
         return capsys.readouterr().out
 
     assert "Hold in team-a/py: py-0 is held for large" in shown()
+    assert "team-a/py green 0% behind 1 nothing" in " ".join(shown().split())
     assert [(one["run"], one["pod"]) for one in json.loads(shown("-o", "json"))["holds"]] == [
         ("large", "py-0")
     ]
