@@ -11,12 +11,12 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime, timedelta
 from fractions import Fraction
-from operator import itemgetter
+from operator import attrgetter
 
 from immutables import Map
 
 from kruntimes_core.model.frozen import FrozenMap
-from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
+from kruntimes_core.model.pod import ActiveRun, Capacity, RuntimePod, Unavailability
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.selectors import (
     Affinity,
@@ -27,6 +27,7 @@ from kruntimes_core.model.selectors import (
 )
 from kruntimes_core.model.snapshot import Pods, Snapshot
 from kruntimes_core.model.targets import Targets
+from kruntimes_core.model.times import END_OF_TIME
 from kruntimes_core.model.usage import NO_USAGE, Usage
 from kruntimes_core.model.validation import members_of, refuse
 from kruntimes_core.model.workspace import Workspace, WorkspacePhase
@@ -145,12 +146,20 @@ def make_pod(
     targets: Iterable[Mapping[str, str]] = (),
     unavailable: Unavailability | None = None,
     latest_ends: Iterable[tuple[datetime, Mapping[str, int]]] = (),
+    runs: Iterable[ActiveRun] = (),
 ) -> RuntimePod:
     """An available Runtime Pod with the label `runtime`, and room for two Runs unless `capacity` is given.
 
     targets: the labels of the active or assumed Runs on the Pod, one mapping for each Run. They do not change
     `usage`, which is an argument of its own. latest_ends: a time and a request for each Run with a timeout.
+    Such a Run has started at `NOW`, or a minute before its end if that is not later than `NOW`. runs: further
+    Runs, with a start of your choice. The Pod has all of them in both `latest_ends` and `runs`.
     """
+    active = [
+        *(_ending_at(end, request) for end, request in latest_ends),
+        *members_of("runs", runs, ActiveRun),
+    ]
+    active.sort(key=attrgetter("latest_end"))
     return RuntimePod(
         namespace=namespace,
         name=name,
@@ -163,8 +172,16 @@ def make_pod(
         usage=FrozenMap(usage),
         targets=make_targets(targets),
         unavailable=unavailable,
-        latest_ends=tuple((end, Request(freed)) for end, freed in sorted(latest_ends, key=itemgetter(0))),
+        latest_ends=tuple((run.latest_end, run.request) for run in active),
+        runs=tuple(active),
     )
+
+
+def _ending_at(end: datetime, request: Mapping[str, int]) -> ActiveRun:
+    if end in (END_OF_TIME, END_OF_TIME.replace(tzinfo=None)):
+        return ActiveRun(request=Request(request), started=NOW)
+    started = NOW if end > NOW else end - timedelta(minutes=1)
+    return ActiveRun(request=Request(request), started=started, longest_stay=end - started)
 
 
 def make_workspace(

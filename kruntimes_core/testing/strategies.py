@@ -15,7 +15,7 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
+from kruntimes_core.model.pod import ActiveRun, Capacity, RuntimePod, Unavailability
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.selectors import Affinity, LabelSelector, LabelSet, Operator, Requirement
 from kruntimes_core.model.snapshot import Snapshot
@@ -117,7 +117,7 @@ def runs(**fields: st.SearchStrategy[Any]) -> st.SearchStrategy[Run]:
 def pods(draw: st.DrawFn, /, **fields: st.SearchStrategy[Any]) -> RuntimePod:
     """Pods, also unavailable and overfull ones. fields: strategies for arguments of `make_pod`.
 
-    Unless `usage` is given, it is the sum of one request for each target.
+    Unless `usage` is given, it is the sum of one request for each target, and the Pod has these in `runs`.
     """
     defaults: dict[str, st.SearchStrategy[Any]] = {
         "name": st.integers(0, 9).map("py-{}".format),
@@ -129,9 +129,21 @@ def pods(draw: st.DrawFn, /, **fields: st.SearchStrategy[Any]) -> RuntimePod:
     }
     drawn = {name: draw(strategy) for name, strategy in (defaults | fields).items()}
     usage: Counter[str] = Counter()
-    for _ in drawn["targets"]:
-        usage.update(draw(_amounts(drawn["capacity"], 1, 1, 2)))
-    return make_pod(**{"usage": usage} | drawn)
+    active = [draw(_active_runs(drawn["capacity"])) for _ in drawn["targets"]]
+    for run in active:
+        usage.update(run.request)
+    given = drawn.keys() & {"usage", "latest_ends"}
+    return make_pod(**{"usage": usage, "runs": () if given else active} | drawn)
+
+
+def _active_runs(resources: Iterable[str]) -> st.SearchStrategy[ActiveRun]:
+    return st.builds(
+        ActiveRun,
+        request=_amounts(resources, 1, 1, 2).map(Request),
+        started=st.sampled_from([NOW - timedelta(seconds=age) for age in (0, 30, _YEAR_SECONDS)]),
+        longest_stay=st.sampled_from([None, *(timedelta(seconds=timeout) for timeout in _TIMEOUTS)]),
+        function=st.sampled_from([False, False, False, True]),
+    )
 
 
 def workspaces() -> st.SearchStrategy[Workspace]:

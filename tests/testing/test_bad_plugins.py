@@ -141,6 +141,38 @@ BAD = {
         hook group_key(self): return time.time()  # here
         """,
     ),
+    "a negative cost": (
+        "failed (answers): group_cost returned -1",
+        """
+        group_label = "team"
+        hook group_cost(self, used): return -1  # here
+        """,
+    ),
+    "a cost that falls with use": (
+        "warning (answers): group_cost falls from",
+        """
+        group_label = "team"
+        hook group_cost(self, used): return 1 / used["runs"]
+        """,
+    ),
+    "the longest of no durations": (
+        "failed (objects): postfilter raises ValueError",
+        """
+        hook postfilter(self, durations): max(durations)  # here
+        """,
+    ),
+    "a rate from a duration of zero": (
+        "failed (objects): queue_key raises ZeroDivisionError",
+        """
+        hook queue_key(self, durations): return 1 / durations[-1] if durations else 0  # here
+        """,
+    ),
+    "a timeout for each Run on a Pod": (
+        "failed (objects): postfilter raises TypeError",
+        """
+        hook postfilter(self, candidates): [-r.longest_stay for c in candidates for r in c.pod.runs]  # here
+        """,
+    ),
     "candidates as a list": (
         "help: candidates can only be iterated",
         "hook postfilter(self, candidates): return Nomination(candidates[0].pod.name)  # here",

@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
-from kruntimes_core import LabelSet, Operator, Request, Requirement, Unavailability, WorkspacePhase
+from kruntimes_core import ActiveRun, LabelSet, Operator, Request, Requirement, Unavailability, WorkspacePhase
 from kruntimes_core.testing import (
     affinity_object,
     condition_object,
@@ -66,6 +66,17 @@ def test_a_pod_counts_its_targets_and_bears_its_runtime() -> None:
     assert dict(pod.labels) == {"runtime": "js", "zone": "z"}
     assert pod.available
     assert not make_pod(unavailable=Unavailability.NOT_READY).available
+
+
+def test_a_pod_has_the_same_runs_in_runs_and_latest_ends() -> None:
+    now, hour, never = make_snapshot().now, timedelta(hours=1), datetime.max.replace(tzinfo=UTC)
+    own = ActiveRun(request=Request({"runs": 2}), started=now - hour, longest_stay=hour)
+    ends = [(never, {"runs": 4}), (now + hour, {"runs": 3}), (now - hour, {"runs": 1})]
+    pod = make_pod(latest_ends=ends, runs=[own])
+    expected = [(now - hour, 1), (now, 2), (now + hour, 3), (never, 4)]
+    assert [(end, request["runs"]) for end, request in pod.latest_ends] == expected
+    assert [(run.latest_end, run.request["runs"]) for run in pod.runs] == expected
+    assert all(run.started <= now for run in pod.runs)
 
 
 def test_an_empty_capacity_is_not_the_default_one() -> None:

@@ -89,7 +89,7 @@ def test_submitted_runs_meet_in_the_queue(cluster: Cluster) -> None:
         cluster.enable(fake_plugin(queue_key=lambda: 1))
 
 
-@pytest.mark.parametrize(("hook", "does"), [("group_key", "orders groups"), ("postfilter", "holds room")])
+@pytest.mark.parametrize(("hook", "does"), [("group_key", "orders groups"), ("postfilter", "holds Pods")])
 def test_only_one_plugin_has_a_single_hook(cluster: Cluster, hook: str, does: str) -> None:
     for _ in range(2):
         cluster.enable(fake_plugin("First", group_label="team", **{hook: lambda: None}))

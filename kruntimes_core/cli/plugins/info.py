@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 _DOCUMENT_VERSION = "kruntimes.io/plugin-info/v1"
 _NEVER_REUSED = {
     "queue_key": "for each attempt of a Run, and when its labels change",
-    "group_key": "for each group with Runs to try, when its use or the capacity changes",
+    "group_key": "while Runs wait, for each group whose use or capacity has changed",
+    "group_cost": "while Runs wait, for each group with active Runs whose use or capacity has changed",
     "admit": "in each cycle",
     "postfilter": "in each cycle that finds no Pod",
     "normalize": "in each cycle in which it can change the choice",

@@ -18,7 +18,9 @@ from kruntimes_core.cli.options import examples
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.output.screen import write_output
 
-HOOKS = ("filter", "score", "queue_key", "reserve", "admit", "group_key", "postfilter", "watch")
+HOOKS = ("filter", "score", "queue_key", "reserve", "admit", "group_cost", "group_key", "postfilter", "watch")
+_ALSO_USES = {"watch": "watched", "postfilter": "durations"}
+"""The argument that decides which host API a template needs."""
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9]*([-_][A-Za-z0-9]+)*")
 _WORD = re.compile(r"[A-Z]{2,}(?:s|v?[0-9]+)?(?![a-z0-9])|[A-Z][a-z0-9]*|[a-z0-9]+")
 """An abbreviation, such as GPU, GPUs or IPv6; or a word, such as Zone or K8s."""
@@ -48,8 +50,8 @@ Next:
     type=click.Choice(HOOKS),
     default="filter",
     help="What the plugin does: reject Pods, rank Pods, order the queue, take something for a Run,"
-    " enforce a quota, order tenants by their use, hold room, or reject Pods by their Node."
-    " Default: filter.",
+    " enforce a quota, let tenants share time, order tenants by their present use, hold a Pod,"
+    " or reject Pods by their Node. Default: filter.",
 )
 def new(name: str, hook: str) -> Exit:
     """Create the package of a new plugin, with a working example rule and its tests.
@@ -81,7 +83,7 @@ def _values(given: str, hook: str) -> dict[str, str]:
         raise InputError(f"{name} is a name of Python or of kruntimes_core: choose another")
     if name in PluginRegistry().names or find_spec(f"kruntimes_{stem}") is not None:
         raise InputError(f"a plugin {name} or a module kruntimes_{stem} is installed: choose another name")
-    used = ["watched" if hook == "watch" else hook]
+    used = [_ALSO_USES.get(hook, hook)]
     return {
         "name": name,
         "stem": stem,

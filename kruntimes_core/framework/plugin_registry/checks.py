@@ -317,7 +317,7 @@ def _check_annotations(hook: str, function: Callable[..., Any], *, normalized: b
     normalized: the plugin has a `normalize`, so that its `score` may be of any type.
     """
     expected = typing.get_type_hints(getattr(SchedulerHooks, hook))
-    if hook == "group_key":
+    if hook in GROUP_HOOKS:
         del expected[_RETURN]  # any real number
     if hook == "score" and not normalized:
         expected[_RETURN] = int

@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
+from kruntimes_core.framework.hookspecs import GROUP_HOOKS
 from kruntimes_core.framework.profile import ActivePlugin, Hook, PluginError, wrap_hooks
 from kruntimes_core.framework.runtime import Runner
 from kruntimes_core.framework.runtime.plugin_calls import plugin_error
@@ -33,7 +34,7 @@ _SLOW_SECONDS = 0.2
 _TOO_SLOW_SECONDS = 2.5
 """Half of the time after which the scheduler abandons a decision."""
 _CACHED = ("prefilter", "filter", "score")
-REUSED_HOOKS = (*_CACHED, "group_key", "admit", "postfilter")
+REUSED_HOOKS = (*_CACHED, *GROUP_HOOKS, "admit", "postfilter")
 """The hooks whose answers stand until an argument changes."""
 
 
@@ -137,12 +138,12 @@ class _Meter:
     def _compete(self, snapshot: Snapshot) -> None:
         """Call the hooks that a plan on Pods with room does not reach."""
         plugin, case = self._trial.plugin, self._holder
-        if "group_key" in plugin.hooks:
-            self._call("group_key", [*situations.shares(case, plugin.group_label or "").values()][-1])
+        for hook in filter(plugin.hooks.__contains__, GROUP_HOOKS):
+            self._call(hook, [*situations.shares(hook, plugin.group_label or "", case).values()][-1])
         if "postfilter" in plugin.hooks:
-            like = situations.filled(make_pod(capacity=case.run.request))
-            pods = [replace(pod, capacity=like.capacity, usage=like.usage) for pod in snapshot.pods.values()]
-            arguments = situations.holding(case.run, pods, case.snapshot.now + situations.YEAR)
+            now, capacity = case.snapshot.now + situations.YEAR, make_pod(capacity=case.run.request).capacity
+            pods = [situations.filled(replace(pod, capacity=capacity), now) for pod in snapshot.pods.values()]
+            arguments = situations.holding(case.run, pods, now) | {"durations": situations.MANY_DURATIONS}
             self._call("postfilter", arguments)
             self.candidates = arguments["candidates"].read
 

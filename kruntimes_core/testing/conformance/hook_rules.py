@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from datetime import timedelta
-from itertools import pairwise
+from itertools import cycle, pairwise, product
 from typing import Any
 
 from kruntimes_core.engine.scheduling_queue.queue_sort import greatest
-from kruntimes_core.framework.hookspecs import Nomination
+from kruntimes_core.framework.hookspecs import GROUP_HOOKS, Nomination
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.runtime.plugin_calls import describe
 from kruntimes_core.model.messages import counted
 from kruntimes_core.testing.conformance.cases import Case
 from kruntimes_core.testing.conformance.report import Check
-from kruntimes_core.testing.conformance.situations import AT_ONCE, HOLDING, LATER, holds
+from kruntimes_core.testing.conformance.situations import AT_ONCE, DURATIONS, HOLDING, LATER, holds
 from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial, brief
 
 _LATER = timedelta(days=3, hours=12)
@@ -29,17 +29,20 @@ def check_queue_keys(trial: Trial, cases: Sequence[Case]) -> None:
     """Each key can be compared with all others, before the first Run is placed and after it."""
     keys: list[Any] = []
     last = None
+    surroundings = cycle(product(DURATIONS.items(), (None, "", "red")))
     for case in cases if "queue_key" in trial.plugin.hooks else ():
         # Two Runs that differ only in name: their keys tie in the first parts, so later parts are compared.
         for one in (case, _another_run(case, "twin")):
+            (about, durations), group = next(surroundings)
             key = trial.call(
                 "queue_key",
                 one,
                 last=last,
                 last_of_runtime=last,
-                last_of_group=last,
-                group=None,
-                durations=(),
+                last_of_group=None if group else last,  # a group may be new when others are not
+                group=group,
+                durations=durations,
+                situation=about if "durations" in trial.plugin.hooks["queue_key"].names else "",
                 others=keys,
             )
             if key is not NO_ANSWER:
@@ -73,14 +76,15 @@ def check_retry_at(trial: Trial, answers: CaseAnswers) -> None:
 # Runs that compete
 
 
-def check_group_keys(trial: Trial, answers: CaseAnswers) -> None:
+def check_groups(trial: Trial, answers: CaseAnswers) -> None:
     """A group does not move ahead by using more."""
-    for (_, less), (about, more) in pairwise(_valid(answers, "group_key").items()):
-        if more < less:
-            problem = f"group_key falls from {less:g} to {more:g} when the group uses more"
-            advice = "the smallest key gets room first, so this group would starve the others"
-            example = f"{answers.case.example()}; {about}"
-            trial.report.warn(Check.ANSWERS, trial.place("group_key"), problem, advice, example)
+    for hook in GROUP_HOOKS:
+        for (_, less), (about, more) in pairwise(_valid(answers, hook).items()):
+            if more < less:
+                problem = f"{hook} falls from {less:g} to {more:g} when the group uses more"
+                advice = "a smaller result lets a group go earlier, so this group would starve the others"
+                example = f"{answers.case.example()}; {about}"
+                trial.report.warn(Check.ANSWERS, trial.place(hook), problem, advice, example)
 
 
 def check_admissions(trial: Trial, answers: CaseAnswers) -> None:

@@ -1,4 +1,4 @@
-"""What other Runs use and hold while the Run of a case waits: for `admit`, `group_key` and `postfilter`."""
+"""What other Runs use and hold while the Run of a case waits: for the hooks by which Runs compete."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 from kruntimes_core.framework.runtime.admission import ReadUsage
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.hold import Hold
-from kruntimes_core.model.pod import Capacity, RuntimePod, offers_capacity
+from kruntimes_core.model.pod import ActiveRun, Capacity, RuntimePod, offers_capacity
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.usage import NO_USAGE, added
 from kruntimes_core.testing.conformance.cases import Case
@@ -28,8 +28,15 @@ _ACTIVE = {
     "3 such Runs active": 3,
     "10**6 such Runs active": 10**6,
 }
-_ENDS = (timedelta(minutes=1), None, -timedelta(days=1))
-"""From now: a Pod's Runs end soon, have no timeout, or are past it. The host ranks candidates so."""
+_MINUTE = timedelta(minutes=1)
+_STAYS = ((_MINUTE, 2 * _MINUTE), (_MINUTE, None), (timedelta(days=1), _MINUTE))
+"""The age and the timeout of a Pod's Run: it ends soon, has no timeout, or is past it."""
+MANY_DURATIONS = (*(float(number * 37 % 100) for number in range(199)), YEAR.total_seconds())
+DURATIONS = {
+    "no recent durations": (),
+    "one recent duration of 0 s": (0.0,),  # the API's times are whole seconds
+    "200 recent durations from 0 s to a year": MANY_DURATIONS,
+}
 
 
 class Candidates:
@@ -59,8 +66,8 @@ def usages(case: Case) -> Situations:
     }
 
 
-def shares(case: Case, group_label: str) -> Situations:
-    """For `group_key`: the group of the case's Run uses more and more, also what no Pod advertises."""
+def shares(hook: str, group_label: str, case: Case) -> Situations:
+    """For `group_key` and `group_cost`: the Run's group uses more and more, also what no Pod advertises."""
     total: dict[str, Any] = {}
     for pod in case.pods:
         total = added(total, pod.capacity) if offers_capacity(pod) else total
@@ -68,34 +75,48 @@ def shares(case: Case, group_label: str) -> Situations:
     return {
         about: given | {"used": FrozenMap(added({}, case.run.request, number))}
         for about, number in _ACTIVE.items()
+        if number or hook == "group_key"  # a group that uses nothing has no cost
     }
 
 
 def holds(case: Case) -> Situations:
     """For `postfilter`: the Pods of the case are full, and the Run or another one may have a hold."""
-    run, now = case.run, case.snapshot.now
+    run, now, later = case.run, case.snapshot.now, case.snapshot.now + YEAR
     offering = filter(offers_capacity, case.pods)
     large = [pod for pod in offering if replace(pod, usage=FrozenMap()).fits(run.request)]
-    pods = [filled(pod, now + end if end else None) for pod, end in zip(large, _ENDS, strict=False)]
-    situations = {"no Pod on which room could be held": holding(run, [], now + YEAR)}
-    if not pods:
+    situations = {"no Pod that could be held": holding(run, [], later)}
+    if not large:
         return situations
-    own = Hold(run=run, pod=pods[0], since=now)
-    other = replace(own, run=replace(run, name="other", uid="uid-other"))
+    pods, later_pods = (
+        [filled(pod, moment - age, timeout) for pod, (age, timeout) in zip(large, _STAYS, strict=False)]
+        for moment in (now, later)
+    )
+    old = Hold(run=run, pod=later_pods[0], since=now, renewed=now, expected_duration=_MINUTE)
+    other = replace(old, run=replace(run, name="other", uid="uid-other"))
+    staying = {
+        "a Pod with a function that has no timeout": filled(large[0], later, function=True),
+        "a Pod with a Run that has no timeout and is a year old": filled(large[0], now),
+    }
     return situations | {
         AT_ONCE: holding(run, pods, now),
-        LATER: holding(run, pods, now + YEAR),
-        HOLDING: holding(run, pods, now, own),
+        LATER: holding(run, later_pods, later),
+        HOLDING: holding(run, pods, now, Hold(run=run, pod=pods[0], since=now, renewed=now)),
         "a hold that has moved often, a year old": holding(
-            run, pods, now + YEAR, replace(own, pod=pods[-1], moves=100)
+            run, later_pods, later, replace(old, pod=later_pods[-1], moves=100)
         ),
-        "a hold on the only candidate, a year old": holding(run, pods[:1], now + YEAR, own),
-        "a Pod that another Run holds": holding(run, pods[1:], now + YEAR) | {"holds": (other,)},
+        "a hold on the only candidate, a year old": holding(run, later_pods[:1], later, old),
+        "a Pod that another Run holds": holding(run, later_pods[1:], later) | {"holds": (other,)},
+        **{about: holding(run, [pod], later) for about, pod in staying.items()},
+        **{
+            about: holding(run, later_pods, later) | {"durations": one}
+            for about, one in DURATIONS.items()
+            if one
+        },
     }
 
 
 def holding(run: Run, pods: Sequence[RuntimePod], now: datetime, own: Hold | None = None) -> dict[str, Any]:
-    """The arguments of `postfilter` where room could be held on these Pods, and no other Run holds any."""
+    """The arguments of `postfilter` where these Pods could be held, and no other Run holds any."""
     return {
         "run": run,
         "hold": own,
@@ -106,7 +127,10 @@ def holding(run: Run, pods: Sequence[RuntimePod], now: datetime, own: Hold | Non
     }
 
 
-def filled(pod: RuntimePod, end: datetime | None = None) -> RuntimePod:
-    """The Pod without any room. end: when its Runs end at the latest."""
+def filled(
+    pod: RuntimePod, started: datetime, timeout: timedelta | None = None, function: bool = False
+) -> RuntimePod:
+    """The Pod with one Run that uses all its capacity."""
     usage = {resource: int(amount) for resource, amount in pod.capacity.items() if amount >= 1}
-    return replace(pod, usage=FrozenMap(usage), latest_ends=((end, Request(usage)),) if end else ())
+    run = ActiveRun(request=Request(usage), started=started, longest_stay=timeout, function=function)
+    return replace(pod, usage=FrozenMap(usage), latest_ends=((run.latest_end, run.request),), runs=(run,))

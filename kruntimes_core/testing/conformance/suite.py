@@ -189,7 +189,7 @@ class _Suite:
             hook_rules.check_capacity(trial, answers)
             hook_rules.check_retry_at(trial, answers)
             hook_rules.check_scores(trial, answers)
-            hook_rules.check_group_keys(trial, answers)
+            hook_rules.check_groups(trial, answers)
             hook_rules.check_admissions(trial, answers)
             hook_rules.check_nominations(trial, answers)
             if "reserve" in self._plugin.hooks and answers.feasible:

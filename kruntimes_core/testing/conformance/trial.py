@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any
 
 from kruntimes_core.engine.scheduling_queue.queue_sort import check_key
-from kruntimes_core.framework.hookspecs import InvalidRun, Nomination, Reject
+from kruntimes_core.framework.hookspecs import GROUP_HOOKS, InvalidRun, Nomination, Reject
 from kruntimes_core.framework.profile import ActivePlugin, CurrentCall, InterruptedCallError, PluginError
 from kruntimes_core.framework.runtime import plugin_calls
 from kruntimes_core.framework.runtime.watch_reads import WatchedArgument, WatchReads
@@ -57,7 +57,7 @@ class CaseAnswers:
     normalized: Any = None
     feasible: list[RuntimePod] = field(default_factory=list)
     in_situations: dict[str, dict[str, Any]] = field(default_factory=dict)
-    """The answers of `group_key`, `admit` and `postfilter`: by hook, then by situation."""
+    """The answers of `group_key`, `group_cost`, `admit` and `postfilter`: by hook, then by situation."""
 
 
 @dataclass(slots=True)
@@ -89,7 +89,8 @@ class Trial:
     def decide(self, case: Case, state: Any, pods: Iterable[RuntimePod]) -> CaseAnswers:
         """Filter and score these Pods. As in a cycle, only available Pods with room get a score."""
         answers = CaseAnswers(case, state)
-        self._ask(answers, "group_key", partial(situations.shares, group_label=self.plugin.group_label or ""))
+        for hook in GROUP_HOOKS:
+            self._ask(answers, hook, partial(situations.shares, hook, self.plugin.group_label or ""))
         if state is NO_ANSWER:
             return answers
         admissions = self._ask(answers, "admit", situations.usages)
@@ -130,7 +131,7 @@ class Trial:
         given = case.arguments | {"pod": pod, "watched": watched.value} | more
         arguments = [given[name] for name in self.plugin.hooks[hook].names]
         example = f"the scores {brief(list(more['scores']))}" if "scores" in more else case.example(pod)
-        example += f"; {more['situation']}" if "situation" in more else ""
+        example += f"; {more['situation']}" if more.get("situation") else ""
         with closing(watched):
             return self.call_with(hook, arguments, more, example)
 
@@ -187,6 +188,8 @@ class Trial:
             return plugin_calls.check_rejection(self.plugin, answer, hook)
         if hook == "group_key":
             return plugin_calls.check_group_key(self.plugin, answer)
+        if hook == "group_cost":
+            return plugin_calls.check_group_cost(self.plugin, answer)
         if hook == "postfilter":
             return self._valid_nomination(answer, more["candidates"].names)
         if hook == "score":
@@ -252,7 +255,7 @@ class Trial:
     def _report_effects(self, hook: str, effects: Sequence[SideEffect], example: str) -> None:
         # The host never reuses these answers.
         fresh = hook in _RESERVING or (
-            self.plugin.stateful and hook not in ("queue_key", "group_key", "keep")
+            self.plugin.stateful and hook not in ("queue_key", *GROUP_HOOKS, "keep")
         )
         for one in sorted(effects, key=lambda one: one.effect not in _BLOCKING):
             if hook in _RESERVING and one.effect in _OF_RESERVING:

@@ -156,7 +156,8 @@ def test_a_new_package_has_no_finding_but_its_mark(plugins: Plugins, hook: str) 
 
 
 @pytest.mark.parametrize(
-    ("hook", "declared"), [("filter", ">=1,<2"), ("admit", ">=1.1,<2"), ("watch", ">=1.1,<2")]
+    ("hook", "declared"),
+    [("filter", ">=1,<2"), ("admit", ">=1.1,<2"), ("watch", ">=1.1,<2"), ("postfilter", ">=1.2,<2")],
 )
 def test_a_new_package_asks_for_no_later_host_than_it_needs(
     plugins: Plugins, hook: str, declared: str
@@ -197,7 +198,7 @@ def test_the_tests_of_new_packages_pass_inside_another_project(plugins: Plugins,
         text=True,
         check=False,
     )
-    assert "= 144 passed in " in done.stdout, done.stdout + done.stderr
+    assert "= 163 passed in " in done.stdout, done.stdout + done.stderr
     assert done.stdout.partition("::")[2].startswith("test_the_host_lists_it PASSED")
 
 

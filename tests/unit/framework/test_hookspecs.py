@@ -6,10 +6,11 @@ from kruntimes_core.framework.hookspecs import argument_names, hook_names
 PROMISED = {
     "queue_key": ("run", "now", "last", "last_of_runtime", "group", "last_of_group", "durations"),
     "group_key": ("group", "used", "capacity"),
+    "group_cost": ("group", "used", "capacity"),
     "prefilter": ("request", "labels", "affinity", "workspace", "targets", "run", "snapshot", "watched"),
     "admit": ("state", "usage", "watched"),
     "filter": ("pod", "state", "run", "snapshot", "watched"),
-    "postfilter": ("run", "hold", "holds", "candidates", "now"),
+    "postfilter": ("run", "hold", "holds", "candidates", "now", "durations"),
     "score": ("pod", "state", "run", "snapshot", "watched"),
     "normalize": ("scores", "state", "run", "snapshot"),
     "reserve": ("pod", "state", "run"),

@@ -36,6 +36,22 @@ def test_the_first_call_and_then_one_of_many_is_measured_even_if_it_raises(
     planning(scene, limit=20)
 
 
+def test_group_cost_is_measured() -> None:
+    host = Host(profiles_of(fake_plugin("A", group_label="tenant", group_cost=lambda used: 1)))
+    host.pod("py-0")
+    host.run("active", pod="py-0")
+    host.run("r")
+    host.observe()
+
+    async def scene(worker: ThreadPluginWorker) -> None:
+        await executed(worker, host.take())
+        (family,) = worker.hook_durations.collect([])
+        counts = [(one.labels, one.value) for one in family.samples if one.name.endswith("_count")]
+        assert counts == [({"plugin": "A", "hook": "group_cost"}, 1)]
+
+    planning(scene, limit=20)
+
+
 def test_keep_is_measured_like_a_hook() -> None:
     host = Host(profiles_of(fake_plugin("A", watches={"nodes": Watch("nodes", keep=len)})))
     host.tell(ObjectsListed(Source("nodes"), {f"n{n}": {} for n in range(hook_durations.SAMPLED_EVERY + 1)}))
