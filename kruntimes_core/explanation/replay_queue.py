@@ -71,8 +71,8 @@ class ReplayQueue:
         # Before the Runs are queued, because each new charge would move a group in the queue.
         if self.needs.group_label is not None:
             yield from self._restore_shares(standing, pods, started)
-        for entry in self._places:
-            self._queue.requeue(entry)
+        for first in self._places:
+            self._queue.requeue(first)
             yield
         entries = {entry.run.uid: entry for entry in self._places} if standing.holds else {}
         for held in standing.holds if self.needs.holds else ():

@@ -32,8 +32,8 @@ class _GroupedRuntime:
     """Its one entry in the heap of Runtimes that is not stale."""
 
 
-_RuntimeItem = tuple[Order, int, tuple[str, str]]
-"""(order of its next item, serial number, namespace and Runtime)."""
+_RuntimeItem = tuple[tuple[float, float, Order], int, tuple[str, str]]
+"""(place of its next item, serial number, namespace and Runtime)."""
 
 
 class ActiveQueue:
@@ -43,8 +43,8 @@ class ActiveQueue:
     it is dropped when it comes to the top.
 
     Each profile has a heap of its own, so that leaving out a profile costs nothing for each of its Runs. With
-    groups, each group has a heap, and the next item of a Runtime is the first of its first group. The ranks
-    of different Runtimes cannot be compared, so Runtimes go by the order of their next items.
+    groups, each group has a heap, and the next item of a Runtime is the first of its first group. Runtimes
+    go by how far their first groups are above their levels, and then by the order of their next items.
     """
 
     def __init__(self, profiles: CurrentProfiles, groups: Groups) -> None:
@@ -133,24 +133,28 @@ class ActiveQueue:
     def _next_of_runtimes(self, runtimes: list[_RuntimeItem]) -> list[_Item] | None:
         """The heap of the group whose turn it is, in the first Runtime."""
         while runtimes:
-            order, number, key = entry = runtimes[0]
+            place, number, key = entry = runtimes[0]
             runtime = self._grouped.get(key)
             if runtime is None or runtime.entry is not entry:
                 heapq.heappop(runtimes)
-            elif (heap := self._next_of_groups(runtime)) is None:
+            elif (group := self._next_group(runtime)) is None:
                 del self._grouped[key]
-            elif heap[0][0] is order or len(runtimes) == 1:
-                return heap
+            elif len(runtimes) == 1 or place == (present := self._place(group, runtime.heaps[group][0][0])):
+                return runtime.heaps[group]
             else:
-                runtime.entry = (heap[0][0], number, key)
+                runtime.entry = (present, number, key)
                 heapq.heapreplace(runtimes, runtime.entry)
         return None
 
-    def _next_of_groups(self, runtime: _GroupedRuntime) -> list[_Item] | None:
+    def _place(self, group: Group, order: Order) -> tuple[float, float, Order]:
+        shares, (key, charge, _) = self._groups.of_runtime(group.namespace, group.runtime), group.rank
+        return key, charge - (shares.level if shares is not None else 0), order
+
+    def _next_group(self, runtime: _GroupedRuntime) -> Group | None:
         self._groups.advance(*runtime.key)
         while (group := runtime.groups.first()) is not None:
             if self._has_first(runtime.heaps[group]):
-                return runtime.heaps[group]
+                return group
             del runtime.heaps[group]
             runtime.groups.remove(group)
         return None
@@ -168,8 +172,9 @@ class ActiveQueue:
         """The heap of a group, for a new item with this order."""
         key = (group.namespace, group.runtime)
         runtime = self._grouped.get(key) or self._grouped.setdefault(key, _GroupedRuntime(key))
-        if runtime.entry is None or order < runtime.entry[0]:
-            runtime.entry = (order, self._number, key)
+        place = self._place(group, order)
+        if runtime.entry is None or place < runtime.entry[0]:
+            runtime.entry = (place, self._number, key)
             heapq.heappush(self._runtime_heaps.setdefault(profile, []), runtime.entry)
         if group not in runtime.heaps:
             runtime.heaps[group] = []
