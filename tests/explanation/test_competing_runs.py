@@ -6,37 +6,27 @@ The oracle is the scheduler that answered: changes are made to the objects of it
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
-from random import Random
 from typing import Any
 
 import pytest
 
 from kruntimes_core import Reject
 from kruntimes_core.engine.decisions import candidates_document
-from kruntimes_core.explanation import AnswerDocument, Questions, replay
-from kruntimes_core.framework.configuration import Profiles, build_profiles, load_configuration
-from kruntimes_core.framework.plugin_registry import PluginRegistry
-from kruntimes_core.testing import affinity_object, term_object
+from kruntimes_core.explanation import Questions, replay
+from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.harness import Host
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of, watched
 from tests.explanation.asking import ask, helps
+from tests.explanation.crowds import check_missing_pods, check_suggestions, check_what_if, sharing_profiles
 
-Change = dict[str, Any]
-WORLDS = 24
 EQUAL_SHARES = 71
 """A rare world: two tenants have the same key and the same accumulated use."""
-SHARING = """
-plugins:
-  enabled:
-    - {name: Backfill, arguments: {afterSeconds: 0}}
-    - {name: FairShare, arguments: {weights: {x: 2}, limits: {y: {cpu: 3}}}}
-"""
+SEEDS = (*range(24), EQUAL_SHARES)
 
 
 @pytest.fixture(scope="module")
 def sharing() -> Profiles:
-    return build_profiles(load_configuration(SHARING, "config.yaml"), PluginRegistry())
+    return sharing_profiles()
 
 
 @pytest.fixture(params=["profiles", "sharing"])
@@ -44,169 +34,27 @@ def either(request: pytest.FixtureRequest) -> Any:
     return request.getfixturevalue(request.param)
 
 
-class Crowd:
-    """A scheduler with a few random Pods, Runs on them, and a queue in which `r` waits somewhere."""
-
-    def __init__(self, seed: int, profiles: Profiles) -> None:
-        self.random = Random(seed)
-        self.plugins, pick = profiles.all[0].plugins, self.random.choice
-        self.host = host = Host(profiles)
-        self.pods = {
-            f"py-{number}": {"runs": pick([2, 3]), "cpu": pick([2, 4])}
-            for number in range(pick([0, 1, 2, 2, 3]))
-        }
-        self.runs: dict[str, dict[str, Any]] = {}
-        for pod, capacity in self.pods.items():
-            host.pod(pod, capacity=capacity, ready=pick([True, True, True, False]))
-            for number in range(2):
-                self.create(f"{pod}-{number}", self.any_run() | {"pod": pod, "requests": {"cpu": 1}})
-        if bound := pick([None, "py-0"]):
-            host.workspace(bound_pod=bound)
-        queue = [f"q{number}" for number in range(pick([2, 5, 9]))]
-        queue.insert(self.random.randint(1, len(queue)), "r")
-        for name in queue:
-            self.create(name, self.any_run())
-            host.advance(pick([0, 1]))
-        self.waiting = [name for name in queue if not host.pod_of(name)]
-        self.started = 0
-
-    def any_run(self) -> dict[str, Any]:
-        pick = self.random.choice
-        return {
-            "labels": {"app": pick("abc"), "tenant": pick("xxyyz")},
-            "spec": pick([{}, {"timeout": "10s"}, {"timeout": "60s"}, {"timeout": "60s"}]),
-            "requests": {"cpu": pick([1, 1, 1, 2, 3, 5])},
-            "terms": {
-                half: list(pick(["", "", "", "", "a", "c"])) for half in ("runAffinity", "runAntiAffinity")
-            },
-            "workspace": pick([None] * 7 + ["ws"]),
-        }
-
-    def create(self, name: str, run: dict[str, Any]) -> None:
-        self.runs[name], fields = run, dict(run)
-        near, away = ([term_object({"app": app}) for app in apps] for apps in fields.pop("terms").values())
-        self.host.run(name, affinity=affinity_object(required=near, required_anti=away) or None, **fields)
-
-    def placed(self) -> list[str]:
-        """The waiting Runs that have got a Pod, in order."""
-        names = (made.run.name for made in self.host.engine.journal.latest if made.pod)
-        return [name for name in names if name in self.waiting]
-
-    def start_pod(self, like: str | None, more: dict[str, int]) -> None:
-        self.started += 1
-        self.host.pod(f"py-new-{self.started}", capacity=self.pods.get(like or "", {}) | more)
-
-    def carry_out(self, changes: list[Change]) -> None:
-        """Make the changes at one moment; then Runs end, or further Pods start, one after another."""
-        host = self.host
-        of_run = [change for change in changes if change["job"] == "change the Run"]
-        if of_run:
-            host.delete("r")
-            host.settle()
-        for change in changes:
-            self.change(change)
-        if of_run:
-            self.create("r", self.runs["r"] | {"uid": "again"})
-        host.settle()
-        for change in changes:
-            for _ in range(change.get("count", 1) - 1):
-                assert not host.pod_of("r"), "fewer Pods are enough"
-                self.start_pod(change["like"], change["capacity"])
-                host.settle()
-        for change in changes:
-            if "later" in change:
-                self.end_runs(change)
-
-    def change(self, change: Change) -> None:
-        host, run = self.host, self.runs["r"]
-        match change:
-            case {"kind": "StartTargets", "pod": pod, "labels": labels}:
-                for number, one in enumerate(labels):
-                    host.run(f"target-{number}", pod=pod, labels=one)
-            case {"kind": "RepairPod", "pod": pod}:
-                host.ready(pod, True)
-            case {"kind": "AddPod", "like": like, "capacity": more}:
-                self.start_pod(like, more)
-            case {"kind": "SetRequest", "resource": resource, "amount": amount}:
-                run["requests"][resource] = amount
-            case {"kind": "WithoutTerm", "half": half}:
-                run["terms"][half] = []
-            case {"kind": "SetWorkspace", "workspace": name}:
-                run["workspace"] = name
-            case {"kind": "BindWorkspace", "pod": pod}:
-                host.workspace(bound_pod=pod)
-            case {"kind": "WithoutPlugin", "plugin": name}:
-                self.plugins = tuple(plugin for plugin in self.plugins if plugin.name != name)
-                host.engine.reload(profiles_of(*self.plugins), host.now)
-            case _:
-                assert change["kind"] in ("IdlePod", "FreeLimit")
-
-    def end_runs(self, change: Change) -> None:
-        host = self.host
-
-        def ends(name: str) -> bool:
-            if change["kind"] == "FreeLimit":
-                return bool(host.pod_of(name)) and change["labels"] == [
-                    {"tenant": self.runs[name]["labels"]["tenant"]}
-                ]
-            return host.pod_of(name) == change["pod"] and name not in change["keep"]
-
-        for name in sorted(filter(ends, self.runs.keys() - self.waiting)):
-            if not host.pod_of("r"):
-                host.end(name)
-                host.settle()
-        for number in range(change["later"]):
-            assert not host.pod_of("r"), "fewer Runs need to end"
-            host.end(list(filter(ends, self.placed()))[number])
-            host.settle()
-
-
-def waiting_crowds(profiles: Profiles) -> Iterator[tuple[int, Crowd, AnswerDocument]]:
-    for seed in (*range(WORLDS), EQUAL_SHARES):
-        if "r" in (crowd := Crowd(seed, profiles)).waiting:
-            yield seed, crowd, ask(crowd.host)
-
-
 def test_each_suggestion_places_the_run_after_the_runs_that_it_names(either: Profiles) -> None:
-    seen: Counter[str] = Counter()
-    for seed, _, answer in waiting_crowds(either):
-        assert answer["help"]["suggestions"], seed
-        for suggestion in answer["help"]["suggestions"]:
-            crowd, said = Crowd(seed, either), (seed, suggestion["text"])
-            crowd.carry_out(suggestion["changes"])
-            assert crowd.host.pod_of("r") == suggestion["pod"], said
-            first = crowd.placed()[: crowd.placed().index("r")]
-            assert {"count": len(first), "runs": first[:5]} == suggestion["first"], said
-            for change in suggestion["changes"]:
-                seen[change["kind"] + "+" * (change.get("count", 0) > 1 or change.get("later", 0) > 0)] += 1
+    seen = Counter(
+        change["kind"] + "+" * (change.get("count", 0) > 1 or change.get("later", 0) > 0)
+        for seed in SEEDS
+        for change in check_suggestions(seed, either)
+    )
     assert min(seen["AddPod+"], seen["IdlePod+"], seen["SetRequest"], seen["WithoutPlugin"]) >= 3, seen
 
 
 def test_a_what_if_ends_as_the_change_does(either: Profiles) -> None:
-    outcomes: Counter[tuple[bool, bool]] = Counter()
-    for seed, crowd, _ in waiting_crowds(either):
-        if crowd.pods:
-            answer = ask(crowd.host, pods=["like=py-0,cpu=5"])
-            crowd.carry_out(answer["whatIf"])
-            assert crowd.host.pod_of("r") == answer["pod"], seed
-            outcomes[bool(answer["pod"]), "room goes first" in str(answer["help"]["notes"])] += 1
+    outcomes = Counter(check_what_if(seed, either) for seed in SEEDS)
     assert min(outcomes[True, True], outcomes[False, True]) >= 2, outcomes
 
 
 def test_each_missing_pod_takes_a_run_and_one_more_takes_none(either: Profiles) -> None:
-    counts = []
-    for seed, crowd, answer in waiting_crowds(either):
-        if not (missing := answer["missingPods"])["like"]:
-            continue
-        placed = [0]
-        for _ in range(missing["pods"] + 1):
-            crowd.start_pod(missing["like"], {})
-            crowd.host.settle()
-            placed.append(len(crowd.placed()))
-        assert placed[:-1] == sorted(set(placed)), seed
-        assert (placed[-1], len(crowd.waiting) - placed[-1]) == (missing["runs"], missing["notHelped"]), seed
-        counts.append(missing["pods"])
-    assert max(counts) >= 3
+    assert max(check_missing_pods(seed, either) for seed in SEEDS) >= 3
+
+
+def test_no_pod_is_promised_that_another_run_gets_under_shares_and_holds(sharing: Profiles) -> None:
+    """A replay with rules of its own once gave a hold to another Run here than the scheduler did."""
+    assert check_suggestions(140, sharing)
 
 
 def behind_small_runs(host: Host, small: int = 100, **large: Any) -> Host:

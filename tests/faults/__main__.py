@@ -1,4 +1,7 @@
-"""`python -m tests.faults`: simulates new seeds until it is interrupted, or replays one."""
+"""`python -m tests.faults`: simulates new seeds until it is interrupted, or replays one.
+
+Each seed is a history with faults, and a comparison of explanations with what the scheduler does.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +19,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "support"))
 
+from tests.faults.comparison import disagreements
 from tests.faults.simulation import report, run
 
 _BATCH = 50
@@ -41,9 +45,9 @@ def _say(*lines: object) -> None:
 
 
 def _replay(seed: int, only: list[int] | None) -> bool:
-    result = run(seed, only)
-    _say(result.scenario, *result.history, *result.violations)
-    return not result.violations
+    result, differences = run(seed, only), disagreements(seed)
+    _say(result.scenario, *result.history, *result.violations, *differences)
+    return not (result.violations or differences)
 
 
 def _prepare_process() -> None:
@@ -54,7 +58,8 @@ def _prepare_process() -> None:
 
 def _try(seed: int) -> tuple[Counter[str], float, str]:
     result = run(seed)
-    return result.counters, result.recovery_seconds, report(result) if result.violations else ""
+    failures = [*([report(result)] if result.violations else []), *disagreements(seed)]
+    return result.counters, result.recovery_seconds, "\n".join(failures)
 
 
 def _search(arguments: argparse.Namespace) -> bool:
@@ -69,6 +74,7 @@ def _search(arguments: argparse.Namespace) -> bool:
                 done, failed, slowest = done + 1, failed + bool(failure), max(slowest, recovery_seconds)
                 if failure:
                     _say(failure)
+            _say(f"{done} seeds so far, {failed} failed")
     _say("seeds that reached:", *(f"{number:8} {what}" for what, number in sorted(reached.items())))
     _say(f"{done} seeds, {failed} failed; the slowest recovery took {slowest:.0f} s")
     return not failed

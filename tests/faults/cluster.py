@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
-from datetime import datetime
+from datetime import datetime, timedelta
 from itertools import count
 
 from virtual.site import Backup, VirtualCluster
@@ -43,6 +43,10 @@ class Cluster(VirtualCluster):
         self._rewound_from = 0
         self.silent_until: dict[PodSpec, float] = {}
         self.absent_until: dict[PodSpec, float] = {}
+        self.clocks_ahead: dict[str, tuple[timedelta, float]] = {}
+        """By Node: how far its clock is ahead, and until when."""
+        self._false_starts: dict[tuple[str, str], timedelta] = {}
+        """By the UID of a Run and a `startTime` that it got from such a Node: how far that is ahead."""
         self.watched = WatchedObjects(self.server.api)
         self.bad_until = 0.0
         """Then the objects for which `keep` raises are repaired."""
@@ -178,8 +182,8 @@ class Cluster(VirtualCluster):
             self.delete(*place)
         elif status["phase"] == "Scheduled":
             if pod_lives and self._random.random() < 0.5:
-                self.change(*place, status={"phase": "Running", "startTime": time_text(self._wall())})
-        elif status["phase"] == "Running" and pod_lives and self._timed_out(spec, status):
+                self.change(*place, status={"phase": "Running", "startTime": self._start_time(run)})
+        elif status["phase"] == "Running" and pod_lives and self._timed_out(spec, run):
             self._fail(spec, status)
         # The reaper is slow, so that a Run outlives its Pod and meets the next one of that name.
         elif status["phase"] == "Running" and self._random.random() < (0.25 if pod_lives else 0.08):
@@ -194,8 +198,20 @@ class Cluster(VirtualCluster):
             else:
                 self.end(*place)
 
-    def _timed_out(self, spec: RunSpec, status: Object) -> bool:
-        ran = self._wall() - datetime.fromisoformat(status["startTime"])
+    def _start_time(self, run: Object) -> str:
+        """The present, by the clock of the Run's Node."""
+        pod = self.server.get(PODS, run["metadata"]["namespace"], run["status"]["assignedPod"])
+        ahead, until = self.clocks_ahead.get(pod["spec"]["nodeName"], (None, 0.0))
+        if now() >= until:
+            return time_text(self._wall())
+        text = time_text(self._wall() + ahead)
+        self._false_starts[run["metadata"]["uid"], text] = ahead
+        return text
+
+    def _timed_out(self, spec: RunSpec, run: Object) -> bool:
+        text = run["status"]["startTime"]
+        ahead = self._false_starts.get((run["metadata"]["uid"], text), timedelta())
+        ran = self._wall() + ahead - datetime.fromisoformat(text)
         return spec.timeout is not None and not spec.stays and ran.total_seconds() >= spec.timeout
 
     def _fail(self, spec: RunSpec, status: Object) -> None:

@@ -1,108 +1,197 @@
-"""Judges the holds of one scheduler. The engine says only who holds which Pod; the rest is `oracle.py`."""
+"""Judges the holds of one scheduler.
+
+The engine says who holds which Pod, the order of Runs within a group, and how long Backfill expects a Run
+without a timeout to take. All the rest is said again here and in `oracle.py`.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from dataclasses import replace
 from datetime import datetime, timedelta
 
-from kruntimes_core import Run
+from kruntimes_core import Hold
+from kruntimes_core.engine.api_calls import PendingBind, Refused, Write
 from kruntimes_core.engine.engine import Engine
-from kruntimes_core.engine.runs import RunEntry
-from tests.faults.oracle import Pod, View
+from kruntimes_core.engine.runs import RunEntry, Stage
+from tests.faults.loop import now
+from tests.faults.oracle import Expectation, Pod, View
 from tests.faults.record import Record
 from tests.faults.scenario import RUNTIMES, Rules, RunSpec
+
+_LATE = timedelta(seconds=1.5)
+"""The scheduler looks at a hold at most once a second because time has passed, and plugins take time too."""
 
 
 class HoldWatch:
     def __init__(self, name: str, engine: Engine, record: Record, specs: Mapping[str, RunSpec]) -> None:
         self._name, self._engine, self._record, self._specs = name, engine, record, specs
-        self._placed_at: dict[RunEntry, datetime] = {}
-        self._waiting: dict[str, dict[int, tuple]] = {}
-        """By the UID of a holder: group and order of the Runs that waited when its hold was made."""
-        set_hold, allocate = engine.holds.set, engine._assumed.allocate
+        self._since: dict[RunEntry, tuple[str, datetime]] = {}
+        """For each Run on a Pod: the UID of the Pod, and from when the Run's time counts there."""
+        self._refused_at: dict[RunEntry, float] = {}
+        """When a bind of each former holder first failed."""
+        self._placed_holders: set[RunEntry] = set()
+        set_hold, allocate, written = engine.holds.set, engine._assumed.allocate, engine.written
 
-        def held(entry, hold):
-            set_hold(entry, hold)
-            record.note(f"{name} lets {entry.run.uid} hold {hold and hold.pod.uid}")
-            if hold is not None:
-                record.count("a hold moves" if hold.moves else "a hold begins")
-                pending = (one for one in engine.runs if one.observation.phase == "Pending")
-                self._waiting[entry.run.uid] = {one.arrival: self._place(one) for one in pending}
+        def held(entry, held):
+            former, hold = engine.holds.of(entry), held.hold
+            set_hold(entry, held)
+            if former is None or former.pod.uid != hold.pod.uid:
+                record.note(f"{name} lets {entry.run.uid} hold {hold.pod.uid}")
+                record.count("a hold moves" if former else "a hold begins")
+            if entry.stage in (Stage.SCHEDULING, Stage.UNSCHEDULABLE):
+                self._refused_at.pop(entry, None)
 
         def allocated(entry, cause):
             allocate(entry, cause)
-            seen = entry.observation
-            if engine.current_profiles.holds and (seen.active or entry.assumption):
-                since = seen.started_at or self._placed_at.get(entry) or engine._clock.now.wall
-                self._placed_at[entry] = since
-            else:
-                self._placed_at.pop(entry, None)
+            self._note_start(entry)
 
-        engine.holds.set, engine._assumed.allocate = held, allocated
+        def answered(write, answer, moment):
+            self._judge_answer(write, answer, lambda: written(write, answer, moment))
+
+        engine.holds.set, engine._assumed.allocate, engine.written = held, allocated, answered
+
+    def _note_start(self, entry: RunEntry) -> None:
+        """A Run counts from its placement, and one with a timeout from its start once that has passed."""
+        seen, wall = entry.observation, self._engine._clock.now.wall
+        pod = seen.assigned_pod_uid if seen.active else entry.assumption and entry.assumption.pod.uid
+        former_pod, since = self._since.pop(entry, (None, wall))
+        if not (pod and self._engine.current_profiles.holds):
+            return
+        since = since if pod == former_pod else wall
+        if seen.started_at and seen.started_at > wall:
+            self._record.count("a start in the future")
+        elif seen.started_at and (pod != former_pod or self._specs[entry.run.uid].longest_stay):
+            since = seen.started_at
+        self._since[entry] = pod, since
 
     @property
-    def placed_at(self) -> dict[str, datetime]:
-        return {entry.run.uid: since for entry, since in self._placed_at.items()}
+    def since(self) -> dict[str, datetime]:
+        return {entry.run.uid: since for entry, (_, since) in self._since.items()}
+
+    def pods_with_own_starts(self, wall: datetime) -> set[str]:
+        """The Pods with a Run whose start was in the future. Each scheduler uses its own time instead."""
+        return {
+            pod
+            for entry, (pod, since) in self._since.items()
+            if (start := entry.observation.started_at) and self._specs[entry.run.uid].longest_stay
+            if start != since or start > wall
+        }
 
     @property
-    def holders(self) -> dict[str, str]:
-        """The UIDs of Runs, by those of the Pods that they hold."""
-        return {hold.pod.uid: hold.run.uid for hold in self._engine.holds.all()}
+    def by_pod(self) -> dict[str, Hold]:
+        """The holds, by the UIDs of their Pods."""
+        return {hold.pod.uid: hold for hold in self._engine.holds.all()}
 
-    def keeps_out(self, run: Run, pod: Pod, view: View) -> bool:
-        """Whether the Run would delay another one that holds the Pod."""
-        holder = self.holders.get(pod.uid, run.uid)
-        return holder != run.uid and view.delays(self._specs[run.uid], self._specs[holder], pod)
+    def keeps_out(self, uid: str, pod: Pod, view: View) -> bool:
+        """Whether the Pod has a hold that binds the Run, and whose holder it would delay."""
+        hold = self.by_pod.get(pod.uid)
+        if hold is None or not self._binds(hold, uid):
+            return False
+        return view.delays(self._specs[uid], self._specs[hold.run.uid], pod, Expectation.of(hold))
+
+    # Placements and binds
 
     def judge_placement(self, entry: RunEntry, pod: Pod, view: View) -> None:
-        """No later Run delays a holder."""
-        run, holder = entry.run, self.holders.get(pod.uid)
-        if holder is None:
-            return
-        if not self.keeps_out(run, pod, view):
-            self._record.count("a hold comes true" if holder == run.uid else "backfill")
-        elif self._may_be_before(entry, self._engine.runs.get((run.namespace, holder))):
-            self._record.count("an earlier Run ignores a hold")
+        """No Run that a hold binds delays the holder."""
+        uid, hold = entry.run.uid, self.by_pod.get(pod.uid)
+        if entry.holder:
+            self._placed_holders.add(entry)
         else:
-            self._record.broken("delayed", f"{self._name} put {run.uid} on {pod.uid}, which {holder} holds")
+            self._placed_holders.discard(entry)
+        if hold is None:
+            return
+        if self.keeps_out(uid, pod, view):
+            self._record.broken("delayed", f"{self._name} put {uid} on {pod.uid}, which {hold.run.uid} holds")
+        elif hold.run.uid == uid:
+            self._record.count("a hold comes true")
+        else:
+            self._record.count("backfill" if self._binds(hold, uid) else "an earlier Run ignores a hold")
 
-    def judge_holds(self, namespace: str, asleep: list[Run], view: View, rules: Rules) -> None:
-        """An idle leader has only holds that can come true, and all that are due."""
+    def is_binding_a_holder(self, name: str, namespace: str) -> bool:
+        return self._engine.find(namespace, name) in self._placed_holders
+
+    def _judge_answer(self, write: Write, answer: object, handle: Callable[[], None]) -> None:
+        """A holder whose bind is refused for the first time has its hold again. handle: tells the engine."""
+        entry = self._engine.runs.get((write.namespace, write.uid))
+        bind = write.pending.assumption if isinstance(write.pending, PendingBind) else None
+        refused = bind is not None and isinstance(answer, Refused) and not bind.outcome_unknown
+        if not (refused and entry in self._placed_holders and entry.assumption is bind):
+            handle()
+            return
+        first = not entry.failures and self._engine.holds.suspended(entry) is not None
+        handle()
+        self._refused_at[entry] = now()
+        pod = self._engine.cache.pods.get(write.namespace, bind.pod.name)
+        if entry.stage is not Stage.BACKOFF or pod is None or pod.uid != bind.pod.uid:
+            return
+        if entry.holder:
+            self._record.count("a hold is resumed")
+        elif first and pod.uid not in self.by_pod:
+            self._record.broken("hold", f"{self._name}: {write.uid} lost its hold at the first refusal")
+
+    # An idle leader
+
+    def judge_holds(
+        self, namespace: str, asleep: list[RunEntry], view: View, rules: Rules, backoff_seconds: float
+    ) -> None:
+        """It has only holds that can come true, and all that are due."""
         for runtime in RUNTIMES:
             backfill = rules.of(runtime).backfill
-            runs = {run.uid: run for run in asleep if run.runtime == runtime}
-            pods = {pod.uid: pod for pod in view.pods}
-            holds = [
-                h
-                for h in self._engine.holds.all()
-                if (h.run.namespace, h.run.runtime) == (namespace, runtime)
-            ]
+            holds = [held.hold for held in self._engine.holds.of_runtime(namespace, runtime).values()]
             most = backfill.max_holds if backfill else 0
-            if len(holds) > most or len({hold.pod.uid for hold in holds}) < len(holds):
+            if len(holds) > most or len({hold.run.uid for hold in holds}) < len(holds):
                 self._record.broken("hold", f"{self._name} has {len(holds)} holds on {runtime}")
             for hold in holds:
-                run, pod = runs.pop(hold.run.uid, None), pods.pop(hold.pod.uid, None)
-                if not (run and pod and view.lacks_only_room(self._specs[run.uid], run.labels, pod, rules)):
-                    self._record.broken("hold", f"{self._name}: {hold.run.uid} holds {hold.pod.uid} in vain")
-            if len(holds) >= most:
-                continue
-            # Only the first of equal Runs is asked, and that may be the youngest.
-            due = view.now - timedelta(seconds=backfill.after_seconds)
-            if any(run.created > due for run in runs.values()):
-                continue
-            for run in runs.values():
+                if flaw := self._flaw(hold, view, rules, backoff_seconds):
+                    self._record.broken("hold", f"{self._name}: {hold.run.uid} holds {hold.pod.uid} {flaw}")
+            waiting = [entry for entry in asleep if entry.run.runtime == runtime and not entry.holder]
+            free = [pod for pod in view.pods if pod.runtime == runtime and pod.uid not in self.by_pod]
+            for pod in free if len(holds) < most else ():
+                if uid := self._due_on(pod, waiting, view, rules):
+                    self._record.broken("hold", f"{self._name} is idle, though {uid} is due a hold")
+
+    def _flaw(self, hold: Hold, view: View, rules: Rules, backoff_seconds: float) -> str:
+        entry = self._engine.runs.get((hold.run.namespace, hold.run.uid))
+        if entry is None:
+            return "after its deletion"
+        if entry.stage in (Stage.BACKOFF, Stage.AWAITING_READ):
+            overdue = now() - self._refused_at.get(entry, 0.0) > backoff_seconds + _LATE.total_seconds()
+            return "long after a refusal" * overdue
+        spec, pod = self._specs[hold.run.uid], next((p for p in view.pods if p.uid == hold.pod.uid), None)
+        if not (pod and view.lacks_only_capacity(spec, entry.run.labels, pod, rules)):
+            return "in vain"
+        expectation = Expectation.of(hold)
+        lately = replace(expectation, at=max(expectation.at, view.now - _LATE))
+        return "beside Runs that stay" * (not view.fits_beside_staying(spec, pod, lately))
+
+    def _due_on(self, pod: Pod, waiting: list[RunEntry], view: View, rules: Rules) -> str | None:
+        """A Run that should hold this Pod, whichever group is first. Which one is first, `starved` judges."""
+        groups: dict[str | None, list[RunEntry]] = {}
+        for entry in sorted(waiting, key=lambda entry: entry.order):
+            if view.lacks_only_capacity(self._specs[entry.run.uid], entry.run.labels, pod, rules):
+                groups.setdefault(self._group(entry), []).append(entry)
+        backfill = rules.of(pod.runtime).backfill
+        # Backfill may expect more. So a Run that passes this test waits for the Pod, and any other may.
+        least = Expectation(timedelta(seconds=backfill.give_up_seconds), view.now)
+        sure = None
+        for entries in groups.values():
+            for run in (entry.run for entry in entries):
                 spec = self._specs[run.uid]
-                if any(view.is_due_a_hold(spec, run.labels, pod, rules) for pod in pods.values()):
-                    self._record.broken("hold", f"{self._name} is idle, though {run.uid} is due a hold")
+                if not spec.cpu or (view.now - run.created).total_seconds() < backfill.after_seconds:
+                    return None
+                if view.fits_beside_staying(spec, pod, least):
+                    sure = run.uid
+                    break
+        return sure
 
-    def _place(self, entry: RunEntry) -> tuple:
+    def _group(self, entry: RunEntry) -> str | None:
         profile = self._engine.profiles.of(entry.run.runtime)
-        return entry.run.labels.get("tenant") if profile.implementing("group_key") else None, entry.order
+        return entry.run.labels.get("tenant", "") if profile.implementing("group_cost") else None
 
-    def _may_be_before(self, entry: RunEntry, holder: RunEntry) -> bool:
-        """Whether it waited when the hold was made, and not behind the holder in the same group."""
-        waiting = self._waiting[holder.run.uid]
-        if entry.arrival not in waiting:
-            return False
-        (group, order), (of_holder, holders_order) = waiting[entry.arrival], waiting[holder.arrival]
-        return group != of_holder or order < holders_order
+    def _binds(self, hold: Hold, uid: str) -> bool:
+        """A hold binds every other Run, except one that is before the holder in the same group."""
+        entry, holder = (self._engine.runs.get((hold.run.namespace, one)) for one in (uid, hold.run.uid))
+        if entry is None or holder is None:
+            return True
+        return self._group(entry) != self._group(holder) or holder.order < entry.order

@@ -6,6 +6,7 @@ import asyncio
 import json
 from contextvars import Context
 from dataclasses import replace
+from datetime import timedelta
 from functools import partial
 from random import Random
 
@@ -24,6 +25,7 @@ from tests.faults.scenario import (
     FAMILIES,
     FAULTS_END,
     LABELS,
+    NODES,
     OBJECTS,
     RUNTIMES,
     ZONES,
@@ -220,6 +222,17 @@ class Injector:
         pod = random.choice([pod for pod in self._record.scenario.pods if pod.runtime == RUNTIMES[0]])
         self._cluster.workspace("ws", namespace=pod.namespace, bound_pod=pod.name)
 
+    # Holds
+
+    def _node_clock_ahead(self, fault: Fault, random: Random) -> None:
+        ahead = timedelta(seconds=random.choice((2, 20, 3600)))
+        self._cluster.clocks_ahead[random.choice(NODES)] = (ahead, now() + 2 * fault.seconds)
+
+    def _holder_refused(self, fault: Fault, random: Random) -> bool:
+        """Holders are seldom bound, so this lasts as long as faults begin. It counts when it strikes."""
+        self._open(fault.kind, replace(fault, seconds=max(fault.seconds, FAULTS_END - now())), None)
+        return False
+
     # What plugins watch
 
     def _object_relabelled(self, fault: Fault, random: Random) -> None:
@@ -249,7 +262,7 @@ class Injector:
         for stream in self._streams(plural):
             stream.cut()
 
-    def _open(self, kind: str, fault: Fault, subjects: tuple[object, ...]) -> None:
+    def _open(self, kind: str, fault: Fault, subjects: tuple[object, ...] | None) -> None:
         window = Window(fault, now() + fault.seconds, None, subjects, chance=1.0)
         self._record.windows.setdefault(kind, []).append(window)
 

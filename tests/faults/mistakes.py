@@ -20,13 +20,15 @@ from kruntimes_core.engine.api_calls import Applied, OutcomeUnknown, Refused
 from kruntimes_core.engine.binding_cycle import BindingCycle
 from kruntimes_core.engine.cache import Cache, cache, pods
 from kruntimes_core.engine.current_profiles import CurrentProfiles, ProfileDependencies
-from kruntimes_core.engine.engine import Engine
-from kruntimes_core.engine.holds import Holds
+from kruntimes_core.engine.reserve import AssumedRuns
+from kruntimes_core.engine.runs import Stage
 from kruntimes_core.engine.scheduling_cycle import SchedulingCycle
 from kruntimes_core.engine.scheduling_queue import SchedulingQueue
+from kruntimes_core.engine.scheduling_queue.groups import Groups
+from kruntimes_core.engine.scheduling_queue.holds import Holds
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
 from kruntimes_core.engine.stranded_runs import StrandedRuns
-from kruntimes_core.framework.runtime import ScheduleResult, prefilter, watch_reads
+from kruntimes_core.framework.runtime import ScheduleResult, postfilter, prefilter, watch_reads
 
 Mistake = Callable[[pytest.MonkeyPatch], None]
 
@@ -123,14 +125,14 @@ def usage_unchecked_at_commit(patch: pytest.MonkeyPatch) -> None:
 
 def end_of_a_hold_wakes_nobody(patch: pytest.MonkeyPatch) -> None:
     """When a holder is deleted, or moves on, no other Run gets the Pod or the hold."""
-    drop = Holds._drop
+    end = Holds.end
 
-    def quietly(self, entry, runtime):
+    def quietly(self, entry):
         with pytest.MonkeyPatch.context() as meanwhile:
-            meanwhile.setattr(UnschedulableRuns, "pod_changed", lambda self, *change: None)
-            drop(self, entry, runtime)
+            meanwhile.setattr(self, "changed", lambda pod, renewed: None)
+            end(self, entry)
 
-    patch.setattr(Holds, "_drop", quietly)
+    patch.setattr(Holds, "end", quietly)
 
 
 def retry_at_sets_no_timer(patch: pytest.MonkeyPatch) -> None:
@@ -138,18 +140,46 @@ def retry_at_sets_no_timer(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(SchedulingQueue, "retry_class_at", lambda self, waiting, moment: None)
 
 
-def passed_runs_go_unnoticed(patch: pytest.MonkeyPatch) -> None:
-    """A tenant's small Runs keep its share so high that its large Run never gets a hold."""
-    patch.setattr(Holds, "placed", Holds.end)
+def staying_runs_set_no_timer(patch: pytest.MonkeyPatch) -> None:
+    """A hold goes on counting on a Run that has lasted longer than expected."""
+    patch.setattr(postfilter, "_review_time", lambda hold, asked_for, now: asked_for)
+
+
+def future_start_believed(patch: pytest.MonkeyPatch) -> None:
+    """A Node whose clock is ahead puts off the holder's start, so that longer Runs may go before it."""
+    active = AssumedRuns._active
+
+    def believing(self, entry, allocation):
+        run = active(self, entry, allocation)
+        return replace(run, started=max(run.started, entry.observation.started_at or run.started))
+
+    patch.setattr(AssumedRuns, "_active", believing)
+
+
+def refusal_ends_the_hold(patch: pytest.MonkeyPatch) -> None:
+    """After one refused bind, other Runs take the capacity that the holder has waited for."""
+    patch.setattr(Holds, "resume", lambda self, entry, pod: self.end(entry) or [])
+
+
+def refused_holder_holds_for_ever(patch: pytest.MonkeyPatch) -> None:
+    """A Run whose binds are always refused keeps all others off its Pod."""
+
+    def keeps_hold(self, entry, former):
+        if entry.stage is Stage.BACKOFF and (hold := self.holds.suspended(entry)) and self._present(hold.pod):
+            self.holds.resume(entry, self._present(hold.pod))
+        return entry.stage is Stage.BACKOFF
+
+    patch.setattr(SchedulingQueue, "_keeps_hold", keeps_hold)
+
+
+def search_stops_at_the_first_run(patch: pytest.MonkeyPatch) -> None:
+    """A Run that no Pod can take keeps the Runs behind it from their holds."""
+    patch.setattr(postfilter.PostFilter, "_not_waited_for", lambda self, *arguments: frozenset())
 
 
 def usage_counted_again_at_a_reload(patch: pytest.MonkeyPatch) -> None:
     """The groups keep what they have counted, and are told of each active Run once more."""
-
-    def count_usage(self):
-        self.cache.count_usage(self.groups if self._profiles.counts_usage else None)
-
-    patch.setattr(Engine, "_count_usage", count_usage)
+    patch.setattr(Groups, "clear", lambda self: None)
 
 
 def absent_keys_go_unnoted(patch: pytest.MonkeyPatch) -> None:
@@ -176,7 +206,11 @@ MISTAKES: dict[str, Mistake] = {
         usage_unchecked_at_commit,
         end_of_a_hold_wakes_nobody,
         retry_at_sets_no_timer,
-        passed_runs_go_unnoticed,
+        staying_runs_set_no_timer,
+        future_start_believed,
+        refusal_ends_the_hold,
+        refused_holder_holds_for_ever,
+        search_stops_at_the_first_run,
         usage_counted_again_at_a_reload,
         absent_keys_go_unnoted,
     )

@@ -45,6 +45,7 @@ class Network(FaultyTransport):
         """But those for the Lease and for Events, which have a pace of their own."""
         self.held = 0
         """How many requests the network is keeping back."""
+        self.binds_a_holder: Callable[[str, str], bool] = lambda name, namespace: False
         self._under_way: set[asyncio.Task] = set()
         self.listed_in: dict[tuple[str, str | None], int] = {}
         """The epoch in which the last list began, by resource and namespace."""
@@ -147,7 +148,8 @@ class Network(FaultyTransport):
             return self._failure(call, sent, self._random.choice((500, 503)))
         if what.kind != ("patch", "runs"):
             return None
-        if self._strikes("write denied", what.kind):
+        holder = b'"assignedPod":"' in call.body and self.binds_a_holder(what.name, what.namespace)
+        if self._strikes("write denied", what.kind) or (holder and self._strikes("holder refused", None)):
             return status(self._random.choice((400, 403)), message='admission webhook "a" denied the request')
         if self._strikes("write 409", what.kind) and self._as_it_is(call):
             touched = {"annotations": {"touched": f"{now():.6f}"}}

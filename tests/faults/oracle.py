@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
+from kruntimes_core import Hold
 from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.state_dump import RunProgress
@@ -18,6 +19,7 @@ from tests.faults.watched import BAD, Kept, kept_by, values_of
 
 ACTIVE = ("Scheduled", "Running")
 _AT_ONCE = datetime.min.replace(tzinfo=UTC)
+_OVERDUE = timedelta(seconds=60)
 
 
 @dataclass(frozen=True)
@@ -32,18 +34,33 @@ class Pod:
 
 
 @dataclass(frozen=True)
+class Expectation:
+    """How long a Run without a timeout is expected to take, and the moment at which Runs are judged so."""
+
+    duration: timedelta
+    at: datetime
+
+    @classmethod
+    def of(cls, hold: Hold) -> Expectation:
+        return cls(hold.expected_duration, hold.renewed)
+
+
+@dataclass(frozen=True)
 class Placed:
     pod_uid: str
     run: RunSpec
     labels: Mapping[str, str]
     since: datetime | None
-    """From when its timeout counts."""
+    """From when its time counts; None if no plugin holds."""
 
-    @property
-    def end(self) -> datetime | None:
-        """At the latest. A Run that may be tried again has none."""
-        known = self.since and self.run.timeout and self.run.attempts == 1
-        return self.since + timedelta(seconds=self.run.timeout) if known else None
+    def end(self, expected: Expectation) -> datetime | None:
+        """When it is expected to end at the latest; None if it is expected to stay."""
+        if self.run.longest_stay is None:
+            end = stays_from = self.since + expected.duration
+        else:
+            end = self.since + timedelta(seconds=self.run.longest_stay)
+            stays_from = end + _OVERDUE
+        return end if expected.at < stays_from else None
 
 
 @dataclass(frozen=True)
@@ -65,7 +82,7 @@ class View:
         passes = {
             "runtime": pod.runtime == run.runtime,
             "availability": pod.available,
-            "room": _fits(run, pod, [one.run for one in here]),
+            "capacity": _fits(run, pod, [one.run for one in here]),
             "affinity": run.near in (None, *apps_here) or (run.near == app and app not in apps),
             "anti-affinity": run.away not in apps_here,
             "workspace": not run.workspace or self.workspace_pod == pod.name,
@@ -80,22 +97,20 @@ class View:
         }
         return [name for name, passed in passes.items() if not passed]
 
-    def lacks_only_room(self, run: RunSpec, labels: Mapping[str, str], pod: Pod, rules: Rules) -> bool:
-        """Whether the Pod is one that the Run may hold."""
-        return self.objections(run, labels, pod, rules) == ["room"] and _fits(run, pod, [])
+    def lacks_only_capacity(self, run: RunSpec, labels: Mapping[str, str], pod: Pod, rules: Rules) -> bool:
+        return self.objections(run, labels, pod, rules) == ["capacity"] and _fits(run, pod, [])
 
-    def is_due_a_hold(self, run: RunSpec, labels: Mapping[str, str], pod: Pod, rules: Rules) -> bool:
-        """With FairShare it depends on whose turn it is, which the rule `starved` judges by the result."""
-        needs_one = run.cpu > 0 and not rules.of(run.runtime).fair_share
-        return needs_one and self.lacks_only_room(run, labels, pod, rules)
+    def fits_beside_staying(self, run: RunSpec, pod: Pod, expected: Expectation) -> bool:
+        here = (one for one in self.placed if one.pod_uid == pod.uid)
+        return _fits(run, pod, [one.run for one in here if one.end(expected) is None])
 
-    def delays(self, run: RunSpec, holder: RunSpec, pod: Pod) -> bool:
-        """Whether the holder could start later if the Run went to the Pod now."""
+    def delays(self, run: RunSpec, holder: RunSpec, pod: Pod, expected: Expectation) -> bool:
+        """Whether the holder would be expected to start later if the Run went to the Pod now."""
         here = [one for one in self.placed if one.pod_uid == pod.uid]
-        start = _start(holder, pod, here)
+        start = _start(holder, pod, here, expected)
         if start is None:
             return not _fits(run, pod, [holder, *(one.run for one in here)])
-        return _start(holder, pod, [*here, Placed(pod.uid, run, {}, self.now)]) != start
+        return _start(holder, pod, [*here, Placed(pod.uid, run, {}, self.now)], expected) != start
 
     def _within_limits(self, run: RunSpec, tenant: str, rules: Rules) -> bool:
         runs = [run, *(one.run for one in self.placed if one.labels.get("tenant", "") == tenant)]
@@ -117,10 +132,11 @@ def _fits(run: RunSpec, pod: Pod, others: list[RunSpec]) -> bool:
     return len(others) < pod.capacity["runs"] and (not run.cpu or cpu <= pod.capacity["cpu"])
 
 
-def _start(run: RunSpec, pod: Pod, here: list[Placed]) -> datetime | None:
-    """When the Run fits if all others end by their timeouts."""
-    for moment in sorted([_AT_ONCE, *(one.end for one in here if one.end)]):
-        if _fits(run, pod, [one.run for one in here if one.end is None or one.end > moment]):
+def _start(run: RunSpec, pod: Pod, here: list[Placed], expected: Expectation) -> datetime | None:
+    """When the Run fits if all others end as expected."""
+    ends = [(one.end(expected), one.run) for one in here]
+    for moment in sorted([_AT_ONCE, *(end for end, _ in ends if end)]):
+        if _fits(run, pod, [other for end, other in ends if end is None or end > moment]):
             return moment
     return None
 
@@ -130,14 +146,14 @@ def shown_to(
 ) -> View:
     """From the last observations and the reservations, not from the usage that the engine has counted.
 
-    since: when each Run that has not started got its Pod, as far as this scheduler knows.
+    since: from when the time of each Run on a Pod counts, as far as this scheduler knows.
     """
     dump, placed = engine.dump(now), []
     for one in dump.runs:
         seen, assumed = (one.observation, one.assumed_on) if isinstance(one, RunProgress) else (one, None)
         if seen.run.namespace != namespace:
             continue
-        spec, began = specs[seen.run.uid], seen.started_at or since.get(seen.run.uid)
+        spec, began = specs[seen.run.uid], since.get(seen.run.uid)
         if seen.phase.value in ACTIVE:
             placed.append(Placed(seen.assigned_pod_uid, spec, seen.run.labels, began))
         elif assumed is not None:
@@ -150,7 +166,7 @@ def shown_to(
     return View(pods, placed, workspaces.get(namespace), now.wall, kept)
 
 
-def _stored(cluster: Cluster, namespace: str, rules: Rules) -> View:
+def _stored(cluster: Cluster, namespace: str, rules: Rules, since: Mapping[str, datetime]) -> View:
     pods = []
     for obj in cluster.objects(PODS, namespace):
         pod = pod_version(obj)
@@ -162,15 +178,20 @@ def _stored(cluster: Cluster, namespace: str, rules: Rules) -> View:
     for run in cluster.objects(RUNS, namespace):
         meta, status = run["metadata"], run["status"]
         if status["phase"] in ACTIVE:
-            since = datetime.fromisoformat(status["startTime"]) if "startTime" in status else now
-            placed.append(Placed(status["assignedPodUID"], cluster.specs[meta["uid"]], meta["labels"], since))
+            spec, began = cluster.specs[meta["uid"]], since.get(meta["uid"], now)
+            placed.append(Placed(status["assignedPodUID"], spec, meta["labels"], began))
     kept = values_of(cluster.watched.all(), rules.label) if rules.label else {}
     return View(pods, placed, cluster.bound_pod(namespace), now, dict.fromkeys(RUNTIMES, kept))
 
 
-def duties(cluster: Cluster, namespace: str, rules: Rules, holders: Mapping[str, str]) -> Iterator[str]:
-    """What a scheduler has yet to do, given that all Pods send heartbeats. holders: Run UIDs by Pod UID."""
-    view = _stored(cluster, namespace, rules)
+def duties(
+    cluster: Cluster, namespace: str, rules: Rules, holds: Mapping[str, Hold], since: Mapping[str, datetime]
+) -> Iterator[str]:
+    """What a scheduler has yet to do, given that all Pods send heartbeats.
+
+    holds: the leader's, by the UIDs of their Pods. since: see `shown_to`.
+    """
+    view = _stored(cluster, namespace, rules, since)
     closed = rules.closed_zone if "Ledger" in rules.plugins else None
     pending = {run["metadata"]["uid"]: run["metadata"]["labels"] for run in cluster.pending()}
 
@@ -183,9 +204,11 @@ def duties(cluster: Cluster, namespace: str, rules: Rules, holders: Mapping[str,
 
     def is_kept(pod: Pod, run: RunSpec, waiting: tuple[str, ...]) -> bool:
         """A hold counts only if its own Run must wait, so holders may not wait for each other."""
-        holder = holders.get(pod.uid)
-        held = holder in pending and holder not in waiting
-        return held and view.delays(run, cluster.specs[holder], pod) and not has_a_place(holder, waiting)
+        hold = holds.get(pod.uid)
+        if hold is None or (holder := hold.run.uid) not in pending or holder in waiting:
+            return False
+        delays = view.delays(run, cluster.specs[holder], pod, Expectation.of(hold))
+        return delays and not has_a_place(holder, waiting)
 
     for run in cluster.objects(RUNS, namespace):
         uid, status = run["metadata"]["uid"], run["status"]

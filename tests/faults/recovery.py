@@ -68,11 +68,11 @@ class Recovery:
             differences = {one: self._differences(one) for one in self._deployment.living}
             if leader is None or not leader.host.deciding or differences[leader] - {"allocations"}:
                 informed_since = now()
-            holders = leader.holds.holders if leader else {}
+            holds, starts = (leader.holds.by_pod, leader.holds.since) if leader else ({}, {})
             due = [
                 ("late", duty)
                 for namespace in self._record.scenario.namespaces
-                for duty in duties(self._cluster, namespace, self._deployment.rules, holders)
+                for duty in duties(self._cluster, namespace, self._deployment.rules, holds, starts)
             ]
             due += [
                 ("cache", f"{one.name}: {kind}") for one in differences for kind in sorted(differences[one])
@@ -120,7 +120,8 @@ class Recovery:
         objects = self._cluster.watched.all() if replica.rules.label else {}
         differing = set(replica.kept.differences(objects, replica.rules))
         for namespace in self._record.scenario.namespaces:
-            theirs, ours = (dict(_state(engine, namespace, moment)) for engine in (anew, replica.engine))
+            engines, skewed = (anew, replica.engine), replica.holds.pods_with_own_starts(moment.wall)
+            theirs, ours = (dict(_state(engine, namespace, moment, skewed)) for engine in engines)
             differing |= {part for part in ours if ours[part] != theirs[part]}
         # A standby cannot withdraw a bind, so its room is kept until the Run changes.
         return differing - {"allocations"} if replica.in_doubt and not replica.host.deciding else differing
@@ -197,9 +198,10 @@ class Recovery:
         namespaces = self._record.scenario.namespaces
         return {
             "usage": sum(len(engine.cache.usage(namespace)._totals) for namespace in namespaces),
-            "readers of usage": len(engine.queue.unschedulable._reading_usage),
-            "groups with usage or Runs": sum(bool(group.used or group.heap) for group in engine.groups),
-            "passed Runs": len(engine.holds._passed),
+            "readers of usage": len(engine.queue.unschedulable._reading_usage._classes),
+            "groups with usage or Runs": sum(len(shares.groups) for shares in engine.groups),
+            "Runs in groups": len(engine.groups._waiting),
+            "Runtimes with classes": len(engine.queue.unschedulable._runtimes),
         }
 
     async def _until_none(self, rule: str, problems: Callable[[], Iterable[str]]) -> None:
@@ -211,7 +213,7 @@ class Recovery:
             await asyncio.sleep(0.5)
 
 
-def _state(engine: Engine, namespace: str, moment: Now) -> Iterator[tuple[str, object]]:
+def _state(engine: Engine, namespace: str, moment: Now, skewed: set[str]) -> Iterator[tuple[str, object]]:
     snapshots = [engine.cache.snapshot(namespace, runtime, moment.wall) for runtime in RUNTIMES]
     yield (
         "pods",
@@ -219,12 +221,13 @@ def _state(engine: Engine, namespace: str, moment: Now) -> Iterator[tuple[str, o
     )
     yield "workspaces", (dict(snapshots[0].workspaces), snapshots[0].workspaces_forbidden)
     yield "runs", {entry.run.uid: (entry.run, entry.observation.phase) for entry in engine.runs}
-    yield "capacity of groups", [engine.groups.capacity(namespace, runtime) for runtime in RUNTIMES]
+    of_runtimes = [shares for shares in engine.groups if shares.namespace == namespace]
+    yield "capacity of groups", {shares.runtime: shares.capacity for shares in of_runtimes if shares.capacity}
     pending = {entry.run.uid for entry in engine.runs if entry.observation.phase == "Pending"}
     yield "holds", {hold.run.uid for hold in engine.holds.all()} - pending
     pods = [pod for one in snapshots for pod in one.pods.values()]
-    loads = {pod.uid: (pod.usage, pod.targets, Counter(pod.latest_ends)) for pod in pods}
+    loads = {pod.uid: (pod.usage, pod.targets, pod.uid in skewed or Counter(pod.latest_ends)) for pod in pods}
     usage = [dict(snapshots[0].usage.of("tenant", tenant)) for tenant in TENANTS]
-    groups = (group for group in engine.groups if group.namespace == namespace and group.used)
-    shares = {(group.runtime, group.name): (group.used, group.share) for group in groups}
+    groups = (group for shares in of_runtimes for group in shares.groups.values() if group.used)
+    shares = {(group.runtime, group.name): group.used for group in groups}
     yield "allocations", (loads, snapshots[0].targets, usage, shares)

@@ -101,6 +101,7 @@ class Replica:
         )
         self.engine = self.host.engine
         self.holds = HoldWatch(name, self.engine, record, cluster.specs)
+        self.network.binds_a_holder = self.holds.is_binding_a_holder
         self.kept = KeptWatch(name, self.engine, record)
         self._watch_engine()
         self.running = asyncio.create_task(self.host.run(), context=self.process.context)
@@ -187,7 +188,7 @@ class Replica:
         self.engine.journal.listeners.append(self._decision)
 
     def _view(self, namespace: str) -> View:
-        return shown_to(self.engine, namespace, self.clock.now(), self._cluster.specs, self.holds.placed_at)
+        return shown_to(self.engine, namespace, self.clock.now(), self._cluster.specs, self.holds.since)
 
     @property
     def _clock_jumped(self) -> bool:
@@ -209,16 +210,16 @@ class Replica:
         state = (self.engine.cache.version(namespace), self.engine.holds.version, second, *watched)
         before, self._idle_in[namespace] = self._idle_in.get(namespace), state
         entries = (entry for entry in self.engine.runs if entry.run.namespace == namespace)
-        asleep = [entry.run for entry in entries if entry.stage is Stage.UNSCHEDULABLE]
+        asleep = [entry for entry in entries if entry.stage is Stage.UNSCHEDULABLE]
         if state == before or not (asleep or self.engine.holds) or (timed and self._clock_jumped):
             return
         if timed and self._pauses():
             return
         view = self._view(namespace)
-        self.holds.judge_holds(namespace, asleep, view, self.rules)
-        for run, pod in product(asleep, view.pods):
+        self.holds.judge_holds(namespace, asleep, view, self.rules, BACKOFF_SECONDS[0])
+        for run, pod in product([entry.run for entry in asleep], view.pods):
             objections = view.objections(self._cluster.specs[run.uid], run.labels, pod, self.rules)
-            if not objections and not self.holds.keeps_out(run, pod, view):
+            if not objections and not self.holds.keeps_out(run.uid, pod, view):
                 self._record.broken("asleep", f"{self.name} is idle, though {run.uid} fits on {pod.uid}")
 
     def _pauses(self) -> bool:

@@ -42,6 +42,7 @@ FAMILIES = {
     "server": ("server restarted", "server restored", "server rewound"),
     "process": ("killed", "stopped", "paused", "reloaded", "reloaded", "clock jump", "permission withdrawn"),
     "plugins": ("plugin raises", "plugin slow", "plugin hangs", "plugin junk"),
+    "holds": ("node clock ahead", "holder refused"),
     "watched": (
         *("object relabelled", "object relabelled", "object replaced", "object replaced"),
         *("keep raises", "keep slow", "keep replaced", "watch forbidden"),
@@ -49,7 +50,8 @@ FAMILIES = {
 }
 """`restored` is with `--bump-revision --mark-compacted`, `rewound` without. A `held` write is kept by the
 network past its time limit. A `disowned` Pod loses the label of its Runtime. A `slow` plugin can be
-interrupted, and one that `hangs` cannot."""
+interrupted, and one that `hangs` cannot. While `holder refused` lasts, a webhook denies each bind of a Run
+that had a hold."""
 
 
 class Choices:
@@ -123,6 +125,11 @@ class RunSpec:
     """In seconds. A Run that `stays` ignores it."""
     slow: bool
     """It goes on until its timeout."""
+
+    @property
+    def longest_stay(self) -> int | None:
+        """Its timeout, unless it may be tried again."""
+        return self.timeout if self.attempts == 1 else None
 
 
 @dataclass(frozen=True)

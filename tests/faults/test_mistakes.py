@@ -10,7 +10,7 @@ import pytest
 
 from tests.faults.mistakes import MISTAKES
 from tests.faults.record import Result
-from tests.faults.scenario import NAMESPACES, RUNTIMES, Choices, Scenario, draw, draw_rules
+from tests.faults.scenario import RUNTIMES, Choices, Scenario, draw, draw_rules
 from tests.faults.simulation import report, run
 
 MOST_SIMULATIONS = 150
@@ -64,10 +64,12 @@ def holds_come_late(scenario: Scenario) -> bool:
     return scenario.rules.backfill is not None and scenario.rules.backfill.after_seconds > 1
 
 
-def tenants_stream_on_unequal_pods(scenario: Scenario) -> bool:
-    rivals = streams(scenario) and scenario.stream.large_rivals and bool(scenario.rules.fair_share)
-    pods = (pod for pod in scenario.pods if (pod.namespace, pod.runtime) == (NAMESPACES[0], RUNTIMES[0]))
-    return rivals and len({pod.cpu for pod in pods}) > 1
+def holds_with(*kinds: str) -> Callable[[Scenario], bool]:
+    return lambda scenario: scenario.rules.backfill is not None and has(*kinds)(scenario)
+
+
+def gives_up_soon(scenario: Scenario) -> bool:
+    return scenario.rules.backfill is not None and scenario.rules.backfill.give_up_seconds < 5
 
 
 def reloads_fair_share(scenario: Scenario) -> bool:
@@ -85,13 +87,17 @@ SEARCHES = {
     "stranded_runs_stay_scheduled": ("late", has("pod replaced", "pod failed"), 38),
     "usage_keyed_by_pod_name": ("asleep", has("pod replaced", "pod failed"), 38),
     "room_freed_at_a_timeout": ("overcommitted", has("answer lost", "write 5xx"), 202),
-    "no_list_after_winning_the_lease": ("outdated", hands_over_to_a_lagging_standby, 255),
+    "no_list_after_winning_the_lease": ("outdated", hands_over_to_a_lagging_standby, 336),
     "targets_wake_nobody": ("asleep", nothing_else_wakes, 422),
     "any_timeout_passes_a_hold": ("delayed", streams, 56),
     "usage_unchecked_at_commit": ("limit", limits_two_slow_profiles, 85),
-    "end_of_a_hold_wakes_nobody": ("hold", holds_two_pods, 458),
+    "end_of_a_hold_wakes_nobody": ("hold", holds_two_pods, 461),
     "retry_at_sets_no_timer": ("hold", holds_come_late, 310),
-    "passed_runs_go_unnoticed": ("starved", tenants_stream_on_unequal_pods, 351),
+    "staying_runs_set_no_timer": ("hold", gives_up_soon, 113),
+    "future_start_believed": ("delayed", holds_with("node clock ahead"), 87),
+    "refusal_ends_the_hold": ("hold", holds_with("holder refused"), 54),
+    "refused_holder_holds_for_ever": ("hold", holds_with("holder refused"), 107),
+    "search_stops_at_the_first_run": ("hold", holds_come_late, 10),
     "usage_counted_again_at_a_reload": ("cache", reloads_fair_share, 1),
     "absent_keys_go_unnoted": ("asleep", lambda scenario: scenario.watching, 18),
 }

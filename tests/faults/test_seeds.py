@@ -18,7 +18,6 @@ FAILED_ONCE = {
     70: "engine/waking/test_sweep.py::test_a_change_during_the_sweeps_plan_is_no_rescue",
     576662696: "engine/test_doubt.py::test_a_bind_that_was_read_twice_is_not_repeated_once_it_is_applied",
     21: "unit/cluster/test_host.py::test_a_former_profile_with_a_call_under_way_is_ended_later",
-    351: "engine/competing/test_starvation.py::test_a_run_that_its_tenant_passes_holds_a_pod_of_large_runs",
     946: "engine/test_text_corrections.py::test_a_former_leader_forgets_the_corrections_of_deleted_runs",
     11: "engine/waking/test_watches.py::test_keep_is_called_again_after_a_timeout_ever_more_seldom",
     823972203: "unit/plugin_execution/test_deferred_unreserves.py::"
@@ -42,6 +41,8 @@ COINCIDENCES = (
     "a filter names a time",
     "a hold moves",
     "a hold comes true",
+    "a hold is resumed",
+    "a start in the future",
     "an earlier Run ignores a hold",
     "backfill",
     "a placement by watched objects",
