@@ -70,7 +70,8 @@ class BatchRetry:
 
     def _to_plan(self, entry: RunEntry) -> bool:
         """Whether a Run is to be planned, and not to be cancelled, delayed or failed."""
-        return self._queue.eligible(entry) and self._queue.groups.error(entry) is None
+        queue = self._queue
+        return queue.eligible(entry) and not queue.needs_key(entry) and queue.groups.error(entry) is None
 
     def _ends_batch(self, last: Cycle) -> bool:
         """Whether the result of this retry decides which Run comes next.

@@ -35,6 +35,8 @@ class ProfileDependencies:
     """The label that puts Runs into groups, if a plugin implements `group_key` or `group_cost`."""
     group_keys: bool
     """A plugin implements `group_key`."""
+    groups_watch: bool
+    """`group_key` or `group_cost` takes `watched`."""
     capacity_plugins: frozenset[str]
     """The plugins that reject a Pod for a lack of capacity, or because it is held."""
 
@@ -58,6 +60,11 @@ class ProfileDependencies:
                 (one.group_label for one in profile.plugins if one.hooks.keys() & GROUP_HOOKS), None
             ),
             group_keys=bool(profile.implementing("group_key")),
+            groups_watch=any(
+                "watched" in one.hooks[hook].names
+                for hook in GROUP_HOOKS
+                for one in profile.implementing(hook)
+            ),
             capacity_plugins=frozenset(
                 one.name for one in profile.plugins if CAPACITY in one.provides or "postfilter" in one.hooks
             ),

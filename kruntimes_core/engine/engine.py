@@ -102,7 +102,7 @@ class Engine:
         backoff = RunBackoff(clock, settings.backoff_initial, settings.backoff_max)
         self.queue = queue = SchedulingQueue(current, backoff, clock, timers, counters)
         self.cache = cache = Cache(queue.unschedulable, settings.heartbeat_staleness)
-        self.watches = Watches(current, queue.unschedulable, clock, timers, counters)
+        self.watches = Watches(current, queue, clock, timers, counters)
         cache.watched = self.watches.of
         self._kept_last = False
         """Whether the last work was for `keep`."""

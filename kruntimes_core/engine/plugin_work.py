@@ -7,6 +7,7 @@ Work holds only values, so it can run on a different thread than the engine. The
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence, Set
+from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any
@@ -37,13 +38,16 @@ from kruntimes_core.framework.runtime import (
     best_pod,
     plugin_calls,
 )
+from kruntimes_core.framework.runtime.watch_reads import NO_WATCHES, WatchReads, reading
 from kruntimes_core.model.frozen import FrozenMap
+from kruntimes_core.model.kept_values import Watched
 from kruntimes_core.model.pod import Capacity
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
 
 # A batch ends after this many plugin calls, so that it takes little longer than one plan may.
 _BATCH_CALLS = 1_000
+_NOT_WATCHING = nullcontext(NO_WATCHES)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -65,6 +69,8 @@ class QueueKeyWork:
     group: str | None
     last_of_group: Any
     durations: Sequence[float]
+    watched: Watched
+    """The values of the profile `owner`."""
     sample: Any
     """Another key of the plugin, or None: the new one must be comparable with it."""
 
@@ -76,7 +82,8 @@ class QueueKeyWork:
             with as_plugin_error(self.plugin, "queue_key"):
                 call = plugin_calls.positional(plugin.hooks["queue_key"], plugin_calls.QUEUE_KEY)
                 placed = (self.last, self.last_of_runtime, self.group, self.last_of_group)
-                key = call(self.run, self.now, *placed, self.durations)
+                with reading(plugin, self.watched, WatchReads()) as watched:
+                    key = call(self.run, self.now, *placed, self.durations, watched)
                 check_key(self.plugin, key, self.sample, self.last)
                 return key
 
@@ -95,12 +102,13 @@ class GroupWork:
     groups: tuple[Group, ...]
     arguments: tuple[tuple[str, Mapping[str, int], Capacity], ...]
     """For each group."""
+    watched: Watched
 
     @classmethod
-    def of(cls, due: DueGroups) -> GroupWork:
+    def of(cls, due: DueGroups, watched: Watched) -> GroupWork:
         """The work for groups as they are now."""
         arguments = [(group.name, FrozenMap(group.used), due.capacity) for group in due.groups]
-        return cls(profile=due.profile, groups=tuple(due.groups), arguments=tuple(arguments))
+        return cls(profile=due.profile, groups=tuple(due.groups), arguments=tuple(arguments), watched=watched)
 
     def execute(self, runners: Runners) -> list[GroupResult | PluginError] | PluginFailure:
         """The result for each group, or why it has none."""
@@ -109,19 +117,24 @@ class GroupWork:
     def call(self, instances: Profile) -> list[GroupResult | PluginError]:
         """The same with these instances of the plugins. Raises `PluginError` if a call was interrupted."""
         plugin = next(one for one in instances.plugins if one.hooks.keys() & GROUP_HOOKS)
-        key, cost = (
-            plugin_calls.positional(plugin.hooks[hook], plugin_calls.GROUP) if hook in plugin.hooks else None
+        if self.watched.missing is not None:  # no Run is placed, and all groups are due when the objects come
+            return [GroupResult(0.0, None)] * len(self.groups)
+        calls = {
+            hook: plugin_calls.positional(plugin.hooks[hook], plugin_calls.GROUP)
             for hook in GROUP_HOOKS
-        )
+            if hook in plugin.hooks
+        }
         results: list[GroupResult | PluginError] = []
         for group, used, capacity in self.arguments:
-            hook = "group_key"
+            reads, hook, key, cost = WatchReads(), "group_key", 0.0, None
             try:
-                its_key = plugin_calls.check_group_key(plugin, key(group, used, capacity)) if key else 0.0
-                hook, its_cost = "group_cost", None
-                if cost and used:
-                    its_cost = plugin_calls.check_group_cost(plugin, cost(group, used, capacity))
-                results.append(GroupResult(its_key, its_cost))
+                with reading(plugin, self.watched, reads) if plugin.watches else _NOT_WATCHING as watched:
+                    arguments = (group, used, capacity, watched)
+                    if hook in calls:
+                        key = plugin_calls.check_group_key(plugin, calls[hook](*arguments))
+                    if used and (hook := "group_cost") in calls:
+                        cost = plugin_calls.check_group_cost(plugin, calls[hook](*arguments))
+                results.append(GroupResult(key, cost, frozenset(reads)))
             except BaseException as raised:  # noqa: BLE001 - whatever a plugin raises is its own error
                 results.append(error := plugin_calls.plugin_error(plugin, hook, raised))
                 if error.overtime:

@@ -88,6 +88,9 @@ class ScheduleOne:
         if plugin is None or owner is None or owner.name in busy:
             return None
         entry = self._queue.next_awaiting_key(later)
+        while entry is not None and not self._queue.needs_key(entry):  # the plugin's objects were lost
+            self._queue.requeue(entry)
+            entry = self._queue.next_awaiting_key(later)
         if entry is None:
             return None
         group = self._queue.group_name(entry)
@@ -104,12 +107,13 @@ class ScheduleOne:
             group=group,
             last_of_group=self._queue.greatest_key_beside(entry, group),
             durations=self._cache.durations.of(entry.run.namespace, entry.run.runtime),
+            watched=self._queue.key_values,
             sample=self._queue.last_key,
         )
 
     def _take_group_keys(self, without: Set[str]) -> GroupWork | None:
         due = self._queue.groups.take_due(without)
-        return GroupWork.of(due) if due is not None else None
+        return GroupWork.of(due, self._cache.watched(due.runtime)) if due is not None else None
 
     def _take_run(self, without: Set[str]) -> PlanWork | BatchRetryWork | None:
         if self._sweeping and self._taken % _SWEEP_SHARE == 0 and (work := self._take_swept(without)):
@@ -158,6 +162,8 @@ class ScheduleOne:
             self._note(entry, Outcome.BACKOFF, RETRY_DELAY.reason, entry.retry_delay_until)
         elif seen.invalid is not None:
             self._failures.end(entry, Phase.FAILED, seen.invalid.reason, seen.invalid.message)
+        elif self._queue.needs_key(entry):  # the objects that `queue_key` reads have come
+            self._queue.requeue(entry)
         elif (error := self._queue.groups.error(entry)) is not None:
             self._failures.plugin_failed(self._cycle.cycle(entry), error)
         else:

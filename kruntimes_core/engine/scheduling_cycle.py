@@ -147,6 +147,9 @@ class SchedulingCycle:
                     return
                 if (yield from self._place(cycle, outcome)):
                     return
+            if self._queue.needs_key(cycle.entry):  # the objects that `queue_key` reads came meanwhile
+                self._queue.requeue(cycle.entry)
+                return
             cycle.overtaken |= not isinstance(outcome, ScheduleResult)
             self._renew(cycle)
             self._enter(cycle)

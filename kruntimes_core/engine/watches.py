@@ -6,7 +6,7 @@ runs as plugin work, has returned for it (docs/design/scheduling.md).
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Set
+from collections.abc import Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, field
 from itertools import islice
 
@@ -15,7 +15,7 @@ from kruntimes_core.engine.clock import SECOND, EngineClock, Timers
 from kruntimes_core.engine.counters import Counters
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.keep_work import KeepWork
-from kruntimes_core.engine.scheduling_queue import UnschedulableRuns
+from kruntimes_core.engine.scheduling_queue import SchedulingQueue
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime import PluginFailure
 from kruntimes_core.model.kept_values import NOTHING_WATCHED, KeepFailure, KeptValues, MissingObjects, Watched
@@ -74,13 +74,13 @@ class Watches:
     def __init__(
         self,
         profiles: CurrentProfiles,
-        unschedulable: UnschedulableRuns,
+        queue: SchedulingQueue,
         clock: EngineClock,
         timers: Timers,
         counters: Counters,
     ) -> None:
         self._profiles = profiles
-        self._unschedulable = unschedulable
+        self._queue = queue
         self._clock = clock
         self._timers = timers
         self._counters = counters
@@ -121,7 +121,9 @@ class Watches:
                         store = WatchStore(profile, plugin, name, watch)
                     store.profile, store.plugin = profile, plugin
                     self.stores.append(store)
-        self._watched = {store.profile.name: self._collect(store.profile) for store in self.stores}
+        self._queue.key_values = self._values_of(self._of_the_queue())
+        profiles = self._profiles.current.all if self.stores else ()
+        self._watched = {profile.name: self._collect(profile) for profile in profiles}
 
     def handle(self, event: events.WatchEvent) -> None:
         """Note which objects `keep` is due for."""
@@ -240,17 +242,35 @@ class Watches:
 
     def _publish(self, store: WatchStore, changed: list[str]) -> None:
         """Let plans see the store as it is now, and wake the Runs whose answers that may change."""
-        name = store.profile.name
-        before, self._watched[name] = self._watched[name], self._collect(store.profile)
-        if before.missing != self._watched[name].missing:
-            self._unschedulable.activate_profile(name)
-        else:
-            keys = [(store.plugin.name, store.name, key) for key in (None, *changed)]
-            self._unschedulable.watched_changed(name, keys)
+        of_the_queue = self._of_the_queue()
+        if orders_queue := store in of_the_queue:
+            self._queue.key_values = self._values_of(of_the_queue)
+        for profile in self._profiles.current.all if orders_queue else (store.profile,):
+            before, now = self._watched[profile.name], self._collect(profile)
+            if before.missing != now.missing:
+                self._watched[profile.name] = now
+                self._queue.unschedulable.activate_profile(profile.name)
+                self._queue.groups.watched_changed(profile.name, None)
+            elif profile is store.profile:
+                self._watched[profile.name] = now
+                keys = [(store.plugin.name, store.name, key) for key in (None, *changed)]
+                self._queue.unschedulable.watched_changed(profile.name, keys)
+                self._queue.groups.watched_changed(profile.name, set(keys))
+
+    def _of_the_queue(self) -> list[WatchStore]:
+        """The stores that `queue_key` may read. One plugin orders the Runs of all profiles."""
+        plugin = self._profiles.queue_plugin
+        if plugin is None or "watched" not in plugin.hooks["queue_key"].names:
+            return []
+        return [store for store in self.stores if store.plugin is plugin]
 
     def _collect(self, profile: Profile) -> Watched:
-        stores = [store for store in self.stores if store.profile is profile]
-        lacking = [missing for store in stores if (missing := store.missing_objects) is not None]
+        own = [store for store in self.stores if store.profile is profile]
+        return self._values_of(own, [store for store in self._of_the_queue() if store not in own])
+
+    def _values_of(self, stores: list[WatchStore], awaited: Iterable[WatchStore] = ()) -> Watched:
+        """awaited: stores of another profile, without which no Run is placed either."""
+        lacking = [missing for store in (*stores, *awaited) if (missing := store.missing_objects) is not None]
         # What needs an operator comes before a list that is merely under way.
         lacking.sort(key=lambda missing: (missing.reason == NOT_LISTED, missing))
         values = {(store.plugin.name, store.name): store.values for store in stores}

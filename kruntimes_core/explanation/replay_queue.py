@@ -48,6 +48,7 @@ class ReplayQueue:
         self.looks = 0
         """How many Runs, groups and Pods were visited."""
         self._profile = profile
+        self._watched = snapshot.watched
         self._runtime = (snapshot.namespace, snapshot.runtime)
         self._queue = SchedulingQueue(profiles, RunBackoff(clock, 0, 0), clock, Timers(), Counters())
         self._queue.unschedulable.keeps_reasons_current = False
@@ -100,7 +101,7 @@ class ReplayQueue:
     def rank_groups(self) -> Pausing[None]:
         """Call the plugin for the groups that have changed. Raises `PluginError` if a call is interrupted."""
         while (due := self._queue.groups.take_due(NO_PROFILES)) is not None:
-            work = GroupWork.of(due)
+            work = GroupWork.of(due, self._watched)
             work.finish(self._queue.groups, work.call(self._profile))
             self.looks += 5 * len(due.groups)
             yield

@@ -124,6 +124,7 @@ class SchedulerHooks:
         group: str | None,
         last_of_group: Any,
         durations: Sequence[float],
+        watched: Mapping[str, Mapping[str, Any]],
     ) -> Any:
         """Give the place of a Run in the queue: smaller keys leave it first.
 
@@ -138,11 +139,19 @@ class SchedulerHooks:
         group: the Run's group if a plugin orders groups, and else None. Keys count only within a group.
         last_of_group: the greatest key placed so far in that group; without groups, `last_of_runtime`.
         durations: how many seconds each of the last 200 Runs took that ended in the Runtime, the latest last.
+        watched: as for `prefilter`. No Run of any profile gets a key or a Pod before the plugin's objects are
+        listed. A later change does not alter the keys that were given.
         Returns: a key that can be compared with all other keys of this plugin.
         """
 
     @hookspec
-    def group_key(self, group: str, used: Mapping[str, int], capacity: Capacity) -> float:
+    def group_key(
+        self,
+        group: str,
+        used: Mapping[str, int],
+        capacity: Capacity,
+        watched: Mapping[str, Mapping[str, Any]],
+    ) -> float:
         """Give the place of a group of Runs in the queue of one Runtime: a smaller key always goes first.
 
         The plugin's attribute `group_label` names the label whose value is a Run's group; Runs without it are
@@ -155,11 +164,18 @@ class SchedulerHooks:
         omits the resources that the group does not use.
         capacity: the sum of the capacities of the Runtime's Pods that are available and not drained. It is
         empty if there is no such Pod.
+        watched: as for `prefilter`.
         Returns: an int, a float or a `Fraction`. Without this hook, all groups have the same key.
         """
 
     @hookspec
-    def group_cost(self, group: str, used: Mapping[str, int], capacity: Capacity) -> float:
+    def group_cost(
+        self,
+        group: str,
+        used: Mapping[str, int],
+        capacity: Capacity,
+        watched: Mapping[str, Mapping[str, Any]],
+    ) -> float:
         """Say what the present use of a group costs per second, so that groups share a Runtime over time.
 
         While Runs wait in the Runtime, the scheduler adds the cost up to the group's charge, and the group
@@ -181,6 +197,8 @@ class SchedulerHooks:
         run: Run,
         snapshot: Snapshot,
         watched: Mapping[str, Mapping[str, Any]],
+        namespace: str,
+        runtime: str,
     ) -> Any:
         """Prepare this plugin's state for a Run, before any Pod is looked at.
 
@@ -195,6 +213,7 @@ class SchedulerHooks:
         takes it is called in every cycle.
         watched: for each name in the plugin's `watches`, the kept values by `name` or `namespace/name`. It
         can be read only during the call, and counts as changed only if a key that was read has changed.
+        namespace, runtime: those of the Run. Unlike `run`, they let equal Runs share one call.
 
         Returns: None, or the state that the plugin's later hooks get. If states are hashable and equal by
         value, Runs with equal states share the results of these hooks.
@@ -202,7 +221,9 @@ class SchedulerHooks:
         """
 
     @hookspec
-    def admit(self, state: Any, usage: Usage, watched: Mapping[str, Mapping[str, Any]]) -> Reject | None:
+    def admit(
+        self, state: Any, usage: Usage, watched: Mapping[str, Mapping[str, Any]], namespace: str, runtime: str
+    ) -> Reject | None:
         """Say whether a Run may be placed now, on whichever Pod: the hook for quotas.
 
         Called in each plan before the filters, in the configured order of plugins, until the first rejection.
@@ -211,6 +232,7 @@ class SchedulerHooks:
         state: what this plugin's `prefilter` returned.
         usage: what the Runs of the namespace use now. The scheduler notes what the plugin reads of it and of
         `watched`. It places the Run only if that is unchanged, and tries a rejected Run again if it changes.
+        namespace, runtime: those of the Run.
         Returns: None to admit the Run, or `Reject(reason)` with a reason from the plugin's `reasons`.
         """
 
@@ -242,6 +264,7 @@ class SchedulerHooks:
         candidates: Iterable[Hold],
         now: datetime,
         durations: Sequence[float],
+        watched: Mapping[str, Mapping[str, Any]],
     ) -> Nomination | None:
         """Say which Pod is to be held for a Run that was admitted, but found no Pod.
 
@@ -258,7 +281,7 @@ class SchedulerHooks:
         that lacks capacity, and that would pass the filters if its Runs had ended. Unless the Run has a hold
         already, the Pods that an earlier Run waits for are left out. The earliest start comes first, and then
         the Pod that lacks least. They are computed only if they are read, and have no length or index.
-        durations: as for `queue_key`.
+        durations: as for `queue_key`. watched: as for `prefilter`.
         Returns: a `Nomination`, or None for no hold. A hold lasts only as long as each call names its Pod,
         and `can_start` is true for it.
         """
@@ -325,6 +348,13 @@ HOST_APIS = ("1.0", "1.1", "1.2")
 NEWER_HOOKS = {"group_key": "1.1", "admit": "1.1", "postfilter": "1.1", "group_cost": "1.2"}
 """The version that added a hook. An older plugin may use these names for functions of its own."""
 NEWER_ARGUMENTS = {"watched": "1.1", "durations": "1.2", "last_of_group": "1.2"}
+NEWER_USES = dict.fromkeys(
+    [(hook, name) for hook in ("prefilter", "admit") for name in ("namespace", "runtime")]
+    + [(hook, "watched") for hook in ("queue_key", "group_key", "postfilter")]
+    + [("queue_key", "group")],
+    "1.2",
+)
+"""By hook and argument: the version since which this hook takes it, if that is not in `NEWER_ARGUMENTS`."""
 
 
 def hook_names() -> tuple[str, ...]:

@@ -13,6 +13,7 @@ from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_queue.shares import Group, Shares, SharesRecord, dominant_share
 from kruntimes_core.framework.profile import PluginError, Profile
+from kruntimes_core.framework.runtime.watch_reads import ReadKey
 from kruntimes_core.model.pod import Capacity
 from kruntimes_core.model.usage import added
 
@@ -24,12 +25,14 @@ class GroupResult(NamedTuple):
 
     key: float
     cost: float | None
+    watch_reads: frozenset[ReadKey] = frozenset()
 
 
 class DueGroups(NamedTuple):
     """Groups of one Runtime for which the plugin is to be called."""
 
     profile: Profile
+    runtime: str
     capacity: Capacity
     groups: list[Group]
 
@@ -159,6 +162,15 @@ class Groups:
             self._outdate(shares, group)
         self._tidy(shares)
 
+    def watched_changed(self, profile: str, keys: Set[ReadKey] | None) -> None:
+        """These keys of `watched` have changed in a profile. None: its objects have come, or are lost."""
+        for shares in self:
+            watching = keys is None or self._profiles.dependencies(shares.profile).groups_watch
+            if shares.profile.name == profile and watching:
+                for group in shares.groups.values():
+                    if keys is None or group.error is not None or not keys.isdisjoint(group.watch_reads):
+                        self._outdate(shares, group)
+
     # Calls of the plugin
 
     def take_due(self, without: Set[str]) -> DueGroups | None:
@@ -171,7 +183,7 @@ class Groups:
                 del shares.outdated[group]
             if not shares.outdated:
                 self._not_due(shares)
-            return DueGroups(shares.profile, shares.capacity, groups)
+            return DueGroups(shares.profile, shares.runtime, shares.capacity, groups)
         return None
 
     def ranked(self, group: Group, result: GroupResult | PluginError) -> None:
@@ -181,7 +193,8 @@ class Groups:
             return
         shares.advance(self._clock.now.ticks)
         group.error = result if isinstance(result, PluginError) else None
-        group.key, cost = GroupResult(inf, None) if isinstance(result, PluginError) else result
+        known = GroupResult(inf, None) if isinstance(result, PluginError) else result
+        group.key, cost, group.watch_reads = known
         group.cost = cost if cost is not None and group.used else dominant_share(group.used, shares.capacity)
         self.reranked(group)
 

@@ -33,6 +33,7 @@ from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import NO_PODS, Held, HoldsView, Unschedulable
 from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
 from kruntimes_core.model.hold import Hold
+from kruntimes_core.model.kept_values import NOTHING_WATCHED
 from kruntimes_core.model.pod import RuntimePod
 
 # At 1 KiB per key, enough for the 8,192 Runtimes and groups that placed a Run most recently.
@@ -75,6 +76,8 @@ class SchedulingQueue:
             _KEYS_BYTES, KIB
         )
         """The same by namespace, Runtime and group; None stands for all groups."""
+        self.key_values = NOTHING_WATCHED
+        """What `queue_key` gets as `watched`."""
         self.last_key: object = None
         """The queue key that was given last."""
 
@@ -103,15 +106,16 @@ class SchedulingQueue:
         self.index.requeued(entry)
         if self._profiles.holds:
             self._resume_hold(entry)
-        if not self._needs_key(entry):
+        if not self.needs_key(entry):
             self.unschedulable.activate(entry, cause)
         elif entry.stage is not Stage.AWAITING_QUEUE_KEY:
             self.enter(entry, Stage.AWAITING_QUEUE_KEY)
             self._awaiting_key.add(self._profiles.of(entry.run).name, entry)
 
-    def _needs_key(self, entry: RunEntry) -> bool:
+    def needs_key(self, entry: RunEntry) -> bool:
         """Whether a plugin orders the queue, and the Run lacks a key for its current attempt and labels."""
-        if self._profiles.queue_plugin is None:
+        # Without the plugin's objects a Run goes on without a key, so that its plan says what it waits for.
+        if self._profiles.current.queue_plugin is None or self.key_values.missing is not None:
             return False
         return entry.keyed_for != _keyed_for(entry) and self.eligible(entry)
 

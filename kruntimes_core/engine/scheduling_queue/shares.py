@@ -24,6 +24,7 @@ from typing import NamedTuple
 
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.framework.profile import PluginError, Profile
+from kruntimes_core.framework.runtime.watch_reads import ReadKey
 from kruntimes_core.model.pod import Capacity
 
 _AHEAD_SECONDS = 30.0
@@ -57,6 +58,8 @@ class Group:
     charge: float = 0.0
     error: PluginError | None = None
     """Why the plugin gave no key or cost."""
+    watch_reads: frozenset[ReadKey] = frozenset()
+    """The keys of `watched` that the plugin read for the key and the cost."""
 
     @property
     def rank(self) -> Rank:

@@ -26,6 +26,7 @@ from kruntimes_core.framework.hookspecs import (
     HOST_APIS,
     NEWER_ARGUMENTS,
     NEWER_HOOKS,
+    NEWER_USES,
     PROJECT,
     SchedulerHooks,
     argument_names,
@@ -142,9 +143,19 @@ def unmarked(plugin: object, hooks: Mapping[str, Hook]) -> Iterator[tuple[str, C
             yield name, attribute
 
 
+def used_names(hooks: Mapping[str, Hook]) -> list[str]:
+    """The hooks of a plugin and their arguments, alone and as in `watched in queue_key`."""
+    uses = [(hook, name) for hook, implementation in hooks.items() for name in implementation.names]
+    return sorted({*hooks, *(name for _, name in uses)}) + sorted(f"{name} in {hook}" for hook, name in uses)
+
+
 def lowest_host_api(names: Iterable[str]) -> str:
-    """The first version of the host API that has all of these hooks and arguments of hooks."""
-    added = NEWER_HOOKS | NEWER_ARGUMENTS
+    """The first version of the host API that has all of these hooks and arguments. See `used_names`."""
+    added = (
+        NEWER_HOOKS
+        | NEWER_ARGUMENTS
+        | {f"{name} in {hook}": since for (hook, name), since in NEWER_USES.items()}
+    )
     return max([added[name] for name in names if name in added], key=HOST_APIS.index, default=HOST_APIS[0])
 
 

@@ -75,7 +75,8 @@ class Admission:
         for place, plugin, call in self._calls:
             watched = WatchedArgument(plugin, snapshot.watched, watch_reads) if plugin.watches else None
             try:
-                answer = call(state.states[place], usage, watched.value if watched else NO_WATCHES)
+                values = watched.value if watched else NO_WATCHES
+                answer = call(state.states[place], usage, values, snapshot.namespace, snapshot.runtime)
                 reject = plugin_calls.check_rejection(plugin, answer, "admit")
             except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
                 raise plugin_calls.plugin_error(plugin, "admit", error) from None

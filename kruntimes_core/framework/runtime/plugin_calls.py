@@ -41,10 +41,10 @@ FILTER = ("pod", "state", "run", "snapshot", "watched")
 NORMALIZE = ("scores", "state", "run", "snapshot")
 RESERVE = ("pod", "state", "run")
 UNRESERVE = ("pod", "state", "run", "bound")
-ADMIT = ("state", "usage", "watched")
-POSTFILTER = ("run", "hold", "holds", "candidates", "now", "durations")
-GROUP = ("group", "used", "capacity")
-QUEUE_KEY = ("run", "now", "last", "last_of_runtime", "group", "last_of_group", "durations")
+ADMIT = ("state", "usage", "watched", "namespace", "runtime")
+POSTFILTER = ("run", "hold", "holds", "candidates", "now", "durations", "watched")
+GROUP = ("group", "used", "capacity", "watched")
+QUEUE_KEY = ("run", "now", "last", "last_of_runtime", "group", "last_of_group", "durations", "watched")
 
 
 def positional(hook: Hook, canonical: Sequence[str]) -> Callable[..., Any]:

@@ -16,6 +16,7 @@ from kruntimes_core.framework.runtime.holds_view import HoldsView
 from kruntimes_core.framework.runtime.plan_results import HoldResult
 from kruntimes_core.framework.runtime.pod_set import PodSet, bits_of, members
 from kruntimes_core.framework.runtime.result_cache import PlanInputs, ResultCache
+from kruntimes_core.framework.runtime.watch_reads import NO_WATCHES, WatchReads, reading
 from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.hold import OVERDUE, Hold, fits_beside_staying, stays_from
@@ -53,7 +54,7 @@ class PostFilter:
             own = None
         candidates = _Candidates(self, inputs, view, own)
         try:
-            result = self._call(inputs.run, own, view.others, candidates, now, inputs.snapshot.durations)
+            result = self._ask(inputs, own, view, candidates)
             nomination = plugin_calls.check_nomination(self.plugin, result)
         except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
             raise plugin_calls.plugin_error(self.plugin, "postfilter", error) from None
@@ -82,6 +83,16 @@ class PostFilter:
             if not fits_beside_staying(pods.pod(position), request, expected_duration, now):
                 among ^= 1 << position
         return among
+
+    def _ask(self, inputs: PlanInputs, own: Hold | None, view: HoldsView, candidates: _Candidates) -> object:
+        snapshot, reads = inputs.snapshot, WatchReads()
+        arguments = (inputs.run, own, view.others, candidates, snapshot.now, snapshot.durations)
+        if not self.plugin.watches:
+            return self._call(*arguments, NO_WATCHES)
+        with reading(self.plugin, snapshot.watched, reads) as watched:
+            result = self._call(*arguments, watched)
+        inputs.watch_reads += (reads,) if reads else ()
+        return result
 
     def _is_valid(self, inputs: PlanInputs, hold: Hold) -> bool:
         """Whether the Pod can still be held. The plugin judges the Runs there by its expected duration."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from types import MappingProxyType
 from typing import Any
 
@@ -60,6 +61,18 @@ class WatchedArgument:
         """Refuse later reads, which nobody would note."""
         self.open = False
         self.value = NO_WATCHES  # ends the cycle of references, which would keep old values in memory
+
+
+@contextmanager
+def reading(
+    plugin: ActivePlugin, watched: Watched, reads: WatchReads
+) -> Iterator[Mapping[str, Mapping[str, Any]]]:
+    """The argument for the calls in a block. reads: where their reads are noted."""
+    argument = WatchedArgument(plugin, watched, reads)
+    try:
+        yield argument.value
+    finally:
+        argument.close()
 
 
 class _Values(Mapping[str, Any]):

@@ -118,6 +118,8 @@ class Case:
         run, snapshot = self.run, self.snapshot
         return {
             "run": run,
+            "namespace": run.namespace,
+            "runtime": run.runtime,
             "request": run.request,
             "labels": run.labels,
             "affinity": run.affinity,

@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import Any
 
 from kruntimes_core.framework.configuration.arguments import masked
-from kruntimes_core.framework.hookspecs import hook_names
+from kruntimes_core.framework.hookspecs import HOST_APIS, hook_names
 from kruntimes_core.framework.plugin_registry import (
     LoadedPlugin,
     LoadError,
@@ -24,6 +24,7 @@ from kruntimes_core.framework.plugin_registry import (
     never_called,
     unmarked,
 )
+from kruntimes_core.framework.plugin_registry.checks import used_names
 from kruntimes_core.framework.profile import ActivePlugin, CurrentCall
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.selectors import LabelSet
@@ -142,15 +143,16 @@ class _Suite:
 
     def _check_host_api(self) -> None:
         hooks, plugin = self._plugin.hooks, self._loaded.value
-        used = sorted({*hooks, *(name for hook in hooks.values() for name in hook.names)})
+        used = used_names(hooks)
         advice = f'declare host_api = "{host_api_range(used)}", so that a host with other hooks refuses it'
         if getattr(plugin, "host_api", None) is None:
             if self._loaded.file is None:
                 self._report.warn(Check.LOAD, "", "it does not say which host API it works with", advice)
-        elif (newer := [name for name in used if lowest_host_api([name]) != "1.0"]) and accepts(
-            plugin, "1.0"
-        ):
-            problem = f"host_api includes 1.0, but {newer[0]} needs {lowest_host_api(newer)}"
+            return
+        needed = lowest_host_api(used)
+        if too_old := [one for one in HOST_APIS[: HOST_APIS.index(needed)] if accepts(plugin, one)]:
+            newest = next(name for name in used if lowest_host_api([name]) == needed)
+            problem = f"host_api includes {too_old[0]}, but {newest} needs {needed}"
             self._report.warn(Check.LOAD, "", problem, advice)
 
     # Watched calls
