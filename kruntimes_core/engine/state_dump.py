@@ -29,7 +29,7 @@ from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.kept_values import NO_VALUES, KeepFailure, KeptValues, plain_value
 from kruntimes_core.model.pod import PodObservation, RuntimePod
 from kruntimes_core.model.run import Phase, RunObservation
-from kruntimes_core.model.watch import source_of
+from kruntimes_core.model.watch import declaration_of
 from kruntimes_core.model.workspace import WorkspaceObservation
 
 DUMP_API_VERSION = "kruntimes.io/dump/v1"
@@ -105,7 +105,7 @@ class StateDump:
             watches=[
                 WatchState(
                     {"profile": one.profile.name, "plugin": one.plugin.name, "name": one.name}
-                    | {**source_of(one.watch)._asdict(), "missing": one.missing},
+                    | {**declaration_of(one.watch), "missing": one.missing},
                     NO_VALUES if one.missing else one.values,
                 )
                 for one in sorted(watches.stores, key=attrgetter("profile.name", "plugin.name", "name"))

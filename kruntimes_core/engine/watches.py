@@ -25,7 +25,7 @@ NOT_LISTED, FORBIDDEN, NOT_SERVED = "WatchNotListed", "WatchForbidden", "WatchNo
 _COMPLETIONS = {
     NOT_LISTED: "the scheduler's first list of {what}",
     FORBIDDEN: f"the scheduler's permission to list and watch {{what}} (see `{RBAC_COMMAND}`)",
-    NOT_SERVED: "the API server to serve {what} in version {version}",
+    NOT_SERVED: "the API server to serve {what}{version}",
 }
 _FORBIDDEN_TO_USER = "your permission to list {what} (the scheduler may have it)"
 _OBJECTS_AT_ONCE = 256
@@ -63,7 +63,7 @@ class WatchStore:
         source = source_of(self.watch)
         mine = self.for_user and self.missing == FORBIDDEN
         completion = (_FORBIDDEN_TO_USER if mine else _COMPLETIONS[self.missing]).format(
-            what=source.title, version=source.version
+            what=source.title, version=f" in version {source.version}" if source.version else ""
         )
         return MissingObjects(self.plugin.name, self.missing, f"{completion}, for plugin {self.plugin.name}")
 

@@ -6,8 +6,10 @@ import marshal
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import KW_ONLY, dataclass
+from functools import cache
 from typing import Any, NamedTuple
 
+from kruntimes_core.crds import crds
 from kruntimes_core.model.fields import is_subdomain, members, text, texts
 from kruntimes_core.model.messages import quoted, similar_object
 from kruntimes_core.model.selectors import LabelSelector, LabelSet
@@ -25,6 +27,16 @@ CORE_WITH_NAMESPACE = frozenset(
     | {"replicationcontrollers", "resourcequotas", "secrets", "serviceaccounts", "services"}
 )
 """Together, all that can be watched in the core API group. No cluster can add to it."""
+METRICS_GROUP = "metrics.k8s.io"
+"""The measured CPU and memory of Pods and Nodes. They can be listed, but not watched."""
+_METRICS_PLURALS = {"PodMetrics": "pods", "NodeMetrics": "nodes"}
+_OWN_GROUP = "kruntimes.io"
+
+
+class _DefaultVersion(str):
+    """The version of a watch that gives none. Programs read it as `v1`; only its type tells it apart."""
+
+    __slots__ = ()
 
 
 class Source(NamedTuple):
@@ -32,6 +44,7 @@ class Source(NamedTuple):
 
     resource: str
     version: str = "v1"
+    """Empty if the API server's discovery decides."""
     namespace: str | None = None
     selector: str = ""
 
@@ -70,8 +83,12 @@ class Watch:
 
     A change of the object that leaves this value equal causes no new plan.
     """
-    version: str = "v1"
-    """The version of the API group, without the group."""
+    version: str = _DefaultVersion("v1")
+    """The version of the API group, without the group.
+
+    If you leave it out, the scheduler uses `v1` if that is served, and else the version that the API server
+    prefers. The attribute is `v1` in both cases.
+    """
     namespace: str | None = None
     """None for all namespaces, and for a resource that has none."""
     selector: str = ""
@@ -130,16 +147,40 @@ class Watch:
 
 def source_of(watch: Watch) -> Source:
     """The request that serves a watch."""
-    return Source(watch.resource, watch.version, watch.namespace, watch.selector)
+    discovered = isinstance(watch.version, _DefaultVersion) and "." in watch.resource
+    return Source(watch.resource, "" if discovered else str(watch.version), watch.namespace, watch.selector)
+
+
+def declaration_of(watch: Watch) -> dict[str, str | None]:
+    """The resource, version, namespace and selector of a watch, as dumps and other documents have them."""
+    return source_of(watch)._replace(version=str(watch.version))._asdict()
+
+
+def wrong_version(watch: Watch) -> str | None:
+    """A sentence if the platform's CRDs show that no cluster serves the version of the watch."""
+    source = source_of(watch)
+    served = _own_versions().get(source.resource) if source.version and source.group == _OWN_GROUP else None
+    if not served or source.version in served:
+        return None
+    return f"{source.resource} are served in version {', '.join(served)}, and not in {source.version}"
+
+
+@cache
+def _own_versions() -> dict[str, list[str]]:
+    return {
+        crd["metadata"]["name"]: [one["name"] for one in crd["spec"]["versions"] if one["served"]]
+        for crd in crds()
+    }
 
 
 def selects(watch: Watch, obj: Object) -> bool:
     """Whether the API server would list an object for a watch. For objects that come from files."""
     source, metadata = source_of(watch), members(obj.get("metadata"))
     kind = text(obj.get("kind"))
+    plural = _METRICS_PLURALS.get(kind) if source.group == METRICS_GROUP else plural_of(kind)
     return (
         text(obj.get("apiVersion")).rpartition("/")[0] == source.group
-        and (kind == watch.kind if watch.kind is not None else plural_of(kind) == source.plural)
+        and (kind == watch.kind if watch.kind is not None else plural == source.plural)
         and watch.namespace in (None, metadata.get("namespace"))
         and LabelSet(texts(metadata.get("labels"))).satisfies(LabelSelector.parse(watch.selector))
     )

@@ -13,7 +13,7 @@ from kruntimes_core.cli.commands import Exit, with_time_limit
 from kruntimes_core.cli.options import examples, output_option
 from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.model.messages import InputError
-from kruntimes_core.model.watch import source_of
+from kruntimes_core.model.watch import declaration_of
 from kruntimes_core.output.screen import Screen, print_lines, standard_output
 from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable, wrapped
@@ -98,7 +98,7 @@ def _watches(loaded: LoadedPlugin) -> list[dict[str, Any]] | None:
     watches = loaded.declaration.watches
     if not watches and any("watched" in hook.names for hook in loaded.hooks.values()):
         return None
-    return [{"name": name, **source_of(watch)._asdict()} for name, watch in watches.items()]
+    return [{"name": name, **declaration_of(watch)} for name, watch in watches.items()]
 
 
 def _summary(loaded: LoadedPlugin) -> str | None:

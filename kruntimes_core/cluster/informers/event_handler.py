@@ -141,7 +141,7 @@ def watched_object_handler(source: Source, handle: Callable[[events.Event], None
         resource=ApiResource(
             plural=source.plural,
             group=source.group,
-            version=source.version,
+            version=source.version or "v1",
             selector=(("labelSelector", source.selector),) if source.selector else (),
             optional=True,
         ),

@@ -23,7 +23,15 @@ from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.model.fields import members, text
 from kruntimes_core.model.kept_values import KeepFailure, frozen_value
 from kruntimes_core.model.messages import InputError
-from kruntimes_core.model.watch import CORE_WITHOUT_NAMESPACE, Object, Watch, object_key, selects, source_of
+from kruntimes_core.model.watch import (
+    CORE_WITHOUT_NAMESPACE,
+    Object,
+    Watch,
+    declaration_of,
+    object_key,
+    selects,
+    source_of,
+)
 from kruntimes_core.model.yaml_files import load_documents
 
 
@@ -136,9 +144,8 @@ class WatchedInput:
 
     def _dumped(self, one: DeclaredWatch) -> _Dumped | None:
         """That of the same profile; with another configuration than the scheduler's, that of any."""
-        same = [
-            kept for kept in self._read[1] if kept.identity == (one.plugin, one.name, *source_of(one.watch))
-        ]
+        identity = (one.plugin, one.name, *declaration_of(one.watch).values())
+        same = [kept for kept in self._read[1] if kept.identity == identity]
         return min(same, key=lambda kept: kept.profile != one.profile, default=None)
 
     def _objects(self, watch: Watch) -> list[Manifest]:
