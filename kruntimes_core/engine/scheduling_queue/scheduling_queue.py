@@ -12,6 +12,7 @@ plugin and knows no API, so an explanation can replay the future on a queue of i
 from __future__ import annotations
 
 from collections.abc import Iterable, Set
+from dataclasses import replace
 from datetime import datetime
 
 from kruntimes_core.engine.clock import SECOND, EngineClock, Timers
@@ -181,7 +182,7 @@ class SchedulingQueue:
         if self._profiles.groups:
             self.groups.leave(entry, placed=True)
         if entry.holder:
-            self.holds.suspend(entry, pod)
+            self._holder_placed(entry, pod)
         key = key_of(entry.order)
         if key is not None:
             self.greatest_key = greatest(self.greatest_key, key)
@@ -232,6 +233,23 @@ class SchedulingQueue:
         pod = self._present(hold.pod)
         if pod is not None and pod is not hold.pod:
             self.holds.follow(pod)
+
+    def _holder_placed(self, entry: RunEntry, pod: RuntimePod) -> None:
+        """Suspend the hold of a Run that is placed. pod: its Pod as it was before.
+
+        If the Run took the capacity that was held for a later Run, the two swap Pods. Otherwise the later Run
+        would begin to wait again, and the capacity that was gathered for the first would go to small Runs.
+        """
+        other, own = self.holds.holder_of(pod.namespace, pod.runtime, pod.name), self.holds.of(entry)
+        self.holds.suspend(entry, pod)
+        if other is None or own is None or (theirs := self.holds.of(other)) is None:
+            return
+        now = self._clock.now.wall
+        swapped = replace(theirs, pod=own.pod, since=now, moves=theirs.moves + 1)
+        delayed = not replace(theirs, pod=pod).allows(entry.run, now)
+        if delayed and swapped.can_start(theirs.expected_duration, now):
+            self.give_hold(other, swapped)
+            self.unschedulable.wake_class_of(other, WakeupSource.RESERVATION_RELEASED)
 
     def _keeps_hold(self, entry: RunEntry, former: Stage) -> bool:
         """Whether a Run keeps its hold in the stage that it has just entered.

@@ -158,6 +158,18 @@ def test_an_urgent_run_that_waits_gets_capacity_that_becomes_free_on_the_held_po
     assert placed(host) == ["urgent"]
 
 
+def test_a_holder_that_takes_the_pod_of_a_later_holder_leaves_it_its_own():
+    host = host_with(backfill(maxHolds=2), pods=("py-0", "py-1"))
+    for pod, timeout in (("py-0", 100), ("py-1", 200)):
+        submit(host, f"on-{pod}", 4, timeout=timeout, pod=pod)
+    for name in ("first", "second"):
+        submit(host, name, 8, timeout=900)
+    submit(host, "small", 1, timeout=900)
+    assert holds(host) == {"first": "py-0", "second": "py-1"}
+    host.end("on-py-1")
+    assert (placed(host), holds(host)["second"]) == (["first"], "py-0")
+
+
 def test_a_run_that_waits_for_its_limit_holds_nothing():
     host = host_with(backfill(), fair_share(limits={"a": {"cpu": 8}}))
     submit(host, "on", 4, pod="py-0", tenant="b")
