@@ -6,7 +6,9 @@ import textwrap
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from itertools import count
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -745,6 +747,32 @@ def test_what_takes_longer_than_its_limit(
     monkeypatch.setattr(f"{CONFORMANCE}.{limit}", 0)
     (finding,) = checked("hook score(self, pod): return 0").findings()
     assert expected in finding.lines[0]
+
+
+@pytest.mark.parametrize(
+    ("elapsed", "processor", "expected"),
+    [(2, 0.04, []), (2, 0.0001, [Check.SPEED]), (2, 2, [Check.IMPORT, Check.SPEED])],
+    ids=["a busy machine", "hooks that wait", "hooks that compute"],
+)
+def test_a_plugin_is_blamed_only_for_its_own_time(
+    checked: Checked, elapsed: float, processor: float, expected: list[Check], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    clocks = SimpleNamespace(monotonic=count(0, elapsed).__next__, thread_time=count(0, processor).__next__)
+    for module in ("suite", "trial"):
+        monkeypatch.setattr(f"{CONFORMANCE}.{module}.time", clocks)
+    monkeypatch.setattr(f"{CONFORMANCE}.suite._SLOW_IMPORT_SECONDS", 1)
+    assert [one.check for one in checked("hook prefilter(self): return 0").findings()] == expected
+
+
+def test_no_trace_function_is_set_while_two_instances_run(
+    checked: Checked, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Python 3.11 raises an error if two threads are in `sys.settrace` at once."""
+    events, settrace = [], sys.settrace
+    monkeypatch.setattr(sys, "settrace", lambda trace: (settrace(trace), events.append("set")))
+    monkeypatch.setattr(f"{CONFORMANCE}.determinism.check_queue_keys", lambda *_: events.append("play"))
+    assert checked("hook score(self): return 0").findings() == []
+    assert events == ["set", "set", "play", "play"]
 
 
 def test_a_thread_that_would_hold_up_the_end_is_named(checked: Checked) -> None:

@@ -7,7 +7,7 @@ import sys
 import time
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing
 from dataclasses import replace
 from functools import partial
 from types import FrameType
@@ -55,22 +55,24 @@ def check_threads(new_trial: Callable[[CurrentCall], Trial], expected: Sequence[
             current = CurrentCall()
             thread = stack.enter_context(closing(AttendedCalls(current)))
             trial = replace(thread.call(partial(new_trial, current)), blamed=Check.THREADS)
+            # Python 3.11 refuses `sys.settrace` while any other thread is in it (gh-98257). So the threads
+            # get their trace functions one after the other, before either plays, and keep them to their end.
+            thread.call(partial(_switch_threads_often, trial.own))
             jobs.append(partial(thread.call, partial(_play_beside_another, trial, order)))
-        pool = stack.enter_context(ThreadPoolExecutor(len(jobs)))
-        for ended in [pool.submit(job) for job in jobs]:
-            ended.result()
+        # Only one more thread starts, because under coverage.py each new thread calls `sys.settrace` too.
+        first = stack.enter_context(ThreadPoolExecutor(1)).submit(jobs[0])
+        jobs[1]()
+        first.result()
 
 
 def _play_beside_another(trial: Trial, expected: Sequence[CaseAnswers]) -> None:
-    with _switching_threads(trial.own):
-        check_queue_keys(trial, [answers.case for answers in expected])
-        again = trial.play(answers.case for answers in expected)
+    check_queue_keys(trial, [answers.case for answers in expected])
+    again = trial.play(answers.case for answers in expected)
     if not trial.plugin.stateful and trial.report.passes(Check.THREADS):
         _compare(trial, Check.THREADS, expected, again)
 
 
-@contextmanager
-def _switching_threads(own: OwnCode) -> Iterator[None]:
+def _switch_threads_often(own: OwnCode) -> None:
     """Let other threads run before each line of the plugin: Python alone switches only every 5 ms."""
     left = _FORCED_SWITCHES
 
@@ -82,12 +84,7 @@ def _switching_threads(own: OwnCode) -> Iterator[None]:
         time.sleep(1e-5)
         return trace
 
-    former = sys.gettrace()
     sys.settrace(trace)
-    try:
-        yield
-    finally:
-        sys.settrace(former)
 
 
 def _compare(

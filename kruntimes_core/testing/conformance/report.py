@@ -87,7 +87,8 @@ class ConformanceReport:
 
     def findings(self, *checks: Check) -> list[Finding]:
         """What these checks found; without any, what all found."""
-        return [one for check in checks or Check for one in self._findings.values() if one.check is check]
+        found = list(self._findings.values())  # in the check of threads, another thread may add one meanwhile
+        return [one for check in checks or Check for one in found if one.check is check]
 
     def outcome(self, check: Check) -> tuple[CheckStatus, str]:
         """The status of a check, with a few words."""

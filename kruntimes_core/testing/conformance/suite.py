@@ -29,6 +29,7 @@ from kruntimes_core.framework.profile import ActivePlugin, CurrentCall
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.selectors import LabelSet
 from kruntimes_core.model.watch import source_of
+from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 from kruntimes_core.testing.conformance import hook_rules, watch_rules
 from kruntimes_core.testing.conformance.cases import Case, Vocabulary, make_cases
 from kruntimes_core.testing.conformance.cost import REUSED_HOOKS, check_cost
@@ -73,9 +74,11 @@ def check_conformance(
 
 
 def _check_import(registry: PluginRegistry, name: str, report: ConformanceReport) -> None:
-    before, began = set(sys.modules), time.monotonic()
-    loaded = registry.load(name)
-    seconds, new = time.monotonic() - began, set(sys.modules) - before
+    # Processor time does not grow on a busy machine. A full collection in a large process would add to it.
+    with no_garbage_collection():
+        before, began = set(sys.modules), time.thread_time()
+        loaded = registry.load(name)
+        seconds, new = time.thread_time() - began, set(sys.modules) - before
     cost = f"{seconds * 1e3:,.0f} ms, {counted(len(new), 'new module')}"
     if not new and loaded.file is None:
         report.skip(Check.IMPORT, "this process had imported it before")

@@ -19,6 +19,7 @@ from kruntimes_core.framework.runtime.watch_reads import WatchedArgument, WatchR
 from kruntimes_core.model.kept_values import frozen_value
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.plugin_execution.thread import LIMIT_SECONDS
 from kruntimes_core.testing.conformance import situations
 from kruntimes_core.testing.conformance.cases import Case
 from kruntimes_core.testing.conformance.observer import CallObserver, Effect, SideEffect
@@ -28,7 +29,9 @@ from kruntimes_core.testing.conformance.report import Check, ConformanceReport
 NO_ANSWER: Any = object()
 """Stands in for an answer if the call failed (the report says so), or if the Run is invalid."""
 _PATIENCE_SECONDS = 20.0
-"""How long all calls of one instance may take together."""
+"""How long all calls of one instance may compute together, or wait."""
+_LEAST_PROCESSOR_SHARE = 0.01
+"""Even a busy machine gives a thread this share of a processor. Hooks that use less wait for something."""
 
 _LONGEST_VALUE = 100
 _BLOCKING = frozenset({Effect.NETWORK, Effect.PROCESS, Effect.SLEEP, Effect.DEBUGGER})
@@ -76,7 +79,8 @@ class Trial:
     reads: WatchReads = field(default_factory=WatchReads)
     """What all calls read of `watched`."""
     _calls: int = 0
-    _seconds: float = 0.0
+    _elapsed_seconds: float = 0.0
+    _processor_seconds: float = 0.0
 
     def place(self, hook: str) -> str:
         """Where a hook is defined."""
@@ -152,7 +156,7 @@ class Trial:
         return answer
 
     def _attempt(self, hook: str, arguments: Sequence[object], more: dict[str, Any], example: str) -> Any:
-        began = time.monotonic()
+        began, processor_began = time.monotonic(), time.thread_time()
         self._calls += 1
         try:
             return self.current.call(
@@ -169,8 +173,16 @@ class Trial:
         except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
             self._report_raised(hook, error, example)
         finally:
-            self._seconds += time.monotonic() - began
+            self._processor_seconds += time.thread_time() - processor_began
+            # The watchdog ends a longer call, unless the process was stopped or in a debugger.
+            self._elapsed_seconds += min(time.monotonic() - began, LIMIT_SECONDS)
         return NO_ANSWER
+
+    @property
+    def _seconds(self) -> float:
+        """The time that the calls are to blame for, which leaves out the delays of a busy machine."""
+        waited = self._processor_seconds < _LEAST_PROCESSOR_SHARE * self._elapsed_seconds
+        return self._elapsed_seconds if waited else self._processor_seconds
 
     def _answer(self, hook: str, arguments: Sequence[object]) -> Any:
         function = self.plugin.hooks[hook].function
