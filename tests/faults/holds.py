@@ -90,6 +90,21 @@ class HoldWatch:
             return False
         return view.delays(self._specs[uid], self._specs[hold.run.uid], pod, Expectation.of(hold))
 
+    def judge_beginning(self, holder: RunEntry, view: View, rules: Rules) -> None:
+        """No Run of its group that is before the new holder waits for the Pod."""
+        hold, group = self._engine.holds.of(holder), self._group(holder)
+        (pod,) = (pod for pod in view.pods if pod.uid == hold.pod.uid)
+        for entry in self._engine.runs:
+            run, spec = entry.run, self._specs[entry.run.uid]
+            # A class that was woken during the holder's plan has not had its turn yet.
+            if entry.stage is not Stage.UNSCHEDULABLE or entry.equivalence_class.awake or entry.holder:
+                continue
+            before = (run.namespace, self._group(entry)) == (hold.run.namespace, group)
+            before = before and entry.order < holder.order
+            could = before and view.lacks_only_capacity(spec, run.labels, pod, rules)
+            if could and self._surely_waits(spec, pod, view, rules):
+                self._record.broken("turn", f"{self._name}: {hold.run.uid} holds {pod.uid} before {run.uid}")
+
     # Placements and binds
 
     def judge_placement(self, entry: RunEntry, pod: Pod, view: View) -> None:
@@ -172,18 +187,21 @@ class HoldWatch:
             if view.lacks_only_capacity(self._specs[entry.run.uid], entry.run.labels, pod, rules):
                 groups.setdefault(self._group(entry), []).append(entry)
         backfill = rules.of(pod.runtime).backfill
-        # Backfill may expect more. So a Run that passes this test waits for the Pod, and any other may.
-        least = Expectation(timedelta(seconds=backfill.give_up_seconds), view.now)
         sure = None
         for entries in groups.values():
             for run in (entry.run for entry in entries):
                 spec = self._specs[run.uid]
                 if not spec.cpu or (view.now - run.created).total_seconds() < backfill.after_seconds:
                     return None
-                if view.fits_beside_staying(spec, pod, least):
+                if self._surely_waits(spec, pod, view, rules):
                     sure = run.uid
                     break
         return sure
+
+    def _surely_waits(self, run: RunSpec, pod: Pod, view: View, rules: Rules) -> bool:
+        """For a Run that lacks only capacity. Backfill may expect longer Runs, so others may wait too."""
+        shortest = timedelta(seconds=rules.of(pod.runtime).backfill.give_up_seconds)
+        return view.fits_beside_staying(run, pod, Expectation(shortest, view.now))
 
     def _group(self, entry: RunEntry) -> str | None:
         profile = self._engine.profiles.of(entry.run.runtime)

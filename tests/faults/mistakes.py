@@ -177,6 +177,13 @@ def search_stops_at_the_first_run(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(postfilter.PostFilter, "_not_waited_for", lambda self, *arguments: frozenset())
 
 
+def nobody_waits_for_a_pod(patch: pytest.MonkeyPatch) -> None:
+    """A Run gets a hold on a Pod for which an earlier Run waits."""
+    patch.setattr(
+        postfilter.PostFilter, "_not_waited_for", lambda self, inputs, view, expected: view.may_hold
+    )
+
+
 def usage_counted_again_at_a_reload(patch: pytest.MonkeyPatch) -> None:
     """The groups keep what they have counted, and are told of each active Run once more."""
     patch.setattr(Groups, "clear", lambda self: None)
@@ -211,6 +218,7 @@ MISTAKES: dict[str, Mistake] = {
         refusal_ends_the_hold,
         refused_holder_holds_for_ever,
         search_stops_at_the_first_run,
+        nobody_waits_for_a_pod,
         usage_counted_again_at_a_reload,
         absent_keys_go_unnoted,
     )

@@ -104,6 +104,7 @@ class Replica:
         self.network.binds_a_holder = self.holds.is_binding_a_holder
         self.kept = KeptWatch(name, self.engine, record)
         self._watch_engine()
+        self._watch_new_holds()
         self.running = asyncio.create_task(self.host.run(), context=self.process.context)
 
     @property
@@ -186,6 +187,19 @@ class Replica:
         self._idle_in: dict[str, tuple] = {}
         self.engine.handle, self.engine.take, self.engine._assumed.assume = handled, taken, assumed
         self.engine.journal.listeners.append(self._decision)
+
+    def _watch_new_holds(self) -> None:
+        add = self.engine.queue.add_unschedulable
+
+        def added(entry, profile, outcome, current, holds):
+            had_one = entry.holder
+            waiting = add(entry, profile, outcome, current, holds)
+            # Only a plan that has seen every change can know who waits for the Pod now.
+            if entry.holder and not had_one and current and not self._clock_jumped:
+                self.holds.judge_beginning(entry, self._view(entry.run.namespace), self.rules)
+            return waiting
+
+        self.engine.queue.add_unschedulable = added
 
     def _view(self, namespace: str) -> View:
         return shown_to(self.engine, namespace, self.clock.now(), self._cluster.specs, self.holds.since)
