@@ -11,7 +11,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from kruntimes_core import Hold
-from kruntimes_core.engine.api_calls import PendingBind, Refused, Write
+from kruntimes_core.engine.api_calls import Applied, PendingBind, Write
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.runs import RunEntry, Stage
 from tests.faults.loop import now
@@ -28,9 +28,10 @@ class HoldWatch:
         self._name, self._engine, self._record, self._specs = name, engine, record, specs
         self._since: dict[RunEntry, tuple[str, datetime]] = {}
         """For each Run on a Pod: the UID of the Pod, and from when the Run's time counts there."""
-        self._refused_at: dict[RunEntry, float] = {}
-        """When a bind of each former holder first failed."""
+        self._resumed_at: dict[RunEntry, float] = {}
         self._placed_holders: set[RunEntry] = set()
+        self._failed_holders: set[RunEntry] = set()
+        """Those for which a bind has failed before."""
         set_hold, allocate, written = engine.holds.set, engine._assumed.allocate, engine.written
 
         def held(entry, held):
@@ -39,8 +40,8 @@ class HoldWatch:
             if former is None or former.pod.uid != hold.pod.uid:
                 record.note(f"{name} lets {entry.run.uid} hold {hold.pod.uid}")
                 record.count("a hold moves" if former else "a hold begins")
-            if entry.stage in (Stage.SCHEDULING, Stage.UNSCHEDULABLE):
-                self._refused_at.pop(entry, None)
+            if entry.stage in (Stage.BACKOFF, Stage.AWAITING_READ):
+                self._resumed_at[entry] = now()
 
         def allocated(entry, cause):
             allocate(entry, cause)
@@ -130,13 +131,12 @@ class HoldWatch:
         """A holder whose bind is refused for the first time has its hold again. handle: tells the engine."""
         entry = self._engine.runs.get((write.namespace, write.uid))
         bind = write.pending.assumption if isinstance(write.pending, PendingBind) else None
-        refused = bind is not None and isinstance(answer, Refused) and not bind.outcome_unknown
-        if not (refused and entry in self._placed_holders and entry.assumption is bind):
-            handle()
-            return
-        first = not entry.failures and self._engine.holds.suspended(entry) is not None
+        of_a_holder = bind is not None and entry in self._placed_holders and entry.assumption is bind
+        first = entry not in self._failed_holders and self._engine.holds.suspended(entry) is not None
         handle()
-        self._refused_at[entry] = now()
+        if not of_a_holder or isinstance(answer, Applied):
+            return
+        self._failed_holders.add(entry)
         pod = self._engine.cache.pods.get(write.namespace, bind.pod.name)
         if entry.stage is not Stage.BACKOFF or pod is None or pod.uid != bind.pod.uid:
             return
@@ -171,7 +171,7 @@ class HoldWatch:
         if entry is None:
             return "after its deletion"
         if entry.stage in (Stage.BACKOFF, Stage.AWAITING_READ):
-            overdue = now() - self._refused_at.get(entry, 0.0) > backoff_seconds + _LATE.total_seconds()
+            overdue = now() - self._resumed_at[entry] > backoff_seconds + _LATE.total_seconds()
             return "long after a refusal" * overdue
         spec, pod = self._specs[hold.run.uid], next((p for p in view.pods if p.uid == hold.pod.uid), None)
         if not (pod and view.lacks_only_capacity(spec, entry.run.labels, pod, rules)):

@@ -200,6 +200,7 @@ class Recovery:
             "usage": sum(len(engine.cache.usage(namespace)._totals) for namespace in namespaces),
             "readers of usage": len(engine.queue.unschedulable._reading_usage._classes),
             "groups with usage or Runs": sum(len(shares.groups) for shares in engine.groups),
+            "refused holders": len(engine.queue._refused_holders),
             "Runs in groups": len(engine.groups._waiting),
             "Runtimes with classes": len(engine.queue.unschedulable._runtimes),
         }

@@ -98,7 +98,7 @@ SEARCHES = {
     "refusal_ends_the_hold": ("hold", holds_with("holder refused"), 54),
     "refused_holder_holds_for_ever": ("hold", holds_with("holder refused"), 107),
     "search_stops_at_the_first_run": ("hold", holds_come_late, 10),
-    "nobody_waits_for_a_pod": ("turn", streams, 0),
+    "nobody_waits_for_a_pod": ("turn", streams, 12),
     "usage_counted_again_at_a_reload": ("cache", reloads_fair_share, 1),
     "absent_keys_go_unnoted": ("asleep", lambda scenario: scenario.watching, 18),
 }

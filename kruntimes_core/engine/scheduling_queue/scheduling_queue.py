@@ -63,6 +63,8 @@ class SchedulingQueue:
         self.groups = Groups(profiles, clock)
         self.active = ActiveQueue(profiles, self.groups)
         self.holds = Holds()
+        self._refused_holders: set[RunEntry] = set()
+        """The Pending Runs that have had their one backoff with a hold."""
         self.unschedulable = UnschedulableRuns(self.active, self.groups, self.holds, clock, counters)
         self.groups.reranked = self._rerank
         self.holds.changed = self.unschedulable.hold_changed
@@ -143,6 +145,7 @@ class SchedulingQueue:
             self.holds.end(entry)
         if stage is Stage.IDLE:
             self.index.remove(entry)
+            self._refused_holders.discard(entry)
         elif stage is Stage.ENDING:
             self.index.put(entry, PendingState.BINDING)
 
@@ -258,8 +261,12 @@ class SchedulingQueue:
         """
         if entry.stage not in _AFTER_REFUSAL:
             return False
-        if not self._resume_hold(entry):
-            return former is Stage.AWAITING_READ and entry.holder and entry.failures <= 1
+        first = self._is_first_refusal(entry, former)
+        resumed = self._resume_hold(entry)
+        if first and entry.stage is Stage.BACKOFF:
+            self._refused_holders.add(entry)
+        if not resumed:
+            return first and entry.holder
         self._timers.at(
             self.backoff.until(1) + 1,
             lambda: entry.holder and entry.stage in _AFTER_REFUSAL,
@@ -267,13 +274,18 @@ class SchedulingQueue:
         )
         return True
 
+    def _is_first_refusal(self, entry: RunEntry, stage: Stage) -> bool:
+        """Whether a holder comes back from a bind, and has had no backoff for that. stage: where it was."""
+        from_bind = self.holds.suspended(entry) is not None or (stage is Stage.AWAITING_READ and entry.holder)
+        return from_bind and entry not in self._refused_holders
+
     def _resume_hold(self, entry: RunEntry) -> bool:
         """Resume the hold of a Run whose bind has failed for the first time. Returns whether it has one."""
         hold = self.holds.suspended(entry)
         if hold is None:
             return False
         pod = self._present(hold.pod)
-        if pod is None or entry.failures > 1:
+        if pod is None or entry in self._refused_holders:
             self.holds.end(entry)
             return False
         for other in self.holds.resume(entry, pod):
@@ -312,6 +324,9 @@ class SchedulingQueue:
 
         at_least: seconds that the API server asked for (see `RunBackoff.until`).
         """
+        if self._is_first_refusal(entry, entry.stage):
+            # Earlier failures, such as a lost message, would make the backoff outlast the hold.
+            entry.succeed()
         until = self.backoff.after_failure(entry, at_least)
         self.delay(entry, cause, until)
         return until

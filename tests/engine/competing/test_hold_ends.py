@@ -70,10 +70,11 @@ def test_a_drained_pod_adds_nothing_to_the_capacity_that_tenants_share():
     assert seen[-1] == 8
 
 
-def with_a_bind_under_way():
+def with_a_bind_under_way(refused_messages=0):
     """`large` held py-0 and is being bound to it, so that `next` holds it now."""
     host = host_with(backfill())
     submit(host, "on", 4, timeout=100, pod="py-0")
+    host.disturb("large", *[refuse(403)] * refused_messages)
     submit(host, "large", 8)
     submit(host, "next", 6)
     submit(host, "small", 1, timeout=900)
@@ -96,6 +97,15 @@ def test_after_a_refused_bind_the_hold_is_resumed_and_a_later_hold_ends():
     assert (holds(host), placed(host)) == ({"large": "py-0"}, [])
     host.advance(5)
     assert (holds(host), placed(host)) == ({"next": "py-0"}, ["large"])
+
+
+@pytest.mark.parametrize("status", [403, 409])
+def test_earlier_failures_of_other_writes_do_not_cost_a_holder_its_hold_at_the_first_refusal(status):
+    host = with_a_bind_under_way(refused_messages=2)
+    write, _ = host.held.pop("uid-large")
+    host.answer(write, Refused(status, None))
+    host.advance(5)
+    assert placed(host) == ["large"]
 
 
 def test_a_holder_whose_binds_are_all_refused_blocks_its_pod_for_one_backoff():
