@@ -20,7 +20,6 @@ from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.observability.metrics import Samples
-from kruntimes_core.cluster.plugin_rbac import WATCH_VERBS
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.model.watch import Source
 
@@ -73,7 +72,7 @@ def required_permission(call: Call) -> tuple[Permission, str]:
     """
     _, kind, *rest = call.path.split("/")
     group = rest.pop(0) if kind == "apis" else ""
-    rest.pop(0)
+    del rest[:1]  # the version; the discovery of a group has none
     namespace = ""
     if len(rest) > 2 and rest[0] == "namespaces":
         namespace = rest[1]
@@ -95,7 +94,7 @@ class MissingPermissions:
 
     def require_watches(self, sources: Iterable[Source]) -> None:
         """Count the permissions for what plugins watch now among the required ones."""
-        watching = {Permission(verb, one.plural, one.group) for one in sources for verb in WATCH_VERBS}
+        watching = {Permission(verb, one.plural, one.group) for one in sources for verb in one.verbs}
         self._required = (*REQUIRED, *sorted(watching))
 
     def answered(self, call: Call, response: Response) -> None:

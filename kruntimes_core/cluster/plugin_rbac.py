@@ -8,30 +8,30 @@ from typing import Any, NamedTuple
 
 from kruntimes_core.model.watch import Source
 
-WATCH_VERBS = ("list", "watch")
 _RBAC = "rbac.authorization.k8s.io"
 
 
 class Grant(NamedTuple):
-    """`WATCH_VERBS` on one resource. RBAC knows neither versions nor selectors."""
+    """The verbs on one resource. RBAC knows neither versions nor selectors."""
 
     namespace: str
     """Empty for all."""
     group: str
     resource: str
+    verbs: tuple[str, ...]
 
 
 def grants_for(sources: Iterable[Source]) -> list[Grant]:
     """Sorted, each once, and none for a namespace where one for all namespaces is needed too."""
-    grants = {Grant(source.namespace or "", source.group, source.plural) for source in sources}
+    grants = {Grant(source.namespace or "", source.group, source.plural, source.verbs) for source in sources}
     return sorted(one for one in grants if not one.namespace or one._replace(namespace="") not in grants)
 
 
 def chart_values(grants: Iterable[Grant]) -> dict[str, Any]:
-    """A file of values for the chart."""
+    """A file of values for the chart, which derives the verbs as `Source.verbs` does."""
     watches = [
         {"apiGroup": group, "resource": resource} | ({"namespace": namespace} if namespace else {})
-        for namespace, group, resource in grants
+        for namespace, group, resource, _ in grants
     ]
     return {"rbac": {"pluginWatches": watches}}
 
@@ -45,7 +45,7 @@ def manifests(grants: Iterable[Grant], account_namespace: str, account: str) -> 
         kind = "Role" if namespace else "ClusterRole"
         metadata = {"name": name} | ({"namespace": namespace} if namespace else {})
         rules = [
-            {"apiGroups": [one.group], "resources": [one.resource], "verbs": list(WATCH_VERBS)}
+            {"apiGroups": [one.group], "resources": [one.resource], "verbs": list(one.verbs)}
             for one in granted
         ]
         items += [

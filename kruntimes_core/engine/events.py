@@ -110,6 +110,10 @@ class ObjectsUnavailable:
     forbidden: bool
     for_user: bool = False
     """Whether a command asked, with the permissions of its user."""
+    detail: str = ""
+    """What else is known about the cause, such as the versions that are served."""
+    failing: bool = False
+    """Whether it is served after all, but the server behind it failed to list it."""
 
 
 @dataclass(frozen=True, slots=True)

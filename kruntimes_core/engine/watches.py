@@ -24,10 +24,13 @@ from kruntimes_core.model.watch import RBAC_COMMAND, Object, Source, Watch, obje
 NOT_LISTED, FORBIDDEN, NOT_SERVED = "WatchNotListed", "WatchForbidden", "WatchNotServed"
 _COMPLETIONS = {
     NOT_LISTED: "the scheduler's first list of {what}",
-    FORBIDDEN: f"the scheduler's permission to list and watch {{what}} (see `{RBAC_COMMAND}`)",
+    FORBIDDEN: f"the scheduler's permission to {{verbs}} {{what}} (see `{RBAC_COMMAND}`)",
     NOT_SERVED: "the API server to serve {what}{version}",
 }
-_FORBIDDEN_TO_USER = "your permission to list {what} (the scheduler may have it)"
+_COMPLETIONS_FOR_USER = _COMPLETIONS | {
+    NOT_LISTED: "a list of {what}",
+    FORBIDDEN: "your permission to list {what} (the scheduler may have it)",
+}
 _OBJECTS_AT_ONCE = 256
 _FIRST_RETRY, _LONGEST_RETRY = 5 * SECOND, 300 * SECOND
 """After a timeout of `keep`. Each try may hold up the profile for the whole time limit."""
@@ -53,7 +56,8 @@ class WatchStore:
     at_work: KeepWork | None = None
     paused_until: int = 0
     for_user: bool = False
-    """See `ObjectsUnavailable`."""
+    detail: str = ""
+    """See `ObjectsUnavailable` for both."""
 
     @property
     def missing_objects(self) -> MissingObjects | None:
@@ -61,10 +65,13 @@ class WatchStore:
         if self.missing is None:
             return None
         source = source_of(self.watch)
-        mine = self.for_user and self.missing == FORBIDDEN
-        completion = (_FORBIDDEN_TO_USER if mine else _COMPLETIONS[self.missing]).format(
-            what=source.title, version=f" in version {source.version}" if source.version else ""
+        completions = _COMPLETIONS_FOR_USER if self.for_user else _COMPLETIONS
+        completion = completions[self.missing].format(
+            what=source.title,
+            verbs=" and ".join(source.verbs),
+            version=f" in version {source.version}" if source.version else "",
         )
+        completion += f" ({self.detail})" if self.detail else ""
         return MissingObjects(self.plugin.name, self.missing, f"{completion}, for plugin {self.plugin.name}")
 
 
@@ -145,8 +152,7 @@ class Watches:
             elif isinstance(event, events.ObjectsListed):
                 self._listed(store, event.objects)
             elif isinstance(event, events.ObjectsUnavailable):
-                store.for_user = event.for_user
-                self._lost(store, FORBIDDEN if event.forbidden else NOT_SERVED)
+                self._lost(store, event)
             elif store.listed:
                 store.pending[event.key] = event.object
                 store.timed_out.pop(event.key, None)
@@ -221,10 +227,12 @@ class Watches:
         store.pending = {**dict.fromkeys(sorted(gone)), **objects}
         self._apply(store, {})
 
-    def _lost(self, store: WatchStore, reason: str) -> None:
+    def _lost(self, store: WatchStore, event: events.ObjectsUnavailable) -> None:
+        reason = FORBIDDEN if event.forbidden else NOT_LISTED if event.failing else NOT_SERVED
+        store.for_user = event.for_user
         store.listed, store.pending, store.at_work, store.timed_out = False, {}, None, {}
-        if store.missing != reason:
-            store.missing, store.values = reason, KeptValues()
+        if (store.missing, store.detail) != (reason, event.detail):
+            store.missing, store.detail, store.values = reason, event.detail, KeptValues()
             self._publish(store, [])
 
     def _apply(self, store: WatchStore, values: Mapping[str, object]) -> None:

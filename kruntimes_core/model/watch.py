@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import marshal
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import KW_ONLY, dataclass
 from functools import cache
 from typing import Any, NamedTuple
@@ -57,6 +57,11 @@ class Source(NamedTuple):
     def group(self) -> str:
         """The API group; empty for the core group."""
         return self.resource.partition(".")[2]
+
+    @property
+    def verbs(self) -> tuple[str, ...]:
+        """The permissions that it needs, as far as is known without a cluster."""
+        return ("list",) if self.group == METRICS_GROUP else ("list", "watch")
 
     @property
     def title(self) -> str:
@@ -156,21 +161,27 @@ def declaration_of(watch: Watch) -> dict[str, str | None]:
     return source_of(watch)._replace(version=str(watch.version))._asdict()
 
 
-def wrong_version(watch: Watch) -> str | None:
-    """A sentence if the platform's CRDs show that no cluster serves the version of the watch."""
+def wrong_version(watch: Watch, objects: Iterable[Object] = ()) -> str | None:
+    """A sentence if a CRD does not serve the version of the watch: one among `objects`, or the platform's."""
     source = source_of(watch)
-    served = _own_versions().get(source.resource) if source.version and source.group == _OWN_GROUP else None
-    if not served or source.version in served:
+    if not source.version:
         return None
-    return f"{source.resource} are served in version {', '.join(served)}, and not in {source.version}"
+    for crd in (*objects, *(_own_crds() if source.group == _OWN_GROUP else ())):
+        if crd.get("kind") == "CustomResourceDefinition" and object_key(crd) == source.resource:
+            served = _served_versions(crd)
+            if served and source.version not in served:
+                return f"{source.resource} are served in version {', '.join(served)}, not in {source.version}"
+            return None
+    return None
 
 
-@cache
-def _own_versions() -> dict[str, list[str]]:
-    return {
-        crd["metadata"]["name"]: [one["name"] for one in crd["spec"]["versions"] if one["served"]]
-        for crd in crds()
-    }
+_own_crds = cache(crds)
+
+
+def _served_versions(crd: Object) -> list[str]:
+    versions = members(crd.get("spec")).get("versions")
+    entries = map(members, versions if isinstance(versions, list) else ())
+    return [text(one.get("name")) for one in entries if one.get("served")]
 
 
 def selects(watch: Watch, obj: Object) -> bool:

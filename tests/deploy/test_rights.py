@@ -80,7 +80,7 @@ def test_the_chart_grants_for_plugins_what_the_plain_manifests_do() -> None:
         ]
 
     sources = [Source("nodes"), Source("racks.example.com", namespace="1"), Source("pods", namespace="1")]
-    grants = grants_for([*sources, Source("configmaps", namespace="no")])
+    grants = grants_for([*sources, Source("configmaps", namespace="no"), Source("pods.metrics.k8s.io")])
     values = chart_values(grants)
     added = [one for one in render(values).objects if one["metadata"]["name"].endswith("-plugins")]
     plain = manifests(grants, "kruntimes-system", "kruntimes-scheduler-host")["items"]

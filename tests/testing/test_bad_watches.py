@@ -38,6 +38,10 @@ BAD = {
         "warning (objects): keep raises KeyError: 'open'",
         rule('return obj["spec"]["open"]  # here', watch='"racks.example.com"'),
     ),
+    "a version that the platform does not have": (
+        "warning (load): runs.kruntimes.io are served in version v1alpha1, not in v1",
+        rule(hook='watched["it"].get("ops/a")', watch='"runs.kruntimes.io", version="v1"'),
+    ),
     "a set": ("failed (answers): keep returned {", rule(f"return set({LABELS})  # here")),
     "a changed object": ("failed (mutation): keep changes its object", rule('obj.pop("spec")  # here')),
     "a clock, though stateful": (

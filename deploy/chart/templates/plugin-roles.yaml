@@ -21,7 +21,8 @@ rules:
   {{- range $granted }}
   - apiGroups: [{{ .apiGroup | default "" | quote }}]
     resources: [{{ .resource | quote }}]
-    verbs: [list, watch]
+    {{- /* The metrics API cannot be watched. */}}
+    verbs: [list{{ if ne (.apiGroup | default "") "metrics.k8s.io" }}, watch{{ end }}]
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -148,6 +148,12 @@ class ApiFailure(Exception):  # noqa: N818 - often a legitimate refusal, not an 
         super().__init__(f"cannot {verb} {resource}: {why}")
         self.kind = kind
         self.retry_after = retry_after
+        self.code = 0
+        """The HTTP status, if the server refused."""
+        self.detail = ""
+        """What the discovery shows about a resource that is not served."""
+        self.explanation = _EXPLANATIONS.get(kind, "the API server does not answer as it should")
+        """The cause, without the names of namespaces and objects."""
         # Without the namespace that may follow it.
         self._what = f"{verb} {resource.partition(' in ')[0]}"
 
@@ -156,8 +162,7 @@ class ApiFailure(Exception):  # noqa: N818 - often a legitimate refusal, not an 
         """What failed, without the namespace, for readers who are not allowed to see names."""
         if isinstance(self.__cause__, TransportError):
             return f"cannot {self._what}: the API server cannot be reached"
-        why = _EXPLANATIONS.get(self.kind, "the API server does not answer as it should")
-        return f"cannot {self._what}: {why}"
+        return f"cannot {self._what}: {self.explanation}"
 
 
 def refused(status: Status, verb: str, resource: str) -> ApiFailure:
@@ -165,7 +170,18 @@ def refused(status: Status, verb: str, resource: str) -> ApiFailure:
     kind = _KINDS.get(status.code, FailureKind.UNAVAILABLE)
     why = _EXPLANATIONS.get(kind, f"the API server answered {status.code}")
     said = f" ({status.message})" if status.message else ""
-    return ApiFailure(kind, verb, resource, f"{why}{said}", status.retry_after)
+    failure = ApiFailure(kind, verb, resource, f"{why}{said}", status.retry_after)
+    failure.code = status.code
+    return failure
+
+
+def not_served(verb: str, resource: str, version: str = "", detail: str = "") -> ApiFailure:
+    """The failure for a 404 of what a plugin watches. The platform's CRDs are not the remedy for that."""
+    why = "the API server does not serve them" + (f" in version {version}" if version else "")
+    why += f" ({detail})" if detail else ""
+    failure = ApiFailure(FailureKind.MISSING, verb, resource, why)
+    failure.detail, failure.explanation = detail, why
+    return failure
 
 
 def forbidden(verb: str, resource: str) -> ApiFailure:

@@ -18,6 +18,10 @@ class ApiResource:
     """Query parameters that leave out the objects that do not concern the scheduler."""
     optional: bool = False
     """Whether the scheduler goes on without this resource where it is not served, or forbidden."""
+    any_version: bool = False
+    """Whether the version that the API server prefers will do if it does not serve `version`."""
+    list_only: bool = False
+    """Whether it is known beforehand that the resource cannot be watched."""
 
     def path(self, namespace: str | None = None, name: str | None = None, subresource: str = "") -> str:
         """The path of the collection (namespace None: of all namespaces), or of one object."""

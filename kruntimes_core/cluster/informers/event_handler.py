@@ -50,6 +50,11 @@ class ResourceEventHandler:
     """Whether plugins watch the resource. For them, one that is not served is unknown rather than empty."""
 
     @property
+    def may_be_aggregated(self) -> bool:
+        """Whether another server may be behind the API server, whose resourceVersions need have no order."""
+        return self.for_plugins and bool(self.resource.group)
+
+    @property
     def title(self) -> str:
         """What is followed, for people: `pods in team-a`."""
         where = f" in {self.namespace}" if self.namespace is not None else ""
@@ -78,9 +83,16 @@ class ResourceEventHandler:
         """An optional resource may not be read: none of its objects is known until the next list."""
         self.handle(self.listed(observations=(), namespace=self.namespace, forbidden=True))
 
-    def on_not_served(self) -> None:
-        """The API server does not have an optional resource."""
-        self.on_replace((), "")
+    def on_not_served(self, detail: str) -> None:
+        """The API server does not have an optional resource. detail: see `ApiFailure`."""
+        if self.for_plugins:
+            self.handle(self.listed(observations=(), not_served=detail))
+        else:
+            self.on_replace((), "")
+
+    def on_served_but_failing(self) -> None:
+        """What plugins watch was not served and now is, but it cannot be listed yet."""
+        self.handle(self.listed(observations=(), failing=True))
 
 
 def resource_event_handlers(
@@ -131,10 +143,14 @@ def watched_object_handler(source: Source, handle: Callable[[events.Event], None
         return events.ObjectChanged(source, key, None)
 
     def listed(
-        observations: Sequence[PackedObject], version: str = "", forbidden: bool = False, **_: object
+        observations: Sequence[PackedObject],
+        forbidden: bool = False,
+        not_served: str | None = None,
+        failing: bool = False,
+        **_: object,
     ) -> events.Event:
-        if not version:  # only a list that the server has given has one
-            return events.ObjectsUnavailable(source, forbidden)
+        if forbidden or failing or not_served is not None:
+            return events.ObjectsUnavailable(source, forbidden, detail=not_served or "", failing=failing)
         return events.ObjectsListed(source, {one.key: one for one in observations})
 
     return ResourceEventHandler(
@@ -144,6 +160,8 @@ def watched_object_handler(source: Source, handle: Callable[[events.Event], None
             version=source.version or "v1",
             selector=(("labelSelector", source.selector),) if source.selector else (),
             optional=True,
+            any_version=not source.version,
+            list_only="watch" not in source.verbs,
         ),
         namespace=source.namespace,
         decode=_packed,

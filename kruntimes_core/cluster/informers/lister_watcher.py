@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing
-from dataclasses import dataclass, field
-from typing import Any
+from dataclasses import dataclass, field, replace
+from typing import Any, TypeVar
 
 from kruntimes_core.cluster.client.errors import (
     ApiFailure,
     FailureKind,
+    not_served,
     refused,
     status_object,
     status_of,
     unavailable,
 )
 from kruntimes_core.cluster.client.json_body import read_json_async
+from kruntimes_core.cluster.client.resources import ApiResource
 from kruntimes_core.cluster.client.transport import (
     AnswerTooLongError,
     Call,
@@ -27,7 +29,10 @@ from kruntimes_core.cluster.client.transport import (
     TransportError,
 )
 from kruntimes_core.cluster.clock import Clock, TimeSlices
+from kruntimes_core.cluster.informers.discovery import Discovery
 from kruntimes_core.cluster.informers.event_handler import ResourceEventHandler
+
+T = TypeVar("T")
 
 STREAM_SECONDS = 40
 """How long the server shall keep a watch open. It may send a bookmark before it closes one, or none."""
@@ -52,7 +57,7 @@ _BATCH_BYTES = 256 * 1_024
 
 @dataclass(frozen=True, slots=True)
 class ResourceList:
-    """A whole list: the observations, and the version from which a watch goes on."""
+    """A whole list: the observations, and the version from which a watch goes on, if there is one."""
 
     observations: tuple[Any, ...]
     version: str
@@ -101,6 +106,14 @@ class ListerWatcher:
         self._clock = clock
         self._page_read = page_read
         self._breaks = 0
+        self._for_plugins = handler.for_plugins
+        self._discovery = Discovery(transport, handler, clock) if handler.may_be_aggregated else None
+        """None for the scheduler's own resources and the core group, whose versions and verbs are fixed."""
+
+    @property
+    def resource(self) -> ApiResource:
+        """The resource, with what was learned about its version and verbs."""
+        return self._resource
 
     # List
 
@@ -111,6 +124,18 @@ class ListerWatcher:
         The continue token in a 410 is never used: it resumes at another version, so changes in between would
         appear in neither the list nor the watch.
         """
+        return await self._in_served_version(self._list)
+
+    async def _in_served_version(self, read: Callable[[], Awaitable[T]]) -> T:
+        try:
+            return await read()
+        except ApiFailure as failure:
+            if failure.kind is not FailureKind.MISSING or self._discovery is None:
+                raise
+        self._resource = await self._discovery.instead_of(self._resource)
+        return await read()
+
+    async def _list(self) -> ResourceList:
         unlimited = self._breaks >= _BREAKS_BEFORE_UNLIMITED
         pages = _Pages(None if unlimited else _FIRST_PAGE)
         try:
@@ -134,10 +159,11 @@ class ListerWatcher:
         response = await self._get_page(pages)
         items, version, token = await self._parse_page(response)
         self._page_read()
-        if pages.version and version != pages.version:
+        # An aggregated server need not repeat the version. As in client-go, that of the first page counts.
+        if pages.version and version != pages.version and self._discovery is None:
             problem = "a later page has a different resourceVersion"
             raise ApiFailure(FailureKind.EXPIRED, "list", self._title, problem)
-        pages.version = version
+        pages.version = pages.version or version
         slices = TimeSlices(self._clock)
         for item in items:
             observation = self._decode(item)
@@ -185,10 +211,12 @@ class ListerWatcher:
             body = await read_json_async(response.body)
             metadata = body["metadata"]
             items = body.get("items") or []
-            version, token = metadata["resourceVersion"], metadata.get("continue") or ""
+            version, token = metadata.get("resourceVersion") or "", metadata.get("continue") or ""
         except (ValueError, TypeError, KeyError, AttributeError) as error:
             raise unavailable("list", self._title, "the answer is not a list") from error
-        if not version or not isinstance(items, list):
+        # A list of the metrics API has no version, but an error or a single object is no list either.
+        plain_list = self._discovery is not None and str(body.get("kind")).endswith("List")
+        if not (version or plain_list) or not isinstance(items, list):
             raise unavailable("list", self._title, "the answer is not a list, or has no version")
         _name_kind(items, body)
         return items, str(version), str(token)
@@ -211,15 +239,33 @@ class ListerWatcher:
                         piece = chunk[start : start + _BATCH_BYTES]
                         yield [await self._parse_event(line) for line in lines.feed(piece)]
             except StreamRefusedError as error:
+                await self._learn_verbs(error.response.status)
                 raise self._refused(error.response, "watch") from error
             except TransportError as error:
                 raise unavailable("watch", self._title, error) from error
 
     async def try_permissions(self) -> None:
         """List one object, open a watch and close it again. Raises `ApiFailure` if either fails."""
-        version = await self.version(_PAGE_TIMEOUT_SECONDS)
-        async with aclosing(self.watch(version)) as batches:
-            await anext(batches, None)
+        version = await self._in_served_version(lambda: self.version(_PAGE_TIMEOUT_SECONDS))
+        if not self.can_watch(version):
+            return
+        try:
+            async with aclosing(self.watch(version)) as batches:
+                await anext(batches, None)
+        except ApiFailure:
+            if self.can_watch(version):
+                raise
+
+    def can_watch(self, version: str) -> bool:
+        """Whether a watch can go on from a list with this version, as far as is known."""
+        return bool(version) and not self._resource.list_only
+
+    async def _learn_verbs(self, status: int) -> None:
+        """A resource without the verb refuses a watch with 405, unless RBAC refuses it first."""
+        if self._discovery is None:
+            return
+        if status == 405 or (status == 403 and await self._discovery.lacks_watch(self._resource)):
+            self._resource = replace(self._resource, list_only=True)
 
     async def _parse_event(self, line: bytes) -> WatchEvent:
         try:
@@ -248,6 +294,8 @@ class ListerWatcher:
         )
 
     def _refused(self, response: Response, verb: str) -> ApiFailure:
+        if response.status == 404 and self._for_plugins:
+            return not_served(verb, self._title)
         return refused(status_of(response, self._clock.now().wall), verb, self._title)
 
 

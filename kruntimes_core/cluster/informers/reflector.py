@@ -21,6 +21,8 @@ from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.model.metadata import older
 from kruntimes_core.model.watch import RBAC_COMMAND
 
+_RELIST_SECONDS = 15.0
+"""The pause between two lists of a resource that cannot be watched."""
 _STEADY_TICKS = 5 * SECOND
 """A watch that stays open this long counts as a success, so the next failure is a new one."""
 _FRUITLESS_WATCHES = 3
@@ -122,13 +124,18 @@ class Reflector:
         self._fruitless = 0
         """How many watches in a row broke or ended early without getting any further."""
         self._unknown_type_logged = False
+        self._list_only_logged = False
+        self._api_version = handler.resource.version
 
     async def run(self) -> None:
         """List and watch until cancelled; `run` may be called again then."""
         self.liveness.worked()
         while True:
             await self._list()
-            await self._follow()
+            if self._can_watch:
+                await self._follow()
+            if not self._can_watch:
+                await self._pause_between_lists()
 
     def expect_relist(self) -> None:
         """Mark the last list as possibly outdated, until the next `run` has listed again."""
@@ -153,25 +160,46 @@ class Reflector:
                     await self._failed(failure)
 
     def _commit(self, listed: ResourceList) -> None:
-        if older(listed.version, self._version):
+        if self._is_outdated(listed.version):
             raise outdated("list", self.handler.title)
         self.liveness.caught_up()
         self._version, self._version_in_doubt = listed.version, False
         self.handler.on_replace(listed.observations, listed.version)
         self._note_permitted()
+        if (chosen := self._lister_watcher.resource.version) != self._api_version:
+            self._api_version = chosen
+            self._log.info("using the version that is served", resource=self.handler.title, version=chosen)
         if self.not_served is not None:
             self.not_served = None
             self._log.info("resource is served now", resource=self.handler.title)
         self._log.debug("listed", resource=self.handler.title, count=len(listed.observations))
 
+    def _is_outdated(self, version: str) -> bool:
+        """An aggregated server may count anew after a restart, so its latest response is always taken."""
+        return not self.handler.may_be_aggregated and older(version, self._version)
+
+    @property
+    def _can_watch(self) -> bool:
+        return self._lister_watcher.can_watch(self._version)
+
+    async def _pause_between_lists(self) -> None:
+        if not self._list_only_logged:
+            self._list_only_logged = True
+            message = f"resource cannot be watched: listing it every {_RELIST_SECONDS:.0f} s"
+            self._log.info(message, resource=self.handler.title)
+        self._backoff.reset()
+        self._expiry_backoff.reset()
+        self._note_following()
+        await asyncio.sleep(_RELIST_SECONDS)
+
     async def _do_without(self, failure: ApiFailure) -> None:
         """The server does not serve an optional resource: go on without it, until it does."""
         handler = self.handler
-        if self.not_served is None:
-            handler.on_not_served()
+        if self.not_served is None or self.not_served.detail != failure.detail:
+            handler.on_not_served(failure.detail)
             self._note_permitted()
             if handler.for_plugins:
-                self._log.warning(str(failure), version=handler.resource.version, meanwhile=handler.meanwhile)
+                self._log.warning(str(failure), meanwhile=handler.meanwhile)
             else:
                 self._log.info("resource is not served: treating it as empty", resource=handler.title)
         self.not_served = failure
@@ -190,7 +218,7 @@ class Reflector:
             self.handler.on_forbidden()
             self._log.warning(
                 str(failure),
-                verbs_needed="list,watch",
+                verbs_needed="list" if self.handler.resource.list_only else "list,watch",
                 rules_from=RBAC_COMMAND if self.handler.for_plugins else None,
                 meanwhile=self.handler.meanwhile,
             )
@@ -205,6 +233,8 @@ class Reflector:
         while True:
             began, version, heard_at = self._clock.now().ticks, self._version, self.heard_at
             failure = await self._watch_to_its_end()
+            if not self._can_watch:
+                return
             steady = self._note_steady(began)
             if failure is not None:
                 await self._failed(failure)
@@ -252,8 +282,10 @@ class Reflector:
             # The watch may work all the same, and the next renewal asks again.
             self._log.debug(str(failure))
             return
-        if older(reached, self._version):
+        if self._is_outdated(reached):
             raise outdated("list", self.handler.title)
+        if older(reached, self._version):
+            raise ApiFailure(FailureKind.EXPIRED, "watch", self.handler.title, "its version went back")
 
     async def _watch_once(self) -> None:
         slices = TimeSlices(self._clock)
@@ -276,7 +308,7 @@ class Reflector:
             self._ignore(event)
             return
         version = event.version
-        if version and not older(version, self._version):
+        if version and not self._is_outdated(version):
             self._version = version
 
     def _ignore(self, event: WatchEvent) -> None:
@@ -317,6 +349,10 @@ class Reflector:
         if failure.kind is FailureKind.FORBIDDEN and self.handler.resource.optional:
             await self._do_without_permission(failure)
             return
+        if self.not_served is not None and self.handler.may_be_aggregated and failure.code == 503:
+            # The API was installed, and its server is not up: the advice to install it is no longer true.
+            self.not_served = None
+            self.handler.on_served_but_failing()
         self.liveness.failed(outdated=failure.kind is FailureKind.OUTDATED)
         problem = str(failure)
         if problem != self.problem:

@@ -74,7 +74,7 @@ def needed_sources(world: PlanInput, profiles: Profiles) -> list[Source]:
 
 
 async def read_watched(transport: Transport, sources: Iterable[Source], clock: Clock) -> WatchedInput:
-    """List what plugins watch. Raises `ApiFailure`, except for what is forbidden or not served."""
+    """List what plugins watch. Raises `ApiFailure`, unless the failure concerns only one resource."""
     told: list[events.WatchEvent] = []
     for source in sources:
         handler = watched_object_handler(source, lambda _: None)
@@ -82,10 +82,14 @@ async def read_watched(transport: Transport, sources: Iterable[Source], clock: C
             listed = await ListerWatcher(transport, handler, clock).list()
             told.append(events.ObjectsListed(source, {object_key(one): one for one in listed.observations}))
         except ApiFailure as failure:
-            if failure.kind not in (FailureKind.FORBIDDEN, FailureKind.MISSING):
+            # The API server answers 503 for an aggregated server that is down, and serves all else.
+            failing = handler.may_be_aggregated and failure.code == 503
+            if not failing and failure.kind not in (FailureKind.FORBIDDEN, FailureKind.MISSING):
                 raise
+            detail = f"the server of {source.group} is unavailable" if failing else failure.detail
+            forbidden = failure.kind is FailureKind.FORBIDDEN
             told.append(
-                events.ObjectsUnavailable(source, failure.kind is FailureKind.FORBIDDEN, for_user=True)
+                events.ObjectsUnavailable(source, forbidden, for_user=True, detail=detail, failing=failing)
             )
     return WatchedInput(listed=tuple(told))
 

@@ -31,6 +31,7 @@ from kruntimes_core.model.watch import (
     object_key,
     selects,
     source_of,
+    wrong_version,
 )
 from kruntimes_core.model.yaml_files import load_documents
 
@@ -112,10 +113,13 @@ class WatchedInput:
     def doubtful(self, profiles: Profiles, configuration: Callable[[], Mapping[str, Any]]) -> list[str]:
         """A line for each plugin that gets a dump's values, and has other arguments than it had there.
 
+        Also a line for each watch whose version seems wrong.
         configuration: makes the effective one of `profiles`, as a document.
         """
         lines = []
         for one in declared_watches(profiles):
+            if (problem := self._wrong_version(one.watch)) is not None:
+                lines.append(f"warning: {problem}: check the version in the watch of the plugin {one.plugin}")
             dumped = self._dumped(one)
             if dumped and dumped.values and dumped.configuration and not self._objects(one.watch):
                 theirs = _arguments(dumped.configuration, dumped.profile, one.plugin)
@@ -141,6 +145,18 @@ class WatchedInput:
         """Whether a plugin could tell Pods apart by their Nodes."""
         manifests, dumped = self._read
         return any(one.kind == "Node" for one in manifests) or any("nodes" in one.identity for one in dumped)
+
+    def _wrong_version(self, watch: Watch) -> str | None:
+        """What speaks against the version that a watch gives: a CRD, or else the objects of the input."""
+        version, read = source_of(watch).version, [one.content for one in self._read[0]]
+        if not version:
+            return None
+        if (problem := wrong_version(watch, read)) is not None:
+            return problem
+        given = {text(one.content["apiVersion"]).rpartition("/")[2] for one in self._objects(watch)}
+        if others := ", ".join(sorted(given - {version})):
+            return f"the input has {watch.resource} in version {others}, which are not converted to {version}"
+        return None
 
     def _dumped(self, one: DeclaredWatch) -> _Dumped | None:
         """That of the same profile; with another configuration than the scheduler's, that of any."""

@@ -126,6 +126,7 @@ class _Suite:
         sources = ", ".join(source_of(watch).title for watch in self._plugin.watches.values())
         report.done(Check.LOAD, f"{hooks}; watches {sources}" if sources else hooks)
         watch_rules.check_declaration(self._watched, self._loaded.value)
+        watch_rules.check_versions(self._watched)
         self._check_host_api()
         for name, function in unmarked(self._loaded.value, self._plugin.hooks):
             problem = f"{name} is not marked as a hook, so the host never calls it"

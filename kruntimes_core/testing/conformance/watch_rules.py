@@ -11,7 +11,7 @@ from immutables import Map
 
 from kruntimes_core.framework.profile import Hook
 from kruntimes_core.model.kept_values import KeptValues, Watched, plain_value, same_value
-from kruntimes_core.model.watch import Watch, object_key
+from kruntimes_core.model.watch import Watch, object_key, wrong_version
 from kruntimes_core.testing.conformance.cases import Case, Vocabulary
 from kruntimes_core.testing.conformance.report import Check, ConformanceReport
 from kruntimes_core.testing.conformance.trial import NO_ANSWER, Trial, brief
@@ -38,6 +38,14 @@ def check_declaration(trial: Trial, declared_by: object) -> None:
         problem = "it declares watches, but no hook takes `watched`, so nothing is watched"
         advice = "add the argument `watched` to prefilter, admit, filter or score, or remove watches"
         trial.report.warn(Check.LOAD, "", problem, advice)
+
+
+def check_versions(trial: Trial) -> None:
+    """A watch asks for no version that the platform's CRDs lack. It would stop all Runs of its profile."""
+    for name, watch in trial.plugin.watches.items():
+        if (problem := wrong_version(watch)) is not None:
+            advice = f"leave version out of the watch {name}"
+            trial.report.warn(Check.LOAD, trial.own.place_of(watch.keep), problem, advice)
 
 
 def check_keys(trial: Trial) -> None:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import AsyncGenerator
 
 from kruntimes_core.cluster.client.transport import Call, Response, StreamRefusedError
 from kruntimes_core.lab.apiserver.errors import ApiError
+from kruntimes_core.lab.apiserver.http import discovery
 from kruntimes_core.lab.apiserver.http.negotiation import list_options
 from kruntimes_core.lab.apiserver.http.serving import ReceivedRequest, renderer_of, sent_error, serve
 from kruntimes_core.lab.apiserver.http.watching import WatchHandler
@@ -30,6 +32,8 @@ class DirectTransport:
         """What the server answers to a call."""
         if call.path == "/version":
             return Response(200, b"{}")
+        if call.path.startswith("/apis/") and call.path.count("/") <= 3:
+            return self._discovered(*call.path.split("/")[2:])
         try:
             sent = serve(self._api, *self._received(call, watch=False))
         except PlainNotFound:
@@ -55,6 +59,15 @@ class DirectTransport:
                 yield chunk
         finally:
             serving.cancel()
+
+    def _discovered(self, group: str, version: str = "") -> Response:
+        resources = self._api.resources
+        found = (
+            discovery.resource_list(group, version, resources)
+            if version
+            else discovery.group(group, resources)
+        )
+        return Response(200, json.dumps(found).encode()) if found else Response(404, b"404 page not found")
 
     def _received(self, call: Call, *, watch: bool) -> tuple[ReceivedRequest, RequestInfo]:
         segments = call.path.strip("/").split("/")

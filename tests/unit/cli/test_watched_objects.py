@@ -86,6 +86,35 @@ def test_a_plan_reads_watched_objects_and_says_when_there_are_none(command):
     assert (code, "NoGpu" in out, errors.count("the input has no nodes")) == (1, True, 1)
 
 
+RACK = {"apiVersion": "example.com/v1beta1", "kind": "Rack", "metadata": {"name": "a", "namespace": "ops"}}
+RACK_CRD = {
+    "apiVersion": "apiextensions.k8s.io/v1",
+    "kind": "CustomResourceDefinition",
+    "metadata": {"name": "racks.example.com"},
+    "spec": {"versions": [{"name": "v1", "served": False}, {"name": "v2", "served": True}]},
+}
+
+
+@pytest.mark.parametrize(
+    ("watch", "given", "said"),
+    [
+        ('"runs.kruntimes.io", version="v1"', RACK, "are served in version v1alpha1, not in v1: check"),
+        ('"racks.example.com", version="v1"', RACK, "in version v1beta1, which are not converted to v1"),
+        ('"racks.example.com", version="v1"', RACK_CRD, "are served in version v2, not in v1: check"),
+        ('"racks.example.com", version="v2"', RACK_CRD, None),
+        ('"racks.example.com", version="v1beta1"', RACK, None),
+        ('"racks.example.com"', RACK, None),
+        ('"runs.kruntimes.io"', RACK, None),
+    ],
+)
+def test_a_plan_warns_of_a_version_that_the_input_or_the_platform_contradicts(command, watch, given, said):
+    Path("gpu.py").write_text(PLUGIN.replace("watches = {", f"watches = {{'it': Watch({watch}, keep=len),"))
+    save("given.yaml", given)
+    code, _, errors = command("plan -f pods.yaml -f nodes.yaml -f given.yaml")
+    assert (code, errors.count("check the version")) == (0, said is not None), errors
+    assert (said or "") in errors
+
+
 def test_only_a_namespaced_object_gets_the_default_namespace(command):
     Path("switch.yaml").write_text(SWITCH + "'true'")
     save("moved.yaml", NODES[1] | {"metadata": NODES[1]["metadata"] | {"namespace": "team-a"}})

@@ -4,7 +4,7 @@ import pytest
 import yaml
 
 from kruntimes_core.cli.main import main
-from kruntimes_core.cluster.plugin_rbac import chart_values, grants_for
+from kruntimes_core.cluster.plugin_rbac import chart_values, grants_for, manifests
 from kruntimes_core.model.watch import Source
 
 GPU_PROFILE = """
@@ -26,6 +26,15 @@ def test_each_resource_is_granted_once_and_only_where_it_is_watched():
         {"apiGroup": "", "resource": "configmaps"},
         {"apiGroup": "example.com", "resource": "racks", "namespace": "ops"},
     ]
+
+
+def test_the_metrics_api_needs_only_list():
+    grants = grants_for([Source("pods.metrics.k8s.io", ""), Source("pods")])
+    rules = manifests(grants, "a", "b")["items"][0]["rules"]
+    assert {one["apiGroups"][0]: one["verbs"] for one in rules} == {
+        "": ["list", "watch"],
+        "metrics.k8s.io": ["list"],
+    }
 
 
 def test_the_rules_follow_the_arguments_of_plugins_in_any_profile(tmp_path, capsys):

@@ -1,0 +1,110 @@
+"""Discovery: in which versions the API server serves a resource that a plugin watches, and with which verbs.
+
+It is asked only after a list or a watch was refused, so a resource that is served as `v1` costs no request.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+from kruntimes_core.cluster.client.errors import (
+    ApiFailure,
+    FailureKind,
+    not_served,
+    refused,
+    status_of,
+    unavailable,
+)
+from kruntimes_core.cluster.client.json_body import read_json
+from kruntimes_core.cluster.client.resources import ApiResource
+from kruntimes_core.cluster.client.transport import Call, Transport, TransportError
+from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.informers.event_handler import ResourceEventHandler
+
+_TIMEOUT_SECONDS = 10.0
+
+
+class Discovery:
+    """Asks about the resource of one handler. By default, every authenticated user may do that."""
+
+    def __init__(self, transport: Transport, handler: ResourceEventHandler, clock: Clock) -> None:
+        self._transport = transport
+        self._handler = handler
+        self._clock = clock
+
+    async def instead_of(self, missing: ApiResource) -> ApiResource:
+        """The resource in the version to use after a 404. Raises `ApiFailure` if there is none."""
+        try:
+            served = await self._served()
+        except ApiFailure as failure:
+            if missing.any_version and failure.kind is not FailureKind.FORBIDDEN:
+                raise
+            unknown = "the permission to discover other versions is missing: give the watch a version"
+            raise self._not_served(unknown if missing.any_version else "") from failure
+        if served is None:
+            raise self._not_served(f"it has no API group {missing.group}")
+        if not served:
+            raise self._not_served(f"the API group {missing.group} has no resource {missing.plural}")
+        version = missing.version
+        if missing.any_version:
+            version = "v1" if "v1" in served else next(iter(served))
+        if version not in served:
+            raise self._not_served(f"it serves {', '.join(served)}: correct the version of the watch")
+        if self._handler.namespace is not None and served[version].get("namespaced") is False:
+            raise self._not_served("they are in no namespace: leave the namespace of the watch out")
+        return replace(missing, version=version)
+
+    async def lacks_watch(self, resource: ApiResource) -> bool:
+        """Whether the server says that the resource has no verb `watch`."""
+        try:
+            verbs = (await self._entry(resource.version) or {}).get("verbs")
+        except ApiFailure:
+            return False  # The caller reports the refusal that made it ask.
+        return isinstance(verbs, list) and "watch" not in verbs
+
+    async def _served(self) -> dict[str, Mapping[str, Any]] | None:
+        """The entry of the resource by version, the preferred one first. None if there is no such group."""
+        group = await self._get(f"/apis/{self._handler.resource.group}")
+        if group is None:
+            return None
+        named = _mappings([group.get("preferredVersion")]) + _mappings(group.get("versions"))
+        served, failures = {}, []
+        for version in dict.fromkeys(str(one["version"]) for one in named if one.get("version")):
+            try:
+                if (entry := await self._entry(version)) is not None:
+                    served[version] = entry
+            except ApiFailure as failure:
+                # Each version may have its own aggregated server. As in client-go, the others still count.
+                failures.append(failure)
+        if failures and not served:
+            raise failures[0]
+        return served
+
+    async def _entry(self, version: str) -> Mapping[str, Any] | None:
+        resource = self._handler.resource
+        entries = _mappings((await self._get(f"/apis/{resource.group}/{version}") or {}).get("resources"))
+        return next((one for one in entries if one.get("name") == resource.plural), None)
+
+    async def _get(self, path: str) -> Mapping[str, Any] | None:
+        """A document of the discovery; None for a 404."""
+        title, call = self._handler.title, Call(method="GET", path=path, timeout_seconds=_TIMEOUT_SECONDS)
+        try:
+            response = await self._transport.request(call)
+            document = read_json(response.body) if response.status == 200 else None
+        except (TransportError, ValueError) as error:
+            raise unavailable("list", title, error) from error
+        if response.status not in (200, 404):
+            raise refused(status_of(response, self._clock.now().wall), "list", title)
+        return document if isinstance(document, Mapping) else None
+
+    def _not_served(self, detail: str) -> ApiFailure:
+        resource = self._handler.resource
+        return not_served(
+            "list", self._handler.title, "" if resource.any_version else resource.version, detail
+        )
+
+
+def _mappings(values: object) -> list[Mapping[str, Any]]:
+    return [one for one in values if isinstance(one, Mapping)] if isinstance(values, list) else []
