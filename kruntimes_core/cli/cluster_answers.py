@@ -79,7 +79,9 @@ class ClusterAnswers:
         world = self._access.read(namespace).world
         run = world.find(namespace, name)
         planner = self._here.planned(self._access, world, namespace)
-        return self._here.calls.call(lambda: planner.answer(run, self._options, BasisSource.LIVE))
+        answer = self._here.calls.call(lambda: planner.answer(run, self._options, BasisSource.LIVE))
+        answer["basis"]["notes"].extend(planner.skipped_reserves)
+        return answer
 
     def _theirs(self) -> _Setup | None:
         try:

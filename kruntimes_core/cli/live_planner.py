@@ -26,6 +26,8 @@ class LivePlanner:
         profiles = self.calls.call(lambda: build_profiles(self.configuration, self.registry))
         world = access.with_watched(world, profiles)
         now = world.time.at(Settings.of(self.configuration).heartbeat_staleness)
-        planner = Planner(world, profiles, self.configuration, now, namespace, self.registry.current)
+        planner = Planner(
+            world, profiles, self.configuration, now, namespace, self.registry.current, live=True
+        )
         self.calls.call(lambda: list(planner.decisions()))
         return planner

@@ -260,7 +260,10 @@ def _planned(
         print_notes(world.watched.absent(profiles))
         print_notes(world.watched.doubtful(profiles, lambda: effective_document(configuration, registry)))
         reading = replace(reading, skipped=reading.skipped - world.watched.used(profiles))
-    planner = Planner(world, profiles, configuration, at, namespace, registry.current)
+    planner = Planner(
+        world, profiles, configuration, at, namespace, registry.current, live=access is not None
+    )
+    print_notes(f"warning: {note}" for note in planner.skipped_reserves)
     follow(calls.values(planner.decisions()), "planning", pending)
     return reading, planner, calls
 

@@ -205,7 +205,8 @@ def broken_plugins(errors: Iterable[PluginError]) -> Iterator[str]:
     for error in errors:
         if error.traceback:
             yield from error.traceback.splitlines()
-        yield f"error: {error.with_place}; its Runs stay Pending: correct, upgrade or disable it"
+        effect = "" if error.hook == "unreserve" else "; its Runs stay Pending"
+        yield f"error: {error.with_place}{effect}: correct, upgrade or disable it"
 
 
 def summary(decisions: Sequence[DecisionDocument], namespace: str | None) -> str:

@@ -28,11 +28,12 @@ from kruntimes_core.engine.clock import SECOND, EngineClock, Now, Timers, ticks
 from kruntimes_core.engine.counters import Counters, WakeupSource
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import Journal
+from kruntimes_core.engine.dry_run import DryRun
 from kruntimes_core.engine.failure_handling import FailureHandler
 from kruntimes_core.engine.keep_work import KeepWork
 from kruntimes_core.engine.outcome_resolver import OutcomeResolver
 from kruntimes_core.engine.pending_runs import PendingRuns
-from kruntimes_core.engine.plugin_work import BatchRetryWork, Work, WorkResult
+from kruntimes_core.engine.plugin_work import BatchRetryWork, UnreserveWork, Work, WorkResult
 from kruntimes_core.engine.profile_queue import NO_PROFILES
 from kruntimes_core.engine.reserve import AssumedRuns
 from kruntimes_core.engine.run_event_handlers import RunEventHandlers
@@ -70,6 +71,7 @@ class Settings:
     """How long a waiting text must have been false before it is corrected; None for no corrections."""
     take_back: bool = True
     """Whether stranded Runs are taken back."""
+    dry_run: DryRun = DryRun.OFF
 
     @classmethod
     def of(cls, configuration: Configuration) -> Settings:
@@ -111,7 +113,7 @@ class Engine:
         queue.unschedulable.pods_of = cache.pods_of
         self._count_usage()
         self.pending = PendingRuns(queue.index, cache, current)
-        self._assumed = assumed = AssumedRuns(cache, current, clock)
+        self._assumed = assumed = AssumedRuns(cache, current, clock, settings.dry_run)
         self._calls = calls = CallQueue(runs, timers)
         self.stranded = StrandedRuns(runs, cache, calls, timers, backoff)
         if settings.take_back:
@@ -274,6 +276,17 @@ class Engine:
             ):
                 self._calls.drop(entry)
                 self.queue.requeue(entry)
+
+    def unreserve_all(self) -> None:
+        """Make `unreserve` due for each reservation that has not ended. A driver calls this when it ends.
+
+        The Runs stay assumed on their Pods, so a plan can still be explained.
+        """
+        self._assumed.give_back_all(self.runs)
+
+    def next_unreserve(self) -> UnreserveWork | None:
+        """As `take`, for a driver that wants no other work."""
+        return self._assumed.next_unreserve(NO_PROFILES)
 
     def reload(self, profiles: Profiles, now: Now) -> None:
         """Use other profiles from now on, and try every waiting Run again."""

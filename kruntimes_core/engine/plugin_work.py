@@ -14,6 +14,7 @@ from typing import Any
 
 from kruntimes_core.engine.cycle import Cycle
 from kruntimes_core.engine.decisions import Decision
+from kruntimes_core.engine.dry_run import DryRun
 from kruntimes_core.engine.keep_work import KeepWork, kept_value
 from kruntimes_core.engine.runners import Runners, as_plugin_error, or_failure
 from kruntimes_core.engine.runs import Assumption, RunEntry
@@ -234,16 +235,15 @@ class ReserveWork(RunWork):
         pod, states = self.assumption.pod, self.assumption.prefilter_state.states
         called: list[ActivePlugin] = []
         built = runners.plugins(self.profile)
-        for place, plugin in enumerate(self.profile.plugins):
-            if "reserve" not in plugin.hooks:
-                continue
+        dry_run = self.assumption.dry_run
+        for plugin in dry_run.reserving(self.profile):
+            place = self.profile.plugins.index(plugin)
             called.append(plugin)
             try:
                 with as_plugin_error(plugin, "reserve"):
                     call = plugin_calls.positional(built[place].hooks["reserve"], plugin_calls.RESERVE)
-                    reject = plugin_calls.check_rejection(
-                        plugin, call(pod, states[place], self.run), "reserve"
-                    )
+                    result = call(pod, states[place], self.run, dry_run is not DryRun.OFF)
+                    reject = plugin_calls.check_rejection(plugin, result, "reserve")
             except PluginError as error:
                 return ReserveAnswer(tuple(called), broken=error)
             if reject is not None:
@@ -255,7 +255,7 @@ class ReserveWork(RunWork):
 
         If `error` names no `reserve` call, none counts as called, so none gets an `unreserve`.
         """
-        calling = self.profile.implementing("reserve")
+        calling = self.assumption.dry_run.reserving(self.profile)
         names = [plugin.name for plugin in calling] if error.hook == "reserve" else []
         called = calling[: names.index(error.plugin) + 1] if error.plugin in names else ()
         return ReserveAnswer(called, broken=error)
@@ -279,7 +279,7 @@ class UnreserveWork:
             plugin = runners.plugins(made.profile)[place]
             with as_plugin_error(self.plugin, "unreserve"):
                 call = plugin_calls.positional(plugin.hooks["unreserve"], plugin_calls.UNRESERVE)
-                call(made.pod, state, made.run, self.bound)
+                call(made.pod, state, made.run, self.bound, made.dry_run is not DryRun.OFF)
 
         return or_failure(unreserve)
 

@@ -6,7 +6,7 @@ ends (docs/design/scheduling.md).
 
 from __future__ import annotations
 
-from collections.abc import Set
+from collections.abc import Iterable, Set
 from dataclasses import replace
 from datetime import datetime
 
@@ -14,6 +14,7 @@ from kruntimes_core.engine.cache import Allocation, Cache
 from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.engine.current_profiles import CurrentProfiles
+from kruntimes_core.engine.dry_run import DryRun
 from kruntimes_core.engine.plugin_work import UnreserveWork
 from kruntimes_core.engine.profile_queue import ProfileQueue
 from kruntimes_core.engine.runs import Assumption, RunEntry
@@ -26,7 +27,8 @@ from kruntimes_core.model.run import Request, Run
 class AssumedRuns:
     """Makes and ends assumptions; what they hold is allocated in the cache."""
 
-    def __init__(self, cache: Cache, profiles: CurrentProfiles, clock: EngineClock) -> None:
+    def __init__(self, cache: Cache, profiles: CurrentProfiles, clock: EngineClock, dry_run: DryRun) -> None:
+        self._dry_run = dry_run
         self._cache = cache
         self._profiles = profiles
         self._clock = clock
@@ -44,7 +46,7 @@ class AssumedRuns:
         living = self._cache.pods.living_uid(pod.namespace, pod.name) == pod.uid
         if current is None or alone is None or not living or not current.fits(entry.run.request):
             return None
-        assumption = Assumption(entry.run, current, alone, profile, chosen.prefilter_state)
+        assumption = Assumption(entry.run, current, alone, profile, chosen.prefilter_state, self._dry_run)
         entry.assume(assumption)
         self.allocate(entry, WakeupSource.TARGET)
         return assumption
@@ -89,6 +91,12 @@ class AssumedRuns:
             if "unreserve" in plugin.hooks:
                 work = UnreserveWork(plugin=plugin, assumption=assumption, bound=bound)
                 self._unreserves.add(assumption.profile.name, work)
+
+    def give_back_all(self, entries: Iterable[RunEntry]) -> None:
+        """Queue `unreserve` for each assumption that has not ended. Its capacity stays allocated."""
+        for entry in entries:
+            if (made := entry.assumption) is not None:
+                self.give_back(made, bound=bool(made.bound_version) and self._dry_run is DryRun.OFF)
 
     def next_unreserve(self, without: Set[str]) -> UnreserveWork | None:
         """The next call of `unreserve` that is due. without: names of profiles."""

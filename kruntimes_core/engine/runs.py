@@ -12,6 +12,7 @@ from typing import Any
 from kruntimes_core.engine.cache import Allocation, RunKey
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.decisions import Decision, History, Journal, Outcome, with_decision, with_refusal
+from kruntimes_core.engine.dry_run import DryRun
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime import PreFilterState
 from kruntimes_core.model.bounded import KIB
@@ -71,6 +72,7 @@ class Assumption:
     """The Pod without usage and targets: a bind that waits is dropped if this changes."""
     profile: Profile
     prefilter_state: PreFilterState
+    dry_run: DryRun = DryRun.OFF
     guard: str = ""
     """The version of the Run that the bind requires; empty until the bind is sent."""
     bound_version: str = ""

@@ -316,18 +316,23 @@ class SchedulerHooks:
         """
 
     @hookspec
-    def reserve(self, pod: RuntimePod, state: Any, run: Run) -> Reject | None:
-        """Take what this plugin keeps outside of the snapshot for a Run on its chosen Pod.
+    def reserve(self, pod: RuntimePod, state: Any, run: Run, dry_run: bool) -> Reject | None:
+        """Take something for the short time from the choice of a Run's Pod to the end of its bind.
 
-        Called in the configured order of plugins, after the scheduler has reserved capacity.
+        Called in the configured order of plugins, after the scheduler has reserved capacity. `unreserve`
+        follows at the bind, and no hook is called when the Run ends. Use `admit` to limit what Runs use while
+        they last.
 
         pod: the chosen Pod, as it was when the Run was reserved on it.
+        dry_run: True if no real bind will follow, as in a plan, a simulation or a dry run. Give the same
+        result then, but change nothing outside of the plugin's instance. A plan or dry run on a live cluster
+        skips both `reserve` and `unreserve` of a plugin if one of them does not take this parameter.
         Returns: None, or `Reject(reason)`. After a rejection the reservation ends, and the scheduler tries
         the next best Pod in the same cycle.
         """
 
     @hookspec
-    def unreserve(self, pod: RuntimePod, state: Any, run: Run, bound: bool) -> None:
+    def unreserve(self, pod: RuntimePod, state: Any, run: Run, bound: bool, dry_run: bool) -> None:
         """Give back what `reserve` took.
 
         Called when the reservation ends, in reverse order of plugins, exactly once for each `reserve` that
@@ -336,7 +341,9 @@ class SchedulerHooks:
 
         pod: the Pod for which `reserve` was called.
         bound: True when the Run is bound, and the snapshot shows it on its Pod; False when the bind was
-        refused, the Run or its Pod went away, leadership was lost, or the scheduler stops.
+        refused, the Run or its Pod went away, leadership was lost, or a plan ends. When the scheduler stops,
+        it is True only if the API server has confirmed the bind.
+        dry_run: the same value as for `reserve`.
         """
 
 
@@ -347,7 +354,7 @@ HOST_APIS = ("1.0", "1.1", "1.2")
 """The versions of the host API. Each only adds to the one before."""
 NEWER_HOOKS = {"group_key": "1.1", "admit": "1.1", "postfilter": "1.1", "group_cost": "1.2"}
 """The version that added a hook. An older plugin may use these names for functions of its own."""
-NEWER_ARGUMENTS = {"watched": "1.1", "durations": "1.2", "last_of_group": "1.2"}
+NEWER_ARGUMENTS = {"watched": "1.1", "durations": "1.2", "last_of_group": "1.2", "dry_run": "1.2"}
 NEWER_USES = dict.fromkeys(
     [(hook, name) for hook in ("prefilter", "admit") for name in ("namespace", "runtime")]
     + [(hook, "watched") for hook in ("queue_key", "group_key", "postfilter")]

@@ -9,6 +9,7 @@ import heapq
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from datetime import datetime, timedelta
+from functools import partial
 from itertools import count
 
 from kruntimes_core.engine.api_calls import Found, NotFound, Read, ReadAnswer, Write, WriteAnswer
@@ -18,7 +19,7 @@ from kruntimes_core.engine.events import Event
 from kruntimes_core.engine.plugin_work import Work, WorkResult, plugins_of
 from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import Profiles
-from kruntimes_core.framework.profile import CurrentCall
+from kruntimes_core.framework.profile import CurrentCall, PluginError
 
 Action = Callable[[], object]
 
@@ -108,6 +109,21 @@ class VirtualTimeDriver(ABC):
         elif request is not None and (read := self.serve_read(request)) is not None:
             self.engine.read(request, read, self.now)
         return request is not None
+
+    def unreserve_all(self) -> list[PluginError]:
+        """Call `unreserve` for each reservation that is left at the end. Returns the failures."""
+        self.engine.unreserve_all()
+        errors: list[PluginError] = []
+        hanging: set[str] = set()
+        while (work := self.engine.next_unreserve()) is not None:
+            # Each further call of a plugin that hangs would cost the whole time limit.
+            if work.plugin.name in hanging:
+                continue
+            if failure := self._current.call(plugins_of(work), partial(work.execute, self.runners)):
+                errors.append(failure.error)
+                if failure.error.overtime:
+                    hanging.add(work.plugin.name)
+        return errors
 
     # Time
 

@@ -201,3 +201,26 @@ def test_a_hook_that_is_never_called_gets_a_warning_and_the_others_work(
     (line,) = kruntimes(*PLAN, "--plugin", "rule.py").stderr.splitlines()
     assert "Only" in line
     assert "unreserve is never called, because the plugin has no reserve" in line
+
+
+def test_a_plan_on_files_calls_a_reserve_without_dry_run_and_unreserves_at_its_end(
+    kruntimes: Command, rule: Path
+) -> None:
+    rule.write_text(
+        f"""{RULE}
+    @hookimpl
+    def reserve(self, run): print("reserve", run.name)
+    @hookimpl
+    def unreserve(self, run, bound, dry_run):
+        print("unreserve", run.name, bound, dry_run)
+        raise LookupError
+"""
+    )
+    done = kruntimes(*PLAN, "--plugin", "rule.py")
+    placed = [made["run"] for made in json.loads(done.stdout)["decisions"] if made["pod"]]
+    *printed, error = done.stderr.splitlines()
+    calls = [line.rpartition(": ")[2] for line in printed]
+    assert placed
+    assert calls == [f"reserve {name}" for name in placed] + [f"unreserve {n} False True" for n in placed]
+    assert "failed in unreserve: LookupError" in error
+    assert done.returncode == 2

@@ -528,6 +528,14 @@ BAD = {
         hook unreserve(self, run): self.held.remove(run.uid)  # here
         """,
     ),
+    "a dry run that keeps what it took": (
+        "failed (unreserve): reserve accepted 3 Runs, and after unreserve only 0",
+        """
+        def __init__(self): self.held = set()
+        hook reserve(self, run, dry_run): return NO if len(self.held) == 3 else self.held.add(run.uid)
+        hook unreserve(self, run, dry_run): dry_run or self.held.discard(run.uid)  # here
+        """,
+    ),
     "a licence that a refused bind keeps": (
         "failed (unreserve): reserve accepted 3 Runs, and after unreserve only 0",
         """

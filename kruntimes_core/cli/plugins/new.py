@@ -19,7 +19,7 @@ from kruntimes_core.model.messages import InputError
 from kruntimes_core.output.screen import write_output
 
 HOOKS = ("filter", "score", "queue_key", "reserve", "admit", "group_cost", "group_key", "postfilter", "watch")
-_ALSO_USES = {"watch": "watched", "postfilter": "durations"}
+_ALSO_USES = {"watch": "watched", "postfilter": "durations", "reserve": "dry_run"}
 """The argument that decides which host API a template needs."""
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9]*([-_][A-Za-z0-9]+)*")
 _WORD = re.compile(r"[A-Z]{2,}(?:s|v?[0-9]+)?(?![a-z0-9])|[A-Z][a-z0-9]*|[a-z0-9]+")
@@ -49,7 +49,7 @@ Next:
     "--hook",
     type=click.Choice(HOOKS),
     default="filter",
-    help="What the plugin does: reject Pods, rank Pods, order the queue, take something for a Run,"
+    help="What the plugin does: reject Pods, rank Pods, order the queue, limit the binds under way,"
     " enforce a quota, let tenants share time, order tenants by their present use, hold a Pod,"
     " or reject Pods by their Node. Default: filter.",
 )

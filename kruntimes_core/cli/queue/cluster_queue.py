@@ -50,6 +50,7 @@ class ClusterQueue:
             notes.append(
                 "nothing holds the queued Runs back: if they stay, check that a scheduler is running"
             )
+        notes.extend(planner.skipped_reserves)
         notes.extend(error.with_place for error in planner.plugin_errors)
         return document
 

@@ -35,6 +35,7 @@ from kruntimes_core.cluster.observer import Observer
 from kruntimes_core.engine import events
 from kruntimes_core.engine.api_calls import Applied, Refused, Write, WriteKind
 from kruntimes_core.engine.decisions import Decision, Outcome
+from kruntimes_core.engine.dry_run import SKIPPED, DryRun
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.model.metadata import older
@@ -123,6 +124,16 @@ class DryRunComparer(Observer):
         self._placements = PlacementEvaluator(report=self.report, plugin_worker=plugin_worker, wake=wake)
         self._compared: ComparedRun | None = None
         """The Run of the event that the engine is handling."""
+        self._log = log
+        self._warned_of: set[str] = set()
+        self.warn_of_skipped_reserves()
+
+    def warn_of_skipped_reserves(self) -> None:
+        """Log each of the engine's plugins whose `reserve` is not called, once in the life of the process."""
+        for name in DryRun.LIVE.skipped(self._engine.profiles):
+            if name not in self._warned_of:
+                self._warned_of.add(name)
+                self._log.warning(SKIPPED, plugin=name)
 
     @property
     def held(self) -> int:

@@ -39,6 +39,7 @@ from kruntimes_core.cluster.scheduler.waiting_log import log_waiting_runs
 from kruntimes_core.engine import events as engine_events
 from kruntimes_core.engine.api_calls import Applied, ReadAnswer, Request, Write, WriteAnswer, WriteKind
 from kruntimes_core.engine.clock import Now, ticks
+from kruntimes_core.engine.dry_run import DryRun
 from kruntimes_core.engine.engine import Engine, Settings
 from kruntimes_core.engine.pending_runs import PendingGroup
 from kruntimes_core.engine.runs import RunEntry
@@ -87,6 +88,7 @@ class Scheduler:
         """
         if dry_run is not None:  # a dry run gets no way to write, no Lease and no Events
             transport, leadership, events = ReadOnlyTransport(transport), AlwaysLeading(), None
+            settings = replace(settings, dry_run=DryRun.LIVE)
         self._clock, self._log, self._wakeup = clock, log, asyncio.Event()
         self._election, self._plugin_worker = leadership, plugin_worker
         self._permissions = permissions or MissingPermissions(clock, log)
@@ -320,6 +322,8 @@ class Scheduler:
         self._permissions.require_watches(profiles.sources)
         self._end_former_profiles()
         self.metrics.know(profiles)
+        if self.comparer is not None:
+            self.comparer.warn_of_skipped_reserves()
         self._wakeup.set()
 
     def _end_former_profiles(self) -> None:
@@ -335,11 +339,14 @@ class Scheduler:
         self._wakeup.set()
 
     async def _settle(self) -> None:
-        """Wait for writes in flight, and call `unreserve` for reservations that ended."""
+        """Wait for writes in flight, and call `unreserve` for all reservations."""
         try:
             async with asyncio.timeout(_SETTLE_SECONDS):
                 self._observer.stop()
                 await self.dispatcher.settle()
+                await self._loop.finish_work()
+                # What is left are binds that no watch has shown yet, or whose outcome is unknown.
+                self.engine.unreserve_all()
                 await self._loop.finish_work()
         except TimeoutError:
             in_flight = self.dispatcher.in_flight

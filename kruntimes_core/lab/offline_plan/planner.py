@@ -21,6 +21,7 @@ from kruntimes_core.engine.decisions import (
     decision_document,
     plugin_document,
 )
+from kruntimes_core.engine.dry_run import SKIPPED, DryRun
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.pending_runs import PendingState
 from kruntimes_core.engine.runners import Runners
@@ -85,7 +86,7 @@ PLAN_API_VERSION = "kruntimes.io/plan/v1"
 
 
 class Planner:
-    """Decides every Pending Run of a `PlanInput` at one moment. Deterministic, and without side effects.
+    """Decides every Pending Run of a `PlanInput` at one moment. Deterministic, and it writes nothing.
 
     now: the time of the plan; may be None if no Run is Pending. namespace: plan only this namespace; None for
     all. (Namespaces do not influence each other.)
@@ -99,12 +100,17 @@ class Planner:
         now: datetime | None,
         namespace: str | None = None,
         current: CurrentCall | None = None,
+        *,
+        live: bool = False,
     ) -> None:
-        """current: where calls of plugins are noted, for another thread that limits their time."""
+        """current: where calls of plugins are noted, for another thread that limits their time.
+
+        live: whether the objects were just read from a cluster.
+        """
         self._world = world
         self._profiles = profiles
         self._now = Now(now, 0) if now is not None else None
-        self._settings = Settings.of(configuration)
+        self._settings = replace(Settings.of(configuration), dry_run=DryRun.LIVE if live else DryRun.OFFLINE)
         self._namespace = namespace
         self._driver: _Moment | None = None
         self._current = current or CurrentCall()
@@ -131,6 +137,14 @@ class Planner:
         while driver.step():
             if decided != (decided := len(self._decisions)):
                 yield decided
+        for error in driver.unreserve_all():
+            self._note(error)
+
+    @property
+    def skipped_reserves(self) -> list[str]:
+        """A note for each plugin whose `reserve` this plan does not call."""
+        names = self._settings.dry_run.skipped(self._profiles)
+        return [f"plugin {name}: {SKIPPED}; the scheduler may decide differently" for name in names]
 
     @property
     def pod_states(self) -> PodStates | None:
@@ -240,8 +254,11 @@ class Planner:
         key = (decision.run.namespace, decision.run.uid)
         self._decisions.pop(key, None)
         self._decisions[key] = decision
-        error = decision.error
-        if error is not None and error.with_place not in {known.with_place for known in self.plugin_errors}:
+        if decision.error is not None:
+            self._note(decision.error)
+
+    def _note(self, error: PluginError) -> None:
+        if error.with_place not in {known.with_place for known in self.plugin_errors}:
             self.plugin_errors.append(error)
 
     def _plugins(self) -> list[dict[str, Any]]:

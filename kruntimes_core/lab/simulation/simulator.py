@@ -18,6 +18,7 @@ from kruntimes_core.engine import events
 from kruntimes_core.engine.api_calls import Applied, PendingBind, PendingTerminal, Write
 from kruntimes_core.engine.clock import SECOND, ticks
 from kruntimes_core.engine.decisions import HOST, Decision
+from kruntimes_core.engine.dry_run import DryRun
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.plugin_work import Work, WorkResult
 from kruntimes_core.framework.configuration import Configuration, Profiles
@@ -88,6 +89,7 @@ class Simulator(VirtualTimeDriver):
             sweep_interval=_NEVER,
             text_delay=_NEVER,
             correction_delay=None,
+            dry_run=DryRun.OFFLINE,
         )
         super().__init__(profiles, settings, workload.began, current=current)
         self.runs: list[SimulatedRun] = []
@@ -119,7 +121,11 @@ class Simulator(VirtualTimeDriver):
                 if self._settled == settled:
                     break
                 yield self._settled
+        except InputError:
+            self.unreserve_all()  # only the first failure is reported
+            raise
         except OverflowError as error:
+            self.unreserve_all()
             raise InputError("the simulation runs past the year 9999: shorten the durations") from error
         for seen in self.engine.dump(self.now).observations():
             if isinstance(seen, RunObservation):

@@ -194,12 +194,24 @@ def _check_order(trial: Trial, ranks: Sequence[int], scores: Sequence[Any], norm
 # Reservations
 
 
+def check_reservations(trial: Trial, answers: CaseAnswers) -> None:
+    """Check real reservations and, if `reserve` can tell them apart, also those of a dry run."""
+    Reservations(trial, answers, dry_run=False).check()
+    if "dry_run" in trial.plugin.hooks["reserve"].names:
+        Reservations(trial, answers, dry_run=True).check()
+
+
 class Reservations:
     """Reserves and unreserves Runs like that of one case, on its first feasible Pod."""
 
-    def __init__(self, trial: Trial, answers: CaseAnswers) -> None:
+    def __init__(self, trial: Trial, answers: CaseAnswers, dry_run: bool) -> None:
         self._trial = trial
-        self._case, self._state, self._pod = answers.case, answers.state, answers.feasible[0]
+        self._more = {
+            "state": answers.state,
+            "dry_run": dry_run,
+            "situation": "dry_run=True" if dry_run else "",
+        }
+        self._case, self._pod = answers.case, answers.feasible[0]
 
     def check(self) -> None:
         """Check release first: otherwise the other check would use up whatever the plugin leaks."""
@@ -261,13 +273,11 @@ class Reservations:
         return own.contents(instance) if instance is not None else tuple(own.shared().items())
 
     def _reserve(self, name: str) -> bool:
-        return (
-            self._trial.call("reserve", _another_run(self._case, name), self._pod, state=self._state) is None
-        )
+        return self._trial.call("reserve", _another_run(self._case, name), self._pod, **self._more) is None
 
     def _unreserve(self, name: str, bound: bool, which: str = "") -> None:
         case = replace(_another_run(self._case, name), about=which or self._case.about)
-        self._trial.call("unreserve", case, self._pod, state=self._state, bound=bound)
+        self._trial.call("unreserve", case, self._pod, bound=bound, **self._more)
 
     def _fail(self, problem: str, advice: str) -> None:
         place = self._trial.place("unreserve" if "unreserve" in self._trial.plugin.hooks else "reserve")

@@ -199,7 +199,7 @@ class _Suite:
             hook_rules.check_admissions(trial, answers)
             hook_rules.check_nominations(trial, answers)
             if "reserve" in self._plugin.hooks and answers.feasible:
-                hook_rules.Reservations(trial, answers).check()
+                hook_rules.check_reservations(trial, answers)
             if repr(answers.case) != original:
                 self._report_forced_change(answers.case)
         return played

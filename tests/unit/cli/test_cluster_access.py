@@ -328,6 +328,45 @@ def test_live_plans_list_what_plugins_watch_or_name_the_users_permission(
         assert "your permission to list configmaps in team-a" in " ".join(capsys.readouterr().out.split())
 
 
+def reserving_plugin(folder: Path, reserve: str, unreserve: str) -> str:
+    """The option for a plugin that writes its calls to the file `hooks`. reserve, unreserve: parameters."""
+    (folder / "hooks").write_text("")
+    (plugin := folder / "taker.py").write_text(
+        "from kruntimes_core import hookimpl\n"
+        "name = 'Taker'\n"
+        "def note(*words):\n"
+        f"    with open({str(folder / 'hooks')!r}, 'a') as file: print(*words, file=file)\n"
+        f"@hookimpl\ndef reserve({reserve}): note('reserve', {reserve})\n"
+        f"@hookimpl\ndef unreserve({unreserve}): note('unreserve', {unreserve})\n"
+    )
+    return f"--plugin={plugin}"
+
+
+@pytest.mark.parametrize("command", ["plan --live", "why ours --live", "queue --live"])
+@pytest.mark.parametrize(
+    ("reserve", "unreserve", "calls"),
+    [
+        ("dry_run", "dry_run, bound", "reserve True\nunreserve True False\n"),
+        ("", "dry_run", ""),
+        ("dry_run", "", ""),
+    ],
+)
+def test_a_live_plan_reserves_only_with_a_plugin_that_takes_dry_run(
+    here: Workstation,
+    capsys: pytest.CaptureFixture[str],
+    command: str,
+    reserve: str,
+    unreserve: str,
+    calls: str,
+) -> None:
+    here.runtime_pod()
+    here.create("runs", "team-a", run_body("ours"))
+    assert main([*command.split(), reserving_plugin(here.folder, reserve, unreserve)]) in (0, 1)
+    assert (here.folder / "hooks").read_text() == calls
+    said = " ".join("".join(capsys.readouterr()).split())
+    assert said.count("Taker: reserve and unreserve are skipped") == (0 if calls else 1)
+
+
 @pytest.mark.parametrize(("age", "placed"), [(0, True), (3_600, False)])
 def test_plan_live_judges_heartbeats_by_the_servers_clock(
     here: Workstation,

@@ -24,8 +24,8 @@ PROMISED = {
     "postfilter": ("run", "hold", "holds", "candidates", "now", "durations", "watched"),
     "score": ("pod", "state", "run", "snapshot", "watched"),
     "normalize": ("scores", "state", "run", "snapshot"),
-    "reserve": ("pod", "state", "run"),
-    "unreserve": ("pod", "state", "run", "bound"),
+    "reserve": ("pod", "state", "run", "dry_run"),
+    "unreserve": ("pod", "state", "run", "bound", "dry_run"),
 }
 
 

@@ -7,7 +7,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Container, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from kruntimes_core.cluster.garbage_collection import (
@@ -16,6 +16,7 @@ from kruntimes_core.cluster.garbage_collection import (
     unfreeze_objects,
 )
 from kruntimes_core.engine.api_calls import Applied, Write, WriteKind
+from kruntimes_core.engine.dry_run import DryRun
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.events import ObjectsGiven, PodsListed, RunsListed, WorkspacesListed
 from kruntimes_core.engine.plugin_work import RunWork
@@ -101,7 +102,8 @@ class EngineDriver(VirtualTimeDriver):
 
     def _begin(self, wall: datetime) -> None:
         setup = self._setup
-        super().__init__(setup.profiles, setup.settings, wall, current=setup.under_way)
+        settings = replace(setup.settings, dry_run=DryRun.OFFLINE)
+        super().__init__(setup.profiles, settings, wall, current=setup.under_way)
         self.tell(ObjectsGiven(()))  # a measured cluster has nothing that plugins watch
 
     def list_pods(self) -> None:

@@ -75,6 +75,7 @@ def _measured(shape: Shape, setup: EngineSetup) -> Iterator[dict[str, int]]:
     driver.list_runs(follow=False)
     driver.lead()
     driver.settle()
+    driver.unreserve_all()  # the Runs are not followed, so no reservation would end
     yield {
         "start": start,
         "pods": pods,

@@ -269,6 +269,7 @@ def restart(driver: EngineDriver, watch: Stopwatch) -> int:
     watch.lap("first decision")
     driver.work()
     watch.lap("decide all")
+    driver.unreserve_all()  # no bind is sent, so no reservation would end
     return 1
 
 

@@ -97,7 +97,7 @@ def test_a_pod_that_a_reservation_was_refused_on() -> None:
         "Quota",
         reasons=["Spent"],
         stateful=True,
-        reserve=lambda pod: Reject("Spent", "none left") if pod.name == "py-0" else None,
+        reserve=lambda pod, dry_run: Reject("Spent", "none left") if pod.name == "py-0" else None,
     )
 
     async def scene(site: Site, other: Beside) -> None:

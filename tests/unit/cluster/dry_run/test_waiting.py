@@ -53,7 +53,7 @@ async def test_it_was_faster_to_use_a_room_that_came_free(site: Site, other: Bes
 
 def test_a_reservation_that_is_refused_again_and_again() -> None:
     refusing = fake_plugin(
-        "Quota", reasons=["Spent"], stateful=True, reserve=lambda pod: Reject("Spent", "none left")
+        "Quota", reasons=["Spent"], stateful=True, reserve=lambda dry_run: Reject("Spent", "none left")
     )
 
     async def scene(site: Site, other: Beside) -> None:

@@ -219,6 +219,22 @@ def test_each_reserve_gets_its_unreserve_and_a_refused_run_backs_off():
     assert calls == ["r0", "r0", "r1", "r1", "r0", "r0", "r0", "r0"]
 
 
+def test_a_simulation_that_fails_ends_its_reservations():
+    reserved, unreserved = [], []
+
+    def reserve(run, dry_run):
+        reserved.append((run.name, dry_run))
+        if run.name == "r1":
+            raise LookupError
+
+    keeper = fake_plugin(
+        reserve=reserve, unreserve=lambda run, dry_run: unreserved.append((run.name, dry_run))
+    )
+    with pytest.raises(InputError, match="failed in reserve"):
+        simulated(plain([0, 0], slots=2), keeper)
+    assert reserved == sorted(unreserved) == [("r0", True), ("r1", True)]
+
+
 def closed(until, calls, pause=1):
     """A filter that rejects until so many seconds have passed, and asks for a retry after each pause."""
 

@@ -137,6 +137,21 @@ def test_a_simulated_run_is_set_beside_a_placement_and_more_runs(
     }
 
 
+@pytest.mark.parametrize("name", [name for name in TIMED if name != "heartbeats"])
+def test_each_reserve_is_a_dry_run_and_gets_its_unreserve(
+    name: str, means_of: MakeMeans, tiny: Shape
+) -> None:
+    reserved: list[tuple[str, bool]] = []
+    unreserved: list[tuple[str, bool]] = []
+    plugin = fake_plugin(
+        reserve=lambda run, dry_run: reserved.append((run.name, dry_run)),
+        unreserve=lambda run, dry_run: unreserved.append((run.name, dry_run)),
+    )
+    list(TIMED[name].repeats(tiny, means_of(profiles_of(*supplied_plugins(), plugin)), 1))
+    assert {dry_run for _, dry_run in reserved} == {True}
+    assert sorted(unreserved) == sorted(reserved)
+
+
 def test_names_differ() -> None:
     assert len({workload.name for workload in WORKLOADS}) == len(WORKLOADS)
 

@@ -1,0 +1,34 @@
+"""Whether an engine's binds are real, and what follows from that for `reserve` and `unreserve`."""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+
+from kruntimes_core.framework.profile import ActivePlugin, Profile, Profiles
+
+SKIPPED = "reserve and unreserve are skipped, because they do not both take dry_run"
+
+
+class DryRun(Enum):
+    """The hooks get `dry_run=True` unless this is `OFF`."""
+
+    OFF = auto()
+    """The binds are sent."""
+    OFFLINE = auto()
+    """The Runs come from files or are made up. Every `reserve` is called, because results depend on it."""
+    LIVE = auto()
+    """The Runs are those of a cluster, so a plugin that cannot be told of the dry run could change them."""
+
+    def reserving(self, profile: Profile) -> tuple[ActivePlugin, ...]:
+        """The plugins whose `reserve` is called, in order."""
+        return tuple(plugin for plugin in profile.implementing("reserve") if not self._skips(plugin))
+
+    def skipped(self, profiles: Profiles) -> list[str]:
+        """The names of the plugins whose `reserve` is not called, each once."""
+        plugins = (plugin for profile in profiles.all for plugin in profile.implementing("reserve"))
+        return list(dict.fromkeys(plugin.name for plugin in plugins if self._skips(plugin)))
+
+    def _skips(self, plugin: ActivePlugin) -> bool:
+        # An `unreserve` that is not told could give back what the running scheduler took for the same Run.
+        hooks = (plugin.hooks[name] for name in ("reserve", "unreserve") if name in plugin.hooks)
+        return self is DryRun.LIVE and any("dry_run" not in hook.names for hook in hooks)
