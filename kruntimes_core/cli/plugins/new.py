@@ -49,9 +49,11 @@ Next:
     "--hook",
     type=click.Choice(HOOKS),
     default="filter",
-    help="What the plugin does: reject Pods, rank Pods, order the queue, limit the binds under way,"
-    " enforce a quota, let tenants share time, order tenants by their present use, hold a Pod,"
-    " or reject Pods by their Node. Default: filter.",
+    metavar="HOOK",
+    help="What the plugin does. filter: reject Pods. score: rank Pods. queue_key: order the queue. reserve:"
+    " limit the binds under way. admit: enforce a quota. group_cost: let tenants share time. group_key: order"
+    " tenants by their present use. postfilter: hold a Pod. watch: reject Pods by their Node."
+    " Default: filter.",
 )
 def new(name: str, hook: str) -> Exit:
     """Create the package of a new plugin, with a working example rule and its tests.
