@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from kruntimes_core.cli.commands import Exit, LazyGroup, with_time_limit
-from kruntimes_core.cli.options import CONFIG, examples, output_option
+from kruntimes_core.cli.options import CONFIG, PLUGIN, examples, output_option
 from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.model.messages import counted, quoted
 from kruntimes_core.output.screen import (
@@ -27,6 +27,7 @@ from kruntimes_core.output.text import printable
 
 if TYPE_CHECKING:
     from kruntimes_core.framework.configuration import ActiveEntry, Setting
+    from kruntimes_core.framework.plugin_registry import PluginFile
 
 # The commands import what they need when they run: help needs neither pydantic nor YAML nor the plugins.
 
@@ -140,9 +141,11 @@ def _account(_: click.Context, __: click.Parameter, given: str | None) -> tuple[
     epilog=examples(
         "kruntimes config rbac --config config.yaml > rbac-values.yaml",
         "kruntimes config rbac --config config.yaml -o manifests | kubectl apply -f -",
+        "kruntimes config rbac --plugin my_rule.py",
     ),
 )
 @CONFIG
+@PLUGIN
 @output_option(
     ("values", "manifests"), "values: a file of values for the chart. manifests: roles and their bindings."
 )
@@ -153,7 +156,9 @@ def _account(_: click.Context, __: click.Parameter, given: str | None) -> tuple[
     callback=_account,
     help=f"Whom the manifests give the permissions. Default: {_ACCOUNT}.",
 )
-def rbac(config: str | None, form: str, account: tuple[str, str] | None) -> Exit:
+def rbac(
+    config: str | None, plugin_files: tuple[PluginFile, ...], form: str, account: tuple[str, str] | None
+) -> Exit:
     """Print the RBAC rules for what the active plugins watch.
 
     They grant list and watch, and only in its namespace where a watch names one.
@@ -167,7 +172,7 @@ def rbac(config: str | None, form: str, account: tuple[str, str] | None) -> Exit
 
     if account is not None and form == "values":
         raise click.UsageError("--serviceaccount needs -o manifests: the chart binds its own ServiceAccount")
-    configuration, registry = configuration_from(config), PluginRegistry()
+    configuration, registry = configuration_from(config), PluginRegistry(files=plugin_files)
     profiles = with_time_limit(registry.current).call(lambda: build_profiles(configuration, registry))
     grants = grants_for(profiles.sources)
     namespace, name = account or _ACCOUNT.split(":")

@@ -66,6 +66,38 @@ BAD = {
         def admit(self, usage): return NO  # here
         """,
     ),
+    "a misspelt attribute": (
+        "warning (load): the host ignores the attribute statefull\n  help: write stateful",
+        """
+        statefull = True  # here
+        hook score(self): return 0
+        """,
+    ),
+    "a misspelt attribute that the constructor sets": (
+        "warning (load): the host ignores the attribute onByDefault\n  help: write on_by_default",
+        """
+        def __init__(self): self.onByDefault = False  # here
+        hook score(self): return 0
+        """,
+    ),
+    "a declaration outside of the class": (
+        "warning (load): the host ignores stateful outside of the class",
+        """
+        global stateful
+        stateful = True  # here
+        hook score(self): return 0
+        """,
+    ),
+    "a score that reads what unreserve wrote": (
+        "warning (determinism): unreserve changes what filter or score answer",
+        """
+        def __init__(self): self.last = {}
+        hook score(self, pod, run): return 100 * (self.last.get(run.labels.get("repo")) == pod.uid)
+        hook reserve(self): return None
+        hook unreserve(self, run, pod, bound):  # here
+            if bound and "repo" in run.labels: self.last[run.labels["repo"]] = pod.uid
+        """,
+    ),
     "a range with hosts that lack the hook": (
         "warning (load): host_api includes 1.0, but admit needs 1.1",
         """
@@ -593,6 +625,10 @@ BAD = {
 }
 
 HONEST = {
+    "attributes of its own that resemble declarations": """
+        provider, watched = "acme", {"py-0": 1}
+        hook score(self, pod): return self.watched.get(pod.name, 0)
+        """,
     "it prints, logs and warns": """
         log = logging.Logger("rule")
         log.addHandler(logging.StreamHandler())
@@ -781,6 +817,21 @@ def test_no_trace_function_is_set_while_two_instances_run(
     monkeypatch.setattr(f"{CONFORMANCE}.determinism.check_queue_keys", lambda *_: events.append("play"))
     assert checked("hook score(self): return 0").findings() == []
     assert events == ["set", "set", "play", "play"]
+
+
+@pytest.mark.parametrize(
+    ("answer", "expected"),
+    [("1", CheckStatus.OK), ("int(HOME == threading.get_ident())", CheckStatus.WARNING)],
+)
+def test_a_module_is_called_from_two_threads(
+    tmp_path: Path, answer: str, expected: CheckStatus, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    file = tmp_path / "rule.py"
+    head = "import threading\nfrom kruntimes_core import hookimpl\nHOME = threading.get_ident()\n"
+    file.write_text(f"{head}@hookimpl\ndef score(): return {answer}\n")
+    report = check_conformance(PluginRegistry((), [PluginFile.read(str(file))]), "Rule")
+    assert (report.outcome(Check.THREADS)[0], report.passes()) == (expected, True)
 
 
 def test_a_thread_that_would_hold_up_the_end_is_named(checked: Checked) -> None:

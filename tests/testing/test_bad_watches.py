@@ -73,6 +73,14 @@ BAD = {
         "the plugin has no watch 'its': did you mean it?",
         rule(hook='watched["its"].get(pod.node)  # here'),
     ),
+    "a lookup without the name of the watch": (
+        "warning (objects): a hook looks up 'node-1' in `watched`, whose keys are the names of the watches",
+        rule(hook="return None if watched.get(pod.node) else NO  # here"),
+    ),
+    "a test without the name of the watch": (
+        'help: write watched["it"].get(KEY)',
+        rule(hook='return NO if "node-7" in watched else None  # here'),
+    ),
     "a key without its namespace": (
         "help: write the key as namespace/name, such as ops/switches",
         rule('return obj.get("data")', 'watched["it"].get("switches") and None', SWITCH),
@@ -104,6 +112,11 @@ HONEST = {
     "the status of a condition": rule(
         'return [one["status"] for one in obj["status"].get("conditions", ()) if one["type"] == "Ready"]'
     ),
+    "a watch that its constructor left out": rule(
+        hook='return NO if "racks" in watched or watched.get("it").get(pod.node) else None'
+    )
+    .replace("watches = ", "def __init__(self): from kruntimes_core import Watch; self.watches = ")
+    .replace("keep=keep", "keep=Rule.keep"),
     "all values": rule(hook='return None if any(watched["it"].values()) else NO'),
     "a switch that closes the cluster": rule(
         'return obj.get("data")',

@@ -46,7 +46,7 @@ def list_plugins(config: str | None, form: str) -> Exit:
 
     The active plugins come first, in the order in which they are called, then the others by name. With
     several profiles, the list repeats for each profile. WEIGHT is shown for scorers only: other plugins have
-    none.
+    none. A version marked (bundled) comes with kruntimes-core, so pip does not list its distribution.
 
     Works even where the scheduler would not start: a broken plugin is a row of the list, and standard error
     says what keeps the scheduler from starting.
@@ -115,5 +115,6 @@ def _table(states: Sequence[PluginState], screen: Screen, *, wide: bool) -> Iter
 
 def _row(state: PluginState) -> tuple[object, ...]:
     hooks = ",".join(state.hooks)
-    about = (state.profile, state.name, state.distribution, state.version, state.state)
+    version = f"{state.version} (bundled)" if state.bundled else state.version
+    about = (state.profile, state.name, state.distribution, version, state.state)
     return (*about, hooks, state.weight, state.why)

@@ -96,7 +96,8 @@ class PluginState:
 
     profile: the profile that this state applies to; None when the configuration cannot be read. hooks: in the
     order of a cycle; empty where the plugin was not or could not be imported. weight: of an active scorer;
-    None for a plugin that does not score. why: why it is not active, in one line; empty when it is.
+    None for a plugin that does not score. why: why it is not active, in one line; empty when it is. bundled:
+    this is the copy that comes with kruntimes-core, which pip does not list.
     """
 
     profile: str | None
@@ -107,6 +108,7 @@ class PluginState:
     hooks: tuple[str, ...] = ()
     weight: int | None = None
     why: str = ""
+    bundled: bool = False
 
 
 def configured_plugins(profile: ConfiguredProfile, registry: PluginRegistry) -> tuple[ConfiguredPlugin, ...]:
@@ -337,12 +339,8 @@ class _ProfileBuilder:
             if other_profile == self.profile.name and name != loaded.name:
                 problem = f"it is plugin {name} of {built.origin} under another name: keep one of the two"
                 raise LoadError(loaded.name, loaded.origin, problem)
-            if other_profile != self.profile.name and not inspect.isclass(loaded.value):
-                problem = (
-                    f"it is a single object that profile {other_profile} already uses, but each profile needs"
-                    " its own instance: name a class in its entry point, or disable it in one of the two"
-                )
-                raise LoadError(loaded.name, loaded.origin, problem)
+            if other_profile != self.profile.name and not loaded.serves_several_profiles:
+                raise LoadError(loaded.name, loaded.origin, _why_not_shared(loaded, other_profile))
 
     def _build(self, plugin: ConfiguredPlugin, loaded: LoadedPlugin) -> ActivePlugin:
         model = loaded.declaration.arguments
@@ -445,6 +443,20 @@ def _check_queue(profiles: Profiles, origin: Origin) -> None:
             raise origin.complaint(("plugins",), f"{owners} each {job}, but only one may: keep one enabled")
 
 
+def _why_not_shared(loaded: LoadedPlugin, other_profile: str) -> str:
+    what, remedy = (
+        "a single object",
+        f"name a class {'after the file' if loaded.file else 'in its entry point'}",
+    )
+    if inspect.ismodule(loaded.value):
+        what = "a module with state (stateful, reserve or queue_key)"
+        remedy = "move its hooks into a class" + ("" if loaded.file else " and name that in its entry point")
+    return (
+        f"it is {what} that profile {other_profile} already uses, but each profile needs its own instance:"
+        f" {remedy}, or disable it in one of the two"
+    )
+
+
 def _why_shadowed(claim: DiscoveredPlugin) -> str:
     if not claim.bundled:
         return f"{claim.shadowed_by} comes first on the path and is used: uninstall one of the two"
@@ -461,4 +473,6 @@ def _state(
     why: str = "",
 ) -> PluginState:
     name = profile.name if profile is not None else None
-    return PluginState(name, claim.name, claim.distribution, claim.version, state, hooks, weight, why)
+    return PluginState(
+        name, claim.name, claim.distribution, claim.version, state, hooks, weight, why, claim.bundled
+    )

@@ -62,6 +62,19 @@ class LoadedPlugin:
     file: PluginFile | None = None
     """Where it comes from, if not from a distribution."""
 
+    @property
+    def keeps_state(self) -> bool:
+        """Whether the contract lets it remember something between calls."""
+        return self.declaration.stateful or not self.hooks.keys().isdisjoint(("queue_key", "reserve"))
+
+    @property
+    def serves_several_profiles(self) -> bool:
+        """Each profile builds its own instance of a class, and they share a module that keeps no state.
+
+        They cannot share an object, because any plugin may keep a cache in `self` without a lock.
+        """
+        return inspect.isclass(self.value) or (inspect.ismodule(self.value) and not self.keeps_state)
+
 
 class PluginRegistry:
     """What is installed, by plugin name. It reads all entry points at once and imports a plugin by `load`."""

@@ -215,8 +215,19 @@ class Reservations:
 
     def check(self) -> None:
         """Check release first: otherwise the other check would use up whatever the plugin leaks."""
-        self._check_release()
-        self._check_idempotence()
+        before = self._reusable_answers()
+        for step in (self._check_release, self._check_idempotence):
+            step()
+            # If `reserve` changes the answers, that was reported as a failure.
+            if self._trial.report.passes(Check.DETERMINISM) and self._reusable_answers() != before:
+                self._warn_of_lasting_change()
+
+    def _warn_of_lasting_change(self) -> None:
+        if "unreserve" in self._trial.plugin.hooks:
+            problem = "unreserve changes what filter or score answer, but the host reuses their answers"
+            advice = "declare stateful = True, or read where Runs ran from a watch of Runs"
+            place = self._trial.place("unreserve")
+            self._trial.report.warn(Check.DETERMINISM, place, problem, advice, self._case.example(self._pod))
 
     def _check_idempotence(self) -> None:
         """`unreserve` changes nothing for a Run that holds nothing."""

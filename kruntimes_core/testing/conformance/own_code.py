@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import dis
 import inspect
 import linecache
@@ -10,6 +11,7 @@ import sys
 import traceback
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Hashable, Iterable, Iterator
+from contextlib import suppress
 from datetime import date, timedelta
 from functools import cached_property
 from itertools import count
@@ -57,6 +59,14 @@ class OwnCode:
         for file in self._modules:
             linecache.checkcache(file)
             yield from ((file, number, text) for number, text in enumerate(linecache.getlines(file), 1))
+
+    def trees(self) -> Iterator[tuple[str, ast.Module]]:
+        """Each file that is Python source, with its syntax tree."""
+        for file in self._modules:
+            linecache.checkcache(file)
+            # An extension has no source, and a file may have been edited since its import.
+            with suppress(SyntaxError, ValueError):
+                yield file, ast.parse("".join(linecache.getlines(file)))
 
     def place(self, file: str, line: int | None) -> str:
         """`FILE:LINE`, relative to the working directory for files below it that are not installed copies."""

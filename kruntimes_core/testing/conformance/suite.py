@@ -9,6 +9,7 @@ import threading
 import time
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 
 from kruntimes_core.framework.configuration.arguments import masked
@@ -33,11 +34,12 @@ from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 from kruntimes_core.testing.conformance import hook_rules, watch_rules
 from kruntimes_core.testing.conformance.cases import Case, Vocabulary, make_cases
 from kruntimes_core.testing.conformance.cost import REUSED_HOOKS, check_cost
+from kruntimes_core.testing.conformance.declarations import check_attributes
 from kruntimes_core.testing.conformance.determinism import check_determinism, check_threads
 from kruntimes_core.testing.conformance.observer import WATCH_IT, CallObserver
 from kruntimes_core.testing.conformance.own_code import OwnCode, texts_in
 from kruntimes_core.testing.conformance.report import Check, ConformanceReport
-from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial, TrialAbortedError
+from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial, TrialAbortedError, brief
 from kruntimes_core.testing.plugins import build_alone
 
 _TEMPLATE_MARK = "TODO(template)"
@@ -127,6 +129,7 @@ class _Suite:
         report.done(Check.LOAD, f"{hooks}; watches {sources}" if sources else hooks)
         watch_rules.check_declaration(self._watched, self._loaded.value)
         watch_rules.check_versions(self._watched)
+        check_attributes(self._watched, self._loaded.value)
         self._check_host_api()
         for name, function in unmarked(self._loaded.value, self._plugin.hooks):
             problem = f"{name} is not marked as a hook, so the host never calls it"
@@ -174,7 +177,21 @@ class _Suite:
             if vocabulary == known and len(self._watched.reads) == reads:
                 break
         watch_rules.check_keys(self._watched)
+        self._check_watch_names()
         return played
+
+    def _check_watch_names(self) -> None:
+        watches = self._plugin.watches
+        # If the constructor chooses the watches, a hook may ask for one by name to learn whether it exists.
+        fixed = watches and self._loaded.declaration.watches.keys() == watches.keys()
+        optional = [] if fixed else list(self._own.texts(self._observer.executed))
+        for place, name in self._watched.unknown_watches.items():
+            if name not in optional:
+                problem = (
+                    f"a hook looks up {brief(name)} in `watched`, whose keys are the names of the watches"
+                )
+                advice = f'write watched["{next(iter(watches), "NAME")}"].get(KEY): this lookup finds nothing'
+                self._report.warn(Check.OBJECTS, self._own.place(*place), problem, advice)
 
     def _texts(self) -> list[str]:
         """The texts of the arguments and of the code that ran. A finding may show them, so no secrets."""
@@ -218,10 +235,7 @@ class _Suite:
     def _check_globals(
         self, before: Mapping[tuple[str, ...], Hashable], played: Sequence[CaseAnswers]
     ) -> None:
-        keeps_state = self._plugin.stateful or not self._plugin.hooks.keys().isdisjoint(
-            ("queue_key", "reserve")
-        )
-        if keeps_state and inspect.ismodule(self._loaded.value):
+        if self._loaded.keeps_state and inspect.ismodule(self._loaded.value):
             self._report.skip(Check.GLOBALS, "a module keeps its state in globals")
             return
         after = self._own.shared()
@@ -281,14 +295,26 @@ class _Suite:
     def _check_other_instances(self, played: Sequence[CaseAnswers]) -> None:
         try:
             self._check_determinism(played)
-            if not inspect.isclass(self._loaded.value):
-                self._report.skip(Check.THREADS, "only a class can serve two profiles")
+            if not self._loaded.serves_several_profiles:
+                self._report.skip(Check.THREADS, "it can serve only one profile")
             elif self._report.passes(Check.DETERMINISM, Check.GLOBALS):
-                check_threads(self._new_trial, played)
-                self._report.done(Check.THREADS, "two instances work side by side")
+                self._check_threads(played)
         except LoadError as error:
             advice = "the host builds one for each profile and each reload, while the others still exist"
             self._report.fail(Check.THREADS, "", f"another instance fails: {error.cause}", advice)
+
+    def _check_threads(self, played: Sequence[CaseAnswers]) -> None:
+        if inspect.isclass(self._loaded.value):
+            check_threads(self._new_trial, played)
+            self._report.done(Check.THREADS, "two instances work side by side")
+            return
+        # These are only warnings, because such a module still works in one profile.
+        apart = ConformanceReport(self._report.plugin, self._report.origin)
+        check_threads(lambda current: replace(self._new_trial(current), report=apart), played)
+        advice = "all profiles share a module: make it a class, and keep what the hooks use in `self`"
+        for one in apart.findings():
+            self._report.warn(Check.THREADS, one.place, one.problem, advice, one.example)
+        self._report.done(Check.THREADS, "two profiles can share it")
 
     def _check_determinism(self, played: Sequence[CaseAnswers]) -> None:
         if not self._answers_are_reused:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
+from types import MappingProxyType
 from typing import Any
 
 from kruntimes_core.engine.scheduling_queue.queue_sort import check_key
@@ -25,6 +26,7 @@ from kruntimes_core.testing.conformance.cases import Case
 from kruntimes_core.testing.conformance.observer import CallObserver, Effect, SideEffect
 from kruntimes_core.testing.conformance.own_code import OwnCode
 from kruntimes_core.testing.conformance.report import Check, ConformanceReport
+from kruntimes_core.testing.conformance.watch_names import NotingWatched, UnknownWatches
 
 NO_ANSWER: Any = object()
 """Stands in for an answer if the call failed (the report says so), or if the Run is invalid."""
@@ -78,6 +80,7 @@ class Trial:
     """Whether a missing field is only a warning, because the check does not know the fields of the object."""
     reads: WatchReads = field(default_factory=WatchReads)
     """What all calls read of `watched`."""
+    unknown_watches: UnknownWatches = field(default_factory=dict)
     _calls: int = 0
     _elapsed_seconds: float = 0.0
     _processor_seconds: float = 0.0
@@ -132,7 +135,8 @@ class Trial:
         if hook not in self.plugin.hooks:
             return None
         watched = WatchedArgument(self.plugin, case.snapshot.watched, self.reads)
-        given = case.arguments | {"pod": pod, "watched": watched.value} | more
+        noting = MappingProxyType(NotingWatched(watched.value, self.unknown_watches))
+        given = case.arguments | {"pod": pod, "watched": noting} | more
         arguments = [given[name] for name in self.plugin.hooks[hook].names]
         example = f"the scores {brief(list(more['scores']))}" if "scores" in more else case.example(pod)
         example += f"; {more['situation']}" if more.get("situation") else ""

@@ -121,6 +121,7 @@ def test_a_configuration_decides_what_is_active(
         "hooks": ["score"],
         "weight": 3,
         "why": None,
+        "bundled": False,
     }
     assert [plugin["state"] for plugin in document["plugins"]] == ["active", "active", "disabled"]
     assert document["plugins"][2]["why"] == "named in plugins.disabled"

@@ -1,5 +1,7 @@
 """`kruntimes config rbac` grants what plugins watch, and no more."""
 
+import sys
+
 import pytest
 import yaml
 
@@ -49,6 +51,18 @@ def test_the_rules_follow_the_arguments_of_plugins_in_any_profile(tmp_path, caps
     shown = capsys.readouterr()
     assert yaml.safe_load(shown.out) == {"rbac": {"pluginWatches": []}}
     assert "no active plugin watches anything" in shown.err
+
+
+def test_the_rules_include_those_of_a_plugin_file(tmp_path, capsys, monkeypatch):
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    (tmp_path / "rule.py").write_text(
+        "from kruntimes_core import Watch, hookimpl\n"
+        'watches = {"it": Watch("namespaces", keep=len)}\n'
+        "@hookimpl\ndef filter(watched): ...\n"
+    )
+    assert main(["config", "rbac", "--plugin", str(tmp_path / "rule.py")]) == 0
+    granted = yaml.safe_load(capsys.readouterr().out)["rbac"]["pluginWatches"]
+    assert granted == [{"apiGroup": "", "resource": "namespaces"}]
 
 
 @pytest.mark.parametrize(

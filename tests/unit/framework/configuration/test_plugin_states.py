@@ -250,16 +250,32 @@ def test_one_class_is_not_two_plugins_of_a_profile(environment: Any) -> None:
     assert len(build_profiles(alone, registry).all[0].plugins) == 6
 
 
-@pytest.mark.parametrize("value", [":built", ""])
-def test_one_object_is_not_in_two_profiles(environment: Any, value: str) -> None:
+def test_profiles_share_a_module_without_state(environment: Any) -> None:
+    environment.supplied()
+    environment.install("Shared", "@hookimpl\ndef filter(pod): ...\n", value="")
+    two = load_configuration("profiles: [{name: batch, runtimes: [torch]}]", "c.yaml")
+    assert [one.plugins[-1].name for one in build_profiles(two, environment.registry()).all] == ["Shared"] * 2
+
+
+@pytest.mark.parametrize(
+    ("value", "state", "remedy"),
+    [
+        (":built", "", "name a class in its entry point"),
+        ("", "stateful = True", "move its hooks into a class"),
+        ("", "@hookimpl\ndef reserve(): ...", "move its hooks into a class"),
+    ],
+)
+def test_an_object_or_a_module_with_state_is_not_in_two_profiles(
+    environment: Any, value: str, state: str, remedy: str
+) -> None:
     environment.supplied()
     source = (
         "class {name}:\n  @hookimpl\n  def filter(self, pod): ...\nbuilt = {name}()\n"
         "@hookimpl\ndef filter(pod): ...\n"
     )
-    environment.install("Shared", source, value=value)
+    environment.install("Shared", source + state, value=value)
     two = "profiles: [{name: batch, runtimes: [torch]"
-    with pytest.raises(LoadError, match="that profile default already uses"):
+    with pytest.raises(LoadError, match=f"that profile default already uses.*: {remedy}"):
         build_profiles(load_configuration(two + "}]", "c.yaml"), environment.registry())
     apart = load_configuration(two + ", plugins: {disabled: [Shared]}}]", "c.yaml")
     assert len(build_profiles(apart, environment.registry()).all) == 2

@@ -5,6 +5,7 @@ import sys
 
 import pytest
 
+from kruntimes_core.cli.main import main
 from kruntimes_core.framework.configuration import build_profiles, describe_plugins, load_configuration
 from kruntimes_core.framework.plugin_registry import PluginRegistry, bundled, registry
 from kruntimes_core.model.messages import InputError
@@ -49,6 +50,13 @@ def refusal():
     with pytest.raises(InputError) as caught:
         build_profiles(CONFIGURATION, PluginRegistry())
     return str(caught.value)
+
+
+def test_the_list_marks_it_and_no_installed_plugin(environment, capsys):
+    environment.install("Other", OFF)
+    main(["plugins", "list"])
+    rows = [line.split()[:4] for line in capsys.readouterr().out.splitlines()[1:]]
+    assert rows == [["RunAffinity", OURS, "2.0", "(bundled)"], ["Other", "acme-other", "1.0", "off"]]
 
 
 def test_it_is_imported_only_when_needed_and_no_stray_module_is_taken_for_it(environment):

@@ -1,0 +1,81 @@
+"""Attributes that the host ignores, although their author probably meant them as declarations."""
+
+from __future__ import annotations
+
+import ast
+import inspect
+from collections.abc import Iterator, Mapping
+from difflib import get_close_matches
+
+from kruntimes_core.testing.conformance.own_code import OwnCode
+from kruntimes_core.testing.conformance.report import Check
+from kruntimes_core.testing.conformance.trial import Trial
+
+_DECLARATIONS: dict[str, type | tuple[type, ...]] = {
+    "Arguments": type,
+    "group_label": str,
+    "host_api": str,
+    "normalize_keeps_best": bool,
+    "on_by_default": bool,
+    "provides": (set, frozenset, tuple, list),
+    "reasons": Mapping,
+    "stateful": bool,
+    "watches": Mapping,
+}
+"""The attributes that the host reads, with the types of their values."""
+_SIMILARITY = 0.8
+_ABSENT = object()
+
+
+def check_attributes(trial: Trial, declared_by: object) -> None:
+    """Warn of misspelt and misplaced declarations. declared_by: the class, module or object."""
+    owner = getattr(next(iter(trial.plugin.hooks.values())).function, "__self__", declared_by)
+    suspects = list(_suspects(owner))
+    read, assigned = _names(trial.own) if suspects else (set(), {})
+    for name, problem, advice in suspects:
+        # What the plugin reads itself has a purpose of its own.
+        if name in assigned and name not in read:
+            trial.report.warn(Check.LOAD, assigned[name], problem, advice)
+
+
+def _suspects(owner: object) -> Iterator[tuple[str, str, str]]:
+    """The attributes that resemble a missing declaration in name and type, each with problem and advice."""
+    missing = {
+        _plain(name): name
+        for name in _DECLARATIONS
+        if inspect.getattr_static(owner, name, _ABSENT) is _ABSENT
+    }
+    for name in dir(owner):
+        for similar in get_close_matches(_plain(name), missing, cutoff=_SIMILARITY):
+            meant = missing[similar]
+            if not name.startswith("_") and _has_type_of(meant, owner, name):
+                yield name, f"the host ignores the attribute {name}", f"write {meant}, or remove it"
+    module = inspect.getmodule(owner if inspect.isclass(owner) else type(owner))
+    for name in () if inspect.ismodule(owner) else missing.values():
+        if _has_type_of(name, module, name):
+            yield name, f"the host ignores {name} outside of the class", "move it into the plugin's class"
+
+
+def _has_type_of(declaration: str, owner: object, name: str) -> bool:
+    return isinstance(inspect.getattr_static(owner, name, None), _DECLARATIONS[declaration])
+
+
+def _plain(name: str) -> str:
+    return name.replace("_", "").lower()
+
+
+def _names(own: OwnCode) -> tuple[set[str], dict[str, str]]:
+    """The variables and attributes that the plugin's source reads, and a place where it assigns each."""
+    read: set[str] = set()
+    assigned: dict[str, str] = {}
+    for file, tree in own.trees():
+        for node in ast.walk(tree):
+            if isinstance(node, ast.ClassDef):
+                assigned.setdefault(node.name, own.place(file, node.lineno))
+            elif isinstance(node, ast.Name | ast.Attribute):
+                name = node.id if isinstance(node, ast.Name) else node.attr
+                if isinstance(node.ctx, ast.Load):
+                    read.add(name)
+                else:
+                    assigned.setdefault(name, own.place(file, node.lineno))
+    return read, assigned
