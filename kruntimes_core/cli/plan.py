@@ -257,7 +257,7 @@ def _planned(
     if access is not None:
         world = access.with_watched(world, profiles)
     else:
-        print_notes(world.watched.absent(profiles))
+        print_notes([*world.watched.absent(profiles), *world.watched.guessed_keys(profiles)])
         print_notes(world.watched.doubtful(profiles, lambda: effective_document(configuration, registry)))
         reading = replace(reading, skipped=reading.skipped - world.watched.used(profiles))
     planner = Planner(

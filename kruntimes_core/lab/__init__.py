@@ -1,7 +1,7 @@
 """Tools around the scheduler: offline plans, an embedded API server, simulated Runtimes and benches.
 
 `virtual_time.py` is the one driver of the engine under the planner, the simulator, the engine's bench and the
-testing kit. Where to change what:
+testing kit; `watch_feed.py` shows their objects to the watches of plugins. Where to change what:
 
 - what simulated Pods do, or the demo: `runtimes/` and `dev/workload.py`;
 - what happens in a simulation, or its result: `simulation/simulator.py` and `simulation/results.py`;

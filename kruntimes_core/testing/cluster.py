@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from copy import deepcopy
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
@@ -13,20 +14,22 @@ from typing import Any, TypedDict, Unpack
 
 from kruntimes_core.engine.api_calls import Refused, Write, WriteAnswer
 from kruntimes_core.engine.decisions import Decision, candidates_document
-from kruntimes_core.engine.events import ObjectChanged, ObjectsGiven
-from kruntimes_core.framework.configuration import SUPPLIED
+from kruntimes_core.engine.events import ObjectsGiven
+from kruntimes_core.framework.configuration import SUPPLIED, Profiles
 from kruntimes_core.framework.hookspecs import SINGLE_HOOKS
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import Runner
+from kruntimes_core.lab.offline_plan.as_stored import DEFINITION, has_namespaces
+from kruntimes_core.lab.watch_feed import WatchFeed
 from kruntimes_core.model.fields import members
 from kruntimes_core.model.messages import did_you_mean
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.selectors import Affinity, AffinityTerm
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.model.validation import check_text, check_texts, mapping
-from kruntimes_core.model.watch import CORE_WITH_NAMESPACE, object_key, plural_of, selects, source_of
+from kruntimes_core.model.watch import object_key
 from kruntimes_core.testing.builders import NAMESPACE, RUNTIME, checked_timeout
-from kruntimes_core.testing.harness import PODS, RUNS, Host, apply
+from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES, Host, apply
 from kruntimes_core.testing.objects import Object, affinity_object, term_object, time_text
 from kruntimes_core.testing.plugins import active_plugin, profiles_of, supplied_plugins
 
@@ -75,6 +78,18 @@ class Placement:
         return candidates_document(self._decision, Runner) if self._decision is not None else []
 
 
+class _FeedingHost(Host):
+    """A host that also shows the Runs, Pods and workspaces of its server to the watches of plugins."""
+
+    def __init__(self, profiles: Profiles, *, reuse: bool) -> None:
+        super().__init__(profiles, reuse=reuse)
+        self.feed = WatchFeed(self)
+        self.server.api.observers.append(lambda write: self.feed.changed(write.before, write.after))
+
+    def deliver(self) -> bool:
+        return super().deliver() or self.feed.keep_once()
+
+
 class Cluster:
     """Pods, Runs and a scheduler with the supplied plugins. Other plugins take part once they are enabled.
 
@@ -87,14 +102,14 @@ class Cluster:
     def __init__(self, *, reuse: bool = True) -> None:
         """reuse: False makes the host call the hooks for each decision, instead of reusing their answers."""
         self._plugins = {plugin.name: plugin for plugin in supplied_plugins()}
-        self._host = Host(profiles_of(*self._plugins.values()), reuse=reuse)
+        self._host = _FeedingHost(profiles_of(*self._plugins.values()), reuse=reuse)
         self._host.engine.journal.listeners.append(self._decided)
         self._namespaces: dict[str, dict[str, str]] = {RUNS: {}, PODS: {}}
         self._decisions: dict[str, Decision] = {}
         self._errors: list[PluginError] = []
         self._numbers = count(1)
-        self._objects: dict[tuple[str, str, str], str] = {}
-        """As JSON, so that neither a test nor a `keep` can change them; by API group, kind and key."""
+        self._objects: dict[tuple[str, str, str], Object] = {}
+        """Copies of what `apply` got, by API group, kind and key."""
 
     # Plugins
 
@@ -185,10 +200,13 @@ class Cluster:
         check_text("the object's apiVersion", mapping("the object", obj).get("apiVersion"))
         check_text("the object's kind", obj.get("kind"))
         check_text("the object's metadata.name", members(obj.get("metadata")).get("name"))
-        group = obj["apiVersion"].rpartition("/")[0]
-        if not group and plural_of(obj["kind"]) in CORE_WITH_NAMESPACE:
-            obj = {**obj, "metadata": {"namespace": NAMESPACE, **obj["metadata"]}}
-        self._replace((group, obj["kind"], object_key(obj)), json.dumps(dict(obj)))
+        stored = json.loads(json.dumps(dict(obj)))
+        namespaced = has_namespaces(obj, (one for one in self._objects.values() if one["kind"] == DEFINITION))
+        if namespaced:
+            stored["metadata"]["namespace"] = stored["metadata"].get("namespace") or NAMESPACE
+        elif namespaced is not None:
+            stored["metadata"].pop("namespace", None)
+        self._replace((obj["apiVersion"].rpartition("/")[0], obj["kind"], object_key(stored)), stored)
 
     def node(self, name: str, labels: Mapping[str, str] | None = None) -> None:
         """Add or replace a Node. Pods name their Node in `pods`, which does not create it."""
@@ -320,19 +338,15 @@ class Cluster:
     def _reload(self) -> None:
         self._host.engine.reload(profiles_of(*self._plugins.values()), self._host.now)
         if self._host.engine.watches.unlisted:
-            self._host.tell(ObjectsGiven(tuple(map(json.loads, self._objects.values()))))
+            own = [obj for kind in (RUNS, PODS, WORKSPACES) for obj in self._host.server.all(kind)]
+            self._host.tell(ObjectsGiven(tuple(deepcopy([*own, *self._objects.values()]))))
         self.settle()
 
-    def _replace(self, identity: tuple[str, str, str], encoded: str | None) -> None:
-        """Tell each watch as an API server would: an object that leaves a selector is gone."""
+    def _replace(self, identity: tuple[str, str, str], obj: Object | None) -> None:
         former = self._objects.pop(identity, None)
-        if encoded is not None:
-            self._objects[identity] = encoded
-        for watch in [store.watch for store in self._host.engine.watches.stores]:
-            if encoded is not None and selects(watch, obj := json.loads(encoded)):
-                self._host.tell(ObjectChanged(source_of(watch), identity[2], obj))
-            elif former is not None and selects(watch, json.loads(former)):
-                self._host.tell(ObjectChanged(source_of(watch), identity[2], None))
+        if obj is not None:
+            self._objects[identity] = obj
+        self._host.feed.changed(former, obj)
         self.settle()
 
     def _decided(self, decision: Decision) -> None:

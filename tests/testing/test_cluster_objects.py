@@ -79,3 +79,56 @@ def test_a_keep_that_fails_raises_where_its_value_is_read():
 def test_a_mistake_is_named(call, error, text):
     with pytest.raises(error, match=text):
         call(Cluster())
+
+
+def phase_of(run):
+    return run["status"].pop("phase")
+
+
+def test_watches_see_the_runs_of_the_cluster_also_ended_ones_and_those_from_before():
+    cluster = Cluster()
+    cluster.pods("py-0", runs=9)
+    cluster.running("build", on="py-0")
+    ended = Watch("runs.kruntimes.io", version="v1alpha1", keep=lambda run: phase_of(run) == "Succeeded")
+    cluster.enable(needs(ended, "team-a/build"))
+    assert cluster.place("test").reason == "Absent"
+    cluster.end("build")
+    assert cluster.run("test").pod == "py-0"
+    cluster.enable(needs(Watch("runs.kruntimes.io", version="v1alpha1", keep=phase_of), "team-a/build"))
+    assert cluster.place("later").pod == "py-0"
+
+
+def test_watches_see_pods_change_and_go():
+    cluster = cluster_with(needs(Watch("pods", selector="cache", keep=lambda _: True), "team-a/py-1"))
+    cluster.pods("py-1", ready=False)
+    assert cluster.place("a").pod is None
+    cluster.label_pod("py-1", {"cache": ""})
+    assert cluster.run("a").pod == "py-0"
+    cluster.delete_pod("py-1")
+    assert cluster.place("b").reason == "Absent"
+
+
+def test_watches_see_workspaces():
+    watch = Watch("persistentworkspaces.kruntimes.io", version="v1alpha1", keep=lambda _: True)
+    cluster = cluster_with(needs(watch, "team-a/ws"))
+    assert cluster.place("a").pod is None
+    cluster.workspace("ws")
+    assert cluster.run("a").pod == "py-0"
+
+
+@pytest.mark.parametrize(
+    ("resource", "version", "kind", "scope", "namespace", "key"),
+    [
+        ("deployments.apps", "apps/v1", "Deployment", None, None, "team-a/x"),
+        ("nodes", "v1", "Node", None, "ops", "x"),
+        ("racks.example.com", "example.com/v1", "Rack", "Namespaced", None, "team-a/x"),
+        ("racks.example.com", "example.com/v1", "Rack", "Cluster", "ops", "x"),
+    ],
+)
+def test_an_object_gets_the_key_that_kubectl_apply_gives_it(resource, version, kind, scope, namespace, key):
+    cluster = cluster_with(needs(Watch(resource, keep=lambda _: True), key))
+    definition = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
+    spec = {"group": "example.com", "names": {"kind": "Rack"}, "scope": scope}
+    cluster.apply(definition | {"metadata": {"name": "racks.example.com"}, "spec": spec})
+    cluster.apply({"apiVersion": version, "kind": kind, "metadata": {"name": "x", "namespace": namespace}})
+    assert cluster.place("a").pod == "py-0"

@@ -11,6 +11,7 @@ from kruntimes_core.cli.commands import with_time_limit
 from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles, effective_document
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
 from kruntimes_core.lab.offline_plan.watched_input import declared_watches
+from kruntimes_core.lab.simulation.own_objects import supplies
 from kruntimes_core.lab.simulation.simulator import Simulator
 from kruntimes_core.lab.simulation.workload import Workload
 from kruntimes_core.output.screen import follow, print_notes
@@ -41,7 +42,8 @@ def started(
 
 def _lacking(workload: Workload, profiles: Profiles) -> Iterator[str]:
     """A line for what a plugin watches, and the workload does not have."""
-    yield from workload.watched.absent(profiles)
+    yield from workload.watched.absent(profiles, lambda watch: supplies(workload, watch))
+    yield from workload.watched.guessed_keys(profiles)
     plugins = [one.plugin for one in declared_watches(profiles) if one.watch.resource == "nodes"]
     if plugins and not any(one.pod.node for one in workload.pods):
         remedy = "give nodes in the scenario's fleet, or Pods with -f"

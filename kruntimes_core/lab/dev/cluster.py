@@ -21,6 +21,7 @@ from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.lab.apiserver.http.embedded import EmbeddedServer
+from kruntimes_core.lab.dev.metrics_api import serve_metrics
 from kruntimes_core.lab.dev.nodes import create_nodes
 from kruntimes_core.lab.dev.overview import RunCounts
 from kruntimes_core.lab.dev.workload import NAMESPACE, Submission, feed, runtime
@@ -172,6 +173,7 @@ async def dev_cluster(
             behaviour=settings.behaviour, transport=for_pods, clock=clock, random=random, log=log
         )
         create_nodes(server.api)
+        serve_metrics(server.api, placing.profiles)
         _create_runtimes(server, settings)
         yield DevCluster(server, scheduler, runtimes, counts, settings.stall_seconds)
 

@@ -78,7 +78,7 @@ class RunCounts:
 
     def note(self, write: AcceptedWrite) -> None:
         """Count an accepted write."""
-        if write.plural == "pods" and write.after is not None:
+        if (write.group, write.plural) == ("", "pods") and write.after is not None:
             self.runtimes.add((metadata_of(write.after)["namespace"], runtime_of(write.after)))
         if write.plural == "runs":
             self._run(write.before, write.after)

@@ -6,18 +6,19 @@ The decoder trusts the server and takes a field of a wrong type as missing. No s
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime
 from typing import Any
 
 from kruntimes_core.lab.offline_plan.field_lines import Place, Step, name_place
 from kruntimes_core.lab.offline_plan.manifests import GROUP, POD, RUN, WORKSPACE, Manifest, identify
-from kruntimes_core.model.fields import members
+from kruntimes_core.model.fields import members, text
 from kruntimes_core.model.messages import InputError, quoted
 from kruntimes_core.model.pod import RUNTIME_LABEL
 from kruntimes_core.model.times import parse_time
-from kruntimes_core.model.watch import object_key
+from kruntimes_core.model.watch import Object, object_key
 
+DEFINITION = "CustomResourceDefinition"
 _ANY_KEY = object()
 _TEXTS = {_ANY_KEY: str}
 _TIMES = {"creationTimestamp": datetime, "deletionTimestamp": datetime}
@@ -44,13 +45,13 @@ _WATCHED_SHAPE: dict[str, Any] = {"metadata": {"labels": _TEXTS, "annotations": 
 _WITHOUT_NAMESPACE = re.compile(
     "Node|Namespace|PersistentVolume|ComponentStatus|CSI(Driver|Node)|VolumeAttachment|ResourceSlice"
     "|APIService|CustomResourceDefinition|CertificateSigningRequest|IPAddress|ServiceCIDR|FlowSchema"
-    "|StorageVersion|DeviceTaintRule|Cluster.+|.+Class|.+Configuration|.+AdmissionPolicy(Binding)?"
+    "|NodeMetrics|StorageVersion|DeviceTaintRule|Cluster.+|.+Class|.+Configuration|.+AdmissionPolicy(Binding)?"
 )
 """Of the kinds that Kubernetes itself has."""
 _BUILT_IN_GROUP = re.compile(
     r"[a-z]*|(admissionregistration|apiextensions|apiregistration|certificates|coordination|discovery|events"
-    r"|(flowcontrol|internal)\.apiserver|networking|node|rbac\.authorization|resource|scheduling|storage)"
-    r"\.k8s\.io"
+    r"|(flowcontrol|internal)\.apiserver|metrics|networking|node|rbac\.authorization|resource|scheduling"
+    r"|storage)\.k8s\.io"
 )
 _WANTED = {
     str: "text: put it in quotes",
@@ -81,19 +82,30 @@ def store(manifest: Manifest) -> tuple[Place, str] | None:
     return _refused(manifest, _SHAPES[manifest.kind], f"{metadata['namespace']}/{metadata['name']}")
 
 
+def has_namespaces(obj: Object, definitions: Iterable[Object]) -> bool | None:
+    """Whether the kind of an object has namespaces; None for a custom resource without its definition."""
+    group = obj["apiVersion"].rpartition("/")[0]
+    if group == GROUP:
+        return True
+    if _BUILT_IN_GROUP.fullmatch(group):
+        return not _WITHOUT_NAMESPACE.fullmatch(obj["kind"])
+    for spec in (members(one.get("spec")) for one in definitions):
+        if (spec.get("group"), members(spec.get("names")).get("kind")) == (group, obj["kind"]):
+            return {"Namespaced": True, "Cluster": False}.get(text(spec.get("scope")))
+    return None
+
+
 def store_watched(manifest: Manifest, namespace: str, namespaced: bool) -> None:
     """Complete an object of any kind in place. Raises `InputError` for one that a server would refuse.
 
-    namespace: for an object that names none. namespaced: whether its kind has namespaces, if that is unknown.
+    namespace: for an object that names none. namespaced: whether its kind has namespaces.
     """
     content, group = manifest.content, manifest.content["apiVersion"].rpartition("/")[0]
-    if _BUILT_IN_GROUP.fullmatch(group):
-        namespaced = not _WITHOUT_NAMESPACE.fullmatch(manifest.kind)
     identity, metadata, shapes = identify(manifest, namespace), content["metadata"], _WATCHED_SHAPE
     metadata.pop("managedFields", None)  # as the scheduler does
     if identity.invented:
         del metadata["uid"]
-    if not namespaced and group != GROUP:
+    if not namespaced:
         del metadata["namespace"]
     _nulls_as_text(metadata, "labels", "annotations")
     if (group, manifest.kind) == ("", "ConfigMap"):

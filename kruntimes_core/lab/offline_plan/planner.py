@@ -40,14 +40,17 @@ from kruntimes_core.explanation import (
 from kruntimes_core.explanation.queue_document import QueueDocument, queue_document
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import CurrentCall, PluginError, Profile
+from kruntimes_core.lab.apiserver.patches import merge_patched
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, PodStates, pod_states
 from kruntimes_core.lab.offline_plan.dumped_history import DumpedHistory
 from kruntimes_core.lab.offline_plan.watched_input import WatchedInput
 from kruntimes_core.lab.virtual_time import VirtualTimeDriver
+from kruntimes_core.lab.watch_feed import RUNS, WatchFeed
 from kruntimes_core.model.messages import InputError, object_hint, quoted
 from kruntimes_core.model.pod import PodObservation
 from kruntimes_core.model.run import Phase, Run, RunObservation
 from kruntimes_core.model.times import format_time
+from kruntimes_core.model.watch import Object, PackedObject
 from kruntimes_core.model.workspace import WorkspaceObservation
 
 
@@ -275,8 +278,33 @@ class Planner:
         return None if uid in self._world.invented_uids else uid
 
 
+def _packed(obj: Object) -> PackedObject:
+    return obj if isinstance(obj, PackedObject) else PackedObject(dict(obj))
+
+
 class _Moment(VirtualTimeDriver):
-    """A cluster that applies every write. No watch event follows, so all reservations stay."""
+    """A cluster that applies every write. Only the watches of plugins see it, so all reservations stay."""
+
+    def __init__(self, profiles: Profiles, settings: Settings, wall: datetime, current: CurrentCall) -> None:
+        super().__init__(profiles, settings, wall, current=current)
+        self._feed = WatchFeed(self)
+        self._watched_runs: dict[str, PackedObject] = {}
+        """By key; packed, because a `keep` may change the objects that it gets."""
+
+    def tell(self, event: events.Event) -> None:
+        if isinstance(event, events.ObjectsListed) and event.source.resource == RUNS:
+            self._watched_runs.update({key: _packed(run) for key, run in event.objects.items()})
+        elif isinstance(event, events.ObjectChanged) and event.source.resource == RUNS and event.object:
+            self._watched_runs[event.key] = _packed(event.object)
+        super().tell(event)
+
+    def deliver(self) -> bool:
+        return self._feed.keep_once()
 
     def serve_write(self, write: Write) -> Applied:
+        status, packed = write.body["status"], self._watched_runs.get(f"{write.namespace}/{write.name}")
+        # Messages are left out: a plugin that reacts to them could keep the plan from ending.
+        if packed is not None and status.get("phase") != Phase.PENDING:
+            run = packed.unpacked()
+            self._feed.changed(run, merge_patched(run, {"status": status}))
         return Applied(write.guard)

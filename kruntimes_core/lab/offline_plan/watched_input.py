@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, NamedTuple
@@ -16,7 +16,7 @@ from kruntimes_core.engine import events
 from kruntimes_core.engine.state_dump import DUMP_API_VERSION
 from kruntimes_core.engine.watches import FORBIDDEN, NOT_LISTED
 from kruntimes_core.framework.profile import Profiles
-from kruntimes_core.lab.offline_plan.as_stored import store_watched
+from kruntimes_core.lab.offline_plan.as_stored import DEFINITION, has_namespaces, store_watched
 from kruntimes_core.lab.offline_plan.field_lines import Place, name_place, name_places
 from kruntimes_core.lab.offline_plan.manifests import Manifest, manifests_in
 from kruntimes_core.lab.offline_plan.sources import InputSource
@@ -78,6 +78,10 @@ class WatchedInput:
     """Instead of files: what a cluster answered."""
     follows_dump: bool = True
     """Whether what a dump's scheduler lacked is missing here too; else there are no such objects."""
+    simulated_pods: Mapping[str, str] = field(default_factory=dict)
+    """The UIDs of the Runtime Pods that a simulation took from these files, by key."""
+    left_out_runs: Sequence[str] = ()
+    """The keys of the Runs that came with those Pods. A simulation begins without them."""
     _selected: dict[object, list[Manifest]] = field(default_factory=dict, init=False, repr=False)
 
     def events(self, profiles: Profiles) -> list[events.WatchEvent]:
@@ -97,17 +101,37 @@ class WatchedInput:
                 changed[source, key] = events.ObjectChanged(source, key, _copy(manifest.content))
         return [*lacking, *given, *changed.values(), *self.listed]
 
-    def absent(self, profiles: Profiles) -> list[str]:
-        """A line for each watch for which the files have nothing."""
+    def lacking(self, profiles: Profiles) -> list[DeclaredWatch]:
+        """The watches for which the files have nothing."""
+        return [
+            one
+            for one in declared_watches(profiles)
+            if not self._objects(one.watch)
+            and ((dumped := self._dumped(one)) is None or (dumped.missing and not self.follows_dump))
+        ]
+
+    def absent(self, profiles: Profiles, supplied: Callable[[Watch], bool] = lambda _: False) -> list[str]:
+        """A line for each of these. supplied: whether the command itself has objects for a watch."""
         lines = []
-        for one in declared_watches(profiles):
-            watch, dumped = one.watch, self._dumped(one)
-            if not self._objects(watch) and (dumped is None or (dumped.missing and not self.follows_dump)):
+        for one in self.lacking(profiles):
+            if not supplied(watch := one.watch):
                 what = source_of(watch).title + (f" with {watch.selector}" if watch.selector else "")
                 lines.append(
                     f"the input has no {what}, which the plugin {one.plugin} watches: if the cluster has"
                     f" some, add {_listing(watch)}"
                 )
+        return list(dict.fromkeys(lines))
+
+    def guessed_keys(self, profiles: Profiles) -> list[str]:
+        """A line for each custom resource whose objects get no namespace, although they may need one."""
+        lines = [
+            f"no {found[0].kind} of the input names a namespace, so plugins find each by its name alone:"
+            f" add a namespace, or the CustomResourceDefinition {one.watch.resource}"
+            for one in declared_watches(profiles)
+            if (found := self._objects(one.watch))
+            and "namespace" not in found[0].content["metadata"]
+            and has_namespaces(found[0].content, self._definitions) is None
+        ]
         return list(dict.fromkeys(lines))
 
     def doubtful(self, profiles: Profiles, configuration: Callable[[], Mapping[str, Any]]) -> list[str]:
@@ -172,16 +196,21 @@ class WatchedInput:
     def _select(self, watch: Watch) -> list[Manifest]:
         any_of_kind = replace(watch, namespace=None, selector="")
         of_kind = [one for one in self._read[0] if selects(any_of_kind, one.content)]
-        # Without an API server, only these signs tell that a custom resource has namespaces.
+        # Without its definition, only these signs tell that a custom resource has namespaces.
         named = watch.namespace or any(
             members(one.content.get("metadata")).get("namespace") for one in of_kind
         )
         stored = [replace(one, content=_copy(one.content)) for one in of_kind]
         for one in stored:
-            store_watched(one, self.namespace, namespaced=bool(named))
+            known = has_namespaces(one.content, self._definitions)
+            store_watched(one, self.namespace, namespaced=bool(named) if known is None else known)
         found = [one for one in stored if selects(watch, one.content)]
         _check_repeats(found)
         return found
+
+    @cached_property
+    def _definitions(self) -> list[Object]:
+        return [one.content for one in self._read[0] if one.kind == DEFINITION]
 
     @cached_property
     def _read(self) -> tuple[list[Manifest], list[_Dumped]]:

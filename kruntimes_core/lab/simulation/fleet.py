@@ -125,6 +125,10 @@ def read_dump(filenames: Sequence[str], note: Note) -> Fleet:
     stay = f"; not available throughout: {unavailable}" if unavailable else ""
     stay += f"; drained throughout: {drained}" if drained else ""
     note(f"simulating the {counted(len(pods), 'Pod')} of {named} as idle{left_out}{stay}")
-    return Fleet(
-        pods, [seen.workspace for seen in world.workspaces], files, replace(world.watched, follows_dump=False)
+    watched = replace(
+        world.watched,
+        follows_dump=False,
+        simulated_pods={f"{one.pod.namespace}/{one.pod.name}": one.pod.uid for one in pods},
+        left_out_runs=[f"{seen.run.namespace}/{seen.run.name}" for seen in world.runs],
     )
+    return Fleet(pods, [seen.workspace for seen in world.workspaces], files, watched)

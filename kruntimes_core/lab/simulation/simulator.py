@@ -24,8 +24,10 @@ from kruntimes_core.engine.plugin_work import Work, WorkResult
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import CurrentCall, PluginError
 from kruntimes_core.framework.runtime import PluginFailure
+from kruntimes_core.lab.simulation.own_objects import OwnPods, OwnRuns, remove_unsimulated
 from kruntimes_core.lab.simulation.workload import Arrival, FleetPod, Workload
 from kruntimes_core.lab.virtual_time import VirtualTimeDriver
+from kruntimes_core.lab.watch_feed import PODS, RUNS, WatchFeed
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.pod import PodObservation, RuntimePod, Unavailability, offers_capacity
@@ -102,6 +104,10 @@ class Simulator(VirtualTimeDriver):
         self._draining: dict[str, RuntimePod] = {}
         self._settled = 0
         """How many Runs are placed or have failed."""
+        self._feed = feed = WatchFeed(self)
+        self._own_runs = OwnRuns(self, feed) if feed.wants(RUNS) else None
+        self._own_pods = OwnPods(self, feed, workload) if feed.wants(PODS) else None
+        self._feeds = bool(self._own_runs or self._own_pods)
 
     @property
     def seconds(self) -> float:
@@ -140,6 +146,7 @@ class Simulator(VirtualTimeDriver):
         self.tell(events.WorkspacesListed(observations=workspaces))
         for event in workload.watched.events(self.engine.profiles):
             self.tell(event)
+        remove_unsimulated(self, workload)
         self.work()  # `keep` sees every object before the first decision
         self.engine.lead(self.now)
         for one in workload.pods:
@@ -206,13 +213,18 @@ class Simulator(VirtualTimeDriver):
             affinity=template.affinity,
             timeout=timedelta(seconds=arrival.timeout) if arrival.timeout else None,
         )
-        self.tell(events.RunObserved(RunObservation(run=run, version=self._version(), held=run.request)))
+        seen = RunObservation(run=run, version=self._version(), held=run.request)
+        self.tell(events.RunObserved(seen))
+        if self._own_runs:
+            self._own_runs.arrived(seen)
         if number + 1 < len(arrivals):
             self.at(ticks(arrivals[number + 1].at), self._arrive)
 
     def serve_write(self, write: Write) -> Applied:
         """Start a Run that is bound, and remove one that a plugin finds invalid."""
         version, pending, record = self._version(), write.pending, self.runs[int(write.uid)]
+        if self._own_runs:
+            self._own_runs.written(write)
         if isinstance(pending, PendingBind):
             self._start(record, pending.assumption.run, pending.assumption.pod, version)
         elif isinstance(pending, PendingTerminal):
@@ -222,9 +234,9 @@ class Simulator(VirtualTimeDriver):
         return Applied(version)
 
     def deliver(self) -> bool:
-        """Show the engine what became of its last write."""
+        """Show the engine what became of its last write, and the plugins what became of their objects."""
         if not self._watch:
-            return False
+            return self._feeds and self._feed.keep_once()
         self.tell(self._watch.popleft())
         return True
 
@@ -243,10 +255,14 @@ class Simulator(VirtualTimeDriver):
             started_at=self.now.wall + timedelta(microseconds=self._latency),
         )
         self._watch.append(events.RunObserved(running))
+        if self._own_runs:
+            self._own_runs.starts(run.uid, start)
         self.at(end, partial(self._end, run, pod.uid))
 
     def _end(self, run: Run, pod_uid: str) -> None:
         self.tell(events.RunGone(namespace=run.namespace, name=run.name, uid=run.uid))
+        if self._own_runs:
+            self._own_runs.ended(run.uid, self.runs[int(run.uid)].arrival)
         if pod_uid in self._draining:
             self._remove_if_idle(self._draining[pod_uid])
 
@@ -269,12 +285,16 @@ class Simulator(VirtualTimeDriver):
         if known is None or not known.usage:
             del self._draining[pod.uid]
             self.tell(events.PodGone(namespace=pod.namespace, name=pod.name, uid=pod.uid))
+            if self._own_pods:
+                self._own_pods.gone(PodObservation(pod=pod))
             if offers_capacity(pod):
                 self.capacity_changes.append(CapacityChange(self.seconds, pod, -1))
 
     def _show(self, pod: RuntimePod) -> None:
         seen = PodObservation(pod=pod, version=self._version(), probed_at=self.now.wall)
         self.tell(events.PodObserved(seen))
+        if self._own_pods:
+            self._own_pods.observed(seen)
 
     def _version(self) -> str:
         return str(next(self._versions))

@@ -75,7 +75,7 @@ class Workload:
     """In order of time."""
     workspaces: Sequence[Workspace] = ()
     watched: WatchedInput = field(default_factory=WatchedInput)
-    """The objects that plugins watch. They do not change."""
+    """The objects that plugins watch, besides the Pods and Runs of the simulation. They do not change."""
     start_latency: float = 0.0
     """From the placement of a Run to its start. The Run holds its capacity meanwhile."""
     began: datetime = datetime(2026, 1, 1, tzinfo=UTC)

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from kruntimes_core.model.selectors import LabelSelector, LabelSet
 from kruntimes_core.model.watch import CORE_WITH_NAMESPACE, Watch, source_of
-from kruntimes_core.testing.builders import NAMESPACE
+from kruntimes_core.testing.builders import NAMESPACE, RUNTIME
 from kruntimes_core.testing.objects import Object
 
 _TIME, _LATER = "2026-01-02T03:04:05Z", "2026-01-02T03:09:05Z"
@@ -52,6 +52,19 @@ _KINDS = {
     "configmaps": _Kind("ConfigMap", {}, {"data": {"config.yaml": "a: 1\n"}}),
     "namespaces": _Kind("Namespace", {"spec": {}, "status": {}}, {"spec": {}, "status": {"phase": "Active"}}),
 }
+_RUN_SPEC = {"runtime": RUNTIME, "mode": {"task": {"entrypoint": "main"}}}
+_RUN_STATUS = {"phase": "Running", "assignedPod": "py-0", "assignedPodUID": "uid-py-0", "startTime": _TIME}
+_MEASURED = {"timestamp": _TIME, "window": "15s"}
+_CONTAINERS = [{"name": "runtime", "usage": {"cpu": "1843920n", "memory": "20480Ki"}}]
+_PARTLY_KNOWN = {
+    "runs.kruntimes.io": _Kind(
+        "Run", {"spec": _RUN_SPEC, "status": {}}, {"spec": _RUN_SPEC, "status": _RUN_STATUS}
+    ),
+    "pods.metrics.k8s.io": _Kind(
+        "PodMetrics", _MEASURED | {"containers": []}, _MEASURED | {"containers": _CONTAINERS}
+    ),
+}
+"""All have namespaces. A `keep` that misses a field of these gets only a warning."""
 
 
 class Texts(dict[str, str]):
@@ -96,13 +109,13 @@ def has_known_fields(watch: Watch) -> bool:
 
 def is_namespaced(watch: Watch) -> bool:
     """Whether its objects are known to have a namespace."""
-    return watch.namespace is not None or watch.resource in CORE_WITH_NAMESPACE
+    return watch.namespace is not None or watch.resource in {*CORE_WITH_NAMESPACE, *_PARTLY_KNOWN}
 
 
 def samples(watch: Watch, keys: Sequence[str], values: Sequence[str]) -> Iterator[Sample]:
     """Objects that the watch selects, the usual one first. keys: of labels, annotations and data."""
     empty: Object = {"spec": {}, "status": {}}
-    kind = _KINDS.get(watch.resource) or _Kind(watch.kind or "Object", empty, empty)
+    kind = (_KINDS | _PARTLY_KNOWN).get(watch.resource) or _Kind(watch.kind or "Object", empty, empty)
     title = f"a {kind.name}" if has_known_fields(watch) else f"one of the {watch.resource}"
     usual = {"app.kubernetes.io/managed-by": "Helm", **kind.labels}
     variants: list[tuple[str, Object, dict[str, str], str | None]] = [

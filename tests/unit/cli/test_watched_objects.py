@@ -235,3 +235,94 @@ def test_the_engine_bench_places_runs_with_such_a_plugin(command):
     code, _, errors = command(f"bench engine --workload placements --workload restart {sizes}")
     assert (code, "the plugin Gpu sees no nodes here" in errors) == (0, True)
     assert "placed" not in errors
+
+
+def needing(watch, condition):
+    """Write a plugin that lets a Run pass only if a condition on `run` and the kept values `it` is true."""
+    Path("gpu.py").write_text(f"""
+from kruntimes_core import Reject, Watch, hookimpl
+
+class Needs:
+    reasons = {{"Absent": "it"}}
+    watches = {{"it": Watch({watch})}}
+
+    @hookimpl
+    def prefilter(self, run, watched):
+        it = watched["it"]
+        return {condition}
+
+    @hookimpl
+    def filter(self, state):
+        return None if state else Reject("Absent")
+""")
+
+
+RUN_PHASES = '"runs.kruntimes.io", version="v1alpha1", keep=lambda run: run["status"].pop("phase")'
+
+
+@pytest.mark.parametrize(
+    ("scope", "namespace", "key"),
+    [("Namespaced", None, "default/x"), ("Cluster", "ops", "x"), (None, None, "x")],
+)
+def test_the_definition_of_a_custom_resource_decides_its_keys(command, scope, namespace, key):
+    needing('"racks.example.com", keep=lambda _: True', f"{key!r} in it")
+    rack = {"apiVersion": "example.com/v1", "kind": "Rack", "metadata": {"name": "x", "namespace": namespace}}
+    definition = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
+    spec = {"group": "example.com", "names": {"kind": "Rack"}, "scope": scope}
+    save("nodes.yaml", rack, definition | {"spec": spec} if scope else None)
+    assert decided(command, "-f pods.yaml -f nodes.yaml") == "py-0"
+    for line in ("plan -f pods.yaml -f nodes.yaml", "simulate s.yaml"):
+        assert ("no Rack of the input names a namespace" in command(line)[2]) == (scope is None)
+
+
+def test_a_bind_of_a_plan_wakes_the_runs_that_wait_for_it(command):
+    needing(RUN_PHASES, 'run.name == "r" or it["team-a/r"] == "Scheduled"')
+    save("more.yaml", run_object("after"))
+    made = json.loads(command("plan -o json -f more.yaml -f pods.yaml")[1])["decisions"]
+    assert [(one["run"], one["outcome"]) for one in made] == [("r", "Scheduled"), ("after", "Scheduled")]
+
+
+@pytest.mark.parametrize(
+    ("phase", "timeout", "wait"),
+    [("Scheduled", "1m", 2), ("Running", "1m", 4), ("Succeeded", "1m", 14), ("Timeout", "5s", 9)],
+)
+def test_a_simulated_run_goes_through_its_phases(command, phase, timeout, wait):
+    needing(RUN_PHASES, f'run.name == "a-1" or it["default/a-1"] == "{phase}"')
+    scenario = SCENARIO.replace("runs: 3}", f"runs: 2}}, timeout: {timeout}")
+    Path("s.yaml").write_text(scenario + "startLatency: 2s\n")
+    _, out, errors = command("simulate s.yaml -o json")
+    assert (json.loads(out)["waitSeconds"]["max"], "the input has no" in errors) == (wait, False)
+
+
+def test_simulated_pods_join_and_leave_the_watches(command):
+    needing('"pods", keep=lambda _: True', 'list(it) == ["default/py-1"]')
+    fleet = "fleet: [{pods: 1, capacity: {}, until: 7s}, {pods: 1, capacity: {runs: 3}, from: 3s}]"
+    Path("s.yaml").write_text(SCENARIO.replace(SCENARIO.splitlines()[1], fleet))
+    _, out, errors = command("simulate s.yaml -o json")
+    assert (json.loads(out)["waitSeconds"]["max"], "the input has no" in errors) == (7, False)
+
+
+@pytest.mark.parametrize(
+    ("watch", "arguments", "expected"),
+    [
+        (RUN_PHASES, "-f pods.yaml", '["Pending"]'),
+        ('"pods", keep=lambda pod: "containers" in pod["spec"]', "-f pods.yaml", "[True, True]"),
+        ('"pods", keep=lambda _: True', "--pods 1", "[True]"),
+        ('"pods", keep=lambda _: True', "-f dump.json", "[True]"),
+    ],
+)
+def test_watches_see_only_the_runs_and_pods_that_are_simulated(command, watch, arguments, expected):
+    needing(watch, f"list(it.values()) == {expected}")
+    host = Host(build_profiles(Configuration(), PluginRegistry()))
+    host.pod()
+    host.settle()
+    Path("dump.json").write_text("".join(host.engine.dump(host.now).json_pieces({})))
+    one_run = SCENARIO.replace(SCENARIO.splitlines()[1], "dump: pods.yaml").replace("runs: 3", "runs: 1")
+    Path("s.yaml").write_text(one_run)
+    assert json.loads(command(f"simulate s.yaml -o json {arguments}")[1])["waitSeconds"]["max"] == 0
+
+
+def test_a_simulation_builds_no_object_that_nobody_watches(command, monkeypatch):
+    for name in ("encode_run", "encode_pod"):
+        monkeypatch.setattr(f"kruntimes_core.lab.simulation.own_objects.{name}", None)
+    assert command("simulate s.yaml")[0] == 0

@@ -1,0 +1,23 @@
+from typing import Any
+
+from kruntimes_core import RuntimePod, Watch, hookimpl
+
+UNITS = {"n": 1e-9, "u": 1e-6, "m": 1e-3}
+
+
+def cores(quantity: str) -> float:
+    return float(quantity.rstrip("num")) * UNITS.get(quantity[-1], 1)
+
+
+def used_cores(metrics: Any) -> float:
+    # Rounded, so that a small change of the measurement causes no new plan.
+    return round(sum(cores(one["usage"]["cpu"]) for one in metrics["containers"]), 1)
+
+
+class MeasuredCpu:
+    watches = {"cpu": Watch("pods.metrics.k8s.io", keep=used_cores)}
+
+    @hookimpl
+    def score(self, pod: RuntimePod, watched: Any) -> int:
+        used: float = watched["cpu"].get(f"{pod.namespace}/{pod.name}", 0)
+        return round(100 / (1 + used))
