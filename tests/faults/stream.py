@@ -6,7 +6,7 @@ import asyncio
 from dataclasses import astuple, replace
 from itertools import count
 
-from kruntimes_core.lab.invariants import pod_version
+from kruntimes_core.lab.invariants import PodVersion, pod_version
 from kruntimes_core.testing.harness import PODS, RUNS
 from tests.faults.cluster import Cluster
 from tests.faults.oracle import ACTIVE
@@ -17,6 +17,8 @@ MOST_STEPS = 80
 """The large Run may wait so long. In each step one or two Runs end; the Pods have 9 slots at most."""
 _STEP_SECONDS = (0.02, 0.3)
 _BACKLOG = 4
+_ABOVE_SHARE = 1.25
+"""A tenant that has used so many times as much as its rival, for its weight, is clearly above its share."""
 
 
 def _rivals(rules: Rules) -> tuple[str, str]:
@@ -26,6 +28,15 @@ def _rivals(rules: Rules) -> tuple[str, str]:
     free = [one for one in (*weights, ("green", 1), ("grey", 1)) if one[0] not in limited]
     lightest, *_, heaviest = sorted(free, key=lambda one: one[1])
     return lightest[0], heaviest[0]
+
+
+def _cost(cluster: Cluster, tenant: str, rules: Rules, pods: list[PodVersion]) -> float:
+    """The tenant's dominant share, divided by its weight."""
+    active = (run["metadata"] for run in cluster.objects(RUNS) if run["status"]["phase"] in ACTIVE)
+    runs = [cluster.specs[meta["uid"]] for meta in active if meta["labels"].get("tenant", "") == tenant]
+    used = {"runs": len(runs), "cpu": sum(run.cpu for run in runs)}
+    share = max(amount / sum(pod.capacity[name] for pod in pods) for name, amount in used.items())
+    return share / dict(rules.fair_share.weights).get(tenant, 1)
 
 
 async def large_run_starts(record: Record, cluster: Cluster, rules: Rules) -> None:
@@ -46,7 +57,13 @@ async def large_run_starts(record: Record, cluster: Cluster, rules: Rules) -> No
         add(f"stream-{next(numbers)}", random.choice(tenants), 1)
     add("large", tenants[0], largest)
     record.plugin_seconds, steps = record.scenario.plugin_seconds, 0
+    costs = dict.fromkeys(tenants, 0.0)
     while cluster.server.get(RUNS, namespace, "large")["status"]["phase"] == "Pending":
+        for tenant in tenants if rules.fair_share else ():
+            costs[tenant] += _cost(cluster, tenant, rules, pods)
+        if steps == MOST_STEPS and costs[tenants[0]] > _ABOVE_SHARE * costs[tenants[1]]:
+            record.count("apart: tenant above its share")
+            return
         if steps == MOST_STEPS:
             record.broken("starved", f"a Run of {largest} cpu still waits after {steps} steps")
             return
