@@ -229,8 +229,18 @@ def in_scheduler(request):
             "versions": [{"name": "v1beta1", "served": True, "storage": True, "schema": schema}],
         },
     }
+
+    def uninstall():
+        """Other tests of this server need the group to be absent."""
+        client, service = (
+            cluster.client(),
+            "/apis/apiregistration.k8s.io/v1/apiservices/v1beta1.metrics.k8s.io",
+        )
+        client.delete(CRDS, "pods.metrics.k8s.io")
+        cluster.server.wait_until(lambda: client.request("GET", service).status == 404, 60, "removed")
+
     install_crds(cluster, [definition])
-    request.addfinalizer(lambda: cluster.client().delete(CRDS, "pods.metrics.k8s.io"))
+    request.addfinalizer(uninstall)
     for name, one in zip(PODS, measured(PODS), strict=True):
         work.pod(name, SLOTS)
         assert work.client.create(METRICS, one, work.namespace).status == 201
