@@ -186,7 +186,9 @@ class ReplayQueue:
         """Copy a Run, and count it as waiting in its group."""
         place, waiter = line[position]
         entry = RunEntry(
-            RunObservation(run=waiter.run, held=waiter.run.request), arrival=place, order=by_arrival(place)
+            RunObservation(run=waiter.run, held=waiter.run.request),
+            arrival=waiter.arrival,
+            order=by_arrival(place),
         )
         self._places[entry] = line, position
         self._queue.groups.join(entry)

@@ -14,7 +14,7 @@ import time
 from collections import Counter
 from contextlib import suppress
 from itertools import count, islice
-from multiprocessing import Pool
+from multiprocessing import get_context
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "support"))
@@ -67,7 +67,8 @@ def _search(arguments: argparse.Namespace) -> bool:
     reached: Counter[str] = Counter()
     done, failed, slowest = 0, 0, 0.0
     _say(f"from seed {arguments.first}")
-    with Pool(arguments.processes, _prepare_process) as pool, suppress(KeyboardInterrupt):
+    # Other ways to start a process do not find the functions of this module.
+    with get_context("fork").Pool(arguments.processes, _prepare_process) as pool, suppress(KeyboardInterrupt):
         while time.monotonic() < end and (batch := list(islice(seeds, _BATCH * arguments.processes))):
             for counters, recovery_seconds, failure in pool.imap(_try, batch):
                 reached.update(counters.keys())

@@ -49,7 +49,6 @@ class Groups:
         self._due: dict[str, dict[Shares, None]] = {}
         """By profile: the Runtimes in which Runs wait and groups are outdated."""
         self._waiting: dict[RunEntry, Group] = {}
-        self._joined = 0
 
     def clear(self) -> None:
         """Forget everything, before usage is counted anew and all Runs are queued again."""
@@ -88,13 +87,14 @@ class Groups:
             return former
         shares = self._current(run.namespace, run.runtime)
         group = self._waiting[entry] = shares.group(name)
-        self._joined += 1
-        shares.begin_waiting(group, self._joined)
+        since = group.since
+        shares.begin_waiting(group, entry.arrival)
         entry.note_level(shares.level)
         if former is not None:
             shares.end_waiting(former)
         if group.waiting == 1 or group.error is not None:
             self._outdate(shares, group)
+        if group.waiting == 1 or group.error is not None or group.since != since:
             self.reranked(group)
         return group
 
@@ -127,7 +127,6 @@ class Groups:
         else:
             shares.restore(record)
         for group in shares.groups.values():
-            self._joined = max(self._joined, group.since)
             self.reranked(group)
 
     # Events of the cache

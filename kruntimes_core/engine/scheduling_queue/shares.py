@@ -50,7 +50,7 @@ class Group:
     waiting: int = 0
     """How many of its Runs wait for a Pod."""
     since: int = 0
-    """Greater for a group that began to wait later."""
+    """The earliest `arrival` of the Runs that have waited since the group began to wait. It breaks ties."""
     key: float = 0.0
     """The result of `group_key`."""
     cost: float = 0.0
@@ -139,12 +139,13 @@ class Shares:
             for group in self.running:
                 group.charge = _charge_after(group, seconds, level)
 
-    def begin_waiting(self, group: Group, since: int) -> None:
-        """One more Run of a group waits. since: a number that is greater at each call."""
+    def begin_waiting(self, group: Group, arrival: int) -> None:
+        """One more Run of a group waits."""
         group.waiting += 1
         if group.waiting == 1:
             self.waiting += 1
-            group.charge, group.since = max(group.charge, self.level), since
+            group.charge, group.since = max(group.charge, self.level), arrival
+        group.since = min(group.since, arrival)
 
     def end_waiting(self, group: Group) -> None:
         """One Run fewer waits."""
@@ -204,14 +205,13 @@ class Shares:
         self._idle_charges = {
             name: one.charge for name, one in record.groups.items() if name not in self.groups
         }
-        latest = max([one.since or 0 for one in record.groups.values()], default=0)
         for name, group in self.groups.items():
             known = record.groups.get(name, GroupRecord(0.0))
             group.charge = known.charge
             if known.since is not None:
                 group.since = known.since
             elif group.waiting:
-                group.charge, group.since = max(known.charge, self.level), latest + group.since
+                group.charge = max(known.charge, self.level)
 
     def _level_after(self, seconds: float) -> float:
         """The level rises by the mean cost, but no faster than any group that runs and waits."""
