@@ -1,6 +1,10 @@
-"""The engine: state, queue, cycle, reservations. No I/O, no clock, no thread of its own.
+"""The engine: the cache, the scheduling queue, cycles and reservations. It does no I/O and reads no clock.
 
-Events come in, work and requests go out, and their results come back as events. The host in a cluster, the
-offline planner and tests with virtual time all drive the same engine. Only one thread may call it at a time;
-the snapshots and records that it hands out need no lock.
+Events come in, work and requests go out, and their results come back as events. The scheduler in a cluster,
+the offline planner and tests in virtual time all drive the same engine.
+
+Only one thread may call it at a time, and all its state changes inside such a call. A driver may read that
+state between calls. Snapshots, decisions and the values of `model` never change once they are handed out, so
+any thread may read them without a lock. Only `engine.py` advances the clock, and only it knows whether this
+scheduler leads.
 """
