@@ -175,6 +175,15 @@ def wrong_version(watch: Watch, objects: Iterable[Object] = ()) -> str | None:
     return None
 
 
+def misspelt_resource(watch: Watch) -> str | None:
+    """The plural, if a watch names a resource of the platform in the singular."""
+    source = source_of(watch)
+    if source.group != _OWN_GROUP:
+        return None
+    plurals = {object_key(crd).partition(".")[0] for crd in _own_crds()}
+    return f"{source.plural}s.{_OWN_GROUP}" if f"{source.plural}s" in plurals else None
+
+
 _own_crds = cache(crds)
 
 

@@ -42,6 +42,10 @@ BAD = {
         "warning (load): runs.kruntimes.io are served in version v1alpha1, not in v1",
         rule(hook='watched["it"].get("ops/a")', watch='"runs.kruntimes.io", version="v1"'),
     ),
+    "a resource of the platform in the singular": (
+        "help: write runs.kruntimes.io",
+        rule(hook='watched["it"].get("ops/a")', watch='"run.kruntimes.io"'),
+    ),
     "a set": ("failed (answers): keep returned {", rule(f"return set({LABELS})  # here")),
     "a changed object": ("failed (mutation): keep changes its object", rule('obj.pop("spec")  # here')),
     "a clock, though stateful": (
@@ -106,6 +110,13 @@ BAD = {
 }
 HONEST = {
     "a label": rule(),
+    "the hooks that order the queue": rule(
+        more="""group_label = "tenant"
+        hook queue_key(self, watched): return len(watched["it"])
+        hook group_key(self, watched): return len(watched["it"])
+        hook group_cost(self, used, watched): return used["runs"] / (1 + len(watched["it"]))
+        hook postfilter(self, watched): watched["it"].get("node-0")"""
+    ),
     "a label that the selector demands": rule(
         'return obj["metadata"]["labels"]["gpu"]', watch='"nodes", selector="gpu,tier in (a,b),!old"'
     ),

@@ -14,6 +14,7 @@ from kruntimes_core.framework.profile import ActivePlugin, Hook, PluginError, wr
 from kruntimes_core.framework.runtime import Runner
 from kruntimes_core.framework.runtime.plugin_calls import plugin_error
 from kruntimes_core.framework.runtime.state_equality import share_key
+from kruntimes_core.framework.runtime.watch_reads import WatchReads, reading
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import Run
@@ -139,19 +140,23 @@ class _Meter:
         """Call the hooks that a plan on Pods with room does not reach."""
         plugin, case = self._trial.plugin, self._holder
         for hook in filter(plugin.hooks.__contains__, GROUP_HOOKS):
-            self._call(hook, [*situations.shares(hook, plugin.group_label or "", case).values()][-1])
+            self._call(
+                hook, snapshot, [*situations.shares(hook, plugin.group_label or "", case).values()][-1]
+            )
         if "postfilter" in plugin.hooks:
             now, capacity = case.snapshot.now + situations.YEAR, make_pod(capacity=case.run.request).capacity
             pods = [situations.filled(replace(pod, capacity=capacity), now) for pod in snapshot.pods.values()]
             arguments = situations.holding(case.run, pods, now) | {"durations": situations.MANY_DURATIONS}
-            self._call("postfilter", arguments)
+            self._call("postfilter", snapshot, arguments)
             self.candidates = arguments["candidates"].read
 
-    def _call(self, name: str, given: dict[str, Any]) -> None:
+    def _call(self, name: str, snapshot: Snapshot, given: dict[str, Any]) -> None:
         plugin = self._trial.plugin
         hook = plugin.hooks[name]
         try:
-            self._timed(plugin, name, hook)(*[given[argument] for argument in hook.names])
+            with reading(plugin, snapshot.watched, WatchReads()) as watched:
+                arguments = given | {"watched": watched}
+                self._timed(plugin, name, hook)(*[arguments[argument] for argument in hook.names])
         except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
             raise plugin_error(plugin, name, error) from None
 

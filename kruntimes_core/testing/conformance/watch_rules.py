@@ -11,7 +11,7 @@ from immutables import Map
 
 from kruntimes_core.framework.profile import Hook
 from kruntimes_core.model.kept_values import KeptValues, Watched, plain_value, same_value
-from kruntimes_core.model.watch import Watch, object_key, wrong_version
+from kruntimes_core.model.watch import Watch, misspelt_resource, object_key, wrong_version
 from kruntimes_core.testing.conformance.cases import Case, Vocabulary
 from kruntimes_core.testing.conformance.report import Check, ConformanceReport
 from kruntimes_core.testing.conformance.trial import NO_ANSWER, Trial, brief
@@ -36,16 +36,19 @@ def check_declaration(trial: Trial, declared_by: object) -> None:
     found = list(members) if isinstance(declared, dict | list | tuple) else [declared]
     if any(type(one) is Watch for one in found) and not trial.plugin.watches:
         problem = "it declares watches, but no hook takes `watched`, so nothing is watched"
-        advice = "add the argument `watched` to prefilter, admit, filter or score, or remove watches"
+        advice = "add the argument `watched` to a hook such as filter, or remove watches"
         trial.report.warn(Check.LOAD, "", problem, advice)
 
 
 def check_versions(trial: Trial) -> None:
-    """A watch asks for no version that the platform's CRDs lack. It would stop all Runs of its profile."""
+    """A watch asks for no version or resource that the platform's CRDs lack. It would stop all Runs of its profile."""
     for name, watch in trial.plugin.watches.items():
         if (problem := wrong_version(watch)) is not None:
             advice = f"leave version out of the watch {name}"
             trial.report.warn(Check.LOAD, trial.own.place_of(watch.keep), problem, advice)
+        elif (similar := misspelt_resource(watch)) is not None:
+            problem = f"the platform has no resource {watch.resource}"
+            trial.report.warn(Check.LOAD, trial.own.place_of(watch.keep), problem, f"write {similar}")
 
 
 def check_keys(trial: Trial) -> None:

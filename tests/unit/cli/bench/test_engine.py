@@ -83,10 +83,10 @@ def test_figures_and_hooks_are_two_tables(run: Run, ticks: Ticks) -> None:
     assert [line.split()[1] for line in figures if line.startswith("placements")] == [
         "arrive",
         "decide",
-        "offer",
         "send",
         "echo",
         "end",
+        "offer",
         "whole",
     ]
     assert re.split(r"   +", hooks[0]) == list(HOOKS)
