@@ -23,7 +23,7 @@ from kruntimes_core.model.selectors import (
     WeightedTerm,
 )
 from kruntimes_core.model.times import micro_time
-from kruntimes_core.model.workspace import Workspace, WorkspaceObservation
+from kruntimes_core.model.workspace import ACCEPTED, NO_BINDING, Workspace, WorkspaceObservation
 
 Object = dict[str, Any]
 _API_VERSION = "kruntimes.io/v1alpha1"
@@ -102,12 +102,17 @@ def encode_pod(seen: PodObservation, now: datetime) -> Object:
 def encode_workspace(seen: WorkspaceObservation) -> Object:
     """A PersistentWorkspace that decodes to `seen`."""
     workspace = seen.workspace
+    accepted = {"type": ACCEPTED, "status": "True", "message": NO_BINDING}
     return {
         "apiVersion": _API_VERSION,
         "kind": "PersistentWorkspace",
         "metadata": _metadata(workspace, seen.version),
         "spec": {"runtime": workspace.runtime, "mode": workspace.mode},
-        "status": omit_empty(phase=workspace.phase.value, boundPod=workspace.bound_pod),
+        "status": omit_empty(
+            phase=workspace.phase.value,
+            boundPod=workspace.bound_pod,
+            conditions=None if workspace.binding_implemented else [accepted],
+        ),
     }
 
 

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
-from kruntimes_core.model.fields import DecodeError, is_subdomain, members, optional_members, text
+from kruntimes_core.model.fields import DecodeError, condition, is_subdomain, members, optional_members, text
 from kruntimes_core.model.messages import quoted
-from kruntimes_core.model.validation import check_optional_text, check_text, member
+from kruntimes_core.model.validation import check_instance, check_optional_text, check_text, member
 
 
 class WorkspacePhase(StrEnum):
@@ -40,6 +40,9 @@ class Workspace:
     phase: WorkspacePhase = WorkspacePhase.PENDING
     bound_pod: str | None = None
     """`status.boundPod`. It is a name, and means the Pod that has this name now."""
+    binding_implemented: bool = True
+    """False if the platform reports that it binds no workspace: the message of the condition `Accepted`
+    contains "binding is not implemented". Since host API 1.2."""
 
     def __post_init__(self) -> None:
         """Also accept the phase as a string. Raises: `TypeError`, `ValueError` for an unknown phase."""
@@ -47,6 +50,7 @@ class Workspace:
             check_text(f"Workspace.{name}", getattr(self, name))
         object.__setattr__(self, "phase", member("Workspace.phase", self.phase, WorkspacePhase))
         check_optional_text("Workspace.bound_pod", self.bound_pod)
+        check_instance("Workspace.binding_implemented", self.binding_implemented, bool)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,6 +61,10 @@ class WorkspaceObservation:
     version: str = ""
 
 
+ACCEPTED = "Accepted"
+NO_BINDING = "binding is not implemented"
+"""Part of the message of the condition `Accepted`: the only sign that a platform binds no workspace."""
+
 _KIND = "PersistentWorkspace"
 _API_GROUP = "kruntimes.io/v1alpha1"
 _DEFAULT_MODE = "RuntimePodLocal"
@@ -66,6 +74,7 @@ _PHASES = {phase.value: phase for phase in WorkspacePhase}
 def decode_workspace(obj: Mapping[str, object]) -> WorkspaceObservation:
     """One version of a PersistentWorkspace; a field of a wrong type reads as empty or unknown."""
     metadata, spec, status = (members(members(obj).get(part)) for part in ("metadata", "spec", "status"))
+    accepted = condition(status.get("conditions"), ACCEPTED)
     workspace = Workspace(
         namespace=text(metadata.get("namespace")),
         name=text(metadata.get("name")),
@@ -74,6 +83,7 @@ def decode_workspace(obj: Mapping[str, object]) -> WorkspaceObservation:
         mode=_mode(spec.get("mode")),
         phase=_phase(status.get("phase")),
         bound_pod=text(status.get("boundPod")) or None,
+        binding_implemented=NO_BINDING not in text(accepted.get("message")),
     )
     return WorkspaceObservation(workspace=workspace, version=text(metadata.get("resourceVersion")))
 

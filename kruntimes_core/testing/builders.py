@@ -192,6 +192,7 @@ def make_workspace(
     runtime: str = RUNTIME,
     phase: WorkspacePhase = WorkspacePhase.BOUND,
     bound_pod: str | None = "py-0",
+    binding_implemented: bool = True,
 ) -> Workspace:
     """A PersistentWorkspace, by default bound to the Pod `py-0`."""
     return Workspace(
@@ -201,6 +202,7 @@ def make_workspace(
         runtime=runtime,
         phase=phase,
         bound_pod=bound_pod,
+        binding_implemented=binding_implemented,
     )
 
 

@@ -110,6 +110,33 @@ def test_unbound_place_frees_only_the_runs_of_a_workspace_that_was_never_bound(
     assert (reason(workspace), rejection.reason if rejection else None) == (waiting, placing)
 
 
+@pytest.mark.parametrize(
+    ("arguments", "where_it_binds", "where_it_does_not"),
+    [
+        ({}, "WorkspaceNeverBound", None),
+        ({"unbound": "auto"}, "WorkspaceNeverBound", None),
+        ({"unbound": "wait"}, "WorkspaceNeverBound", "WorkspaceNeverBound"),
+        ({"unbound": "place"}, None, None),
+    ],
+)
+def test_only_auto_depends_on_whether_the_platform_binds(
+    arguments: dict[str, str], where_it_binds: str | None, where_it_does_not: str | None
+) -> None:
+    plugin = WorkspacePlacement(WorkspacePlacement.Arguments(**arguments))
+    for binds, expected in ((True, where_it_binds), (False, where_it_does_not)):
+        workspace = make_workspace(phase=WorkspacePhase.PENDING, bound_pod=None, binding_implemented=binds)
+        rejection = plugin.filter(make_pod("py-0"), plugin.prefilter(workspace))
+        assert (rejection.reason if rejection else None) == expected
+
+
+def test_the_other_rules_stay_where_the_platform_reports_that_it_does_not_bind() -> None:
+    assert reason(make_workspace(bound_pod="py-1", binding_implemented=False)) == "WorkspaceOnOtherPod"
+    other = make_workspace(
+        runtime="js", phase=WorkspacePhase.PENDING, bound_pod=None, binding_implemented=False
+    )
+    assert reason(other) == "WorkspaceRuntimeMismatch"
+
+
 def test_a_run_waits_for_its_workspace_and_then_goes_to_its_pod(cluster: Cluster) -> None:
     cluster.pods("py-0", "py-1")
     assert cluster.place("a", workspace="data").reason == "WorkspaceMissing"
@@ -119,5 +146,5 @@ def test_a_run_waits_for_its_workspace_and_then_goes_to_its_pod(cluster: Cluster
 
 class TestContract(PluginContract):
     plugin = "WorkspacePlacement"
-    host_api = "1.0"
+    host_api = "1.2"
     strict = True

@@ -13,14 +13,15 @@ from virtual.site import Site
 
 from kruntimes_core.cluster.observability.metrics import PREFIX
 from kruntimes_core.cluster.permissions import REQUIRED
-from kruntimes_core.testing.builders import NOW
-from kruntimes_core.testing.harness import PODS
+from kruntimes_core.testing.builders import NAMESPACE, NOW
+from kruntimes_core.testing.harness import PODS, WORKSPACES
 from kruntimes_core.testing.objects import affinity_object, term_object, time_text
 from tests.docs.pages import page, rows
 from tests.unit.cluster.played import scheduler_scene
 
 PAGE = page("docs/operate/replace-the-go-scheduler.md")
-TABLES = "".join(PAGE.section(title) for title in ("Placement", "Status", "Metrics and RBAC", "Edge cases"))
+DIFFERENCES = PAGE.section("Differences from the Go scheduler").partition("### Reasons")[0]
+TABLES = DIFFERENCES + PAGE.section("Edge cases")
 SAID = {row[0]: row[-1] for row in rows(TABLES)}
 BESIDE_A = affinity_object(required=[term_object({"app": "a"})])
 
@@ -62,6 +63,29 @@ async def test_workspaces(site: Site) -> None:
     site.workspace("ws", bound_pod="py-1")
     await site.passes(1)
     assert site.pod_of("r") == "py-1"
+
+
+@scheduler_scene()
+async def test_a_run_is_placed_when_the_platform_reports_that_it_binds_no_workspace(site: Site) -> None:
+    site.pod("py-0")
+    site.workspace("ws", phase="Pending", bound_pod=None)
+    site.run("r", workspace="ws")
+    await start(site)
+    assert site.pod_of("r") is None
+    accepted = {"type": "Accepted", "status": "True", "message": "binding is not implemented yet"}
+    site.server.change(WORKSPACES, NAMESPACE, "ws", {"status": {"conditions": [accepted]}})
+    await site.passes(1)
+    assert site.pod_of("r") == "py-0"
+
+
+@scheduler_scene()
+async def test_cancelled_pending_runs(site: Site) -> None:
+    site.run("r")
+    await start(site)
+    site.change("r", spec={"cancelRequested": True})
+    await site.passes(1)
+    assert site.status("r")["phase"] == "Cancelled"
+    assert f"the message {site.status('r')['message']}." in SAID["cancelled Pending Runs"]
 
 
 @scheduler_scene()
@@ -133,7 +157,7 @@ async def test_waiting_messages(site: Site) -> None:
         site.run(cause, namespace=cause, requests={"runs": 2 if cause == "small" else 1})
     await start(site)
     endings = [site.status(cause, cause)["message"].removeprefix(BASE_TEXT) for cause in causes]
-    assert endings == ["", *re.findall(r"`(: [a-z ]+)`", PAGE.section("Status"))]
+    assert endings == ["", *re.findall(r"`(: [a-z ]+)`", DIFFERENCES)]
 
 
 @scheduler_scene()

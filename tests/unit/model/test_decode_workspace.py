@@ -4,6 +4,7 @@ from typing import Any
 import pytest
 
 from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.encode import encode_workspace
 from kruntimes_core.model.workspace import WorkspacePhase
 from kruntimes_core.testing import make_workspace, workspace_object
 
@@ -31,6 +32,25 @@ def test_a_bound_workspace_is_read() -> None:
 def test_phases_are_the_contracts_and_others_are_unknown(phase: object, known: WorkspacePhase) -> None:
     obj = workspace_object() | {"status": {"phase": phase, "boundPod": "py-0"}}
     assert Decoder().workspace(obj).workspace.phase is known
+
+
+@pytest.mark.parametrize(
+    ("conditions", "implemented"),
+    [
+        ([{"type": "Other"}, {"type": "Accepted", "message": "ok; binding is not implemented yet"}], False),
+        ([{"type": "Accepted", "message": "ok"}], True),
+        ([{"type": "Other", "message": "binding is not implemented"}], True),
+        ([{"type": "Accepted", "message": ["binding is not implemented"]}], True),
+        ("binding is not implemented", True),
+        (None, True),
+    ],
+)
+def test_the_condition_accepted_says_whether_the_platform_binds_and_a_dump_keeps_that(
+    conditions: object, implemented: bool
+) -> None:
+    seen = Decoder().workspace(workspace_object() | {"status": {"conditions": conditions}})
+    assert seen.workspace.binding_implemented is implemented
+    assert Decoder().workspace(encode_workspace(seen)) == seen
 
 
 @pytest.mark.parametrize(("value", "mode"), [(None, "RuntimePodLocal"), ("", "RuntimePodLocal"), (5, "")])

@@ -1,8 +1,8 @@
 """WorkspacePlacement: a Run that names a PersistentWorkspace goes to the Pod that holds it.
 
 The rule (README.md): only `boundPod`, only while the workspace is Bound, only
-with the Run's own Runtime. In any other case the Run waits; it never fails. With
-`unbound: place`, a workspace that was never bound holds no Run back.
+with the Run's own Runtime. In any other case the Run waits; it never fails. The
+argument `unbound` says whether a Run also waits for a workspace that was never bound.
 """
 
 from collections.abc import Mapping
@@ -52,32 +52,35 @@ class WorkspaceBinding:
     phase: WorkspacePhase
     runtime: str
     bound_pod: str | None
+    binding_implemented: bool = True
 
 
 class WorkspacePlacement:
     """The filter, third of the supplied ones."""
 
-    host_api: ClassVar[str] = ">=1,<2"
+    host_api: ClassVar[str] = ">=1.2,<2"
     reasons: ClassVar[Mapping[str, str]] = _REASONS
 
     class Arguments(BaseModel):
         """What a configuration may say."""
 
-        unbound: Literal["wait", "place"] = Field(
-            default="wait",
+        unbound: Literal["auto", "wait", "place"] = Field(
+            default="auto",
             description="What a Run does whose workspace was never bound: wait until it is, or go to any Pod."
-            " Say place where the platform creates workspaces but binds none.",
+            " With auto it waits, unless the platform reports that it binds no workspace.",
         )
 
     def __init__(self, arguments: Arguments | None = None) -> None:
-        self._never_bound = None if (arguments or self.Arguments()).unbound == "place" else _NEVER_BOUND
+        self._unbound = (arguments or self.Arguments()).unbound
 
     @hookimpl
     def prefilter(self, workspace: Workspace | None) -> WorkspaceBinding | None:
         """Where the workspace stands; None for a Run that names none."""
         if workspace is None:
             return None
-        return WorkspaceBinding(workspace.phase, workspace.runtime, workspace.bound_pod)
+        return WorkspaceBinding(
+            workspace.phase, workspace.runtime, workspace.bound_pod, workspace.binding_implemented
+        )
 
     @hookimpl
     def filter(self, pod: RuntimePod, state: WorkspaceBinding | None) -> Reject | None:
@@ -93,7 +96,8 @@ class WorkspacePlacement:
         if state.runtime != pod.runtime:
             return _MISMATCH
         if state.phase is WorkspacePhase.PENDING and state.bound_pod is None:
-            return self._never_bound
+            waits = state.binding_implemented if self._unbound == "auto" else self._unbound == "wait"
+            return _NEVER_BOUND if waits else None
         if state.phase is not WorkspacePhase.BOUND:
             return _UNUSABLE[state.phase]
         if state.bound_pod is None:
