@@ -1,4 +1,4 @@
-"""How commands read a cluster: the debug pages of its leader, or its live objects. Nothing is written."""
+"""How commands reach a cluster: the debug pages of its leader, or its live objects. Only `scale` writes."""
 
 from __future__ import annotations
 
@@ -74,21 +74,22 @@ class ClusterAccess:
 
     def read(self, namespace: str | None) -> Reading:
         """The live objects of a namespace (None: of all), as input of a plan. Raises `InputError`."""
-        return self._listed(lambda transport: read_live(transport, namespace, self._clock))
+        return self.call(lambda transport: read_live(transport, namespace, self._clock))
 
     def with_watched(self, world: PlanInput, profiles: Profiles) -> PlanInput:
         """What `read` gave, and the live objects that these plugins watch. Raises `InputError`."""
         if not (sources := needed_sources(world, profiles)):
             return world
-        return replace(world, watched=self._listed(lambda api: read_watched(api, sources, self._clock)))
+        return replace(world, watched=self.call(lambda api: read_watched(api, sources, self._clock)))
 
     def list_runs(self, namespace: str | None, decode: Callable[[Mapping[str, Any]], T]) -> list[T]:
         """What `decode` makes of each Run of a namespace (None: of all). Raises `InputError`."""
-        return self._listed(lambda transport: list_runs(transport, namespace, self._clock, decode))
+        return self.call(lambda transport: list_runs(transport, namespace, self._clock, decode))
 
-    def _listed(self, read: Callable[[Transport], Awaitable[T]]) -> T:
+    def call(self, use: Callable[[Transport], Awaitable[T]], *, may_write: bool = False) -> T:
+        """The result of some requests to the API server. Raises `InputError` in place of `ApiFailure`."""
         try:
-            return self._with_api(read)
+            return self._with_api(use, may_write=may_write)
         except ApiFailure as failure:
             raise InputError(f"{failure} ({self._connection.origin})") from failure
 
@@ -154,12 +155,13 @@ class ClusterAccess:
             way(self._options.kubeconfig, self._options.context, self._environment, self._clock)
         )
 
-    def _with_api(self, read: Callable[[Transport], Awaitable[T]]) -> T:
+    def _with_api(self, use: Callable[[Transport], Awaitable[T]], *, may_write: bool = False) -> T:
         async def connected(connection: Connection) -> T:
             async with HttpTransport(
                 connection, user_agent=f"kruntimes/{__version__}", connections=1
             ) as http:
-                return await read(ReadOnlyTransport(RetryingTransport(http, self._clock)))
+                transport = RetryingTransport(http, self._clock)
+                return await use(transport if may_write else ReadOnlyTransport(transport))
 
         return self._runner.run(connected(self._connection))
 

@@ -42,6 +42,7 @@ _TLS_KEYS = "SSLKEYLOGFILE"
         "plan": "kruntimes_core.cli.plan:plan",
         "plugins": "kruntimes_core.cli.plugins.command:plugins",
         "queue": "kruntimes_core.cli.queue.command:queue",
+        "scale": "kruntimes_core.cli.scale:scale",
         "scheduler": "kruntimes_core.cli.scheduler:scheduler",
         "simulate": "kruntimes_core.cli.simulate.command:simulate",
         "trace": "kruntimes_core.cli.trace:trace",

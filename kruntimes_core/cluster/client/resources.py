@@ -44,6 +44,7 @@ _GROUP, _VERSION = "kruntimes.io", "v1alpha1"
 RUNS = ApiResource(plural="runs", group=_GROUP, version=_VERSION)
 PODS = ApiResource(plural="pods", selector=(("labelSelector", "runtime"),))
 WORKSPACES = ApiResource(plural="persistentworkspaces", group=_GROUP, version=_VERSION, optional=True)
+RUNTIMES = ApiResource(plural="runtimes", group=_GROUP, version=_VERSION, optional=True)
 EVENTS = ApiResource(plural="events", group="events.k8s.io")
 LEASES = ApiResource(plural="leases", group="coordination.k8s.io")
 LEASE = "kruntimes-scheduler.kruntimes.com"

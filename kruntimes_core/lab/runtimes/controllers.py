@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Hashable, Mapping
 from datetime import datetime
+from itertools import count
 from typing import Any
 
-from kruntimes_core.cluster.client.resources import PODS, WORKSPACES
+from kruntimes_core.cluster.client.resources import PODS, RUNTIMES, WORKSPACES
+from kruntimes_core.cluster.scaling.state import DELETION_COST
 from kruntimes_core.engine.clock import SECOND, ticks
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.lab.runtimes.objects import (
-    RUNTIMES,
     KnownObject,
     NextRequest,
     Object,
@@ -137,17 +139,26 @@ def _next_request(runtime: Object, world: ObjectIndex) -> WriteRequest | None:
     owned = {name: pod for name, pod in pods.items() if _owns(runtime, pod)}
     if "deletionTimestamp" in metadata:
         return None
-    wanted = [f"{metadata['name']}-{number}" for number in range(runtime["spec"].get("replicas", 1))]
-    for number, name in enumerate(wanted):
-        if world.object(PODS, metadata["namespace"], name) is None:
-            return _creation(runtime, name, NODES[number % len(NODES)])
-    for name in sorted(set(owned) - set(wanted)):
-        if "deletionTimestamp" not in owned[name]["metadata"]:
-            return delete(PODS, owned[name])
+    replicas = runtime["spec"].get("replicas", 1)
+    # A Pod that is being deleted still counts here, so that its successor gets its name.
+    if len(owned) < replicas:
+        for number in count():
+            if world.object(PODS, metadata["namespace"], name := f"{metadata['name']}-{number}") is None:
+                return _creation(runtime, name, NODES[number % len(NODES)])
+    staying = [pod for pod in owned.values() if "deletionTimestamp" not in pod["metadata"]]
+    if len(staying) > replicas:
+        return delete(PODS, max(staying, key=_deletion_priority))
     ready = sum(is_ready(pod) for pod in owned.values())
     if runtime.get("status", {}).get("readyReplicas") == ready:
         return None
     return patch_status(RUNTIMES, runtime, {"readyReplicas": ready})
+
+
+def _deletion_priority(pod: Object) -> tuple[bool, int, int, str]:
+    """As in a ReplicaSet, unready Pods go first, then those of the lowest cost, then the highest numbers."""
+    name, cost = pod["metadata"]["name"], pod["metadata"].get("annotations", {}).get(DELETION_COST, "")
+    unready = condition(pod, "Ready").get("status") != "True"
+    return unready, -int(cost) if re.fullmatch(r"-?[0-9]{1,10}", cost) else 0, len(name), name
 
 
 def _owns(runtime: Object, pod: Object) -> bool:

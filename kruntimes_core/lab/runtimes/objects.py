@@ -7,12 +7,11 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from kruntimes_core.cluster.client.resources import PODS, RUNS, WORKSPACES, ApiResource
+from kruntimes_core.cluster.client.resources import PODS, RUNS, RUNTIMES, WORKSPACES, ApiResource
 from kruntimes_core.model.pod import RUNTIME_LABEL
 
 Object = Mapping[str, Any]
 
-RUNTIMES = ApiResource(plural="runtimes", group=RUNS.group, version=RUNS.version, optional=True)
 FOLLOWED = (RUNTIMES, PODS, RUNS, WORKSPACES)
 """What the simulation reads."""
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator
 from functools import partial
 from itertools import count
 
-from kruntimes_core.cluster.client.resources import PODS, RUNS, WORKSPACES, ApiResource
+from kruntimes_core.cluster.client.resources import PODS, RUNS, RUNTIMES, WORKSPACES, ApiResource
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.lab.runtimes.controllers import (
@@ -20,7 +20,6 @@ from kruntimes_core.lab.runtimes.controllers import (
 )
 from kruntimes_core.lab.runtimes.objects import (
     FOLLOWED,
-    RUNTIMES,
     KnownObject,
     NextRequest,
     Object,

@@ -89,6 +89,7 @@ def test_help_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
         "plan",
         "plugins",
         "queue",
+        "scale",
         "scheduler",
         "simulate",
         "trace",

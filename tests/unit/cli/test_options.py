@@ -44,6 +44,7 @@ def test_every_command_of_numbers_is_among_them() -> None:
         "compare",
         "dev",
         "queue",
+        "scale",
         "scheduler",
         "simulate",
         "ui",

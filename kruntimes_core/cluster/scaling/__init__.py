@@ -1,0 +1,1 @@
+"""Changing the number of a Runtime's Pods without ending a Run."""
