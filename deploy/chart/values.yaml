@@ -83,7 +83,7 @@ rbac:
   # where the platform's chart does not decide who may create Runs.
   aggregateClusterRoles: false
   # What plugins watch, as `kruntimes config rbac` prints it: the ServiceAccount may list and watch each `{apiGroup, resource,
-  # namespace}`, without a namespace in the whole cluster.
+  # namespace}`, without a namespace in the whole cluster. Resources of metrics.k8s.io cannot be watched, so it may only list those.
   pluginWatches: []
 
 metrics:

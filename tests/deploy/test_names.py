@@ -20,7 +20,9 @@ def check(rendered: Rendered) -> None:
     assert re.fullmatch(SERVICE_NAME, rendered.one("Service")["metadata"]["name"])
     for one in rendered.objects:
         metadata = one["metadata"]
-        assert re.fullmatch(SERVICE_NAME, metadata["name"])
+        # Only the names of roles and their bindings may have a colon.
+        namespace = "([-a-z0-9]+:)?" if "Role" in one["kind"] else ""
+        assert re.fullmatch(namespace + SERVICE_NAME, metadata["name"])
         assert isinstance(metadata.get("namespace", ""), str)
         assert all(re.fullmatch(LABEL_VALUE, value) for value in metadata["labels"].values()), metadata
         if one["kind"] in ("Deployment", "Pod", "RoleBinding", "Service"):
@@ -40,6 +42,20 @@ def test_a_name_that_yaml_knows_as_something_else_stays_text(name: str) -> None:
     check(rendered)
     assert rendered.pod["spec"]["priorityClassName"] == name
     assert {one["metadata"]["namespace"] for one in rendered.of("Role")} == {"007", name, "2026"}
+
+
+def test_releases_of_one_name_in_two_namespaces_share_no_object() -> None:
+    def objects(namespace: str) -> set[tuple[str, str | None, str]]:
+        watches = [{"resource": "nodes"}, {"resource": "configmaps", "namespace": "shared"}]
+        rendered = render(
+            {"namespaces": [namespace], "rbac": {"pluginWatches": watches}}, namespace=namespace
+        )
+        return {
+            (one["kind"], one["metadata"].get("namespace"), one["metadata"]["name"])
+            for one in rendered.objects
+        }
+
+    assert objects("team-a") & objects("team-b") == set()
 
 
 @pytest.mark.parametrize("alias", ["kruntimes-scheduler", "Warm_Pods", "s" * 70])

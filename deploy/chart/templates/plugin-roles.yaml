@@ -4,7 +4,8 @@
 {{- $namespace := .namespace | default "" }}
 {{- $_ := set $watches $namespace (append (get $watches $namespace | default list) .) }}
 {{- end }}
-{{- $name := printf "%s-plugins" (include "kruntimes-scheduler.fullname" .) }}
+{{- /* These objects are outside the namespace of the release, and releases in two namespaces may have one name. */}}
+{{- $name := printf "%s:%s-plugins" .Release.Namespace (include "kruntimes-scheduler.fullname" .) }}
 {{- range $namespace, $granted := $watches }}
 {{- $kind := ternary "ClusterRole" "Role" (empty $namespace) }}
 ---

@@ -45,6 +45,8 @@ no CustomResourceDefinitions: the chart of the platform owns them. `docs/operate
   because the chart of the platform owns these kinds.
 - `rbac.pluginWatches` gives a ClusterRole, and a Role in each namespace that it names, whatever `namespaces`
   says. These namespaces must exist. Wildcards and Secrets are refused.
+- Two releases in two namespaces may have the same name if their `namespaces` do not overlap and at most one
+  sets `rbac.aggregateClusterRoles`. Otherwise give one of them a `fullnameOverride`.
 - `helm test` starts a Pod that asks each replica for its metrics. It succeeds when, within a minute, all
   serve them and exactly one decides.
 
