@@ -142,7 +142,7 @@ def _address(name: str, default: str, about: str) -> Callable[[Command], Command
 @click.option(
     "--kubeconfig",
     metavar="FILE",
-    help="How to reach the cluster. Default: in-cluster config, else $KUBECONFIG, else ~/.kube/config.",
+    help="How to reach the cluster. Default: $KUBECONFIG, else in-cluster config, else ~/.kube/config.",
 )
 @click.option("--context", metavar="NAME", help="The context of the kubeconfig. Default: the current one.")
 @click.option(

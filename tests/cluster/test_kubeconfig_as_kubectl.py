@@ -9,9 +9,15 @@ import json
 import os
 import subprocess
 import time
+from datetime import UTC, datetime, timedelta
+from ipaddress import ip_address
 from pathlib import Path
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from whoami import (
     INTERMEDIATE,
     ROOT,
@@ -40,6 +46,7 @@ FILES = {"client-certificate": "ann.crt", "client-key": "ann.key"}
 DATA = {"client-certificate-data": encoded(CERTIFICATE), "client-key-data": encoded(KEY)}
 TOKEN, ANN, BETA = {"token": "t"}, {"certificate": ["ann"]}, f"{V1}beta1"
 CA = "certificate-authority-data"
+SUBJECT, DAY = x509.Name.from_rfc4514_string("CN=kubernetes"), timedelta(days=1)
 VALID = jwt(time.time() + 86_400)
 
 
@@ -57,6 +64,12 @@ def prints(command, **changed):
 
 
 T, FETCHED = bearer("t"), credential(token="fetched")
+AS_YAML = f"""apiVersion: {V1}
+kind: ExecCredential
+status:
+  token: fetched
+  expirationTimestamp: 2999-01-01T00:00:00Z
+"""
 # The user, and who that is; a text means that both fail, and is part of our error.
 USERS = {
     "token": (TOKEN, T),
@@ -103,6 +116,8 @@ USERS = {
         prints(credential(token="t", clientCertificateData=CERTIFICATE, clientKeyData=KEY)),
         ANN | T,
     ),
+    "exec prints YAML": (prints(f"printf %s '{AS_YAML}'"), bearer("fetched")),
+    "exec prints broken YAML": (prints("echo 'status: [secret'"), "is neither JSON nor YAML"),
     "exec with env": (prints('eval "$DO"', env=[{"name": "DO", "value": FETCHED}]), bearer("fetched")),
     "token before exec": (TOKEN | prints(FETCHED), T),
     "certificate before exec": (FILES | prints(FETCHED), ANN),
@@ -204,6 +219,46 @@ def test_a_user(both, server, user, wanted):
 @pytest.mark.parametrize(("cluster", "wanted"), CLUSTERS.values(), ids=CLUSTERS)
 def test_a_cluster(both, server, cluster, wanted):
     both.agree(wanted, {"config": config(server.url, TOKEN, cluster)})
+
+
+def authority_named_kubernetes(*, key_identifier: bool) -> tuple[bytes, ec.EllipticCurvePrivateKey]:
+    key, now = ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC)
+    builder = x509.CertificateBuilder(SUBJECT, SUBJECT, key.public_key(), 1, now - DAY, now + DAY)
+    builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
+    if key_identifier:
+        identifier = x509.SubjectKeyIdentifier.from_public_key(key.public_key())
+        builder = builder.add_extension(identifier, critical=False)
+    return builder.sign(key, hashes.SHA256()).public_bytes(Encoding.PEM), key
+
+
+def serve_signed_by(server, signer, folder: Path, *, key_identifier: bool) -> None:
+    key, now = ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC)
+    builder = x509.CertificateBuilder(SUBJECT, x509.Name([]), key.public_key(), 2, now - DAY, now + DAY)
+    names = x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))])
+    builder = builder.add_extension(names, critical=True)
+    if key_identifier:
+        identifier = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key())
+        builder = builder.add_extension(identifier, critical=False)
+    (folder / "server.pem").write_bytes(
+        builder.sign(signer, hashes.SHA256()).public_bytes(Encoding.PEM)
+        + key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    )
+    server.tls.load_cert_chain(folder / "server.pem")
+
+
+@pytest.mark.parametrize("key_identifier", [True, False], ids=["signer has one", "the other has one"])
+def test_a_bundle_of_two_authorities_of_one_subject_works_in_both_orders(both, key_identifier):
+    right, signer = authority_named_kubernetes(key_identifier=key_identifier)
+    wrong, _ = authority_named_kubernetes(key_identifier=not key_identifier)
+    also_wrong, _ = authority_named_kubernetes(key_identifier=False)
+    with serving() as server:
+        serve_signed_by(server, signer, both.folder, key_identifier=key_identifier)
+        for bundle, wanted in (
+            (right + wrong, ANN),
+            (wrong + right, ANN),
+            (wrong + also_wrong, "not trusted"),
+        ):
+            both.agree(wanted, {"config": config(server.url, DATA, {CA: encoded(bundle)})})
 
 
 @pytest.mark.parametrize(

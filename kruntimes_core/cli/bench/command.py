@@ -123,7 +123,9 @@ class StayType(DurationType):
     about="The length of the time windows for which rates are reported.",
 )
 @click.option(
-    "--kubeconfig", metavar="FILE", help="How to reach the cluster. Default: as kruntimes scheduler."
+    "--kubeconfig",
+    metavar="FILE",
+    help="How to reach the cluster. Default: $KUBECONFIG, else ~/.kube/config, else in-cluster config.",
 )
 @click.option("--context", metavar="NAME", help="The context of the kubeconfig. Default: the current one.")
 @click.option(

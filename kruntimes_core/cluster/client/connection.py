@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import ssl
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from pathlib import Path
@@ -55,7 +55,7 @@ class Connection:
     credentials: Credentials
     tls: ssl.SSLContext | None = None
     """None for plain HTTP."""
-    current_tls: Callable[[], ssl.SSLContext] | None = None
+    rotating_tls: RotatingTls | None = None
     """Gives `tls`, or its successor after a certificate or an authority was replaced."""
     impersonation: tuple[tuple[str, str], ...] = ()
     """Headers of every request."""
@@ -73,11 +73,16 @@ class Connection:
 async def connect(
     kubeconfig: str | None, context: str | None, environment: Mapping[str, str], clock: Clock
 ) -> Connection:
-    """The connection of the named kubeconfig or context, else of the Pod, else of the default kubeconfig.
+    """The connection of the named kubeconfig or context, else of the Pod, else of ~/.kube/config.
 
-    Raises `InputError`.
+    As in controller-runtime, $KUBECONFIG names a kubeconfig too. Raises `InputError`.
     """
-    if kubeconfig is None and context is None and in_cluster(environment):
+    if (
+        kubeconfig is None
+        and context is None
+        and not environment.get("KUBECONFIG")
+        and in_cluster(environment)
+    ):
         return connect_in_cluster(environment, clock)
     return await connect_by_kubeconfig(kubeconfig, context, environment, clock)
 
@@ -104,7 +109,7 @@ def connect_in_cluster(
         server=server,
         credentials=token,
         tls=tls.current(),
-        current_tls=tls.current,
+        rotating_tls=tls,
         proxy=choose_proxy(server, environment),
         origin=_ORIGIN,
         namespace=namespace.read_text(encoding="ascii").strip() if namespace.is_file() else None,
@@ -125,7 +130,7 @@ async def connect_by_kubeconfig(
         server=found.host,
         credentials=credentials,
         tls=tls.current() if tls else None,
-        current_tls=tls.current if tls else None,
+        rotating_tls=tls,
         impersonation=chosen.impersonation,
         server_name=found.tls_server_name,
         proxy=choose_proxy(found.host, environment, chosen.cluster.get("proxy-url")),

@@ -10,6 +10,7 @@ import json
 import os
 import shutil
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
@@ -18,6 +19,7 @@ from kruntimes_core.cluster.client.child_process import output_of
 from kruntimes_core.cluster.client.kubeconfig import Context, extension
 from kruntimes_core.cluster.client.tls import read_regular_file
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.yaml_files import load_documents
 
 _EXTENSION = "client.authentication.k8s.io/exec"
 _CLUSTER_FIELDS = (
@@ -78,11 +80,19 @@ def _cluster_info(cluster: Mapping[str, Any]) -> dict[str, object]:
     return {**info, "config": extension(cluster, _EXTENSION)}
 
 
-def _login(output: bytes, version: str) -> Login:
+def _document(output: bytes) -> Any:
+    """The first document of the output. Errors never quote the output, which has credentials."""
+    # JSON comes first, because `load_documents` refuses a repeated key and kubectl does not.
+    with suppress(ValueError, RecursionError):
+        return json.loads(output)
     try:
-        answer = json.loads(output)
-    except (ValueError, RecursionError):
-        raise InputError("the output of the program is not JSON") from None
+        return next((value for _, value in load_documents(output, "")), None)
+    except InputError:
+        raise InputError("the output of the program is neither JSON nor YAML") from None
+
+
+def _login(output: bytes, version: str) -> Login:
+    answer = _document(output)
     try:
         status = answer["status"]
         token, certificate, key = (

@@ -7,8 +7,8 @@ and cannot check the renew deadline in the step that hands a write's bytes to th
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator
-from functools import lru_cache
+from collections.abc import AsyncGenerator, Awaitable, Callable
+from functools import lru_cache, partial
 from types import TracebackType
 from typing import Any, Self
 from urllib.parse import quote, urlencode
@@ -17,6 +17,7 @@ import aiohttp
 from aiohttp.abc import AbstractStreamWriter
 
 from kruntimes_core.cluster.client.connection import Connection
+from kruntimes_core.cluster.client.tls import RotatingTls
 from kruntimes_core.cluster.client.transport import (
     AnswerTooLongError,
     Call,
@@ -134,17 +135,17 @@ class HttpTransport:
                     "the token contains a line break: write it again without one", lasting=True
                 )
             headers["authorization"] = authorization
-        # aiohttp pools connections by their context, so none with a replaced certificate is used again.
-        current_tls = self._connection.current_tls
-        answer = await self._session.request(
+        send = partial(
+            self._session.request,
             call.method,
             f"{self._connection.server}{quote(call.path)}{_query_text(call.query)}",
             headers=headers,
             data=body,
-            ssl=current_tls() if current_tls else self._connection.tls or True,
             timeout=_limit(call.timeout_seconds),
             **self._common,
         )
+        tls = self._connection.rotating_tls
+        answer = await (_send_trusting(tls, send) if tls else send(ssl=self._connection.tls or True))
         if answer.status == 401:
             try:
                 await self._connection.credentials.renew()
@@ -157,6 +158,26 @@ class HttpTransport:
         if call.body is None:
             return None
         return _Body(call.body, headers.pop("content-type", "application/json"), self._gate, call.gate)
+
+
+async def _send_trusting(
+    tls: RotatingTls, send: Callable[..., Awaitable[aiohttp.ClientResponse]]
+) -> aiohttp.ClientResponse:
+    """Send with the first context that trusts the server. A failed handshake sends none of the request."""
+    # aiohttp pools connections by their context, so none with a replaced certificate is used again.
+    current = tls.current()
+    try:
+        return await send(ssl=current)
+    except aiohttp.ClientConnectorCertificateError:
+        for other in tls.others(current):
+            try:
+                response = await send(ssl=other)
+            except aiohttp.ClientConnectorCertificateError as error:
+                _without_frames(error)
+            else:
+                tls.prefer(other)
+                return response
+        raise
 
 
 async def _read_at_most(answer: aiohttp.ClientResponse, most_bytes: int) -> bytes:

@@ -94,9 +94,7 @@ def existing_files(path: str | None, environment: Mapping[str, str]) -> list[str
     found = [one for one in paths if Path(one).exists()]
     if not found:
         tried = named or _DEFAULT
-        raise InputError(
-            f"no cluster: not in a Pod, and there is no kubeconfig at {tried}: give --kubeconfig FILE"
-        )
+        raise InputError(f"no cluster: there is no kubeconfig at {tried}: give --kubeconfig FILE")
     for one in found:
         check_file(one, f"kubeconfig {one}")
     return [os.path.abspath(one) for one in found]

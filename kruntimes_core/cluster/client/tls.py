@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import ssl
+from collections import Counter
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -51,7 +52,15 @@ class RotatingTls:
             # A certificate and its key are replaced one after the other.
             with suppress(InputError):
                 self.use(self._settings)
-        return self._context
+        return self._contexts[0]
+
+    def others(self, failed: ssl.SSLContext) -> list[ssl.SSLContext]:
+        """The contexts to try if `failed` does not trust the server. Most bundles have none."""
+        return [context for context in self._contexts if context is not failed]
+
+    def prefer(self, context: ssl.SSLContext) -> None:
+        """Make one of `others` the current context, because it trusts the server."""
+        self._contexts.sort(key=lambda one: one is not context)
 
     def use(self, settings: TlsSettings) -> None:
         """Read these settings now. After an `InputError`, the last ones stay."""
@@ -62,10 +71,13 @@ class RotatingTls:
             pair = _content(settings.certificate), _content(settings.key)
             contents = authorities, pair, settings.verified
             if contents != self._contents:
-                context = self._trusting(authorities, verified=settings.verified)
+                whole = self._trusting(authorities, verified=settings.verified)
+                namesakes = _sharing_a_subject(whole) if authorities is not None else []
+                contexts = [whole, *(self._trusting(one, verified=True) for one in namesakes)]
                 if pair[0] is not None:
-                    _identify(context, pair[0], pair[1] or b"")
-                self._context, self._contents = context, contents
+                    for context in contexts:
+                        _identify(context, pair[0], pair[1] or b"")
+                self._contexts, self._contents = contexts, contents
         except (OSError, ValueError) as error:
             raise InputError(f"{self._origin}: {problem}: {error}: correct it") from error
         self._settings = settings
@@ -89,6 +101,21 @@ class RotatingTls:
                     f"{self._origin}: the certificate authority cannot be read: it is not PEM: correct it"
                 ) from error
         return context
+
+
+def _sharing_a_subject(context: ssl.SSLContext) -> list[bytes]:
+    """The trusted CAs that have the same subject as another one, each as PEM.
+
+    Unless key identifiers tell such CAs apart, OpenSSL checks the signature of only the first, where Go tries
+    them all. No order of the bundle suits every server, so each of them also gets a context of its own.
+    """
+    subjects = [repr(one.get("subject")) for one in context.get_ca_certs()]
+    counts = Counter(subjects)
+    return [
+        ssl.DER_cert_to_PEM_cert(certificate).encode()
+        for subject, certificate in zip(subjects, context.get_ca_certs(binary_form=True), strict=True)
+        if counts[subject] > 1
+    ]
 
 
 def read_regular_file(path: str) -> bytes:

@@ -680,11 +680,17 @@ def test_a_named_kubeconfig_counts_before_the_pod(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(SERVICE_ACCOUNT.exists(), reason="this is a Pod")
-def test_a_pod_without_a_named_kubeconfig_uses_its_own_account(tmp_path: Path) -> None:
-    """Even where there is a kubeconfig; here it is told that its token is not mounted."""
-    environment = {**IN_POD, "KUBECONFIG": kubeconfig(tmp_path)}
+def test_a_pod_without_a_named_kubeconfig_uses_its_own_account() -> None:
+    """Here it is told that its token is not mounted."""
     with pytest.raises(InputError, match="in-cluster: no token in"):
-        asyncio.run(connect(None, None, environment, SystemClock()))
+        asyncio.run(connect(None, None, {**IN_POD, "KUBECONFIG": ""}, SystemClock()))
+
+
+def test_in_a_pod_the_variable_kubeconfig_comes_before_the_account(tmp_path: Path) -> None:
+    with pytest.raises(InputError, match="no cluster: there is no kubeconfig at"):
+        asyncio.run(connect(None, None, {**IN_POD, "KUBECONFIG": str(tmp_path / "none")}, SystemClock()))
+    environment = {**IN_POD, "KUBECONFIG": kubeconfig(tmp_path)}
+    assert asyncio.run(connect(None, None, environment, SystemClock())).server == "https://api.example:6443"
     by_context = asyncio.run(connect(None, "two", environment, SystemClock()))
     assert (by_context.server, by_context.namespace) == ("https://api.example:6443", "team-b")
 

@@ -13,8 +13,14 @@ from random import Random
 from statistics import harmonic_mean
 
 from kruntimes_core import __version__
-from kruntimes_core.cluster.client.connection import connect, in_cluster, try_connection
+from kruntimes_core.cluster.client.connection import (
+    connect,
+    connect_by_kubeconfig,
+    in_cluster,
+    try_connection,
+)
 from kruntimes_core.cluster.client.http import HttpTransport
+from kruntimes_core.cluster.client.kubeconfig import has_default_kubeconfig
 from kruntimes_core.cluster.client.transport import TransportError
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.log import Log
@@ -63,7 +69,8 @@ async def measure(settings: BenchSettings, folder: Path, tell: Tell, log: Log) -
     """
     _check(settings)
     clock, name = SystemClock(), secrets.token_hex(4)
-    connection = await connect(settings.kubeconfig, settings.context, os.environ, clock)
+    way = connect_by_kubeconfig if _uses_kubeconfig(settings) else connect
+    connection = await way(settings.kubeconfig, settings.context, os.environ, clock)
     if not settings.anywhere:
         check_loopback(connection)
     async with (
@@ -78,6 +85,12 @@ async def measure(settings: BenchSettings, folder: Path, tell: Tell, log: Log) -
         ceiling = Ceiling(cluster, watching, settings.ceiling_patches, settings.in_flight)
         async with _in_words(connection.server), _cleaned(cluster, settings.waits.namespaces, tell):
             return await _Bench(settings, cluster, ceiling, folder, tell).run(connection.server)
+
+
+def _uses_kubeconfig(settings: BenchSettings) -> bool:
+    """Any kubeconfig comes before a Pod's ServiceAccount: a CI job must not load the cluster that runs it."""
+    named = bool(settings.kubeconfig or settings.context)
+    return named or has_default_kubeconfig(os.environ) or not in_cluster(os.environ)
 
 
 def _check(settings: BenchSettings) -> None:
@@ -174,7 +187,7 @@ class _Bench:
 
     def _choose_command(self) -> None:
         settings, namespaces = self._settings, self._cluster.namespaces
-        if settings.kubeconfig or settings.context or not in_cluster(os.environ):
+        if _uses_kubeconfig(settings):
             self._kubeconfig = kubeconfig_for(settings.kubeconfig, settings.context, os.environ, self._folder)
         if settings.command is not None:
             self._command = command_of(settings.command, self._kubeconfig, namespaces)

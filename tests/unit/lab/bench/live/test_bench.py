@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import io
+import shutil
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -63,6 +64,25 @@ def left(place: Reachable) -> list[dict[str, Any]]:
     namespaces = client.list(NAMESPACES, labelSelector=BENCH_LABEL).body["items"]
     living = [one for one in namespaces if "deletionTimestamp" not in one["metadata"]]
     return [*living, *client.list(PODS).body["items"], *client.list(RUNS).body["items"]]
+
+
+@pytest.mark.parametrize("found_by", ["KUBECONFIG", "HOME"])
+def test_in_a_pod_a_bench_loads_the_cluster_of_the_kubeconfig_and_not_the_one_that_runs_it(
+    bench: Callable[..., Results],
+    settings: BenchSettings,
+    found_by: str,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    (tmp_path / ".kube").mkdir()
+    shutil.copy(settings.kubeconfig, tmp_path / ".kube" / "config")
+    monkeypatch.delenv("KUBECONFIG", raising=False)
+    monkeypatch.setenv(found_by, settings.kubeconfig if found_by == "KUBECONFIG" else str(tmp_path))
+    # An invalid address, so that a wrong choice fails before it connects anywhere.
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "no host")
+    monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "443")
+    (only,) = bench(replace(settings, kubeconfig=None, repeat=1)).rounds
+    assert only.placed == 12
 
 
 def test_a_drain_is_measured_from_when_the_scheduler_could_begin(
