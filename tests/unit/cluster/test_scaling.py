@@ -186,6 +186,24 @@ def test_a_lowering_that_arrives_after_the_undoing_is_refused() -> None:
     under_load(scene, 4)
 
 
+def test_a_late_reopening_cannot_open_a_pod_that_a_later_command_removes() -> None:
+    async def scene(site: Site) -> None:
+        async def meanwhile(call: Call) -> None:
+            assert b'unschedulable": null' in (call.body or b"")
+            later.start()
+            while later.writes < 4:
+                await passes(0.1)
+
+        first, later = Command(site, 3, "py-1"), Command(site, 3, "py-1")
+        first.before_write(4, meanwhile)
+        with pytest.raises(StoppedError, match="timed out"):
+            await first.start(timeout=2)
+        assert annotations(site, "py-1")[UNSCHEDULABLE] == "true"
+        await passes(LAG_SECONDS + 1)
+
+    under_load(scene, 3)
+
+
 @pytest.mark.parametrize("other", [(3, "py-0"), (4,)], ids=["down", "back"])
 @pytest.mark.parametrize("pause", [0.1, 30], ids=["overlapping", "overtaken"])
 @pytest.mark.parametrize("write", range(2, WRITES + 1))
