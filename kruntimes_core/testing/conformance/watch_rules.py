@@ -41,7 +41,7 @@ def check_declaration(trial: Trial, declared_by: object) -> None:
 
 
 def check_versions(trial: Trial) -> None:
-    """A watch asks for no version or resource that the platform's CRDs lack. It would stop all Runs of its profile."""
+    """A watch asks for nothing that the platform's CRDs lack. It would stop all Runs of its profile."""
     for name, watch in trial.plugin.watches.items():
         if (problem := wrong_version(watch)) is not None:
             advice = f"leave version out of the watch {name}"
