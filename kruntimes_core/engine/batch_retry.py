@@ -17,6 +17,7 @@ from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_cycle import SchedulingCycle
 from kruntimes_core.engine.scheduling_queue import EquivalenceClass, SchedulingQueue
+from kruntimes_core.engine.scheduling_queue.equivalence_class import WakesAt
 from kruntimes_core.framework.runtime import PlanOutcome, PluginFailure, Unschedulable
 
 # The most classes in one batch. New work waits for the batch, even if it sorts earlier in the queue.
@@ -74,18 +75,14 @@ class BatchRetry:
         return queue.eligible(entry) and not queue.needs_key(entry) and queue.groups.error(entry) is None
 
     def _ends_batch(self, last: Cycle) -> bool:
-        """Whether the result of this retry decides which Run comes next.
-
-        It does if it may change a hold, or if it may pass an offer of capacity on to a class that still
-        sleeps or to a later Run of its own class.
-        """
-        waiting = last.equivalence_class
-        held = last.holds is not None and bool(last.holds.held) and waiting is not None and waiting.size > 1
-        return (
-            held
-            or last.may_change_holds
-            or (waiting is not None and self._queue.unschedulable.ends_offer(waiting))
-        )
+        """Whether the result of this retry decides which Run comes next, or what that Run may do."""
+        waiting, holds = last.equivalence_class, last.holds
+        if waiting is None or last.may_change_holds or self._queue.unschedulable.ends_offer(waiting):
+            return True
+        if holds is None:
+            return False
+        # A later Run of the class may pass a hold. A class that is admitted now may be next to begin one.
+        return (bool(holds.held) and waiting.size > 1) or waiting.wakes_at is WakesAt.POD_ITSELF
 
     def _next_class(self, like: Cycle) -> Cycle | None:
         """The retry of the class that is next in the queue, if it is of the same Runtime and profile."""

@@ -175,7 +175,14 @@ class ReplayQueue:
         for pod in pods.values():
             total = added(total, offered_capacity(pod) or {})
         groups.offered(*self._runtime, Capacity(total), 1)
-        groups.restore(*self._runtime, standing.shares)
+        # A group whose only Run is created again, or comes out of its backoff, begins to wait anew.
+        waiters = map(self.waiter, self._places)
+        waited = {self.needs.group_of(one.run) for one in waiters if one.level_at_arrival is not None}
+        records = {
+            name: one if name in waited else one._replace(since=None)
+            for name, one in standing.shares.groups.items()
+        }
+        groups.restore(*self._runtime, standing.shares._replace(groups=records))
         self.looks += len(pods) + len(standing.shares.groups)
 
     def _enter(self, line: Line, position: int) -> None:

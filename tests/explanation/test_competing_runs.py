@@ -57,6 +57,15 @@ def test_no_pod_is_promised_that_another_run_gets_under_shares_and_holds(sharing
     assert check_suggestions(140, sharing)
 
 
+@pytest.mark.parametrize(
+    "seed",
+    [3600369, 3700468, 3700815],
+    ids=["equal tenants after a reload", "a tenant's only Run is created again", "a Run leaves its limit"],
+)
+def test_the_replay_keeps_the_order_of_tenants(sharing: Profiles, seed: int) -> None:
+    assert check_suggestions(seed, sharing)
+
+
 def behind_small_runs(host: Host, small: int = 100, **large: Any) -> Host:
     host.pod(runs=4, capacity={"cpu": 4})
     for number in range(4 + small):
