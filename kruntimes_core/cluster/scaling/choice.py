@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from kruntimes_core.cluster.scaling.state import DELETION_COST, Pod, State, Usage
+from kruntimes_core.cluster.scaling.state import DELETION_COST, Pod, PodRuns, State
 from kruntimes_core.model.messages import InputError, did_you_mean
 
 
@@ -26,7 +26,7 @@ def check_named(state: State, replicas: int, named: Collection[str]) -> None:
         )
 
 
-def choose(state: State, usage: Usage, replicas: int, named: Collection[str]) -> list[Pod]:
+def choose(state: State, usage: PodRuns, replicas: int, named: Collection[str]) -> list[Pod]:
     """The Pods to remove. Raises `StoppedError`.
 
     The named Pods come first, then idle ones that are not ready, then drained ones, then the emptiest.
@@ -50,7 +50,7 @@ def choose(state: State, usage: Usage, replicas: int, named: Collection[str]) ->
     return chosen
 
 
-def check_removable(state: State, usage: Usage, chosen: Sequence[Pod], named: Collection[str]) -> None:
+def check_removable(state: State, usage: PodRuns, chosen: Sequence[Pod], named: Collection[str]) -> None:
     """Raises `StoppedError` unless the lowest deletion cost would make just the chosen Pods go."""
     _check_replicas(state)
     uids = {pod.uid for pod in chosen}

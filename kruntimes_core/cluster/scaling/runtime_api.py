@@ -21,9 +21,9 @@ from kruntimes_core.cluster.scaling.state import (
     Object,
     PlacedRun,
     Pod,
+    PodRuns,
     Runtime,
     State,
-    Usage,
     decode_pod,
     decode_run,
     decode_runtime,
@@ -53,7 +53,7 @@ class RuntimeApi:
         pods = await self._list(selected, decode_pod)
         return State(pods=pods, runtime=await self._runtime())
 
-    async def usage(self) -> Usage:
+    async def usage(self) -> PodRuns:
         """The Runs and the bound workspaces of the namespace."""
         try:
             workspaces = await self._list(WORKSPACES, lambda obj: decode_workspace(obj).workspace)
@@ -65,7 +65,7 @@ class RuntimeApi:
         for run in await self._list(RUNS, decode_run):
             runs.setdefault(run.pod, []).append(run)
         bound = {one.bound_pod: one.name for one in workspaces if one.phase is WorkspacePhase.BOUND}
-        return Usage(runs=runs, workspaces=bound)
+        return PodRuns(runs=runs, workspaces=bound)
 
     async def annotate(self, pod: Pod, annotations: Annotations) -> bool:
         """Returns whether the Pod has these annotations now: False if it has changed since it was read."""

@@ -40,7 +40,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.scaling.choice import StoppedError, check_named, check_removable, choose
 from kruntimes_core.cluster.scaling.runtime_api import RuntimeApi
-from kruntimes_core.cluster.scaling.state import DRAINING, REMOVING, Pod, State, Usage
+from kruntimes_core.cluster.scaling.state import DRAINING, REMOVING, Pod, PodRuns, State
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 
 QUIET_SECONDS = 3.0
@@ -238,7 +238,7 @@ class _Drain:
         self._binds_are_late = False
         self._late_arrivals = 0
 
-    def observe(self, pods: Sequence[Pod], usage: Usage, began: float) -> None:
+    def observe(self, pods: Sequence[Pod], usage: PodRuns, began: float) -> None:
         """began: when the reading began. Raises `StoppedError` if the scheduler ignores the drain."""
         # Ended Runs count too: a short one can come and go between two lists.
         arrived = [run for pod in pods for run in usage.placed_on(pod) if run.uid not in self._seen]
@@ -274,7 +274,7 @@ def _names(pods: Iterable[Pod]) -> str:
     return _some([pod.name for pod in pods])
 
 
-def _runs(usage: Usage, pods: Iterable[Pod]) -> str:
+def _runs(usage: PodRuns, pods: Iterable[Pod]) -> str:
     """The active Runs of some Pods in words; empty if there are none."""
     names = [f"{run.name} on {pod.name}" for pod in pods for run in usage.active_on(pod)]
     return f"{'the Run' if len(names) == 1 else 'the Runs'} {_some(names)}" if names else ""

@@ -121,7 +121,7 @@ class State:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Usage:
+class PodRuns:
     """What is on the Pods."""
 
     runs: Mapping[str, list[PlacedRun]]

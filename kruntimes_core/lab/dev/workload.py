@@ -31,7 +31,7 @@ _RETRIES = {"maxAttempts": 4, "backoff": "1s"}
 _IDLE_SECONDS = 12
 _TENANTS = ("blue", "green")
 _SERVING_SECONDS = 20
-"""Longer than a Run waits before one is held for it."""
+"""Longer than a Run waits before a Pod is held for it."""
 
 
 # Objects
@@ -152,7 +152,7 @@ class _Stage:
         if cpu:
             spec["resources"] = {"requests": {"cpu": str(cpu)}}
         policy = {"retryPolicy": _RETRIES, "ttlSecondsAfterFinished": _KEPT_SECONDS}
-        return run(f"{name}-{self.number}", self.runtime, labels, **policy, **spec)
+        return run(f"{name}-{self.number}", self.runtime, labels, **policy | spec)
 
 
 def _batch(stage: _Stage) -> list[Object]:
@@ -201,8 +201,9 @@ def _large(stage: _Stage) -> list[Object]:
     # All of one tenant, or the large Run could have its turn first, and take a Pod that is still idle.
     tenant = {"tenant": _TENANTS[stage.number % 2]}
     app = {"app": f"model-{stage.number}"}
-    # Without a timeout a function is expected to stay, and its Pod would not be held.
-    spec = {"affinity": {"runAntiAffinity": _required(app)}, "timeout": "5m", **_served(_SERVING_SECONDS)}
+    # With retries or without a timeout, a function is expected to stay, and its Pod would not be held.
+    ends = {"timeout": "5m", "retryPolicy": {"maxAttempts": 1}}
+    spec = {"affinity": {"runAntiAffinity": _required(app)}, **ends, **_served(_SERVING_SECONDS)}
     models = [stage.run(f"model-{letter}", app | tenant, share=8, **spec) for letter in "abc"[: stage.pods]]
     return [*models, stage.run("render", tenant, share=1)]
 

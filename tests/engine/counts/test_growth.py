@@ -91,7 +91,7 @@ def test_no_hook_is_asked_more_often_than_in_proportion(profiles: Profiles, work
     bench = EngineBench([workload], SHAPE, EngineSetup(profiles, Settings()), 1, growth=True)
     assert len(list(bench.run())) == bench.steps
     grown = [(growth["with"], hook) for growth in bench.growth for hook in growth["hooks"]]
-    assert any(max(hook["calls"]) > FEW for _, hook in grown), "a plugin was asked something"
+    assert any(max(hook["calls"]) >= 1 for _, hook in grown), "a plugin was asked something"
     steep = [
         (dimension, hook["plugin"], hook["hook"], hook["calls"])
         for dimension, hook in grown

@@ -23,7 +23,7 @@ _GIB = 2**30
 _DAY_SECONDS = 86_400
 
 
-class Difference(Enum):
+class Distinction(Enum):
     """In what the kinds of Runs differ."""
 
     TENANT = auto()
@@ -36,7 +36,7 @@ class Crowd:
     """One case of a measurement."""
 
     name: str
-    difference: Difference
+    difference: Distinction
     plugins: tuple[Mapping[str, Any], ...] = ()
     """The entries of the plugins that are enabled beside the default ones."""
     scarce_memory: bool = False
@@ -71,7 +71,7 @@ class CrowdedCluster(MeasuredCluster):
         slots, gibs = (2, 1) if crowd.scarce_memory else (1, 2)
         memory = gibs * _RUNS_A_POD * (_GIB + kinds)
         self._capacity = {"runs": slots * _RUNS_A_POD, "cpu": _RUNS_A_POD, "memory": memory}
-        self._has_hold = crowd.difference is Difference.TIMEOUT
+        self._has_hold = crowd.difference is Distinction.TIMEOUT
 
     def running(self) -> Iterator[BenchRun]:
         """The active Runs that a workload may end."""
@@ -100,9 +100,9 @@ class CrowdedCluster(MeasuredCluster):
         return self._of_kind(self._kind_by_name.pop(placed.name), {"phase": "Pending"})
 
     def _of_kind(self, kind: int, status: Mapping[str, Any]) -> BenchRun:
-        if self._difference is Difference.TENANT:
+        if self._difference is Distinction.TENANT:
             run = self._run({}, status, tenant=kind)
-        elif self._difference is Difference.REQUEST:
+        elif self._difference is Distinction.REQUEST:
             run = self._run({"memory": _GIB + kind}, status)
         else:
             seconds = _DAY_SECONDS // 2 + kind + (_DAY_SECONDS if kind % 3 else 0)

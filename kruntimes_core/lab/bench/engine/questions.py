@@ -7,15 +7,15 @@ from dataclasses import dataclass
 
 from kruntimes_core.explanation import Answer, AnswerOptions, BasisSource, Competition, Questions, Sliced
 from kruntimes_core.framework.profile import Profile
-from kruntimes_core.lab.bench.engine.crowd import BACKFILL, FAIR_SHARE, Crowd, Difference, many_kinds
+from kruntimes_core.lab.bench.engine.crowd import BACKFILL, FAIR_SHARE, Crowd, Distinction, many_kinds
 from kruntimes_core.lab.bench.engine.driver import EngineDriver, EngineSetup, ReadNanoseconds, laid_aside
 from kruntimes_core.lab.bench.engine.shape import Shape
 from kruntimes_core.lab.bench.figures import MILLISECONDS, NANOSECONDS, Quantity, Sample
 
-_EQUAL = Crowd("equal Runs", Difference.REQUEST)
+_EQUAL = Crowd("equal Runs", Distinction.REQUEST)
 _VARIED = (
-    Crowd("requests", Difference.REQUEST),
-    Crowd("tenants, both plugins", Difference.TENANT, (BACKFILL, FAIR_SHARE)),
+    Crowd("requests", Distinction.REQUEST),
+    Crowd("tenants, both plugins", Distinction.TENANT, (BACKFILL, FAIR_SHARE)),
 )
 _RUNS_A_KIND = 10
 

@@ -11,7 +11,7 @@ from kruntimes_core.lab.bench.engine.crowd import (
     FAIR_SHARE,
     Crowd,
     CrowdedCluster,
-    Difference,
+    Distinction,
     many_kinds,
 )
 from kruntimes_core.lab.bench.engine.driver import EngineDriver, EngineSetup, Stopwatch, laid_aside
@@ -20,12 +20,12 @@ from kruntimes_core.lab.bench.figures import MICROSECONDS, NANOSECONDS, TIMES, Q
 
 _BOTH = (BACKFILL, FAIR_SHARE)
 CROWDS = (
-    Crowd("tenants, both plugins", Difference.TENANT, _BOTH),
-    Crowd("requests", Difference.REQUEST),
-    Crowd("requests, both plugins", Difference.REQUEST, _BOTH),
-    Crowd("scarce memory", Difference.REQUEST, scarce_memory=True),
-    Crowd("scarce memory, both plugins", Difference.REQUEST, _BOTH, scarce_memory=True),
-    Crowd("timeouts, Backfill", Difference.TIMEOUT, (BACKFILL,)),
+    Crowd("tenants, both plugins", Distinction.TENANT, _BOTH),
+    Crowd("requests", Distinction.REQUEST),
+    Crowd("requests, both plugins", Distinction.REQUEST, _BOTH),
+    Crowd("scarce memory", Distinction.REQUEST, scarce_memory=True),
+    Crowd("scarce memory, both plugins", Distinction.REQUEST, _BOTH, scarce_memory=True),
+    Crowd("timeouts, Backfill", Distinction.TIMEOUT, (BACKFILL,)),
 )
 _MANY_TO_FEW = 40
 _SECONDS_A_SLOT = 0.1

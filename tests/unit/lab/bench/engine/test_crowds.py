@@ -7,7 +7,7 @@ from itertools import count
 
 import pytest
 
-from kruntimes_core.lab.bench.engine.crowd import Crowd, Difference
+from kruntimes_core.lab.bench.engine.crowd import Crowd, Distinction
 from kruntimes_core.lab.bench.engine.driver import EngineSetup, Stopwatch
 from kruntimes_core.lab.bench.engine.questions import QUESTIONS, QuestionSteps
 from kruntimes_core.lab.bench.engine.shape import Shape
@@ -24,8 +24,8 @@ def test_each_freed_slot_goes_to_one_run_and_the_kinds_remain(crowd: Crowd, mean
     waiting = [
         driver.engine.find(pool.namespace, one.name).run for one in driver.runs.values() if not one.pod
     ]
-    holders = [hold.run for hold in driver.engine.holds.all() if crowd.difference is Difference.TIMEOUT]
-    assert len(holders) == (crowd.difference is Difference.TIMEOUT)
+    holders = [hold.run for hold in driver.engine.holds.all() if crowd.difference is Distinction.TIMEOUT]
+    assert len(holders) == (crowd.difference is Distinction.TIMEOUT)
     kinds = [(run.labels, run.request, run.timeout) for run in waiting if run not in holders]
     assert (len(kinds), len(set(kinds))) == (12, 6)
     pods = driver.engine.cache.pods_of(pool.namespace, pool.runtime).values()
