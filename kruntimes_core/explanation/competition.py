@@ -24,7 +24,7 @@ from kruntimes_core.model.times import format_time
 
 Document = dict[str, Any]
 _TOLD_HOLDS = 5
-_TENANTS_A_STEP = 100
+_TENANTS_A_STEP = 20
 _NO_STANDING = "Tenants get free capacity by what they have used, not in order of arrival"
 _STANDINGS = {
     "ahead": "It is ahead of its share, so tenants that have had less go first",

@@ -9,7 +9,7 @@ from counting.effort import counted_lines
 
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.explanation import BasisSource, Competition, Questions
-from kruntimes_core.lab.bench.engine.crowd import FAIR_SHARE, Crowd, Difference
+from kruntimes_core.lab.bench.engine.crowd import FAIR_SHARE, Crowd, Distinction
 from kruntimes_core.lab.bench.engine.driver import EngineDriver, EngineSetup, Stopwatch
 from kruntimes_core.lab.bench.engine.variety import free_slots
 from kruntimes_core.model.pausing import finished
@@ -19,7 +19,7 @@ POOL = ("bench-0", "bench")
 
 
 def crowded(runs: int, kinds: int):
-    return Crowd("", Difference.REQUEST).prepared(runs, kinds, EngineSetup(installed_profiles(), Settings()))
+    return Crowd("", Distinction.REQUEST).prepared(runs, kinds, EngineSetup(installed_profiles(), Settings()))
 
 
 def why(driver: EngineDriver):
@@ -57,7 +57,7 @@ def test_only_the_counting_of_classes_is_done_in_one_step() -> None:
 
 
 def test_no_step_of_the_standings_grows_with_the_tenants() -> None:
-    crowd, setup = Crowd("", Difference.TENANT, (FAIR_SHARE,)), EngineSetup(installed_profiles(), Settings())
+    crowd, setup = Crowd("", Distinction.TENANT, (FAIR_SHARE,)), EngineSetup(installed_profiles(), Settings())
     engines = (crowd.prepared(tenants, tenants, setup)[0].engine for tenants in (40, 160))
     few, many = (longest_step(Competition(engine).standings_in_steps()) for engine in engines)
     # Only the list of the groups is made in one step.
