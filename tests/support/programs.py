@@ -35,3 +35,6 @@ HELM = Program("helm", "TEST_ASSET_HELM", "the tests of the chart")
 OLDEST_SERVER = Program(
     "kube-apiserver-1.30", "TEST_ASSET_OLDEST_KUBE_APISERVER", "the tests on the oldest Kubernetes"
 )
+CONTROLLER_MANAGER = Program(
+    "kube-controller-manager", "TEST_ASSET_KUBE_CONTROLLER_MANAGER", "the checks on the platform"
+)

@@ -1,0 +1,34 @@
+"""The fixtures of `tests/platform`. `python -m realplatform` loads this module as a plugin of pytest."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+
+import pytest
+
+from realcluster.access import make_namespace
+from realcluster.client import RUNTIMES
+from realcluster.ledger import Ledger
+from realplatform.installation import Platform, running_platform
+from realplatform.release import Release
+from realplatform.runtimes import Runtime
+
+
+@pytest.fixture(scope="session")
+def platform(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Platform]:
+    with running_platform(Release.from_environment(), tmp_path_factory.mktemp("platform")) as started:
+        yield started
+
+
+@pytest.fixture
+def runtime(platform: Platform) -> Iterator[Runtime]:
+    """The Runtime `py` with four Pods, in a new namespace. No Pod may be overcommitted during the test."""
+    client = platform.cluster.client()
+    namespace = make_namespace(client)
+    with closing(Ledger(client, namespace)) as ledger:
+        made = Runtime(platform, namespace, "py", ledger)
+        made.create(replicas=4)
+        yield made
+        client.delete(RUNTIMES, made.name, namespace)
+        ledger.check()

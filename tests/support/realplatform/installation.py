@@ -1,0 +1,107 @@
+"""Installs the platform's chart without its scheduler, and `deploy/manifests` in its place."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+import yaml
+
+from programs import CONTROLLER_MANAGER, HELM
+from realcluster.access import install_crds
+from realcluster.assets import KUBECTL, require
+from realcluster.processes import ServerProcess
+from realcluster.servers import Cluster, running_cluster
+from realplatform.isolation import require_loopback_only
+from realplatform.kubelet import Kubelet
+from realplatform.release import Release
+
+NAMESPACE = "default"
+"""Where the platform's suite expects the controller, and creates its Runs."""
+
+_MANIFESTS = Path(__file__).parents[3] / "deploy" / "manifests"
+_VALUES = (
+    "scheduler.replicas=0",
+    # The controller's election needs a ServiceAccount that is mounted at the usual path.
+    "controller.leaderElect=false",
+    # The suite waits for Pods with this image.
+    "runtimed.image=kruntimes-runtimed:latest",
+)
+
+
+@dataclass(frozen=True)
+class Platform:
+    """A cluster in which the platform runs."""
+
+    release: Release
+    cluster: Cluster
+    kubelet: Kubelet
+    folder: Path
+
+    @property
+    def environment(self) -> dict[str, str]:
+        """Of an administrator who has `kruntimes` and kubectl on the PATH."""
+        folders = [Path(sys.executable).parent, require(KUBECTL).parent, os.environ["PATH"]]
+        return {
+            "PATH": os.pathsep.join(map(str, folders)),
+            "HOME": str(self.folder),
+            "KUBECONFIG": str(self.cluster.kubeconfig),
+        }
+
+    def run(self, *command: str | Path, stdin: str = "") -> str:
+        """Run a command as the administrator, and return its output. It must succeed."""
+        done = subprocess.run(
+            command, input=stdin, env=self.environment, capture_output=True, text=True, check=False
+        )
+        assert done.returncode == 0, f"{command} ended with {done.returncode}:\n{done.stdout}{done.stderr}"
+        return done.stdout
+
+    def wait_until(self, condition: Callable[[], bool], what: str, seconds: float = 120) -> None:
+        self.cluster.server.wait_until(condition, seconds, what)
+
+
+@contextmanager
+def running_platform(release: Release, folder: Path) -> Iterator[Platform]:
+    """The platform and our scheduler, until the block ends. All logs stay in `folder`."""
+    require_loopback_only()
+    with ExitStack() as running:
+        cluster = running.enter_context(running_cluster(folder))
+        crds = sorted((release.chart / "crds").glob("*.yaml"))
+        install_crds(cluster, [yaml.safe_load(path.read_text()) for path in crds])
+        running.callback(_controller_manager(cluster, folder).stop)
+        kubelet = running.enter_context(closing(Kubelet(cluster, release, folder / "pods")))
+        platform = Platform(release, cluster, kubelet, folder)
+        _install(platform)
+        yield platform
+
+
+def _controller_manager(cluster: Cluster, folder: Path) -> ServerProcess:
+    command = [
+        CONTROLLER_MANAGER.need(),
+        f"--kubeconfig={cluster.kubeconfig}",
+        "--controllers=deployment,replicaset,garbagecollector",
+        "--leader-elect=false",
+        "--secure-port=0",
+    ]
+    return ServerProcess(CONTROLLER_MANAGER.name, command, folder / f"{CONTROLLER_MANAGER.name}.log")
+
+
+def _install(platform: Platform) -> None:
+    options = [f"--namespace={NAMESPACE}", f"--set={','.join(_VALUES)}"]
+    rendered = platform.run(HELM.need(), "template", "kruntimes", platform.release.chart, *options)
+    platform.run("kubectl", "apply", "--filename=-", stdin=rendered)
+    platform.run("kubectl", "apply", "--kustomize", _MANIFESTS)
+    platform.run(
+        "kubectl",
+        "wait",
+        "deployment",
+        "--all",
+        "--all-namespaces",
+        "--for=condition=Available",
+        "--timeout=3m",
+    )

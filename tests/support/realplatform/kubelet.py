@@ -1,0 +1,108 @@
+"""Stands in for kube-scheduler and the kubelet: it binds, starts, probes, restarts and ends all Pods.
+
+It knows no images, resource limits, liveness probes, init containers, exec or port-forward.
+"""
+
+from __future__ import annotations
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
+from pathlib import Path
+
+from realcluster.client import PODS, Answer, KeptClient, Object, Resource
+from realcluster.ledger import Follower
+from realcluster.servers import Cluster
+from realcluster.workload import now_text
+from realplatform.pods import NotYetError, RunningPod
+from realplatform.release import Release
+
+_PERIOD_SECONDS = 0.2
+
+
+class Kubelet:
+    """Works in a thread until it is closed. The logs of each Pod are in a folder below `folder`."""
+
+    def __init__(self, cluster: Cluster, release: Release, folder: Path) -> None:
+        self._cluster, self._release, self._folder = cluster, release, folder
+        self._client = KeptClient(cluster.client())
+        self._pods: dict[str, Object] = {}
+        self._running: dict[str, RunningPod] = {}
+        self._closed = threading.Event()
+        self._follower = Follower(cluster.client(), PODS, "", self._take)
+        self._executor = ThreadPoolExecutor(1)
+        self._loop = self._executor.submit(self._run)
+
+    def pods(self) -> list[Object]:
+        """The Pods of all namespaces. If the kubelet's thread has failed, this raises its error."""
+        if self._loop.done():
+            self._loop.result()
+        return list(self._pods.values())
+
+    def terminate(self, pod_uid: str, container: str) -> None:
+        """Do what `kill 1` does in a container."""
+        self._running[pod_uid].containers[container].terminate()
+
+    def close(self) -> None:
+        self._closed.set()
+        self._executor.shutdown()
+        self._follower.close()
+        for pod in self._running.values():
+            pod.kill()
+        self._loop.result()
+
+    def _take(self, _: Resource, event: Object) -> None:
+        uid = event["object"]["metadata"]["uid"]
+        if event["type"] == "DELETED":
+            del self._pods[uid]
+        else:
+            self._pods[uid] = event["object"]
+
+    def _run(self) -> None:
+        with closing(self._client):
+            while not self._closed.wait(_PERIOD_SECONDS):
+                pods = self._pods.copy()
+                for uid in self._running.keys() - pods.keys():
+                    self._running.pop(uid).kill()
+                for pod in pods.values():
+                    self._sync(pod)
+                # The server closes a connection that is idle for long.
+                self._client.close()
+
+    def _sync(self, pod: Object) -> None:
+        metadata = pod["metadata"]
+        name, namespace, uid = metadata["name"], metadata["namespace"], metadata["uid"]
+        running = self._running.get(uid)
+        if "deletionTimestamp" in metadata:
+            if running is None or running.shut_down():
+                _check(self._client.delete(PODS, name, namespace, gracePeriodSeconds=0))
+        elif "nodeName" not in pod["spec"]:
+            binding = {"metadata": {"name": name}, "target": {"name": "local"}}
+            _check(self._client.create(PODS, binding, namespace, "binding"))
+        elif running is None:
+            with suppress(NotYetError):
+                self._running[uid] = RunningPod(pod, self._cluster, self._release, self._folder / name)
+        elif _summary(status := _status(running.statuses())) != _summary(pod["status"]):
+            # A strategic patch keeps the condition in which runtimed reports its heartbeat.
+            _check(self._client.patch(PODS, name, {"status": status}, namespace, "status", "strategic"))
+
+
+def _status(containers: list[Object]) -> Object:
+    ready = all(container["ready"] for container in containers)
+    condition = {"type": "Ready", "status": str(ready), "lastTransitionTime": now_text()}
+    return {"phase": "Running", "conditions": [condition], "containerStatuses": containers}
+
+
+def _summary(status: Object) -> tuple[bool, list[tuple[bool, int]]]:
+    """What we correct in a Pod's status. A heartbeat of runtimed can write an older `Ready` back."""
+    containers = status.get("containerStatuses", [])
+    return is_true(status, "Ready"), [(one["ready"], one["restartCount"]) for one in containers]
+
+
+def is_true(status: Object, condition: str) -> bool:
+    return any(one["type"] == condition and one["status"] == "True" for one in status.get("conditions", []))
+
+
+def _check(response: Answer) -> None:
+    """The watch can be behind, so a Pod may be gone (404) or bound (409) already."""
+    assert response.status < 300 or response.status in (404, 409), response

@@ -1,0 +1,47 @@
+"""The release of the platform that the user named: a folder of programs, and a checkout."""
+
+from __future__ import annotations
+
+import os
+import re
+from dataclasses import dataclass
+from pathlib import Path
+
+_NEEDED = ("controller", "runtimed", "bash-runtime", "e2e.test")
+_PROGRAMS, _CHECKOUT = "KRUNTIMES_PLATFORM_PROGRAMS", "KRUNTIMES_PLATFORM_CHECKOUT"
+
+
+@dataclass(frozen=True)
+class Release:
+    programs: Path
+    checkout: Path
+
+    @classmethod
+    def from_environment(cls) -> Release:
+        return cls(Path(os.environ[_PROGRAMS]), Path(os.environ[_CHECKOUT]))
+
+    @property
+    def variables(self) -> dict[str, str]:
+        """What `from_environment` reads."""
+        return {_PROGRAMS: str(self.programs), _CHECKOUT: str(self.checkout)}
+
+    @property
+    def chart(self) -> Path:
+        return self.checkout / "charts" / "kruntimes"
+
+    @property
+    def tests(self) -> list[str]:
+        """The tests of the platform's suite. Its program lists them only if it has a kubeconfig."""
+        source = "".join(path.read_text() for path in sorted(self.checkout.glob("test/e2e/*_test.go")))
+        return re.findall(r"^func (Test\w+)\(\w+ \*testing\.T\)", source, re.MULTILINE)
+
+    def has(self, program: str) -> bool:
+        return os.access(self.programs / program, os.X_OK)
+
+    def problem(self) -> str | None:
+        """Why this is no usable release, or None."""
+        if missing := [program for program in _NEEDED if not self.has(program)]:
+            return f"{self.programs} lacks {', '.join(missing)}: name the folder of the platform's programs"
+        if not (self.chart / "Chart.yaml").exists() or not self.tests:
+            return f"{self.checkout} lacks charts/kruntimes or test/e2e: name a checkout of the platform"
+        return None

@@ -1,0 +1,100 @@
+"""A Runtime whose Pods execute shell commands, and a steady stream of Runs for it."""
+
+from __future__ import annotations
+
+import random
+import threading
+from collections import Counter
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+from realcluster.client import RUNS, RUNTIMES, Object, Resource
+from realcluster.ledger import Ledger, Statuses
+from realplatform.installation import Platform
+from realplatform.kubelet import is_true
+
+_RUNS_PER_SECOND = 2.5
+"""With a mean duration of 3 s, this fills about half of four Pods."""
+_CONTAINER = {
+    "name": "runtime",
+    "image": "kruntimes-bash-runtime:latest",
+    "args": ["--port=9091", "--work-dir=/workspace"],
+}
+
+
+class Runtime:
+    """Each Pod has four slots. ledger: of the Runtime's namespace, in which nothing else runs."""
+
+    def __init__(self, platform: Platform, namespace: str, name: str, ledger: Ledger) -> None:
+        self.namespace, self.name, self.ledger = namespace, name, ledger
+        self._platform = platform
+        self._client = platform.cluster.client()
+
+    def create(self, replicas: int) -> None:
+        template = {"spec": {"containers": [_CONTAINER]}}
+        spec = {"replicas": replicas, "capacity": {"resources": {"runs": 4}}, "template": template}
+        self._create(RUNTIMES, "Runtime", self.name, spec)
+        self.wait_for_pods(replicas)
+
+    def pods(self) -> dict[str, Object]:
+        """The Pods that are not being deleted, by name."""
+        return {
+            metadata["name"]: pod
+            for pod in self._platform.kubelet.pods()
+            if (metadata := pod["metadata"])["namespace"] == self.namespace
+            and metadata["labels"].get("runtime") == self.name
+            and "deletionTimestamp" not in metadata
+        }
+
+    def drained(self) -> list[str]:
+        return [
+            name
+            for name, pod in self.pods().items()
+            if "kruntimes.io/unschedulable" in pod["metadata"].get("annotations", {})
+        ]
+
+    def wait_for_pods(self, count: int) -> None:
+        """Wait until there are exactly this many Pods, and all are ready."""
+
+        def settled() -> bool:
+            return [is_true(pod["status"], "Ready") for pod in self.pods().values()] == [True] * count
+
+        self._platform.wait_until(settled, f"{count} ready Pods of {self.name}")
+
+    def submit(self, name: str, script: str, **spec: object) -> None:
+        self._create(RUNS, "Run", name, {"runtime": self.name, "mode": {"task": {"args": [script]}}, **spec})
+
+    @contextmanager
+    def under_load(self) -> Iterator[None]:
+        """Runs of 1 to 5 s arrive while the block runs. The first are running when it begins."""
+        stop = threading.Event()
+        with ThreadPoolExecutor(1) as executor:
+            stream = executor.submit(self._submit_until, stop)
+            try:
+                self.ledger.wait(lambda now: _phases(now)["Running"] >= 4, 60)
+                yield
+            finally:
+                stop.set()
+                stream.result()
+
+    def outcomes(self) -> Counter[str]:
+        """Wait until all Runs have ended, and count their phases."""
+        self.ledger.complete()
+        ended = {"Succeeded", "Failed", "Timeout", "Cancelled"}
+        return _phases(self.ledger.wait(lambda now: _phases(now).keys() <= ended, 180))
+
+    def _submit_until(self, stop: threading.Event) -> None:
+        chance, count = random.Random(0), 0
+        while not stop.wait(chance.expovariate(_RUNS_PER_SECOND)):
+            count += 1
+            self.submit(f"load-{count}", f"sleep {chance.uniform(1, 5):.1f}")
+
+    def _create(self, resource: Resource, kind: str, name: str, spec: Object) -> None:
+        body = {"apiVersion": "kruntimes.io/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec}
+        response = self._client.create(resource, body, self.namespace)
+        assert response.status == 201, response
+
+
+def _phases(statuses: Statuses) -> Counter[str]:
+    return Counter(status.get("phase", "Pending") for status in statuses.values())
