@@ -1,0 +1,108 @@
+"""The commands of the manual's pages about draining and sizing work on the platform."""
+
+import json
+import re
+import shlex
+
+import pytest
+import yaml
+
+from realcluster.client import SERVICE_ACCOUNTS
+from tests.docs.pages import ROOT, blocks_of, page
+
+DRAIN, SIZING = page("docs/operate/drain.md"), page("docs/operate/sizing.md")
+
+
+@pytest.fixture
+def type_in(platform, runtime, tmp_path):
+    """Runs shell commands in the checkout, with the Runtime's namespace as that of the context."""
+
+    def run(commands, token=platform.cluster.token):
+        kubeconfig = platform.cluster.kubeconfig_of(token, tmp_path)
+        config = json.loads(kubeconfig.read_text())
+        config["contexts"][0]["context"]["namespace"] = runtime.namespace
+        kubeconfig.write_text(json.dumps(config))
+        script = f"cd {shlex.quote(str(ROOT))}\n{commands}"
+        return platform.run("env", f"KUBECONFIG={kubeconfig}", "bash", "-euc", script)
+
+    return run
+
+
+def block(shown, section):
+    """The first block of commands in a section."""
+    return next(one.text for one in blocks_of(shown.section(section)) if one.language == "bash")
+
+
+def inline(shown, start):
+    """The command in the prose that begins like this."""
+    return re.search(f"`({re.escape(start)}[^`]*)`", shown.prose)[1]
+
+
+def start_run(runtime, name, script="sleep 600"):
+    """Returns the Run's Pod."""
+    runtime.submit(name, script)
+    return runtime.ledger.wait_for(name, lambda status: status.get("phase") == "Running")["assignedPod"]
+
+
+def test_scale_a_runtime(runtime, type_in):
+    busy = start_run(runtime, "long")
+
+    printed = type_in(block(DRAIN, "Scale a Runtime"))
+
+    assert printed.count("would drain") == 2
+    runtime.wait_for_pods(2)
+    assert busy in runtime.pods()
+
+
+def test_the_jobs_of_the_timetable_scale_with_their_role(platform, runtime, type_in):
+    type_in(block(DRAIN, "Scale by a timetable"))
+    account, _, up, down = yaml.safe_load_all((ROOT / "deploy/examples/scale-timetable.yaml").read_text())
+    request = {"metadata": account["metadata"], "spec": {}}
+    response = platform.cluster.client().create(SERVICE_ACCOUNTS, request, runtime.namespace, "token")
+
+    # Our kubelet runs no Jobs, so the test runs their commands.
+    for job, replicas in ((down, 2), (up, 8)):
+        (container,) = job["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"]
+        type_in(shlex.join(container["command"]), response.body["status"]["token"])
+        runtime.wait_for_pods(replicas)
+
+
+def test_drain_a_pod_by_hand(platform, runtime, type_in):
+    pod = start_run(runtime, "long")
+    assert pod in type_in(inline(DRAIN, "kubectl get pods"))
+
+    printed = type_in(block(DRAIN, "Drain a Pod by hand").replace("py-0", pod))
+
+    assert printed.splitlines()[-1].split() == ["long", "Running", pod]
+    # These fill the other three Pods.
+    assert pod not in {start_run(runtime, f"other-{number}") for number in range(12)}
+    runtime.submit("last", "true")
+    runtime.ledger.wait_for("last", lambda status: status.get("message", "").startswith("waiting for"))
+
+    type_in(inline(DRAIN, "kubectl annotate pod").replace("py-0", pod))
+
+    assert (
+        runtime.ledger.wait_for("last", lambda status: status.get("phase") == "Succeeded")["assignedPod"]
+        == pod
+    )
+
+
+def test_count_the_missing_pods(runtime, type_in):
+    for number in range(16 + 5):
+        runtime.submit(f"long-{number}", "sleep 600")
+    runtime.ledger.wait(lambda now: sum(one.get("phase") == "Running" for one in now.values()) == 16, 60)
+
+    # There is no port-forward to the scheduler, so the commands plan on live objects.
+    (missing,) = json.loads(type_in(inline(SIZING, "kruntimes queue -o json")))["missingPods"]
+
+    assert (missing["pods"], missing["runs"]) == (2, 5)
+    assert "2 more Pods" in type_in("kruntimes queue")
+    assert "2 more Pods" in type_in("kruntimes why long-20")
+
+
+def test_reserve_seats_at_the_api_server(platform, type_in):
+    type_in(block(SIZING, "Reserve seats at the API server"))
+
+    # The scheduler's next renewal of its Lease shows that the file names the right ServiceAccount.
+    used = 'apiserver_flowcontrol_dispatched_requests_total{flow_schema="kruntimes-scheduler-leases"'
+    platform.wait_until(lambda: used in type_in("kubectl get --raw /metrics"), "request on the new level", 30)
