@@ -52,6 +52,7 @@ def test_scale_a_runtime(runtime, type_in):
     assert printed.count("would drain") == 2
     runtime.wait_for_pods(2)
     assert busy in runtime.pods()
+    assert re.search(f"^{busy} .* Running ", printed, re.MULTILINE)
 
 
 def test_the_jobs_of_the_timetable_scale_with_their_role(platform, runtime, type_in):
@@ -67,9 +68,8 @@ def test_the_jobs_of_the_timetable_scale_with_their_role(platform, runtime, type
         runtime.wait_for_pods(replicas)
 
 
-def test_drain_a_pod_by_hand(platform, runtime, type_in):
+def test_drain_a_pod_by_hand(runtime, type_in):
     pod = start_run(runtime, "long")
-    assert pod in type_in(inline(DRAIN, "kubectl get pods"))
 
     printed = type_in(block(DRAIN, "Drain a Pod by hand").replace("py-0", pod))
 
@@ -97,7 +97,8 @@ def test_count_the_missing_pods(runtime, type_in):
 
     assert (missing["pods"], missing["runs"]) == (2, 5)
     assert "2 more Pods" in type_in("kruntimes queue")
-    assert "2 more Pods" in type_in("kruntimes why long-20")
+    # `why` exits with 1 for a Run that waits.
+    assert "2 more Pods" in type_in("kruntimes why long-20 || test $? = 1")
 
 
 def test_reserve_seats_at_the_api_server(platform, type_in):

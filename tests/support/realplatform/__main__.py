@@ -27,8 +27,7 @@ def main() -> int:
     parser.add_argument(
         "checkout", type=Path, metavar="CHECKOUT", help="the platform's source, with its chart"
     )
-    parser.add_argument("options", nargs=argparse.REMAINDER, help=argparse.SUPPRESS)
-    given = parser.parse_args()
+    given, options = parser.parse_known_args()
     release = Release(given.programs.absolute(), given.checkout.absolute())
     if problem := release.problem() or _missing_tool() or isolation.problem():
         sys.stderr.write(f"{problem}\n")
@@ -36,7 +35,7 @@ def main() -> int:
     os.environ.update(release.variables)
     # Only this run collects files named check_*.py, so that no other run needs the platform.
     pytest = ["-m", "pytest", "-p", "realplatform.fixtures", "-o", "python_files=check_*.py", "-v"]
-    return isolation.run([sys.executable, *pytest, str(_CHECKS), *given.options])
+    return isolation.run([sys.executable, *pytest, str(_CHECKS), *options])
 
 
 def _missing_tool() -> str | None:
