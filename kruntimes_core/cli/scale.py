@@ -39,7 +39,13 @@ def _seconds(ctx: click.Context, param: click.Parameter, given: str) -> float:
 
 @click.command(epilog=_EXAMPLES)
 @click.argument("runtime", callback=_runtime_name)
-@click.option("--replicas", type=Count(1), required=True, metavar="N", help="How many Pods it shall have.")
+@click.option(
+    "--replicas",
+    type=Count(1),
+    required=True,
+    metavar="N",
+    help="How many Pods it shall have. The platform needs at least 1.",
+)
 @click.option(
     "-n", "--namespace", type=NAMESPACE, metavar="NAME", help="Its namespace. Default: the context's."
 )
@@ -57,7 +63,8 @@ def _seconds(ctx: click.Context, param: click.Parameter, given: str) -> float:
     metavar="DURATION",
     default="10m",
     callback=_seconds,
-    help="Give up after this time, and reopen the drained Pods. Default: 10m.",
+    help="Give up after this time, and reopen the drained Pods. Even idle Pods take about 10 s."
+    " Default: 10m.",
 )
 @click.option("--dry-run", is_flag=True, help="Show which Pods would be drained, and change nothing.")
 @kubeconfig_options
@@ -78,7 +85,7 @@ def scale(
     Runtime and its Pods with your credentials.
 
     Exit codes: 0 the Runtime has the size, 1 the command timed out or stopped to protect Runs, 2 bad input, a
-    missing permission, or the cluster cannot be reached.
+    missing permission, or the cluster cannot be reached, 130 interrupted by Ctrl-C.
     """
     # Imported late: help needs no API client.
     import asyncio

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from kruntimes_core.cluster.scaling.state import DELETION_COST, Pod, PodRuns, State
-from kruntimes_core.model.messages import InputError, did_you_mean
+from kruntimes_core.model.messages import InputError, counted, did_you_mean
 
 
 class StoppedError(Exception):
@@ -21,8 +21,8 @@ def check_named(state: State, replicas: int, named: Collection[str]) -> None:
         raise InputError(f"the Runtime has no Pod {unknown[0]}{did_you_mean(unknown[0], names)}")
     if (count := len({*named} & {*names})) > surplus:
         raise InputError(
-            f"--pod names {count}, but going from {state.runtime.replicas} to {replicas} replicas"
-            f" removes {surplus}: name fewer Pods, or lower --replicas"
+            f"--pod names {counted(count, 'Pod')} to remove, but going from {state.runtime.replicas}"
+            f" to {replicas} replicas removes {surplus}: name fewer Pods, or lower --replicas"
         )
 
 

@@ -412,7 +412,10 @@ def test_bad_input_does_not_disturb_a_command_that_is_running() -> None:
         for command, message in (
             (Command(site, 3, runtime="js"), "there is no Runtime js in the namespace default"),
             (Command(site, 3, "py-9"), "the Runtime has no Pod py-9"),
-            (Command(site, 3, "py-0", "py-1"), "--pod names 2, but going from 4 to 3 replicas removes 1"),
+            (
+                Command(site, 3, "py-0", "py-1"),
+                "--pod names 2 Pods to remove, but going from 4 to 3 replicas removes 1",
+            ),
         ):
             with pytest.raises(InputError, match=message):
                 await command.start()
