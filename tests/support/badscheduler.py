@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from itertools import count
 from pathlib import Path
 
@@ -30,12 +30,20 @@ class BadScheduler:
     def run(self, place: Callable[[BadScheduler, str], None]) -> None:
         """Place every Run that is there or comes."""
         seen = set()
-        for event in self._client.watch(RUNS, self._namespace, seconds=_WATCH_SECONDS):
+        for event in self._events():
             run = event["object"]
             name, phase = run["metadata"]["name"], run.get("status", {}).get("phase", "Pending")
             if event["type"] == "ADDED" and phase == "Pending" and name not in seen:
                 seen.add(name)
                 place(self, name)
+
+    def _events(self) -> Iterator[Object]:
+        """A busy API server may end a watch with an error. The next one begins with all Runs again."""
+        for event in self._client.watch(RUNS, self._namespace, seconds=_WATCH_SECONDS):
+            if event["type"] == "ERROR":
+                yield from self._events()
+                return
+            yield event
 
     def honestly(self, name: str) -> None:
         """To the next Pod."""
