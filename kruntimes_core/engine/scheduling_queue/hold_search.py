@@ -76,7 +76,8 @@ class HoldSearch:
     def _pass(self, waiting: EquivalenceClass, pods: Pods, changes: int) -> bool:
         """Go past a class, if its last turn still says which Pods it waits for."""
         turn, first, left = waiting.hold_turn, waiting.first(), self._left
-        if waiting.key.holder is not None or first is None:
+        # Not by the key of the class: a Run whose hold has ended stays in its class until its next plan.
+        if first is None or first.holder:
             return True
         if turn is None or turn.arrival != first.arrival or waiting.awake:
             return False

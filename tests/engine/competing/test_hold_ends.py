@@ -99,6 +99,21 @@ def test_after_a_refused_bind_the_hold_is_resumed_and_a_later_hold_ends():
     assert (holds(host), placed(host)) == ({"next": "py-0"}, ["large"])
 
 
+def test_a_run_whose_hold_ends_for_a_resumed_one_keeps_its_turn():
+    host = host_with(backfill(maxHolds=2), pods=("py-0", "py-1"))
+    for pod, timeout in (("py-0", 100), ("py-1", 200)):
+        submit(host, f"on-{pod}", 4, timeout=timeout, pod=pod)
+    submit(host, "large", 8, timeout=900)
+    assert holds(host) == {"large": "py-0"}
+    host.disturb("large", hold_request)
+    host.end("on-py-0")
+    for name in ("next", "second", "third"):
+        submit(host, name, 6)
+    assert holds(host) == {"next": "py-1", "second": "py-0"}
+    refuse_the_bind(host)
+    assert holds(host) == {"large": "py-0", "next": "py-1"}
+
+
 @pytest.mark.parametrize("status", [403, 409])
 def test_earlier_failures_of_other_writes_do_not_cost_a_holder_its_hold_at_the_first_refusal(status):
     host = with_a_bind_under_way(refused_messages=2)
