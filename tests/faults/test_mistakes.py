@@ -68,6 +68,13 @@ def holds_with(*kinds: str) -> Callable[[Scenario], bool]:
     return lambda scenario: scenario.rules.backfill is not None and has(*kinds)(scenario)
 
 
+def refuses_holders_for_long(scenario: Scenario) -> bool:
+    """Only the backoff after several refusals is long enough to show a hold that should have ended."""
+    backfill = scenario.rules.backfill
+    for_long = any(fault.kind == "holder refused" and fault.seconds >= 8 for fault in scenario.faults)
+    return backfill is not None and backfill.after_seconds <= 1 and for_long
+
+
 def gives_up_soon(scenario: Scenario) -> bool:
     return scenario.rules.backfill is not None and scenario.rules.backfill.give_up_seconds < 5
 
@@ -96,7 +103,7 @@ SEARCHES = {
     "staying_runs_set_no_timer": ("hold", gives_up_soon, 113),
     "future_start_believed": ("delayed", holds_with("node clock ahead"), 87),
     "refusal_ends_the_hold": ("hold", holds_with("holder refused"), 54),
-    "refused_holder_holds_for_ever": ("hold", holds_with("holder refused"), 107),
+    "refused_holder_holds_for_ever": ("hold", refuses_holders_for_long, 205025),
     "search_stops_at_the_first_run": ("hold", holds_come_late, 10),
     "nobody_waits_for_a_pod": ("turn", streams, 12),
     "usage_counted_again_at_a_reload": ("cache", reloads_fair_share, 1),
