@@ -103,7 +103,7 @@ SEARCHES = {
     "staying_runs_set_no_timer": ("hold", gives_up_soon, 113),
     "future_start_believed": ("delayed", holds_with("node clock ahead"), 87),
     "refusal_ends_the_hold": ("hold", holds_with("holder refused"), 54),
-    "refused_holder_holds_for_ever": ("hold", refuses_holders_for_long, 205025),
+    "refused_holder_holds_for_ever": ("hold", refuses_holders_for_long, 305141),
     "search_stops_at_the_first_run": ("hold", holds_come_late, 10),
     "nobody_waits_for_a_pod": ("turn", streams, 12),
     "usage_counted_again_at_a_reload": ("cache", reloads_fair_share, 1),
