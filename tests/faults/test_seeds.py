@@ -24,6 +24,7 @@ FAILED_ONCE = {
     "test_a_constructor_that_returns_after_its_call_was_abandoned_leads_to_no_further_call",
     823974250: "engine/test_doubt.py::"
     "test_a_lost_text_is_written_again_although_its_read_ends_during_a_retry",
+    205025: "engine/competing/test_holds.py::test_a_hold_begins_when_the_rejection_of_a_full_pod_expires",
     3801023: "engine/competing/test_hold_ends.py::"
     "test_a_run_whose_hold_ends_for_a_resumed_one_keeps_its_turn",
 }

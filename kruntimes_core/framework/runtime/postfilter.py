@@ -144,9 +144,10 @@ class PostFilter:
         """Of the set `among`, the Pods that would pass the filters if their Runs had ended."""
         idle = self._facts_of(inputs)
         emptied = PlanInputs(inputs.run, replace(inputs.snapshot, pods=idle.pods), inputs.state, idle.set)
-        passing = self._filters.run(emptied, self._cache.of(emptied).filters, among).feasible
+        filtered = self._filters.run(emptied, self._cache.of(emptied).filters, among)
+        inputs.idle_retry_times += tuple([moment for moment, _ in self._filters.retry_times(filtered)])
         inputs.watch_reads += emptied.watch_reads
-        return passing
+        return filtered.feasible
 
     def _facts_of(self, inputs: PlanInputs) -> _PodFacts:
         facts = self._facts.get(inputs.pods) or self._facts.setdefault(inputs.pods, _PodFacts())

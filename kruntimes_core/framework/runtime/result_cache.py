@@ -10,6 +10,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Container, Hashable, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any, ClassVar, Generic, TypeVar
 
 from kruntimes_core.framework.profile import ActivePlugin, Hook, Profile
@@ -48,6 +49,8 @@ class PlanInputs:
     """How many per-Pod hook calls this plan made."""
     watch_reads: tuple[Container[ReadKey], ...] = ()
     """The keys of `watched` on which the answers so far depend, beside those that prefilters read."""
+    idle_retry_times: tuple[datetime, ...] = ()
+    """When the rejections may expire that keep the Run from holding a Pod."""
 
 
 class PodAnswers(ABC):

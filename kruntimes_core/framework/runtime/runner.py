@@ -218,13 +218,15 @@ class Runner:
         if self._postfilter is None:
             return outcome
         name = self._postfilter.plugin.name
-        result, retry_at = self._postfilter.run(inputs, holds)
+        result, asked_for = self._postfilter.run(inputs, holds)
+        moments = [one for one in (asked_for, *inputs.idle_retry_times) if one and one > inputs.snapshot.now]
+        retry_at = min(moments, default=None)
         if held:
             text = waiting_text(HELD_COMPLETION, inputs.run.runtime)
             message = WaitingMessage(ROOM_HELD, text, name, len(self._filters.caches))
             names = tuple([inputs.pods.pod(position).name for position in members(held)])
             outcome = replace(outcome, held=names, waiting_message=message)
-        if retry_at and inputs.snapshot.now < retry_at <= (outcome.retry_at or retry_at):
+        if retry_at and retry_at <= (outcome.retry_at or retry_at):
             # Without `retry_by`: a time that is near is no sign of polling here.
             return replace(outcome, postfilter=result, retry_at=retry_at, retry_by=None)
         return replace(outcome, postfilter=result)

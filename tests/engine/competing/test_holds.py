@@ -170,6 +170,20 @@ def test_a_holder_that_takes_the_pod_of_a_later_holder_leaves_it_its_own():
     assert (placed(host), holds(host)["second"]) == (["first"], "py-0")
 
 
+def test_a_hold_begins_when_the_rejection_of_a_full_pod_expires():
+    until = NOW + timedelta(seconds=3)
+
+    def embargo(snapshot):
+        return Reject("Embargo", retry_at=until) if snapshot.now < until else None
+
+    host = host_with(backfill(), fake_plugin(reasons=["Embargo"], filter=embargo))
+    submit(host, "on", 4, timeout=100, pod="py-0")
+    submit(host, "large", 8)
+    assert holds(host) == {}
+    host.advance(4)
+    assert holds(host) == {"large": "py-0"}
+
+
 def test_a_run_that_waits_for_its_limit_holds_nothing():
     host = host_with(backfill(), fair_share(limits={"a": {"cpu": 8}}))
     submit(host, "on", 4, pod="py-0", tenant="b")
