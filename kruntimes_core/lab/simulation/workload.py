@@ -51,6 +51,8 @@ class Arrival(NamedTuple):
     name: str
     template: RunTemplate
     timeout: float | None = None
+    real_wait: float | None = None
+    """How long the Run waited for its start in the cluster that the trace is from; None if not recorded."""
 
     @property
     def lasts(self) -> float:
