@@ -8,7 +8,7 @@ from math import ceil, fsum
 from typing import Any
 
 from kruntimes_core.lab.simulation.contention import contended_shares
-from kruntimes_core.lab.simulation.simulator import CapacityChange, SimulatedRun
+from kruntimes_core.lab.simulation.simulator import CapacityChange, SimulatedRun, Simulator
 from kruntimes_core.lab.simulation.workload import TENANT_LABEL, RunTemplate
 from kruntimes_core.model.quantity import format_amount
 
@@ -21,6 +21,11 @@ _PERCENTILES = (50, 95, 99)
 _DIGITS = 6
 _MOST_SIZES = 16
 """With more different requests than this, each amount is rounded up to a power of two."""
+
+
+def result_of(simulator: Simulator) -> Document:
+    """The document of a simulation that has ended, with the warnings about it."""
+    return simulation_document(simulator.runs, simulator.capacity_changes) | {"warnings": []}
 
 
 def simulation_document(runs: Sequence[SimulatedRun], changes: Sequence[CapacityChange]) -> Document:
