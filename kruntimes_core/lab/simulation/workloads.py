@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
 from operator import attrgetter
 
 from kruntimes_core.lab.simulation.fleet import Fleet
@@ -19,7 +19,8 @@ class Workloads:
     streams: Sequence[Stream]
     seed: int = 0
     """The one that the user chose."""
-    start_latency: float = 0.0
+    start_latency: float | None = None
+    """None if nobody has set it; Runs then start at once."""
     source_files: Sequence[str] = ()
     """The scenario and the traces."""
 
@@ -38,6 +39,10 @@ class Workloads:
         """All files that were read."""
         return *self.source_files, *self.fleet.files
 
+    def with_start_latency(self, given: float | None, note: Callable[[str], None]) -> Workloads:
+        """These workloads with the start latency that the user gave, if any."""
+        return self if given is None else replace(self, start_latency=given)
+
     def of(self, seed: int) -> Workload:
         """The workload of a seed. Runs of one instant arrive in the order of their streams."""
         arrivals = [one for stream in self.streams for one in stream.arrivals(seed)]
@@ -47,5 +52,5 @@ class Workloads:
             arrivals=arrivals,
             workspaces=self.fleet.workspaces,
             watched=self.fleet.watched,
-            start_latency=self.start_latency,
+            start_latency=self.start_latency or 0.0,
         )
