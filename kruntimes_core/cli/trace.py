@@ -48,8 +48,8 @@ def trace(
 ) -> Exit:
     """Print the Runs of a cluster as a trace for simulate.
 
-    The trace is CSV with the arrival, duration, timeout, requests and labels of each Run; never its source,
-    environment or outputs. The command only lists Runs, and never writes to the cluster.
+    The trace is CSV with the arrival, real wait, duration, timeout, requests and labels of each Run; never
+    its source, environment or outputs. The command only lists Runs, and never writes to the cluster.
 
     Exit codes: 0 the trace was printed, 2 bad input, no Runs, or the cluster cannot be read.
     """

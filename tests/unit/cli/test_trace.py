@@ -56,11 +56,11 @@ def test_a_list_becomes_a_trace_with_estimates_for_runs_without_an_end(trace, tm
     assert (code, out.splitlines()) == (
         0,
         [
-            "name,arrival,estimated,duration,timeout,namespace,runtime,request.memory,label.tenant",
-            "done,0,false,4,60,a,py,500Mi,'=x",
-            "quick,1,false,0,,a,py,,",
-            "long,2,true,17,,a,py,,",
-            "waits,20,true,2,,a,py,,",
+            "name,arrival,estimated,duration,timeout,namespace,runtime,request.memory,label.tenant,real_wait",
+            "done,0,false,4,60,a,py,500Mi,'=x,1",
+            "quick,1,false,0,,a,py,,,0",
+            "long,2,true,17,,a,py,,,1",
+            "waits,20,true,2,,a,py,,,",
         ],
     )
     assert errors.splitlines() == [
@@ -75,6 +75,18 @@ def test_a_list_becomes_a_trace_with_estimates_for_runs_without_an_end(trace, tm
     (tmp_path / "t.csv").write_text(out)
     read = read_trace(str(tmp_path / "t.csv"), columns={}, pool=("other", "other"))
     assert (read.pools, [one.duration for one in read.arrivals(None)]) == ([("a", "py")], [4, 0, 17, 2])
+    assert [one.real_wait for one in read.arrivals(None)] == [1, 0, 1, None]
+
+
+def test_the_real_wait_is_known_for_a_first_attempt_that_has_started(trace):
+    retried = run("retried", 0, 40, 45)
+    retried["status"]["attempt"] = 2
+    _, out, errors = trace(
+        [run("ran", 0, 7, 9), run("slow-clock", 5, 4, 9), run("placed", 0, pod="py-0"), retried]
+    )
+    waits = {row["name"]: row["real_wait"] for row in csv.DictReader(io.StringIO(out))}
+    assert waits == {"ran": "7", "slow-clock": "0", "placed": "", "retried": ""}
+    assert "the real wait of 1 Run is unknown because of a retry (first: a/retried)" in errors
 
 
 def test_the_trace_is_simulated_as_it_is(trace, tmp_path, capsys):
@@ -88,7 +100,7 @@ def test_the_trace_is_simulated_as_it_is(trace, tmp_path, capsys):
 
 def test_of_overlapping_lists_the_furthest_version_of_a_run_counts(trace):
     _, out, _ = trace([run("x", 0), run("x", 0, 1, 4), run("x", 0, 1), run("y", 0, namespace="b")], "-n", "a")
-    assert out.splitlines()[1:] == ["x,0,false,3,,a,py"]
+    assert out.splitlines()[1:] == ["x,0,false,3,,a,py,1"]
 
 
 @pytest.mark.parametrize(

@@ -19,6 +19,7 @@ from kruntimes_core.lab.simulation.traces.header import (
     LABEL,
     NAME,
     NAMESPACE,
+    REAL_WAIT,
     REQUEST,
     RUNTIME,
     TIMEOUT,
@@ -91,7 +92,9 @@ class _Table:
         self._refuse_total(durations)
         given = self._cells.get(NAME) or repeat("", len(times))
         names = [unescaped(name) if name else str(number) for number, name in enumerate(given, 1)]
-        rows = map(Arrival, times, durations, names, self._templates(pool), timeouts)
+        rows = map(
+            Arrival, times, durations, names, self._templates(pool), timeouts, self._spans(REAL_WAIT, None)
+        )
         return Trace(rows, self._file.notes, self._missing_durations())
 
     # Rows

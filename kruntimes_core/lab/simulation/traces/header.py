@@ -11,7 +11,7 @@ from kruntimes_core.lab.simulation.traces.trace_file import TraceFile
 from kruntimes_core.lab.simulation.workload import TENANT_LABEL
 from kruntimes_core.model.messages import InputError, did_you_mean, quoted
 
-ARRIVAL, DURATION, TIMEOUT = TIMES = ("arrival", "duration", "timeout")
+ARRIVAL, DURATION, TIMEOUT, REAL_WAIT = TIMES = ("arrival", "duration", "timeout", "real_wait")
 NAME, NAMESPACE, RUNTIME = _TEXTS = ("name", "namespace", "runtime")
 REQUEST, LABEL = "request.", "label."
 INVISIBLE = "\N{ZERO WIDTH NO-BREAK SPACE}\N{ZERO WIDTH SPACE}"

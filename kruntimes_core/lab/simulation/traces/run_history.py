@@ -28,7 +28,7 @@ _LEFT_OUT = "left out {runs} "
 
 
 class RecordedRun(NamedTuple):
-    """What the scheduler sees of a Run, and its times. InputSource, environment and outputs are not kept."""
+    """What the scheduler sees of a Run, and its times. Source, environment and outputs are not kept."""
 
     seen: RunObservation
     started: datetime | None
@@ -55,6 +55,18 @@ class RecordedRun(NamedTuple):
         if self.started is None or self.completed is None:
             return None
         return max(0.0, (self.completed - self.started).total_seconds())
+
+    @property
+    def real_wait(self) -> float | None:
+        """From creation to start, which the clocks of different machines may have noted.
+
+        None for a Run that was retried: its start time may be that of a later attempt, so the time before
+        it may include earlier attempts and the delays between them.
+        """
+        created = self.seen.run.created
+        if created is None or self.started is None or self.seen.run.attempt > 1:
+            return None
+        return max(0.0, (self.started - created).total_seconds())
 
     @property
     def never_ran(self) -> bool:
@@ -115,10 +127,12 @@ def write_history(file: TextIO, recorded: Sequence[RecordedRun]) -> list[str]:
     for _, run in kept:
         if run.duration is None:
             remarks["estimated the duration of {runs} without an end"].append(run)
+        if run.seen.run.attempt > 1:
+            remarks["the real wait of {runs} is unknown because of a retry"].append(run)
         if run.seen.run.workspace or run.seen.run.affinity != Affinity():
             remarks["a trace cannot hold the affinity or workspace of {runs}"].append(run)
     marks = (["true" if run.duration is None else "false"] for _, run in kept)
-    write_trace(file, _arrivals(kept), ["estimated"], marks)
+    write_trace(file, _arrivals(kept), ["estimated"], marks, real_waits=True)
     return [_ALWAYS, *_notes(remarks)]
 
 
@@ -151,5 +165,5 @@ def _arrivals(kept: Sequence[tuple[datetime, RecordedRun]]) -> list[Arrival]:
             namespace=asked.namespace, runtime=asked.runtime, request=asked.request, labels=asked.labels
         )
         at = (created - kept[0][0]).total_seconds()
-        arrivals.append(Arrival(at, duration, asked.name, shared, one.timeout))
+        arrivals.append(Arrival(at, duration, asked.name, shared, one.timeout, one.real_wait))
     return arrivals

@@ -16,6 +16,7 @@ from kruntimes_core.lab.simulation.traces.header import (
     LABEL,
     NAME,
     NAMESPACE,
+    REAL_WAIT,
     REQUEST,
     RUNTIME,
     TIMEOUT,
@@ -44,9 +45,17 @@ def write_runs(path: str | os.PathLike[str], runs: Sequence[SimulatedRun]) -> No
 
 
 def write_trace(
-    file: TextIO, arrivals: Sequence[Arrival], titles: Sequence[str], cells: Iterable[Sequence[str]]
+    file: TextIO,
+    arrivals: Sequence[Arrival],
+    titles: Sequence[str],
+    cells: Iterable[Sequence[str]],
+    *,
+    real_waits: bool = False,
 ) -> None:
-    """Write a trace. titles, cells: the further columns, and their cells for each Run."""
+    """Write a trace. titles, cells: the further columns, and their cells for each Run.
+
+    real_waits: whether to add that column. It comes last, so that scripts find the others where they were.
+    """
     templates = {id(one.template): one.template for one in arrivals}
     resources = sorted(
         {
@@ -60,11 +69,12 @@ def write_trace(
     shared = {identity: _template_cells(one, resources, keys) for identity, one in templates.items()}
     writer = csv.writer(_LineFeeds(file))
     asked = [*(REQUEST + name for name in resources), *(LABEL + key for key in keys)]
-    writer.writerow([NAME, ARRIVAL, *titles, DURATION, TIMEOUT, NAMESPACE, RUNTIME, *asked])
-    writer.writerows(
-        (escaped(name), _seconds(at), *further, _seconds(duration), _seconds(timeout), *shared[id(template)])
-        for (at, duration, name, template, timeout), further in zip(arrivals, cells, strict=True)
-    )
+    last = [REAL_WAIT] if real_waits else []
+    writer.writerow([NAME, ARRIVAL, *titles, DURATION, TIMEOUT, NAMESPACE, RUNTIME, *asked, *last])
+    for run, further in zip(arrivals, cells, strict=True):
+        row = [escaped(run.name), _seconds(run.at), *further, _seconds(run.duration), _seconds(run.timeout)]
+        row += shared[id(run.template)]
+        writer.writerow([*row, _seconds(run.real_wait)] if real_waits else row)
 
 
 class _LineFeeds:

@@ -147,6 +147,19 @@ def test_headers_are_mapped_and_missing_durations_are_drawn(read):
         read(CLEAN, duration="took")
 
 
+def test_real_waits_come_only_from_their_own_column(read, tmp_path):
+    def waits(trace):
+        return [run.real_wait for run in trace.arrivals(lambda: 1)]
+
+    rows = "\n2,1.5\n1,\n0,0\n"
+    assert waits(read("arrival,real_wait" + rows)) == [0, None, 1.5]
+    assert waits(read("arrival,queued_min" + rows, real_wait="queued_min")) == [0, None, 90]
+    assert waits(read("arrival,wait" + rows)) == [None, None, None]
+    assert waits(read(job(1, 0), "t.swf")) == [None]
+    write_runs("out.csv", [SimulatedRun(Arrival(0, 1, "a", template(), real_wait=5), 0, 0, 2, 3, "py-0")])
+    assert waits(read((tmp_path / "out.csv").read_bytes())) == [None]
+
+
 def test_keys_of_labels_keep_their_case(read):
     (run,) = read("arrival,label.myKey,request.CPU,request.runs\n0,x,2,3\n").arrivals(lambda: 1)
     assert (dict(run.template.labels), dict(run.template.request)) == ({"myKey": "x"}, {"cpu": 2, "runs": 3})
