@@ -1,15 +1,10 @@
-"""What answers cost: a decision, while no user asks; and the plugins' thread, while one does.
-
-`pytest -s` prints the figures.
-"""
+"""What answers cost: a decision, while no user asks; and the plugins' thread, while one does."""
 
 from __future__ import annotations
 
 import sys
 from collections import deque
 from itertools import pairwise
-from time import process_time
-from timeit import timeit
 
 from counting.crowd import Surroundings
 from counting.effort import counted_lines
@@ -37,14 +32,13 @@ def test_the_history_costs_a_decision_less_than_a_twentieth(profiles: Profiles) 
         journal.append(with_decision(full, made, NOW, None))
         journal.popleft()
 
-    deciding, keeping = [], []
-    for repeat in range(5):
-        crowd.make_runs(RUNS, f"r{repeat}")
-        deciding.append(timeit(crowd.host.work, timer=process_time, number=1) / RUNS)
-        keeping.append(timeit(keep, timer=process_time, number=50 * RUNS) / (50 * RUNS))
+    crowd.make_runs(RUNS, "later")
+    with counted_lines() as deciding:
+        crowd.host.work()
+    with counted_lines() as keeping:
+        keep()
     size = sys.getsizeof(full) + sum(sys.getsizeof(one) + sys.getsizeof(one[0]) for one in full)
-    sys.stdout.write(f"history: {min(keeping) * 1e6:.1f} of {min(deciding) * 1e6:.0f} µs, {size} bytes\n")
-    assert min(keeping) < min(deciding) / 20
+    assert 0 < keeping() < deciding() / RUNS / 20
     assert size < 1200
 
 
@@ -72,15 +66,9 @@ def test_an_answer_grows_with_the_pods_and_no_faster(profiles: Profiles) -> None
 
 
 def test_an_answer_about_thousands_of_pods_comes_in_steps(profiles: Profiles) -> None:
-    answer, times = full_pods(profiles, 5000), []
-
-    def compute() -> None:
-        times.append(process_time())
+    answer, progress = full_pods(profiles, 5000), [0]
+    with counted_lines() as lines:
         while answer.advance(profiles.all[0], lambda: True) is None:
-            times.append(process_time())
-        times.append(process_time())
-
-    whole = timeit(compute, timer=process_time, number=1)
-    longest = max(after - before for before, after in pairwise(times))
-    sys.stdout.write(f"answer: {whole * 1e3:.0f} ms, its longest step {longest * 1e3:.0f} ms\n")
-    assert longest < whole / 4
+            progress.append(lines())
+    steps = [after - before for before, after in pairwise([*progress, lines()])]
+    assert max(steps) < sum(steps) / 4

@@ -1,16 +1,15 @@
-"""What a view costs. `KNOWN_RUNS=100000 tox -e browser -- -k cost -s` prints the figures."""
+"""What a view of the live page costs, in lines of code. `tox -e benchmarks` also compares times."""
 
 from __future__ import annotations
 
 import asyncio
-import gc
-import os
 import sys
 import time
 from collections.abc import Iterable
 from inspect import iscoroutine
 
 import pytest
+from counting.effort import counted_lines
 from virtual.live_page import view
 from virtual.site import Site
 
@@ -22,8 +21,9 @@ from kruntimes_core.model.decode import Decoder
 from kruntimes_core.server.debug_pages import queue_page
 from kruntimes_core.testing import pod_object, run_object
 from kruntimes_core.testing.objects import Object
+from timed import TIMED
 
-RUNS = int(os.environ.get("KNOWN_RUNS", "12000"))
+RUNS = 100_000 if TIMED else 12_000
 """No view looks at each Run, and 100,000 take 20 s to make."""
 PODS, RUNTIMES, RUNNING, WAITING = 5_000, 20, 10_000, RUNS // 10
 ANSWER = "/ui/run?run=team-a/run-0"
@@ -58,9 +58,7 @@ def large_site(runs: Iterable[Object]) -> Site:
     return site
 
 
-async def milliseconds(site: Site, address: str) -> tuple[float, float]:
-    """Processor time of one view: of all threads, and of the loop alone."""
-    total, loop = time.process_time(), time.thread_time()
+async def show(site: Site, address: str) -> None:
     page = asyncio.create_task(view(site, address))
     while not page.done():
         if not site.host.answers.submit_next(site.clock.now()):
@@ -68,54 +66,66 @@ async def milliseconds(site: Site, address: str) -> tuple[float, float]:
     assert {ANSWER: "What would help", "/": f"{RUNTIMES * 2} rows"}.get(
         address, "1 to 50 of"
     ) in page.result()
+
+
+async def milliseconds(site: Site, address: str) -> tuple[float, float]:
+    """Processor time of one view: of all threads, and of the loop alone."""
+    total, loop = time.process_time(), time.thread_time()
+    await show(site, address)
     return (time.process_time() - total) * 1000, (time.thread_time() - loop) * 1000
 
 
-def decoding_milliseconds() -> float:
-    """Processor time to decode all Pods once: a yardstick that follows the speed of the machine."""
+def decoding() -> tuple[float, int]:
+    """The yardstick: the milliseconds and the lines that it takes to decode all Pods once."""
     objects, began = [pod_object(f"pod-{n}") for n in range(PODS)], time.process_time()
     assert all(map(Decoder().pod, objects))
-    return (time.process_time() - began) * 1000
+    took = (time.process_time() - began) * 1000
+    with counted_lines() as lines:
+        assert all(map(Decoder().pod, objects))
+    return took, lines()
 
 
-def test_a_view_costs_less_than_decoding_the_pods_and_little_on_the_loop(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    # The test drives the engine itself: 100,000 Runs would take minutes through an API server.
+@pytest.fixture(autouse=True)
+def deciding(monkeypatch: pytest.MonkeyPatch) -> None:
+    # The tests drive the engine themselves: 100,000 Runs would take minutes through an API server.
     monkeypatch.setattr("kruntimes_core.cluster.scheduler.scheduler.Scheduler.deciding", True)
 
+
+@pytest.mark.benchmark
+def test_a_view_costs_less_than_decoding_the_pods_and_little_on_the_loop() -> None:
     async def measure() -> None:
-        yardstick, site = decoding_milliseconds(), large_site(map(run_of, range(RUNS)))
-        sys.stdout.write(f"\ndecoding the Pods: {yardstick:.1f} ms")
+        (yardstick, decoding_lines), site = decoding(), large_site(map(run_of, range(RUNS)))
+        sys.stdout.write(f"\ndecoding the Pods: {yardstick:.1f} ms, {decoding_lines} lines")
         for address in ADDRESSES:
-            costs = sorted([await milliseconds(site, address) for _ in range(11)])
-            sys.stdout.write(f"\n{address}: median {costs[5][0]:.1f} ms, {costs[5][1]:.1f} ms on the loop")
-            # The best time: other work on the machine only adds to it.
-            if address == ANSWER:
-                assert costs[0][0] < yardstick / 2
-            else:
-                assert costs[0][0] < yardstick / 4
-                assert costs[0][1] < yardstick / (40 if address.startswith("/ui") else 12)
+            await show(site, address)  # the first view compiles the templates
+            with counted_lines() as lines:
+                await show(site, address)
+            sys.stdout.write(f"\n{address}: {lines()} lines on the loop")
+            assert lines() < decoding_lines / (2 if address == ANSWER else 10)
+            if TIMED:
+                # The best time: other work on the machine only adds to it.
+                total, loop = min([await milliseconds(site, address) for _ in range(11)])
+                sys.stdout.write(f", {total:.1f} ms, {loop:.1f} ms of it on the loop")
+                if address == ANSWER:
+                    assert total < yardstick / 2
+                else:
+                    assert total < yardstick / 4
+                    assert loop < yardstick / (40 if address.startswith("/ui") else 12)
 
     asyncio.run(measure())
 
 
-def test_listing_the_runs_of_a_long_queue_gives_the_loop_back(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kruntimes_core.cluster.scheduler.scheduler.Scheduler.deciding", True)
-
+def test_listing_the_runs_of_a_long_queue_gives_the_loop_back() -> None:
     async def measure() -> None:
-        site = large_site(run_object(f"run-{n}", requests={"cpu": 1 + n % 10}) for n in range(RUNS))
-        gc.collect()  # or a full collection would fall into one of the slices
+        site = large_site(run_object(f"run-{n}", requests={"cpu": 1 + n % 10}) for n in range(12_000))
         request = queue_page(site.host, site.clock)({"runs": "10000"})
         assert iscoroutine(request)
         page, slices = asyncio.create_task(request), []
-        while not page.done():
-            began = time.thread_time()
-            await asyncio.sleep(0)
-            # Shorter turns only wait for the thread that renders.
-            if (took := (time.thread_time() - began) * 1000) > 0.2:
-                slices.append(took)
-        sys.stdout.write(f"\n/queue: {sum(slices):.0f} ms on the loop, at most {max(slices):.1f} ms at once")
+        with counted_lines() as lines:
+            while not page.done():
+                before = lines()
+                await asyncio.sleep(0)
+                slices.append(lines() - before)
         assert page.result()[0].count('"name"') == 10_000
         assert max(slices) < sum(slices) * 0.7
 
