@@ -18,7 +18,8 @@ _CODE = re.compile(
 
 def contexts(parent: click.Context | None = None) -> Iterator[click.Context]:
     """The context of every command that does something by itself."""
-    context = parent or click.Context(app, info_name="kruntimes")
+    # With the settings, because click keeps the help option that a command gets in its first context.
+    context = parent or click.Context(app, info_name="kruntimes", **app.context_settings)
     group = context.command
     if not isinstance(group, click.Group) or getattr(group, "works_alone", False):
         yield context
