@@ -185,10 +185,11 @@ class TraceStream(Stream):
     def arrivals(self, seed: int) -> Iterator[Arrival]:
         """Its Runs, in order of time."""
         completed = cache(self._completed)
-        for at, duration, name, template, timeout in self.trace.arrivals(self._drawn_duration(seed)):
+        rows = self.trace.arrivals(self._drawn_duration(seed))
+        for at, duration, name, template, timeout, real_wait in rows:
             if self.start + at < self.until:
                 limit = self.timeout if timeout is None else timeout
-                yield Arrival(self.start + at, duration, name, completed(template), limit)
+                yield Arrival(self.start + at, duration, name, completed(template), limit, real_wait)
 
     def _completed(self, row: RunTemplate) -> RunTemplate:
         own = self.template
