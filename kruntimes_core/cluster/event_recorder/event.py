@@ -28,7 +28,7 @@ class EventReason(StrEnum):
     FAILED_SCHEDULING = "FailedScheduling"
     """The Run has waited a long time for a Pod."""
     NEVER_FITS = "NeverFits"
-    """The same, and no Pod of its Runtime advertises the room that it requests."""
+    """The same, and the Run is in the tier `never`: it requests more than any Pod or its limit allows."""
     HEARTBEAT_STALE = "HeartbeatStale"
     """The same, and no ready Pod of its Runtime has a fresh heartbeat."""
     PLUGIN_ERROR = "PluginError"

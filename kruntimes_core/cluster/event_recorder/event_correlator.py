@@ -26,7 +26,11 @@ class CorrelatedEvent:
 
 
 class EventCorrelator:
-    """The latest Events by their content; those that were written longest ago are forgotten first."""
+    """The latest Events by their content; those that were written longest ago are forgotten first.
+
+    The API server does not let the note of an Event change. So when the number of waiting Runs or the oldest
+    of them changes, the content is a new one and gets a new Event, instead of a higher count.
+    """
 
     def __init__(self, most: int = _MOST_EVENTS) -> None:
         self._events: OrderedDict[EventContent, CorrelatedEvent] = OrderedDict()
