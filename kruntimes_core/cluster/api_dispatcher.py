@@ -119,7 +119,7 @@ class ApiDispatcher:
 
         take_write: in a dry run, gets each write instead of the API server, so that only reads are sent.
         in_flight: how many requests to send at a time. timeout_seconds: the limit of each request, here and
-        at the server; at most lease duration - renew deadline - 1 s (docs/design/leader-election.md).
+        at the server; at most lease duration - renew deadline - 1 s, so that it ends before the Lease.
         """
         self.outcomes: Counter[tuple[str, str]] = Counter()
         """How often each pair occurred: the request (`read`, `bind`, ...), and its outcome (`Applied`, ...).

@@ -3,6 +3,14 @@
 Usually a change helps no waiting Run. The first Run of each class then stays in its class, and the retry
 costs only a few lookups in the result cache. The Run gets a cycle of its own when it finds a Pod, when a
 plugin fails, or when it changed meanwhile.
+
+A batch has classes of one namespace, Runtime and profile, followed by the next Run of the queue if that has
+the same profile. A class is tried by itself if any change in the namespace wakes it, if the sweep tries it,
+or if its first Run is cancelled, invalid or in a retry delay.
+
+The cluster may change during a batch. The plan of a Run that changed is then ignored, a chosen Pod that
+changed is filtered again, and the whole batch is discarded if the Lease was lost. A plugin error backs off
+only the Run for which it was raised.
 """
 
 from __future__ import annotations

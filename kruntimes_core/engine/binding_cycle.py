@@ -3,6 +3,10 @@
 Refused means that the patch was not applied. Any other failure leaves its outcome unknown, and only a
 consistent read resolves that. The reservation stays until the Run shows the outcome
 (docs/design/scheduling.md).
+
+A write counts as applied only if the Run in the response shows it, because a mutating webhook may undo or
+change a patch. After a 404, the Run is forgotten only if a read names that Run as missing: a write gets the
+same 404 from a CRD without the status subresource, and a proxy may send one too.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The record that every decision leaves: kept by reference, written out as a plan document on demand."""
+"""The record that every decision leaves: kept by reference, written out as a plan document on demand.
+
+To explain a decision, the plugins are called again with its snapshot, so a plugin that depends on more than
+its arguments may give another result. Stateful plugins are not called again: the record keeps their results.
+"""
 
 from __future__ import annotations
 

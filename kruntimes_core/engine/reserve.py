@@ -2,6 +2,12 @@
 
 A plugin's `unreserve` is called exactly once for each `reserve` that was called, however the reservation
 ends (docs/design/scheduling.md).
+
+A reservation ends in any state if the Run is seen on another Pod, has ended or is gone. A bind that is not
+sent yet is dropped if the Run changes, if the Pod changes in anything but its Runs, or if the Lease is lost.
+When the scheduler stops, the remaining reservations get `unreserve`, with `bound=True` only if the bind was
+applied. Reservations are not stored: after a restart, an applied bind shows in the Run's status, and any
+other needs no capacity.
 """
 
 from __future__ import annotations

@@ -253,7 +253,7 @@ class SchedulingCycle:
     def still_holds(self, cycle: Cycle, outcome: PlanResult | InvalidRunResult) -> bool:
         """Whether `watched`, and all that `prefilter` and `admit` read from the snapshot, are unchanged."""
         run = cycle.run
-        # Kept values change between cycles, as `keep` runs on the same worker: this is seldom so.
+        # This is rare: `keep` runs on the same worker as the plan, so values mostly change between cycles.
         if self._cache.watched(run.runtime) is not cycle.snapshot.watched:
             return False
         if self._cache.version(run.namespace) == cycle.version:

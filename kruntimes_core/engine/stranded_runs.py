@@ -3,6 +3,12 @@
 The engine takes such a bind back in three steps: it looks the Pod up, reads the Run, and sends one guarded
 patch to Pending. The cache only makes a Run a suspect, because the watch of Pods may lag, and reports a Pod
 that lost its label as deleted. If a step fails, all three are repeated after a backoff.
+
+The lookup is a consistent list of the Pods of that name, without the label selector, and serves all Runs of
+the Pod. A Run is stranded if no Pod has its `assignedPodUID`, or if that Pod is Succeeded or Failed. If the
+Run has no UID, the name decides. A Pod that has only lost its label is looked up again, with backoff, for as
+long as it has Scheduled Runs. The patch removes `assignedPod` and `assignedPodUID`, and leaves `attempt` as
+it is.
 """
 
 from __future__ import annotations

@@ -3,6 +3,9 @@
 A retry of a class plans only its first Run, so the others keep the texts of earlier answers. Once a text has
 not been the class's answer for a while, each Run that shows it gets a cycle of its own, a few in a second.
 That cycle writes what is true then, unless the Run shows it already (docs/design/scheduling.md).
+
+A correction costs one plan and at most one write. None is made while other messages wait to be sent. A
+simulation writes no messages, and so corrects none.
 """
 
 from __future__ import annotations

@@ -2,6 +2,13 @@
 
 One mechanism serves every kind of object. An object stays in memory only until the plugin's `keep`, which
 runs as plugin work, has returned for it (docs/design/scheduling.md).
+
+Each resource, version, namespace and selector is watched once, however many plugins declare it. Changed
+objects and Runs take turns on the worker, so that neither starves. If `keep` returns the same value as
+before, nothing follows: a Node's heartbeat costs one call and no plan.
+
+Workspaces do not use this mechanism. Their typed argument `workspace` is part of host API 1.0, and a missing
+permission for them blocks only the Runs that name a workspace, not a whole profile.
 """
 
 from __future__ import annotations

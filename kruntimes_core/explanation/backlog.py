@@ -31,7 +31,7 @@ class Waiter(NamedTuple):
     arrival: int
     run: Run
     alike: tuple[Hashable, ...]
-    """Its equivalence class, and all else in which the plugins or a hold may come to tell it from others."""
+    """Its equivalence class, and whatever else could make the plugins or a hold treat it differently."""
     held_by: str | None = None
     """The plugin that gives the reason why it waits."""
     due: datetime | None = None
@@ -128,7 +128,7 @@ def backlog_of(
 ) -> Pausing[Backlog]:
     """Sort the Runs. own: the UID of the Run that a question is about.
 
-    unasked: plugins that are not called. A Run that one of them holds back is taken to stay behind.
+    unasked: plugins that are not called. Runs that wait because of one of them are left out.
     """
     heap: list[tuple[Any, ...]] = []
     own_due = None

@@ -1,6 +1,15 @@
 """A replay: the waiting Runs of a Runtime take their turns on a changed snapshot, with the real plugins.
 
 The first Run that passes is placed, and a change wakes the Runs that it may help, as in the engine.
+
+A replay shows one Runtime at one moment. No Run arrives, no delay before a hold runs out, and no Run of
+another Runtime starts. Stateful plugins and `reserve` are not called, so a Run that a stateful plugin rejects
+keeps waiting. The Runs that a replay ends add no recent durations, so Backfill may hold another Pod here than
+it will in the cluster.
+
+A waiting Run costs about one plan. With holds, each new Pod or ended Run costs one more for each equivalence
+class. If that exceeds `MOST_PLANS`, a count of missing Pods continues without holds and is an estimate. If
+that is too long as well, it is a lower bound.
 """
 
 from __future__ import annotations

@@ -265,7 +265,7 @@ def stateful_plugins(profile: Profile) -> list[str]:
 
 
 def holding_back_unasked(profile: Profile, stateful: Iterable[str]) -> set[str]:
-    """Those of the stateful plugins that reject for reasons of their own, which no Pod is known to change."""
+    """The stateful plugins that do not judge capacity, so that a new or freed Pod may not satisfy them."""
     return set(stateful) - {one.name for one in profile.plugins if CAPACITY in one.provides}
 
 

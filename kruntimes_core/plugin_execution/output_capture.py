@@ -1,6 +1,9 @@
 """What plugins print, log and warn while a command runs: lines on standard error, or of the scheduler's log.
 
 Standard output belongs to the command (see `cli/start.py`), whose tables and documents must stay whole.
+
+All plugins share `logging` and the standard streams. A plugin that replaces `sys.stdout` or the root logger's
+handlers also redirects the lines of other plugins, but not those of the scheduler.
 """
 
 from __future__ import annotations

@@ -2,6 +2,10 @@
 
 When a process ends, Python waits for non-daemon threads, for pools, for the processes of `multiprocessing`
 and for the handlers of `atexit`, all without a time limit.
+
+A `__del__` that hangs cannot be ended from Python. Its file and line are printed, and SIGALRM ends the
+process, which changes the exit code. The first process of a container ignores that signal, so there the
+kubelet ends it. The Lease has been released by then.
 """
 
 from __future__ import annotations

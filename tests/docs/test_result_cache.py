@@ -1,4 +1,4 @@
-"""What the page about the result cache says of bounds and budgets is so."""
+"""What the page on scheduling says about the bounds and budgets of the caches is true."""
 
 from __future__ import annotations
 
@@ -7,38 +7,30 @@ from kruntimes_core.framework.runtime import filter as filters
 from kruntimes_core.framework.runtime import prefilter, result_cache, runner, score
 from kruntimes_core.model import frozen, selectors
 from kruntimes_core.model.bounded import KIB, LARGE, MIB
-from tests.docs.pages import page, rows
+from tests.docs.pages import page
 
-CACHE = page("docs/design/scheduling.md")
-MEMORY = CACHE.section("Cache bounds")
-BOUNDS = {
-    "states of a hook": result_cache.KEPT_STATES,
-    "answers of a filter": filters.KEPT_ANSWERS,
-    "answers of a filter that are kept whole": filters.KEPT_WHOLE,
-    "answers of a scorer": score.KEPT_ANSWERS,
-    "combinations of states in a profile": result_cache.KEPT_COMBINATIONS,
-    "Runtimes": runner.KEPT_POD_SETS,
-}
-
-
-def test_bounds_are_those_of_the_code() -> None:
-    said = [row for row in rows(MEMORY) if len(row) == 2]
-    assert said == [[what, f"{bound:,}"] for what, bound in BOUNDS.items()]
-
-
+SCHEDULING = page("docs/design/scheduling.md")
 BUDGETS = [
-    (prefilter.ANSWER_BYTES, prefilter.LARGEST_RUN),
-    (prefilter.STATE_BYTES, prefilter.LARGEST_RUN),
-    (result_cache.STATE_BYTES, result_cache.LARGEST_STATE),
-    (result_cache.STATE_BYTES, result_cache.LARGEST_STATE),
-    (selectors.COMPILED_BYTES, LARGE),
-    (selectors.ANSWER_BYTES, LARGE),
-    (frozen.REMEMBERED_TEXTS_BYTES, frozen.LONGEST_TEXT),
+    prefilter.ANSWER_BYTES,
+    prefilter.STATE_BYTES,
+    result_cache.STATE_BYTES,
+    selectors.COMPILED_BYTES,
+    selectors.ANSWER_BYTES,
+    frozen.REMEMBERED_TEXTS_BYTES,
+    JOURNAL_BYTES,
 ]
 
 
-def test_budgets_are_those_of_the_code() -> None:
-    *said, journal = rows(CACHE.section("Large Runs"))
-    budgets = [(f"{budget // MIB} MiB", f"{largest // KIB} KiB") for budget, largest in BUDGETS]
-    assert [(row[1], row[2].removesuffix(" of text")) for row in said] == budgets
-    assert journal[1] == f"{JOURNAL_BYTES // MIB} MiB"
+def test_the_page_gives_the_bound_and_the_budgets_of_the_code() -> None:
+    assert f"{result_cache.KEPT_STATES:,} states" in SCHEDULING.section("Cache bounds")
+    assert f"{min(BUDGETS) // MIB} to {max(BUDGETS) // MIB} MiB" in SCHEDULING.section("Large Runs")
+
+
+def test_the_bounds_are_unchanged() -> None:
+    """The advice on memory in the manual depends on them: measure again after a change."""
+    assert (result_cache.KEPT_STATES, result_cache.KEPT_COMBINATIONS) == (32_768, 65_536)
+    assert (filters.KEPT_ANSWERS, filters.KEPT_WHOLE, score.KEPT_ANSWERS) == (40_000_000, 250_000, 250_000)
+    assert runner.KEPT_POD_SETS == 4_096
+    assert [budget // MIB for budget in BUDGETS] == [8, 16, 16, 16, 16, 8, 8]
+    largest_entries = [prefilter.LARGEST_RUN, result_cache.LARGEST_STATE, LARGE, frozen.LONGEST_TEXT]
+    assert [size // KIB for size in largest_entries] == [16, 4, 1, 4]

@@ -1,1 +1,34 @@
-"""Deterministic simulation testing: the whole scheduler under seeded faults. Begin at `simulation.run`."""
+"""Deterministic simulation testing: the whole scheduler under seeded faults. Begin at `simulation.run`.
+
+The real informers, election, dispatcher, plugin worker and Events run on one thread. Each family of faults in
+`scenario.py` is on for about half of the seeds, and so are Backfill and FairShare, which reloads also switch.
+Three seeds in ten have a plugin that watches Nodes and ConfigMaps, and the faults of watched objects. What
+docs/design/faults.md does not promise is counted apart, and breaks no rule.
+
+A report names one of these rules:
+
+- `overcommitted`: a Pod has more Runs than capacity.
+- `boundTwice`, `runLost`: a Run was bound again without a return to Pending, or taken from a living Pod.
+- `barred`: a Run was bound while it was cancelled, being deleted or in its retry delay.
+- `undecided`: a Run was bound without a decision.
+- `outdated`: a new leader placed a Run before it knew the binds of the former one.
+- `filters`, `limit`: a placement broke a filter or a limit, judged by what that scheduler had been shown.
+- `blind`, `kept`: a Run was placed while a plugin's watch had no list, or by a value that was never shown.
+- `delayed`: a Run that must respect a hold is expected to delay the holder.
+- `turn`: a hold began on a Pod for which an earlier Run of the same tenant waits.
+- `hold`: an idle leader has a hold that cannot come true, or lacks one that is due in every order of the
+  tenants. Or a holder whose bind was refused for the first time did not keep its hold for exactly one
+  backoff.
+- `reserve`, `unreserve`: a bind was not accepted by `reserve`, or a call did not get exactly one `unreserve`.
+- `emptyWrite`, `foreign write`: a write changed nothing, or changed a field that is not the scheduler's.
+- `asleep`, `rescued`, `stuck`: an idle leader left a Run that fits, or only the sweep or the search for stuck
+  Runs moved a Run on.
+- `crash`, `liveness`: the process crashed, or `/livez` failed other than after a restore without a revision
+  bump.
+- `late`: after the faults, something stayed undone for longer than `recovery.py` allows.
+- `starved`: with Backfill, a large Run did not start beside an endless stream of others.
+- `cache`, `listing`: a replica's cache differs from a new list, or the leader does not list each Pending Run
+  once.
+- `spin`, `leak`: the loop never rests, or a reservation, a table entry or a former profile's thread is left
+  over.
+"""

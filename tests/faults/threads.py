@@ -1,4 +1,8 @@
-"""The real plugin worker on greenlets: a call can stand still in a plugin while virtual time passes."""
+"""The real plugin worker on greenlets: a call can stand still in a plugin while virtual time passes.
+
+A greenlet gives way only before a call or inside a plugin. So other tests cover races between real threads,
+the interruption itself, the loop's short wait for a result, and debuggers.
+"""
 
 from __future__ import annotations
 

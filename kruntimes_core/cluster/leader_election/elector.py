@@ -1,4 +1,23 @@
-"""The leader elector: acquires the Lease, leads while it renews that, steps down, and stands by again."""
+"""The leader elector: acquires the Lease, leads while it renews that, steps down, and stands by again.
+
+Each write of the Lease is guarded by its `resourceVersion`, so one of two candidates fails. The identity is
+the hostname and a new UUID, so a restarted process is a new candidate. A renewal counts only if the Lease in
+the response has the holder, duration and time that were sent.
+
+Four measures keep a leader from writing after the renew deadline:
+
+- It reads the clock in the same step in which it hands a write to the socket.
+- That clock goes on while the machine is suspended.
+- At the deadline, it closes the connections on which writes are under way.
+- Every write has a timeout, here and at the API server, that ends before the Lease expires.
+
+The leader steps down at once if the Lease is gone or has another holder. Its binds with an unknown outcome
+keep their capacity until a read resolves them. If the Lease was deleted, a standby still waits until the
+record that it saw last has expired.
+
+The leader keeps leading through an outage that is shorter than the renew deadline, but its next bind may wait
+for a write's timeout and a retry period. After a longer outage it may take its own Lease again at once.
+"""
 
 from __future__ import annotations
 

@@ -8,6 +8,9 @@ A hold lasts until the bind is applied. While the bind is under way, the assumpt
 the hold is *suspended*, and the next Run can get one. If the bind fails, the hold is resumed, and the holds
 that began meanwhile end. For example, `large` is placed and `next` gets a hold on the same Pod. Then the bind
 of `large` is refused: `large` holds the Pod again, and `next` waits behind it.
+
+After a failover or a reload, and in a plan on a dump, holds are made anew in the order of the queue, so a Run
+that is tried before the holder may take capacity that was held.
 """
 
 from __future__ import annotations

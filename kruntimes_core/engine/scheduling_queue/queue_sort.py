@@ -22,7 +22,8 @@ def by_key(key: Any, arrival: int) -> Order:
 def turn_of(entry: RunEntry) -> Order:
     """The place of a Run for its next try: its own, or behind all others if a plugin just timed out on it.
 
-    The backoff of one such Run ends during the call for another, so a few would keep the profile for good.
+    Otherwise a few such Runs would take turns for ever, because the backoff of one ends during the call for
+    another, and no later Run of their profile would be tried.
     """
     error = entry.decision.error if entry.decision is not None else None
     return (2, entry.order) if error is not None and error.overtime else entry.order

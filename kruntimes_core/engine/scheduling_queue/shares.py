@@ -12,6 +12,10 @@ The *level* of the Runtime is the charge of a group that gets just its share. It
 - Nobody piles up debt. A charge stops rising when it is `_DEBT_SECONDS` of the group's cost above the level.
 
 Charges count only while some Run of the Runtime waits, and are reset when none does.
+
+Simpler orders would not be fair. A `queue_key` is fixed when the Run arrives, so it can share out placements
+but not time. With an order by present use, a tenant that uses nothing would always go first when slots are
+few, whatever its weight.
 """
 
 from __future__ import annotations

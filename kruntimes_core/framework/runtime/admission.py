@@ -1,4 +1,8 @@
-"""Admission: the plugins' `admit` says whether a Run may be placed at all now, by what other Runs use."""
+"""Admission: the plugins' `admit` says whether a Run may be placed at all now, by what other Runs use.
+
+The sums that a plugin read are recorded. A waiting class is woken only when one of them changes, so a freed
+slot does not cost a plan for each waiting Run.
+"""
 
 from __future__ import annotations
 

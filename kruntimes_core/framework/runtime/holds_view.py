@@ -1,4 +1,8 @@
-"""The holds of a Runtime as a plan sees them: whom each hold binds, and where the Run may begin one."""
+"""The holds of a Runtime as a plan sees them: whom each hold binds, and where the Run may begin one.
+
+A hold is not a filter, because its result depends on the time and on the Run's place in the queue, and the
+result cache knows neither.
+"""
 
 from __future__ import annotations
 

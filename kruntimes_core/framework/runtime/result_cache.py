@@ -3,6 +3,14 @@
 One rule: an answer holds until an argument that the hook names changes. So for one state, a hook is called
 again only for Pods that changed, once for each Pod, however many states other plugins have. See
 docs/design/scheduling.md.
+
+The calls are made when a Run with that state is next planned, and only for Pods that the earlier filters let
+pass. So ten changes of a Pod between two plans cause one call. Any change of a Pod counts, whichever part of
+it the hook reads. If the hook takes `run`, the Run is part of the key. If it takes `watched`, a result is
+also invalid once a key that it read has changed.
+
+The results of `admit`, `postfilter` and `normalize` are never cached. A plan that found no Pod is reused for
+Runs with the same states, until a filter gives another result for some Pod.
 """
 
 from __future__ import annotations
