@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 import json
 import os
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from functools import cached_property
 from http.client import HTTPConnection, HTTPException
-from typing import Any, Self, TypeVar
+from typing import Any, Self, TypeVar, cast
 from urllib.parse import urlencode
 
 from kruntimes_core import __version__
@@ -29,11 +29,13 @@ from kruntimes_core.cluster.leader_election.leader_lookup import (
     SchedulerUnreachableError,
 )
 from kruntimes_core.cluster.observability.endpoints import NO_SUCH_PAGE, PageError
+from kruntimes_core.engine.events import ObjectsListed, ObjectsUnavailable
 from kruntimes_core.framework.profile import Profiles
 from kruntimes_core.lab.offline_plan.live_objects import list_runs, needed_sources, read_live, read_watched
 from kruntimes_core.lab.offline_plan.manifest_reader import Reading
 from kruntimes_core.lab.offline_plan.planner import PlanInput
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.watch import Source
 
 __all__ = ["ClusterAccess", "PageError", "SchedulerUnreachableError"]
 
@@ -81,6 +83,11 @@ class ClusterAccess:
         if not (sources := needed_sources(world, profiles)):
             return world
         return replace(world, watched=self.call(lambda api: read_watched(api, sources, self._clock)))
+
+    def list_objects(self, sources: Iterable[Source]) -> list[ObjectsListed | ObjectsUnavailable]:
+        """The objects of each source, or why they cannot be listed. Raises `InputError`."""
+        listed = self.call(lambda transport: read_watched(transport, sources, self._clock)).listed
+        return cast("list[ObjectsListed | ObjectsUnavailable]", list(listed))
 
     def list_runs(self, namespace: str | None, decode: Callable[[Mapping[str, Any]], T]) -> list[T]:
         """What `decode` makes of each Run of a namespace (None: of all). Raises `InputError`."""

@@ -114,7 +114,7 @@ def _differences(ours: _Setup, theirs: _Setup) -> Iterator[str]:
     if any(formats):
         yield from filter(None, formats)
         return
-    here, there = _versions(ours[0]), _versions(theirs[0])
+    here, there = active_versions(ours[0]), active_versions(theirs[0])
     for name in sorted(here.keys() | there.keys()):
         if name not in here or name not in there:
             yield f"{name} is active only {'here' if name in here else 'there'}"
@@ -127,6 +127,7 @@ def _differences(ours: _Setup, theirs: _Setup) -> Iterator[str]:
         yield f"the configuration differs in {', '.join(fields)}"
 
 
-def _versions(plugins: Mapping[str, Any]) -> dict[str, str]:
+def active_versions(plugins: Mapping[str, Any]) -> dict[str, str]:
+    """The distribution and version of each active plugin in a document of the page `/plugins`."""
     active = (one for one in plugins["plugins"] if one["state"] == "active")
     return {one["name"]: f"{one['distribution']} {one['version']}" for one in active}

@@ -8,11 +8,12 @@ from typing import TYPE_CHECKING
 import click
 
 from kruntimes_core.cli.commands import Exit
-from kruntimes_core.cli.options import CONFIG, PLUGIN, examples, output_option
+from kruntimes_core.cli.options import PLUGIN, examples, output_option
 from kruntimes_core.cli.plugin_command import PluginCommand
+from kruntimes_core.cli.simulate.live_options import LiveOptions, live_options
 from kruntimes_core.cli.simulate.output_files import checked_outputs
 from kruntimes_core.cli.simulate.workload_options import WorkloadOptions, workload_options
-from kruntimes_core.output.screen import print_lines, standard_output
+from kruntimes_core.output.screen import print_lines, print_notes, standard_output
 
 if TYPE_CHECKING:
     from kruntimes_core.framework.plugin_registry import PluginFile
@@ -33,6 +34,7 @@ def _print_schema(ctx: click.Context, _: click.Parameter, asked: bool) -> None:
     cls=PluginCommand,
     epilog=examples(
         "kruntimes simulate",
+        "kruntimes simulate --live -A --save today",
         "kruntimes simulate scenario.yaml --config config.yaml",
         "kruntimes simulate --trace runs.csv --pods 8 --capacity runs=4,cpu=8",
         "kruntimes simulate --trace runs.csv --pods-for 'waitSeconds.p99<=2'",
@@ -40,6 +42,7 @@ def _print_schema(ctx: click.Context, _: click.Parameter, asked: bool) -> None:
 )
 @click.argument("scenario", required=False, metavar="[SCENARIO]")
 @workload_options
+@live_options
 @click.option(
     "--pods-for",
     metavar="CONDITION",
@@ -47,7 +50,11 @@ def _print_schema(ctx: click.Context, _: click.Parameter, asked: bool) -> None:
     help="Find how many Pods each Runtime needs for this, as in 'waitSeconds.p99<=2', and simulate with them."
     " May be given many times.",
 )
-@CONFIG
+@click.option(
+    "--config",
+    metavar="FILE",
+    help="The configuration to simulate. Default: with --live the scheduler's, else all defaults.",
+)
 @PLUGIN
 @click.option(
     "--runs-out", metavar="FILE.csv", help="Also write each Run with its arrival, start, end and Pod."
@@ -66,6 +73,7 @@ def simulate(
     *,
     scenario: str | None,
     workload: WorkloadOptions,
+    live: LiveOptions | None,
     pods_for: tuple[str, ...],
     config: str | None,
     plugin_files: tuple[PluginFile, ...],
@@ -75,17 +83,19 @@ def simulate(
 ) -> Exit:
     """Show how long the Runs of a workload would wait.
 
-    The scheduler's engine and the installed plugins place the Runs of a SCENARIO file or of --trace in
-    virtual time. Without either, the command simulates an example.
+    The scheduler's engine and the installed plugins place the Runs of your cluster (--live), of --trace or
+    of a SCENARIO file in virtual time. Without any of these, the command simulates an example. It never
+    writes to a cluster.
 
     Exit codes: 0 every Run was placed, 1 a Run was never placed or --pods-for is not met,
-    2 bad input or a broken plugin.
+    2 bad input, a broken plugin, or the cluster cannot be read.
     """
     # Imported late: help needs neither YAML nor the engine.
+    from kruntimes_core.cli.simulate.plugin_notes import plugin_lines, unused_dump_lines
     from kruntimes_core.cli.simulate.running import simulate_once
     from kruntimes_core.framework.configuration import configuration_from
     from kruntimes_core.lab.simulation.fingerprint import fingerprint
-    from kruntimes_core.lab.simulation.results import simulation_document
+    from kruntimes_core.lab.simulation.results import result_of
     from kruntimes_core.lab.simulation.sizing import parse_target, size_runtimes
     from kruntimes_core.lab.simulation.traces import write_runs
 
@@ -94,8 +104,17 @@ def simulate(
     if targets and workload.trace is not None and not (workload.pods or workload.filenames):
         # Only a Pod to copy is needed; the note about a default number would mislead.
         workload = workload._replace(pods=1)
-    workloads = workload.read(scenario)
     rules = [file for file in (config, *(one.file for one in plugin_files)) if file]
+    if live is None:
+        workloads, whose = workload.read(scenario), config or "the default configuration"
+    else:
+        from kruntimes_core.cli.simulate.live_input import SCHEDULERS, read_live
+
+        workload.check_for_live(scenario)
+        read = read_live(live, workload, configuration if config else None, plugin_files)
+        read.say_how_to_repeat(workload, {"--pods-for": pods_for}, plugin_files)
+        workloads, configuration, whose = read.workloads, read.configuration, config or SCHEDULERS
+        rules = rules if config else [SCHEDULERS, *rules]
     outputs = checked_outputs({"--runs-out": runs_out, "--html": html}, [*workloads.files, *rules])
     drawn = workloads.of(workloads.seed)
     if targets:
@@ -107,8 +126,10 @@ def simulate(
         workloads = replace(workloads, fleet=replace(workloads.fleet, pods=drawn.pods))
     else:
         simulator, answers = simulate_once(drawn, configuration, plugin_files, "simulating"), []
-    document = simulation_document(simulator.runs, simulator.capacity_changes)
-    document |= {"workload": fingerprint(drawn), "podsFor": answers}
+    print_notes(plugin_lines(simulator.engine.profiles, whose))
+    if config is None:
+        print_notes(unused_dump_lines(simulator.engine.profiles, workloads.fleet.dumped_plugins))
+    document = result_of(simulator) | {"workload": fingerprint(drawn), "podsFor": answers}
     # The files first: the reader of the output may go away.
     if runs_out is not None:
         write_runs(str(outputs["--runs-out"]), simulator.runs)
@@ -132,3 +153,4 @@ def _show(document: Document, form: str) -> None:
         print_lines(sizing_lines(document["podsFor"], screen), screen)
     else:
         {"json": write_json, "yaml": write_yaml}[form](document)
+    print_notes(f"warning: {warning}" for warning in document["warnings"])

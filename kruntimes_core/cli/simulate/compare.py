@@ -10,6 +10,7 @@ import click
 from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.options import PLUGIN, Count, examples, number_option, output_option
 from kruntimes_core.cli.plugin_command import PluginCommand
+from kruntimes_core.cli.simulate.live_options import LiveOptions, live_options
 from kruntimes_core.cli.simulate.workload_options import WorkloadOptions, workload_options
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.output.screen import follow, print_lines, print_note, print_notes, standard_output
@@ -28,14 +29,18 @@ _MOST_SEEDS = 1_000
 @click.command(
     cls=PluginCommand,
     epilog=examples(
+        "kruntimes compare --live new.yaml",
         "kruntimes compare a.yaml b.yaml --trace runs.csv",
         "kruntimes compare a.yaml b.yaml --fail-if 'waitSeconds.p99>+10%'",
         "kruntimes compare before.json after.json",
     ),
 )
-@click.argument("files", nargs=2, metavar="A B")
-@click.argument("scenario", required=False, metavar="[SCENARIO]")
+@click.argument("arguments", nargs=-1, metavar="(A B [SCENARIO] | --live B)")
 @workload_options
+@live_options
+@click.option(
+    "--config", metavar="FILE", help="With --live: the configuration A. Default: ask the scheduler."
+)
 @number_option(
     "--seeds",
     kind=Count(1, _MOST_SEEDS),
@@ -52,9 +57,10 @@ _MOST_SEEDS = 1_000
 @output_option(("table", "json", "yaml"), "How to show the comparison.")
 def compare(
     *,
-    files: tuple[str, str],
-    scenario: str | None,
+    arguments: tuple[str, ...],
     workload: WorkloadOptions,
+    live: LiveOptions | None,
+    config: str | None,
     seeds: int | None,
     fail_if: tuple[str, ...],
     plugin_files: tuple[PluginFile, ...],
@@ -65,25 +71,48 @@ def compare(
     A and B are configuration files, which are simulated with the same seeds on a SCENARIO, on --trace, or on
     an example. Or both are results that `simulate -o json` has written, as for two versions of a plugin.
 
-    Exit codes: 0 compared, 1 a condition of --fail-if is true, 2 bad input or a broken plugin.
+    With --live, A is the configuration of the running scheduler, and the workload is that of the cluster.
+
+    Exit codes: 0 compared, 1 a condition of --fail-if is true, 2 bad input, a broken plugin, or the cluster
+    cannot be read.
     """
     # Imported late: help needs neither YAML nor the engine.
+    from kruntimes_core.framework.configuration import configuration_from
     from kruntimes_core.lab.simulation.compared_files import read_compared
     from kruntimes_core.lab.simulation.comparison import Side, comparison_document
     from kruntimes_core.lab.simulation.conditions import parse_condition
 
     conditions = [parse_condition(text) for text in fail_if]
-    a, b = map(read_compared, files)
+    _check_arguments(arguments, config, live=live is not None)
+    workloads, scenario = None, arguments[2] if arguments[2:] else None
+    a: Configuration | Document
+    b: Configuration | Document
+    if live is None:
+        files = arguments[:2]
+        a, b = map(read_compared, files)
+    else:
+        from kruntimes_core.cli.simulate.live_input import SCHEDULERS, read_live
+
+        workload.check_for_live(None)
+        files, b = (config or SCHEDULERS, arguments[0]), read_compared(arguments[0])
+        if isinstance(b, dict):
+            raise InputError(f"{arguments[0]} is a result: with --live, give a configuration")
+        given = None if config is None else configuration_from(config)
+        read = read_live(live, workload, given, plugin_files, new=b)
+        read.say_how_to_repeat(
+            workload, {"--seeds": [seeds] if seeds else [], "--fail-if": fail_if}, plugin_files
+        )
+        a, workloads = read.configuration, read.workloads
     drawn: Sequence[int] = ()
     if isinstance(a, dict) and isinstance(b, dict):
-        if scenario or seeds or plugin_files or workload.seed is not None or any(workload):
+        if scenario or seeds or plugin_files or workload.any_given:
             raise click.UsageError("two results are not simulated again: leave out the workload and --plugin")
         results = [[a], [b]]
     elif isinstance(a, dict) or isinstance(b, dict):
         result, configuration = files if isinstance(a, dict) else reversed(files)
         raise InputError(f"{result} is a result and {configuration} a configuration: give two of one kind")
     else:
-        workloads = workload.read(scenario)
+        workloads = workloads or workload.read(scenario)
         if workloads.random:
             drawn = range(workloads.seed, workloads.seed + (seeds or _SEEDS))
         elif seeds:
@@ -92,6 +121,22 @@ def compare(
     document = comparison_document(Side(files[0], results[0]), Side(files[1], results[1]), conditions, drawn)
     _show(document, form, saved=isinstance(a, dict))
     return Exit.ANSWER_IS_NO if any(check["failed"] for check in document["failIf"]) else Exit.DONE
+
+
+def _check_arguments(arguments: Sequence[str], config: str | None, *, live: bool) -> None:
+    if live and len(arguments) != 1:
+        advice = (
+            "and A with --config if it is not the scheduler's"
+            if arguments
+            else "as in compare --live new.yaml"
+        )
+        raise click.UsageError(f"--live takes one file: give the configuration B, {advice}")
+    if not live and config is not None:
+        raise click.UsageError("--config is for --live: without that, give the two files A and B")
+    if not live and len(arguments) < 2:
+        raise click.UsageError("two files are needed: give A and B, or --live and B")
+    if arguments[3:]:
+        raise click.UsageError(f"unexpected argument {arguments[3]!r}: give A, B and at most one scenario")
 
 
 def _simulated(
@@ -105,7 +150,7 @@ def _simulated(
     from kruntimes_core.cli.simulate.running import started
     from kruntimes_core.lab.simulation.conditions import check_groups
     from kruntimes_core.lab.simulation.figures import figures_to_expect
-    from kruntimes_core.lab.simulation.results import simulation_document
+    from kruntimes_core.lab.simulation.results import result_of
 
     results: list[list[Document]] = [[], []]
 
@@ -116,7 +161,7 @@ def _simulated(
             for configuration, documents in zip(configurations, results, strict=True):
                 with started(workload, configuration, plugin_files) as (simulator, steps):
                     yield from (done + placed for placed in steps)
-                documents.append(simulation_document(simulator.runs, simulator.capacity_changes))
+                documents.append(result_of(simulator))
                 done += len(workload.arrivals)
                 yield done
 

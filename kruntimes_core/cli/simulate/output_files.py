@@ -1,4 +1,4 @@
-"""The files that a simulation will write, checked before it starts."""
+"""The files that a simulation writes, which are checked before it starts."""
 
 from __future__ import annotations
 
@@ -31,6 +31,38 @@ def checked_outputs(
             raise InputError(f"{option} {name!r} {problem}: name another file")
         checked[option] = path
     return checked
+
+
+def check_new_folder(option: str, name: str) -> None:
+    """Raises `InputError` unless the folder is empty, or can be made."""
+    path, problem = Path(name), None
+    if name in ("", "-"):
+        problem = "is not the name of a folder"
+    elif not os.path.lexists(path):
+        problem = _not_writable(path)
+    elif not os.path.isdir(path):
+        problem = "is not a folder"
+    elif not os.access(path, os.R_OK | os.W_OK | os.X_OK):
+        problem = "may not be written"
+    elif any(path.iterdir()):
+        problem = "is not empty, and nothing is overwritten"
+    if problem is not None:
+        raise InputError(f"{option} {name!r} {problem}: name a new folder")
+
+
+def write_new_folder(option: str, name: str, files: Mapping[str, bytes]) -> list[str]:
+    """Write new files that only their owner may read, and return their paths. Raises `InputError`."""
+    # On a command line, a path that begins with a dash would be taken for an option.
+    paths = [os.path.join("." if name.startswith("-") else "", name, file) for file in files]
+    try:
+        Path(name).mkdir(exist_ok=True)
+        for path, content in zip(paths, files.values(), strict=True):
+            with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
+                file.write(content)
+    except OSError as error:
+        reason = str(error.strerror).lower()
+        raise InputError(f"{option} {name!r} cannot be written: {reason}: name another folder") from error
+    return paths
 
 
 def _not_writable(path: Path) -> str | None:

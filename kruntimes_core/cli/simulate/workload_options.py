@@ -10,10 +10,14 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import click
 
 from kruntimes_core.cli.options import CapacityType, Count, DurationRange, DurationType, number_option
+from kruntimes_core.model.messages import counted
+from kruntimes_core.model.times import parse_duration
 from kruntimes_core.output.screen import note_waiting, print_note
 
 if TYPE_CHECKING:
     from kruntimes_core.lab.simulation.workloads import Workloads
+
+_LONGEST_LATENCY = 86_400
 
 
 class WorkloadOptions(NamedTuple):
@@ -25,10 +29,16 @@ class WorkloadOptions(NamedTuple):
     capacity: Mapping[str, str] | None = None
     filenames: tuple[str, ...] = ()
     duration: DurationRange | None = None
+    start_latency: float | None = None
     seed: int | None = None
 
-    def read(self, scenario: str | None) -> Workloads:
-        """Read all input, and print the notes about it. scenario: its file; None for the trace or example."""
+    @property
+    def any_given(self) -> bool:
+        """Whether there is at least one of the options."""
+        return any(self) or self.seed is not None or self.start_latency is not None
+
+    def read(self, scenario: str | None, note: Callable[[str], None] = print_note) -> Workloads:
+        """Read all input, and give the notes about it. scenario: its file; None for the trace or example."""
         self._check(scenario)
         # Imported late: help needs neither YAML nor the engine.
         from kruntimes_core.lab.simulation import fleet, streams
@@ -37,25 +47,49 @@ class WorkloadOptions(NamedTuple):
 
         if "-" in self.filenames:
             note_waiting("manifests")
-        dump = fleet.read_dump(self.filenames, print_note) if self.filenames else None
+        dump = fleet.read_dump(self.filenames, note) if self.filenames else None
         if self.trace is not None:
             if self.trace == "-":
                 note_waiting("rows")
             pods = dump or fleet.Fleet()
             durations = self.duration and streams.Between(*self.duration)
-            stream = streams.TraceStream.read(
-                self.trace, self.columns or {}, pods.pool, durations, print_note
-            )
+            stream = streams.TraceStream.read(self.trace, self.columns or {}, pods.pool, durations, note)
             workloads = Workloads(fleet=pods, streams=[stream], source_files=(self.trace,))
         else:
             if scenario is None:
-                print_note("simulating the example scenario: name a scenario file, or give --trace FILE")
-            workloads = read_scenario(str(EXAMPLE) if scenario is None else scenario, print_note, dump)
+                note("simulating the example scenario: name a scenario file, or give --trace FILE")
+            workloads = read_scenario(str(EXAMPLE) if scenario is None else scenario, note, dump)
         if self.pods or self.capacity or not workloads.fleet.pods:
-            equal = workloads.fleet.of_equal_pods(workloads.pools, self.pods, self.capacity, print_note)
+            equal = workloads.fleet.of_equal_pods(workloads.pools, self.pods, self.capacity, note)
             workloads = replace(workloads, fleet=equal)
-        workloads.fleet.note_missing(workloads.pools, print_note)
-        return workloads if self.seed is None else replace(workloads, seed=self.seed)
+            if dump is not None:
+                note(f"replacing them with {counted(len(equal.pods), 'equal Pod')} without labels")
+        workloads.fleet.note_missing(workloads.pools, note)
+        if self.seed is not None:
+            workloads = replace(workloads, seed=self.seed)
+        return workloads.with_start_latency(self.start_latency, note)
+
+    def check_for_live(self, scenario: str | None) -> None:
+        """Raises `click.UsageError` for what a cluster gives instead."""
+        given = {
+            "the scenario": scenario is not None,
+            "--trace": self.trace is not None,
+            "--column": self.columns,
+            "--duration": self.duration,
+            "-f": self.filenames,
+        }
+        if options := [option for option, value in given.items() if value]:
+            raise click.UsageError(f"--live takes the Runs and Pods from the cluster: leave out {options[0]}")
+
+    def changes(self) -> list[str]:
+        """The options that can be combined with `--live`, as words of a command line."""
+        values = {
+            "--pods": self.pods,
+            "--capacity": self.capacity and ",".join(map("=".join, self.capacity.items())),
+            "--start-latency": None if self.start_latency is None else _duration_text(self.start_latency),
+            "--seed": self.seed,
+        }
+        return [word for pair in values.items() if pair[1] is not None for word in map(str, pair)]
 
     def _check(self, scenario: str | None) -> None:
         if scenario is not None and self.trace is not None:
@@ -65,8 +99,19 @@ class WorkloadOptions(NamedTuple):
         for option, value in (("--column", self.columns), ("--duration", self.duration)):
             if value and self.trace is None:
                 raise click.UsageError(f"{option} is for --trace: a scenario says this in its streams")
-        if self.filenames and (self.pods or self.capacity):
-            raise click.UsageError("-f gives the Pods: leave out --pods and --capacity")
+
+
+def _duration_text(seconds: float) -> str:
+    return f"{seconds:.9f}".rstrip("0").rstrip(".") + "s"
+
+
+def _start_latency(ctx: click.Context, param: click.Parameter, given: str | None) -> float | None:
+    if given is None:
+        return None
+    seconds = parse_duration(given)
+    if seconds is None or not 0 <= seconds <= _LONGEST_LATENCY:
+        raise click.BadParameter(f"{given!r} is not a duration of up to 24h: write 200ms, 1.5s or 0")
+    return seconds
 
 
 def _columns(ctx: click.Context, param: click.Parameter, given: Sequence[str]) -> dict[str, str]:
@@ -96,13 +141,13 @@ def workload_options(command: Callable[..., Any]) -> Callable[..., Any]:
     @number_option(
         "--pods",
         kind=Count(1, most=100_000),  # as `workload.MOST_PODS`, which help must not import
-        about="Pods for each namespace and Runtime of the Runs. Default: the scenario's, or 3.",
+        about="Pods for each namespace and Runtime of the Runs. Default: those of the input, or 3.",
     )
     @click.option(
         "--capacity",
         type=CapacityType(),
         metavar="CAPACITY",
-        help="What each Pod offers. Default: the scenario's, or runs=4,cpu=8.",
+        help="What each Pod offers. Default: as in the input, or runs=4,cpu=8.",
     )
     @click.option(
         "-f",
@@ -116,6 +161,13 @@ def workload_options(command: Callable[..., Any]) -> Callable[..., Any]:
         "--duration",
         type=DurationType(),
         help="How long a Run takes if the trace does not say: 2s, or a range such as 1s-5s. Default: 2s.",
+    )
+    @click.option(
+        "--start-latency",
+        metavar="DURATION",
+        callback=_start_latency,
+        help="How long a placed Run takes to start, as in 200ms. Default: the scenario's, an estimate from"
+        " the real waits of a trace, or 0.",
     )
     @number_option(
         "--seed",

@@ -42,6 +42,8 @@ class Fleet:
     workspaces: Sequence[Workspace] = ()
     files: Sequence[str] = ()
     watched: WatchedInput = field(default_factory=lambda: WatchedInput(follows_dump=False))
+    dumped_plugins: frozenset[str] = frozenset()
+    """The plugins that were active in the scheduler, if the files include a state dump."""
 
     @property
     def pool(self) -> Pool:
@@ -111,7 +113,8 @@ def read_dump(filenames: Sequence[str], note: Note) -> Fleet:
         files.append(source.name)
         for _ in reader.read(source):
             pass
-    world, named = reader.reading().world, ", ".join(filenames)
+    reading = reader.reading()
+    world, named = reading.world, ", ".join(filenames)
     pods = [FleetPod(seen.pod) for seen in world.pods]
     if not pods:
         raise InputError(f"{named} has no Runtime Pods: give what {DUMP_COMMAND} prints")
@@ -131,4 +134,4 @@ def read_dump(filenames: Sequence[str], note: Note) -> Fleet:
         simulated_pods={f"{one.pod.namespace}/{one.pod.name}": one.pod.uid for one in pods},
         left_out_runs=[f"{seen.run.namespace}/{seen.run.name}" for seen in world.runs],
     )
-    return Fleet(pods, [seen.workspace for seen in world.workspaces], files, watched)
+    return Fleet(pods, [seen.workspace for seen in world.workspaces], files, watched, reading.dumped_plugins)

@@ -1,0 +1,279 @@
+"""The input of `--live`: a cluster's Runs, objects and configuration, as the files that `--save` writes.
+
+The simulation reads these files whether or not they are saved. That is why the command that is printed for
+them gives the same result.
+"""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import shlex
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import chdir, closing
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+import yaml
+
+from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError
+from kruntimes_core.cli.cluster_answers import active_versions
+from kruntimes_core.cli.commands import with_time_limit
+from kruntimes_core.cli.simulate.live_options import LiveOptions
+from kruntimes_core.cli.simulate.output_files import check_new_folder, write_new_folder
+from kruntimes_core.cli.simulate.plugin_notes import plugin_lines
+from kruntimes_core.cli.simulate.workload_options import WorkloadOptions
+from kruntimes_core.engine.events import ObjectsListed, ObjectsUnavailable
+from kruntimes_core.framework.configuration import (
+    Configuration,
+    ConfigurationError,
+    Profiles,
+    build_profiles,
+    load_configuration,
+    plugins_document,
+)
+from kruntimes_core.framework.configuration.models import configured_profiles
+from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
+from kruntimes_core.lab.offline_plan.live_objects import needed_sources
+from kruntimes_core.lab.offline_plan.planner import PlanInput
+from kruntimes_core.lab.offline_plan.watched_input import declared_watches
+from kruntimes_core.lab.simulation.traces.run_history import RecordedRun, write_history
+from kruntimes_core.lab.simulation.workloads import Workloads
+from kruntimes_core.lab.watch_feed import PODS, RUNS
+from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.encode import encode_pod
+from kruntimes_core.model.messages import InputError, counted, wrong_format
+from kruntimes_core.model.pod import RUNTIME_LABEL
+from kruntimes_core.model.watch import Object, PackedObject, Source, object_key, selects, source_of
+from kruntimes_core.output.screen import print_note, print_notes
+
+SCHEDULERS = "the scheduler's configuration"
+"""What messages and results call it, in the place of a file's name."""
+_TRACE, _OBJECTS = "runs.csv", "objects.json"
+_CONFIGURATIONS = ("config.yaml", "new.yaml")
+_ASK = "give its configuration with --config"
+
+
+@dataclass(frozen=True, slots=True)
+class LiveInput:
+    """What was read from a cluster."""
+
+    configuration: Configuration
+    """The scheduler's, or that of `--config`."""
+    workloads: Workloads
+    saved: Sequence[str]
+    """The files of the trace, of the objects and of the configurations; empty without `--save`."""
+
+    def say_how_to_repeat(
+        self, workload: WorkloadOptions, own: Mapping[str, Sequence[object]], plugins: Sequence[PluginFile]
+    ) -> None:
+        """own: the values of the command's other options that have an effect on its result."""
+        if not self.saved:
+            return
+        trace, objects, *configurations = self.saved
+        command = (
+            ["compare", *configurations] if configurations[1:] else ["simulate", "--config", *configurations]
+        )
+        words = ["kruntimes", *command, "--trace", trace, "-f", objects, *workload.changes()]
+        for option, values in {**own, "--plugin": [one.argument for one in plugins]}.items():
+            words += [word for value in values for word in (option, str(value))]
+        print_note(f"saved the input; to repeat this, run: {shlex.join(words)}")
+
+
+def read_live(
+    live: LiveOptions,
+    workload: WorkloadOptions,
+    given: Configuration | None,
+    plugin_files: Sequence[PluginFile],
+    new: Configuration | None = None,
+) -> LiveInput:
+    """Read a cluster, save the input if that is wanted, and print the notes about it. Raises `InputError`.
+
+    given: replaces the scheduler's configuration. new: the configuration to compare it with.
+    """
+    if live.save is not None:
+        check_new_folder("--save", live.save)
+    registry = PluginRegistry(files=plugin_files)
+    with ClusterAccess(live.cluster) as access:
+        namespace = None if live.all_namespaces else live.namespace or access.namespace
+        where = "the cluster" if namespace is None else f"the namespace {namespace}"
+        runs = _runs(access, namespace, where)
+        pods = _pods(access, namespace, where)
+        if given is None:
+            # In a comparison, a plugin of --plugin that the scheduler lacks is a part of the change.
+            current, versions = _of_scheduler(access, registry, registry.file_names if new else ())
+        else:
+            current, versions = given, {}
+        configurations = [current] if new is None else [current, new]
+        profiles = _built(configurations, registry, from_scheduler=given is None)
+        print_notes(_other_versions(profiles[0], versions))
+        if new is not None:
+            # B is a whole configuration. These lines show if it lacks a plugin of A by mistake.
+            print_notes([*plugin_lines(profiles[0], "A"), *plugin_lines(profiles[1], "B")])
+        watched = _watched(access, PlanInput(runs=tuple(one.seen for one in runs)), profiles)
+    trace = io.StringIO()
+    print_note(f"found {counted(len(runs), 'Run')} in {where}")
+    print_notes(write_history(trace, runs))
+    files = {_TRACE: trace.getvalue().encode(), _OBJECTS: _as_list([*pods, *watched])}
+    for name, configuration in zip(_CONFIGURATIONS, configurations, strict=False):
+        text = configuration.origin.text
+        files[name] = text.encode() if isinstance(text, str) else text
+    workloads = _read_back(files, workload, where)
+    saved = [] if live.save is None else write_new_folder("--save", live.save, files)
+    # As inputs, the saved files are safe from --html and --runs-out.
+    return LiveInput(current, replace(workloads, source_files=saved or [where]), saved)
+
+
+def _read_back(files: dict[str, bytes], workload: WorkloadOptions, where: str) -> Workloads:
+    """The workloads of the files. Notes and errors name the cluster, because these copies do not stay."""
+    with TemporaryDirectory(prefix="kruntimes-") as folder:
+        trace, objects = (os.path.join(folder, name) for name in (_TRACE, _OBJECTS))
+
+        def reworded(line: str) -> str:
+            return line.replace(trace, f"the trace of {where}").replace(objects, where)
+
+        Path(trace).write_bytes(files[_TRACE])
+        Path(objects).write_bytes(files[_OBJECTS])
+        try:
+            workloads = workload._replace(trace=trace, filenames=(objects,)).read(
+                None, lambda line: print_note(reworded(line))
+            )
+        except InputError as error:
+            raise InputError(reworded(str(error))) from error
+    return replace(workloads, fleet=replace(workloads.fleet, files=()))
+
+
+# The configuration
+
+
+def _of_scheduler(
+    access: ClusterAccess, registry: PluginRegistry, keep_off: Sequence[str]
+) -> tuple[Configuration, dict[str, str]]:
+    """Its configuration, and its plugins' versions. keep_off: plugins to disable unless it uses them."""
+    try:
+        document, plugins = access.get("/configuration"), access.get("/plugins")
+    except (SchedulerUnreachableError, PageError) as error:
+        raise InputError(f"cannot ask the scheduler, so {_ASK}; {error}") from error
+    problem = wrong_format(document, Configuration().api_version) or wrong_format(
+        plugins, plugins_document([])["apiVersion"]
+    )
+    if problem:
+        raise InputError(f"cannot ask the scheduler, so {_ASK}; {problem}")
+    versions = active_versions(plugins)
+    for section in (document, *document["profiles"]):
+        enabled = {one["name"] for one in section["plugins"]["enabled"]}
+        section["plugins"]["disabled"] += [name for name in keep_off if name not in enabled]
+    try:
+        # No source: the user has no file in which to look up a line.
+        configuration = load_configuration(yaml.safe_dump(document, sort_keys=False), "")
+    except InputError as error:
+        raise _unusable(error) from error
+    names = {
+        one.name: None for profile in configured_profiles(configuration) for one in profile.plugins.enabled
+    }
+    if lacking := [f"{name} ({versions.get(name)})" for name in names if not registry.discovered(name)]:
+        raise InputError(
+            f"the scheduler uses {counted(len(lacking), 'plugin')} that this machine lacks:"
+            f" {', '.join(lacking)}: install each, give its file with --plugin, or use another --config"
+        )
+    return configuration, versions
+
+
+def _unusable(error: InputError) -> InputError:
+    return InputError(f"{SCHEDULERS} cannot be used here, so give it with --config; {error}")
+
+
+def _built(
+    configurations: Sequence[Configuration], registry: PluginRegistry, *, from_scheduler: bool
+) -> list[Profiles]:
+    """The plugins of each configuration. Only a plugin that is built can tell what it watches."""
+    built = []
+    # A plugin may change the working directory, and the command has yet to use relative paths.
+    with chdir(Path.cwd()), closing(with_time_limit(registry.current)) as calls:
+        for configuration in configurations:
+            try:
+                built.append(calls.call(partial(build_profiles, configuration, registry)))
+            except ConfigurationError as error:
+                if from_scheduler and not built:
+                    raise _unusable(error) from error
+                raise
+    return built
+
+
+def _other_versions(profiles: Profiles, theirs: dict[str, str]) -> Iterator[str]:
+    ours = {plugin.name: plugin.origin for profile in profiles.all for plugin in profile.plugins}
+    for name, origin in ours.items():
+        if theirs.get(name, origin) != origin:
+            yield f"warning: the plugin {name} is {origin} here, and {theirs[name]} in the scheduler"
+
+
+# The objects
+
+
+def _runs(access: ClusterAccess, namespace: str | None, where: str) -> list[RecordedRun]:
+    decoder = Decoder()
+    if runs := access.list_runs(namespace, lambda obj: RecordedRun.of(obj, decoder)):
+        return runs
+    advice = "name another one with -n, or all with -A" if namespace else "simulate a scenario instead"
+    raise InputError(f"{where} has no Runs to replay: {advice}")
+
+
+def _pods(access: ClusterAccess, namespace: str | None, where: str) -> list[Object]:
+    """The Runtime Pods, with only the fields that the scheduler reads."""
+    (listed,) = access.list_objects([Source(PODS, namespace=namespace, selector=RUNTIME_LABEL)])
+    if not isinstance(listed, ObjectsListed):
+        raise InputError(f"cannot list the Pods of {where}: {_why_not(listed)}")
+    decoder, now = Decoder(), datetime.now(UTC)
+    if pods := [encode_pod(seen, now) for one in _objects_of(listed) if (seen := decoder.pod(one))]:
+        return list(pods)
+    advice = "save its Runs with kruntimes trace, and simulate them with --trace and --pods"
+    raise InputError(f"{where} has no Runtime Pods: {advice}")
+
+
+def _watched(access: ClusterAccess, world: PlanInput, profiles: Sequence[Profiles]) -> list[Object]:
+    """What the plugins watch, except for Runs: these have sources, and a simulation has its own Runs."""
+    needed = dict.fromkeys(source for one in profiles for source in needed_sources(world, one))
+    sources = [source for source in needed if source.resource != RUNS]
+    watches = [declared for one in profiles for declared in declared_watches(one)]
+    found: list[Object] = []
+    for source, listed in zip(sources, access.list_objects(sources), strict=True):
+        watchers = [one for one in watches if source_of(one.watch) == source]
+        what = f"{source.title}, which the plugin {watchers[0].plugin} watches"
+        if isinstance(listed, ObjectsListed):
+            objects = _objects_of(listed)
+            for one in watchers:
+                if objects and not selects(one.watch, objects[0]):
+                    raise InputError(
+                        f"a simulation finds the {source.title} of the plugin {one.plugin} by their kind:"
+                        f" add kind={objects[0].get('kind')!r} to its watch"
+                    )
+            found += objects
+        elif listed.forbidden:
+            raise InputError(f"cannot list {what}: {_why_not(listed)}")
+        else:
+            print_note(f"warning: cannot list {what}, so it sees none: {_why_not(listed)}")
+    return found
+
+
+def _why_not(unavailable: ObjectsUnavailable) -> str:
+    if unavailable.forbidden:
+        return "that is forbidden: ask for the permission to list them"
+    return unavailable.detail or "the API server does not serve them"
+
+
+def _objects_of(listed: ObjectsListed) -> list[Object]:
+    return [one.unpacked() if isinstance(one, PackedObject) else one for one in listed.objects.values()]
+
+
+def _as_list(objects: Iterable[Object]) -> bytes:
+    """A List with one object on each line. Of an object that was listed twice, the last version counts."""
+    unique: dict[Any, Object] = {
+        (one["apiVersion"].rpartition("/")[0], one["kind"], object_key(one)): one for one in objects
+    }
+    items = ",\n".join(json.dumps(one) for one in unique.values())
+    return f'{{"apiVersion": "v1", "kind": "List", "items": [\n{items}\n]}}\n'.encode()

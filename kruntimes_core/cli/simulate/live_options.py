@@ -1,0 +1,61 @@
+"""`--live`, and the options that say which cluster it reads and where it saves its input."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import wraps
+from typing import Any, NamedTuple
+
+import click
+
+from kruntimes_core.cli.options import NAMESPACE, ClusterOptions, cluster_options
+
+
+class LiveOptions(NamedTuple):
+    """What the options were given, if `--live` is among them."""
+
+    cluster: ClusterOptions
+    namespace: str | None
+    all_namespaces: bool
+    save: str | None
+
+
+def live_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    """These options, as the argument `live: LiveOptions | None` of a command."""
+
+    @click.option(
+        "--live",
+        is_flag=True,
+        help="Take the Runs, the Pods and what plugins watch from the cluster, and the configuration from"
+        " its scheduler.",
+    )
+    @click.option(
+        "-n",
+        "--namespace",
+        type=NAMESPACE,
+        metavar="NAME",
+        help="With --live: the namespace to simulate. Default: the context's.",
+    )
+    @click.option("-A", "--all-namespaces", is_flag=True, help="With --live: simulate all namespaces.")
+    @click.option(
+        "--save",
+        metavar="FOLDER",
+        help="With --live: save the input in this new folder, and print the command that repeats the result.",
+    )
+    @cluster_options
+    @wraps(command)
+    def with_live(*, live: bool, **options: Any) -> Any:
+        given = LiveOptions(*(options.pop(name) for name in LiveOptions._fields))
+        if given.all_namespaces and given.namespace is not None:
+            raise click.UsageError("-n and -A exclude each other: choose one")
+        if not live and (option := _first_given(given)):
+            raise click.UsageError(f"{option} is for --live: add that, or leave {option} out")
+        return command(live=given if live else None, **options)
+
+    return with_live
+
+
+def _first_given(given: LiveOptions) -> str | None:
+    values = {"-n": given.namespace, "-A": given.all_namespaces or None, "--save": given.save}
+    values |= {f"--{name.replace('_', '-')}": value for name, value in given.cluster._asdict().items()}
+    return next((option for option, value in values.items() if value is not None), None)
