@@ -6,12 +6,15 @@ import json
 import sys
 
 import pytest
+from hypothesis import HealthCheck, example, given, settings
+from hypothesis import strategies as st
 
 from embedded.api import Site, new_api
 from embedded.bodies import run_body
 from embedded.place import serving
 from kruntimes_core.cli.main import main
 from kruntimes_core.lab.simulation.traces import read_trace
+from kruntimes_core.model.decode import Decoder
 from kruntimes_core.testing import run_object
 from kruntimes_core.testing.access_rules import AccessRules, PolicyRule
 
@@ -98,6 +101,76 @@ def test_the_trace_is_simulated_as_it_is(trace, tmp_path, capsys):
     assert (document["runs"]["placed"], document["waitSeconds"]["max"]) == (4, 4)
 
 
+# Words that mean something to the reader, among others that Kubernetes allows.
+WORDS = st.sampled_from(["total", "sum", "arrival", "1.500", "2026-01-02", "7", "7.batch", "UNLIMITED"])
+TEXTS = WORDS | st.from_regex(r"[a-z0-9]([-a-z0-9.]{0,4}[a-z0-9])?", fullmatch=True)
+KEYS = TEXTS | st.sampled_from(
+    ["tenant", "Tenant", "cpu", "CPU", "runs", "Runs", "memory_mib", "took_ms", "diskGB", "a.io/B"]
+)
+SECONDS = st.integers(0, 59)
+TIMEOUTS = {None: None, "1us": 1e-6, "1.5s": 1.5, "1234ms": 1.234, "90m": 5400, "999999h": None}
+
+
+@st.composite
+def runs_of_a_cluster(draw):
+    return [
+        run(
+            name,
+            *sorted(draw(st.lists(SECONDS | st.just(0), min_size=1, max_size=3))),
+            namespace=draw(TEXTS),
+            runtime=draw(TEXTS),
+            labels=draw(st.dictionaries(KEYS, TEXTS | st.just(""), max_size=3)),
+            requests=draw(
+                st.dictionaries(KEYS, st.integers(0, 2**63 - 1) | st.sampled_from(["1Ei", "2k"]), max_size=3)
+            ),
+            spec={"timeout": draw(st.sampled_from(list(TIMEOUTS)))},
+        )
+        for name in draw(st.lists(TEXTS, min_size=1, max_size=4, unique=True))
+    ]
+
+
+@settings(
+    max_examples=60, derandomize=True, database=None, deadline=None, suppress_health_check=list(HealthCheck)
+)
+@given(runs=runs_of_a_cluster())
+@example(runs=[run("a", 0, 0, 1), run("b", 1, 1, 3), run("total", 2, 2, 5)])
+def test_what_trace_writes_is_read_back_unchanged_and_without_a_note(trace, tmp_path, runs):
+    (tmp_path / "t.csv").write_text(trace(runs)[1])
+    read = read_trace(str(tmp_path / "t.csv"), columns={}, pool=("other", "other"))
+    assert (read.notes, len(read.arrivals(None))) == ([], len(runs))
+    arrivals = {one.name: one for one in read.arrivals(None)}
+    first = min(Decoder().run(one).run.created for one in runs)
+    for one in runs:
+        seen = Decoder().run(one)
+        asked, got = seen.run, arrivals[seen.run.name]
+        assert got.template.pool == (asked.namespace, asked.runtime)
+        assert (got.template.request, got.template.labels) == (asked.request, asked.labels)
+        assert (got.at, got.timeout) == (
+            (asked.created - first).seconds,
+            TIMEOUTS[one["spec"].get("timeout")],
+        )
+        assert got.real_wait == ((seen.started_at - asked.created).seconds if seen.started_at else None)
+        if seen.ended_at:
+            assert got.duration == (seen.ended_at - seen.started_at).seconds
+
+
+@pytest.mark.parametrize(
+    "odd",
+    [
+        {"requests": {"a\nb": 1}},
+        {"requests": {"memory (MiB)": 1}},
+        {"requests": {"": 1}},
+        {"labels": {"tenant": "a\0"}},
+        {"labels": {"tenant": " a"}},
+        {"runtime": ""},
+    ],
+)
+def test_a_run_that_would_be_read_as_another_is_left_out(trace, odd):
+    _, out, errors = trace([run("plain", 0, 0, 1), run("odd", 0, 0, 1, **odd)])
+    assert out.splitlines()[1:] == ["plain,0,false,1,,a,py,0"]
+    assert "left out 1 Run with an invalid" in errors
+
+
 def test_of_overlapping_lists_the_furthest_version_of_a_run_counts(trace):
     _, out, _ = trace([run("x", 0), run("x", 0, 1, 4), run("x", 0, 1), run("y", 0, namespace="b")], "-n", "a")
     assert out.splitlines()[1:] == ["x,0,false,3,,a,py,1"]
@@ -108,6 +181,11 @@ def test_of_overlapping_lists_the_furthest_version_of_a_run_counts(trace):
     [
         ([], [], "the input has no Runs"),
         ([run("x", None)], [], "no Run is left for a trace: left out 1 Run without a creation time"),
+        (
+            [run("x", 0, 1) | {"metadata": {"name": "x", "creationTimestamp": "1901-01-01T00:00:00Z"}}],
+            [],
+            "the Runs have times from 1901-01-01 to 2026-01-02",
+        ),
         ([], ["-n", "a", "-A"], "-n and -A exclude each other"),
         ([], ["--context", "c"], "-f reads no cluster"),
     ],

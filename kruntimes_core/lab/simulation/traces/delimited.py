@@ -6,7 +6,7 @@ import csv
 from array import array
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import cache
+from functools import cache, partial
 from itertools import islice, repeat
 from math import fsum, isclose
 from typing import TypeVar
@@ -15,6 +15,8 @@ from kruntimes_core.lab.simulation.traces.formulas import unescaped
 from kruntimes_core.lab.simulation.traces.header import (
     ARRIVAL,
     DURATION,
+    EMPTY_LABEL,
+    ESTIMATED,
     INVISIBLE,
     LABEL,
     NAME,
@@ -35,7 +37,8 @@ from kruntimes_core.lab.simulation.traces.timestamps import CellError, has_date,
 from kruntimes_core.lab.simulation.traces.trace import NO_DURATION, Trace, from_zero
 from kruntimes_core.lab.simulation.traces.trace_file import TraceFile
 from kruntimes_core.lab.simulation.workload import LONGEST_SECONDS, Arrival, Pool, RunTemplate
-from kruntimes_core.model.messages import InputError, counted, plural, quoted
+from kruntimes_core.model.messages import InputError, plural, quoted
+from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import LabelSet
 
@@ -44,6 +47,8 @@ T = TypeVar("T")
 MOST_CELLS = 200_000_000
 _ROWS_IN_A_STEP = 256
 _TOTALS = frozenset({"total", "totals", "grand total", "subtotal", "sum", "summe", "gesamt"})
+_NO_TIME = frozenset({"UNLIMITED", "INFINITE", "Partition_Limit", "INVALID", "NOT_SET"})
+"""What Slurm writes in the place of a time span."""
 _SERIAL_DATES = (36_526, 55_000)
 """The numbers by which spreadsheets store the dates from 2000 to 2050."""
 
@@ -66,7 +71,7 @@ class _Table:
         """The lines that are not plain rows, by what a note says about them."""
         self._cells: dict[str, list[str]] = {column: [] for column in header.places}
         self._last_row: Sequence[str] = ()
-        rows = self._rows()
+        rows = self._without_job_steps(self._rows())
         while step := list(islice(rows, _ROWS_IN_A_STEP)):
             self._last_row = step[-1]
             for column, place in header.places.items():
@@ -118,6 +123,22 @@ class _Table:
             problem = f"cannot read the row ({error}): close each quote, and double a quote inside quotes"
             raise InputError(f"{self._file.name}:{line}: {problem}") from error
 
+    def _without_job_steps(self, rows: Iterator[list[str]]) -> Iterator[list[str]]:
+        """Below job 12, Slurm's sacct prints rows such as 12.batch and 12.0, which repeat its work."""
+        titles = [title.lower() for title in self._header.titles]
+        place = next((titles.index(one) for one in ("jobid", "jobidraw") if one in titles), None)
+        if place is None:
+            yield from rows
+            return
+        job = None
+        for row in rows:
+            number, dot, _ = row[place].strip().partition(".")
+            if dot and number == job:
+                self._odd["skipped {} with a step of a Slurm job"].append(self._lines.pop())
+            else:
+                job = None if dot else number
+                yield row
+
     def _is_run(self, row: list[str], line: int) -> bool:
         """Whether an unusual row is a Run; if so, it has all cells afterwards."""
         titles, arrival = self._header.titles, self._header.places[ARRIVAL]
@@ -141,6 +162,8 @@ class _Table:
 
     def _refuse_total(self, seconds: Sequence[float]) -> None:
         """A spreadsheet's row of sums would be one more Run, and the longest."""
+        if self._header.recorded and self._last_row[self._header.titles.index(ESTIMATED)].strip():
+            return  # a Run, even if it is called "total"
         named = any(cell.strip(" :").lower() in _TOTALS for cell in self._last_row)
         if named and len(seconds) > 2 and isclose(seconds[-1], fsum(seconds[:-1]), rel_tol=1e-3):
             raise InputError(
@@ -153,7 +176,9 @@ class _Table:
             if line.replace(header.delimiter, "").strip() and not is_declaration(line):
                 self._odd["skipped {} above the header"].append(number)
         for note, lines in self._odd.items():
-            self._file.note(f"{note.format(counted(len(lines), 'line'))} (first on line {lines[0]})")
+            self._file.note_lines(note, lines)
+        if header.recorded:
+            used.add(header.titles.index(ESTIMATED))
         if ignored := [title for place, title in enumerate(header.titles) if title and place not in used]:
             self._file.note(
                 f"ignored the {plural(len(ignored), 'column')} {listed(ignored)}{header.hint(ignored)}"
@@ -184,9 +209,15 @@ class _Table:
     def _spans(self, column: str, empty: T) -> Sequence[float | T]:
         if column not in self._cells:
             return [empty] * len(self._lines)
+        cells = self._cells[column]
+        for word in sorted(_NO_TIME.intersection(cells)):
+            rows = [row for row, cell in enumerate(cells) if cell == word]
+            self._file.note_lines(f"read {word} as no {column} in {{}}", [self._lines[row] for row in rows])
+            for row in rows:
+                cells[row] = ""
         spans = self._seconds(column)
         self._check_range(column, spans, 0)
-        return [span if cell else empty for span, cell in zip(spans, self._cells[column], strict=True)]
+        return [span if cell else empty for span, cell in zip(spans, cells, strict=True)]
 
     def _seconds(self, column: str) -> list[float]:
         unit = self._header.unit(column)
@@ -219,9 +250,11 @@ class _Table:
             return Request({"runs": 1} | {name.removeprefix(REQUEST): one for name, one in given if one})
 
         @cache
-        def labels(*values: str) -> LabelSet:
-            given = zip(keys, values, strict=True)
-            return LabelSet({key.removeprefix(LABEL): value for key, value in given if value})
+        def labels(*cells: str) -> LabelSet:
+            given = {key.removeprefix(LABEL): cell for key, cell in zip(keys, cells, strict=True) if cell}
+            return LabelSet(
+                {key: "" if cell == EMPTY_LABEL else unescaped(cell) for key, cell in given.items()}
+            )
 
         @cache
         def template(namespace: str, runtime: str, *rest: int | str) -> RunTemplate:
@@ -234,9 +267,19 @@ class _Table:
             template,
             self._texts(NAMESPACE, pool[0]),
             self._texts(RUNTIME, pool[1]),
-            *(self._converted(one, lambda cell: self._mark.amount(cell) if cell else 0) for one in resources),
-            *(self._texts(one, "") for one in keys),
+            *map(self._amounts, resources),
+            *(self._cells[one] for one in keys),
         )
+
+    def _amounts(self, column: str) -> list[int]:
+        title, unit = self._header.title(column), self._header.amount_unit(column)
+        if unit != 1:
+            rounded = "" if unit.denominator == 1 else ", and each request is rounded up to a whole number"
+            self._file.note(f"a bare 1 in the column {quoted(title)} is {format_amount(unit)}{rounded}")
+        amount = (
+            self._mark.slurm_memory if title.lower() == "reqmem" else partial(self._mark.amount, unit=unit)
+        )
+        return self._converted(column, lambda cell: amount(cell) if cell else 0)
 
     def _texts(self, column: str, empty: str) -> Sequence[str]:
         if column not in self._cells:

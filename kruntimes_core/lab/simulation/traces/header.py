@@ -6,6 +6,7 @@ import csv
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from fractions import Fraction
 
 from kruntimes_core.lab.simulation.traces.trace_file import TraceFile
 from kruntimes_core.lab.simulation.workload import TENANT_LABEL
@@ -14,15 +15,20 @@ from kruntimes_core.model.messages import InputError, did_you_mean, quoted
 ARRIVAL, DURATION, TIMEOUT, REAL_WAIT = TIMES = ("arrival", "duration", "timeout", "real_wait")
 NAME, NAMESPACE, RUNTIME = _TEXTS = ("name", "namespace", "runtime")
 REQUEST, LABEL = "request.", "label."
+ESTIMATED = "estimated"
+EMPTY_LABEL = "'"
+"""The cell for a label whose value is empty, since an empty cell means that there is no label."""
 INVISIBLE = "\N{ZERO WIDTH NO-BREAK SPACE}\N{ZERO WIDTH SPACE}"
 
+_RECORDED = [NAME, ARRIVAL, ESTIMATED, DURATION, TIMEOUT, NAMESPACE, RUNTIME]
+"""How the header begins that `kruntimes trace` writes."""
 _DELIMITERS = "\t,;|"
 _DECLARED = re.compile(r'"?sep=(.)"?[,;\t]*\s*', re.IGNORECASE)
 _LOWER_CASE_KEYS = frozenset({"runs", "cpu", "memory", TENANT_LABEL})
 _PROBABLY_MEANT = {key: REQUEST + key for key in ("cpu", "memory", "gpu")} | {
     TENANT_LABEL: LABEL + TENANT_LABEL
 }
-_UNITS = {
+_SECONDS = {
     **dict.fromkeys(("s", "sec", "secs", "seconds"), 1.0),
     **dict.fromkeys(("ms", "millis", "milliseconds"), 1e-3),
     **dict.fromkeys(("us", "microseconds"), 1e-6),
@@ -30,8 +36,20 @@ _UNITS = {
     **dict.fromkeys(("min", "mins", "minutes"), 60.0),
     **dict.fromkeys(("h", "hours"), 3600.0),
 }
-_WITH_UNIT = re.compile(
-    rf"(.{{1,200}}?)(?:[ _(\[]{{1,3}}|(?<=[a-z])(?=[A-Z]))(?i:({'|'.join(_UNITS)}))[)\]]?", re.ASCII
+_AMOUNTS = {
+    **dict.fromkeys(("milli", "millicores", "millicpu"), Fraction(1, 1000)),
+    **dict.fromkeys(("b", "bytes"), Fraction(1)),
+    **{
+        prefix + rest: Fraction(base**power)
+        for power, prefix in enumerate("kmgt", 1)
+        for rest, base in (("b", 1000), ("i", 1024), ("ib", 1024))
+    },
+}
+_WITH_TIME_UNIT, _WITH_AMOUNT_UNIT = (
+    re.compile(
+        rf"(.{{1,200}}?)(?:[ _(\[]{{1,3}}|(?<=[a-z])(?=[A-Z]))(?i:({'|'.join(units)}))[)\]]?", re.ASCII
+    )
+    for units in (_SECONDS, _AMOUNTS)
 )
 _MOST_NAMED = 12
 
@@ -52,8 +70,23 @@ class Header:
 
     def unit(self, column: str) -> float:
         """The seconds that the number 1 stands for: `duration (ms)` holds milliseconds."""
-        match = _WITH_UNIT.fullmatch(self.title(column))
-        return _UNITS[match[2].lower()] if match else 1.0
+        title = self.title(column)
+        if title.lower() == "timelimitraw":  # Slurm's sacct gives it in minutes
+            return 60.0
+        match = _WITH_TIME_UNIT.fullmatch(title)
+        return _SECONDS[match[2].lower()] if match else 1.0
+
+    def amount_unit(self, column: str) -> Fraction:
+        """The amount that the number 1 stands for. A resource whose own name has a unit is counted in it."""
+        match = _WITH_AMOUNT_UNIT.fullmatch(self.title(column))
+        return (
+            _AMOUNTS[match[2].lower()] if match and not _WITH_AMOUNT_UNIT.fullmatch(column) else Fraction(1)
+        )
+
+    @property
+    def recorded(self) -> bool:
+        """Whether `kruntimes trace` wrote it."""
+        return _is_recorded(self.titles)
 
     def hint(self, ignored: Sequence[str]) -> str:
         """The end of a note on ignored titles: how to read those that look like a request or the tenant."""
@@ -130,6 +163,10 @@ def _candidates(head: Sequence[str]) -> Iterator[tuple[int, str, list[str]]]:
             yield number, delimiter, list(map(title_in, cells))
 
 
+def _is_recorded(titles: Sequence[str]) -> bool:
+    return titles[: len(_RECORDED)] == _RECORDED
+
+
 def _places(titles: Sequence[str], mapped: Mapping[str, str]) -> dict[str, list[int]]:
     found: dict[str, list[int]] = {}
     for name, given in mapped.items():
@@ -140,23 +177,31 @@ def _places(titles: Sequence[str], mapped: Mapping[str, str]) -> dict[str, list[
         ]:
             found[name] = places
     taken = {place for places in found.values() for place in places}
+    recorded = _is_recorded(titles)
     for place, title in enumerate(titles):
-        meaning = _meaning(title)
+        meaning = _meaning(title, exact_keys=recorded)
         if meaning is not None and meaning not in mapped and place not in taken:
             found.setdefault(meaning, []).append(place)
     return found
 
 
-def _meaning(title: str) -> str | None:
+def _meaning(title: str, *, exact_keys: bool = False) -> str | None:
+    """exact_keys: whether `label.Tenant` is another label than `label.tenant`, as it is in a cluster."""
+    # In `request.memory (MiB)` the unit is no part of the resource's name. In `request.memory_mib` it is.
+    match = _WITH_AMOUNT_UNIT.fullmatch(title) if title.lower().startswith(REQUEST) else None
+    if match and title[match.end(1)] in " ([":
+        title = match[1]
     lower = title.lower()
     if lower in TIMES or lower in _TEXTS:
         return lower
     for prefix in (REQUEST, LABEL):
         if lower.startswith(prefix) and lower != prefix:
             # Keys are case-sensitive, but `LABEL.TEAM` is a header in another case.
-            exact = title.startswith(prefix) and lower.removeprefix(prefix) not in _LOWER_CASE_KEYS
+            exact = title.startswith(prefix) and (
+                exact_keys or lower.removeprefix(prefix) not in _LOWER_CASE_KEYS
+            )
             return title if exact else lower
-    match = _WITH_UNIT.fullmatch(title)
+    match = _WITH_TIME_UNIT.fullmatch(title)
     return match[1].lower() if match and match[1].lower() in TIMES else None
 
 

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
+from fractions import Fraction
 from functools import cached_property
+from math import ceil
 
 from kruntimes_core.model.messages import quoted
-from kruntimes_core.model.quantity import request_amount
+from kruntimes_core.model.quantity import read_quantity, request_amount
 from kruntimes_core.model.times import parse_duration
 
 _SPACERS = " '\N{NO-BREAK SPACE}\N{NARROW NO-BREAK SPACE}\N{THIN SPACE}\N{RIGHT SINGLE QUOTATION MARK}"
@@ -74,9 +76,17 @@ class DecimalMark:
             raise ValueError(f"{quoted(cell)} is not a duration: write seconds (1.5), 300ms or 0:01:30")
         return seconds
 
-    def amount(self, cell: str) -> int:
-        """A requested quantity. Raises `ValueError`."""
-        return request_amount(self.plain(cell))
+    def amount(self, cell: str, unit: Fraction) -> int:
+        """A requested quantity, or a number of `unit`, which is rounded up. Raises `ValueError`."""
+        text = self.plain(cell)
+        if unit != 1 and _FLOAT.fullmatch(text) and (number := read_quantity(text)) > 0:
+            return request_amount(ceil(number * unit))
+        return request_amount(text)
+
+    def slurm_memory(self, cell: str) -> int:
+        """Memory as Slurm writes it: `4G` is 4Gi, and may have rounded decimals. Raises `ValueError`."""
+        power = " KMGTP".find(cell[-1])
+        return self.amount(cell[:-1], Fraction(1024**power)) if power > 0 else self.amount(cell, Fraction(1))
 
     @property
     def _points_are_decimal(self) -> bool:

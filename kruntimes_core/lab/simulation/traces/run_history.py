@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import cache
 from statistics import median
@@ -12,12 +13,19 @@ from typing import NamedTuple, TextIO
 from kruntimes_core.lab.offline_plan.field_lines import Place
 from kruntimes_core.lab.offline_plan.manifests import RUN, identify, manifests_in
 from kruntimes_core.lab.offline_plan.sources import InputSource
+from kruntimes_core.lab.simulation.traces.header import EMPTY_LABEL, ESTIMATED
 from kruntimes_core.lab.simulation.traces.writer import write_trace
-from kruntimes_core.lab.simulation.workload import DEFAULT_NAMESPACE, Arrival, Pool, RunTemplate
+from kruntimes_core.lab.simulation.workload import (
+    DEFAULT_NAMESPACE,
+    LONGEST_SECONDS,
+    Arrival,
+    Pool,
+    RunTemplate,
+)
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.fields import members
 from kruntimes_core.model.messages import InputError, counted
-from kruntimes_core.model.run import TERMINAL_PHASES, RunObservation
+from kruntimes_core.model.run import TERMINAL_PHASES, Run, RunObservation
 from kruntimes_core.model.selectors import Affinity
 from kruntimes_core.model.times import parse_time
 from kruntimes_core.model.yaml_files import load_documents
@@ -25,6 +33,7 @@ from kruntimes_core.model.yaml_files import load_documents
 _LAST_RESORT_SECONDS = 1.0
 _ALWAYS = "the times of a cluster are whole seconds, and Runs that were deleted are missing"
 _LEFT_OUT = "left out {runs} "
+_KEY = re.compile(r"[-./\w]+")
 
 
 class RecordedRun(NamedTuple):
@@ -46,7 +55,8 @@ class RecordedRun(NamedTuple):
             # A Run that waits for a retry may still have the times of an earlier attempt.
             parse_time(status.get("startTime")) if ended or seen.active else None,
             parse_time(status.get("completionTime")) if ended else None,
-            stay.total_seconds() if stay is not None else None,
+            # A timeout such as 999999h is longer than any simulation, and means that there is no limit.
+            stay.total_seconds() if stay is not None and stay.total_seconds() <= LONGEST_SECONDS else None,
         )
 
     @property
@@ -115,8 +125,10 @@ def write_history(file: TextIO, recorded: Sequence[RecordedRun]) -> list[str]:
     for run in recorded:
         if run.seen.run.created is None:
             remarks[_LEFT_OUT + "without a creation time in RFC 3339"].append(run)
-        elif run.seen.invalid is not None:
+        elif run.seen.invalid is not None or not run.seen.run.runtime:
             remarks[_LEFT_OUT + "with an invalid spec"].append(run)
+        elif not _fits_in_cells(run.seen.run):
+            remarks[_LEFT_OUT + "with an invalid name, label or resource name"].append(run)
         elif run.never_ran:
             remarks[_LEFT_OUT + "that ended without a start"].append(run)
         else:
@@ -125,15 +137,29 @@ def write_history(file: TextIO, recorded: Sequence[RecordedRun]) -> list[str]:
         raise InputError(f"no Run is left for a trace: {'; '.join(_notes(remarks))}")
     kept.sort(key=lambda one: (one[0], one[1].seen.run.namespace, one[1].seen.run.name))
     for _, run in kept:
-        if run.duration is None:
-            remarks["estimated the duration of {runs} without an end"].append(run)
-        if run.seen.run.attempt > 1:
-            remarks["the real wait of {runs} is unknown because of a retry"].append(run)
-        if run.seen.run.workspace or run.seen.run.affinity != Affinity():
-            remarks["a trace cannot hold the affinity or workspace of {runs}"].append(run)
+        for gap in _gaps(run):
+            remarks[gap].append(run)
     marks = (["true" if run.duration is None else "false"] for _, run in kept)
-    write_trace(file, _arrivals(kept), ["estimated"], marks, real_waits=True)
+    write_trace(file, _arrivals(kept), [ESTIMATED], marks, real_waits=True)
     return [_ALWAYS, *_notes(remarks)]
+
+
+def _gaps(run: RecordedRun) -> Iterator[str]:
+    """What the row of a Run lacks."""
+    if run.duration is None:
+        yield "estimated the duration of {runs} without an end"
+    if run.seen.run.attempt > 1:
+        yield "the real wait of {runs} is unknown because of a retry"
+    if run.seen.run.workspace or run.seen.run.affinity != Affinity():
+        yield "a trace cannot hold the affinity or workspace of {runs}"
+
+
+def _fits_in_cells(run: Run) -> bool:
+    """Whether its texts would be read back as they are. The API server accepts any name for a resource."""
+    texts = (run.name, run.namespace, run.runtime, *run.labels.values())
+    return all(map(_KEY.fullmatch, (*run.request, *run.labels))) and all(
+        text.isprintable() and text == text.strip() and text != EMPTY_LABEL for text in texts
+    )
 
 
 def _notes(remarks: Mapping[str, Sequence[RecordedRun]]) -> list[str]:
@@ -153,7 +179,13 @@ def _arrivals(kept: Sequence[tuple[datetime, RecordedRun]]) -> list[Arrival]:
     usual = {pool: median(durations) for pool, durations in known.items()}
     overall = median([one for durations in known.values() for one in durations] or [_LAST_RESORT_SECONDS])
     # Not the clock: a saved list gives the same trace on any day.
-    latest = max(time for created, run in kept for time in (created, run.started, run.completed) if time)
+    times = [time for created, run in kept for time in (created, run.started, run.completed) if time]
+    earliest, latest = min(times), max(times)
+    if (latest - earliest).total_seconds() > LONGEST_SECONDS:
+        raise InputError(
+            f"the Runs have times from {earliest.date()} to {latest.date()}, and a trace covers at most"
+            " 100 years: remove the Runs whose times are wrong"
+        )
     template = cache(RunTemplate)
     arrivals = []
     for created, one in kept:

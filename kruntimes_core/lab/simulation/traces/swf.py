@@ -10,22 +10,30 @@ from typing import NamedTuple
 from kruntimes_core.lab.simulation.traces.trace import Trace, from_zero
 from kruntimes_core.lab.simulation.traces.trace_file import TraceFile
 from kruntimes_core.lab.simulation.workload import LONGEST_SECONDS, TENANT_LABEL, Arrival, Pool, RunTemplate
-from kruntimes_core.model.messages import InputError, counted, quoted
+from kruntimes_core.model.messages import InputError, quoted
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import LabelSet
 
 _FIELDS = 18
-_NUMBER = re.compile(r"-?[0-9]+(?:\.[0-9]*)?")
+_NUMBER = re.compile(r"-?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][-+]?[0-9]+)?")
 _JOB = re.compile(rf"(?:\s*{_NUMBER.pattern}(?!\S)){{{_FIELDS}}}\s*")
 # The fields are numbered from 1, as in the format's definition.
-_SUBMIT_TIME, _RUN_TIME, _ALLOCATED, _REQUESTED, _REQUESTED_TIME, _USER = 2, 4, 5, 8, 9, 12
+_SUBMIT_TIME, _RUN_TIME, _ALLOCATED, _REQUESTED, _REQUESTED_TIME, _STATUS, _USER = 2, 4, 5, 8, 9, 11, 12
+_PARTIAL = frozenset({"2", "3", "4"})
+"""The statuses of a line for one part of a job that was interrupted."""
 
 
 class _Job(NamedTuple):
+    """One line. A number that was not recorded is -1."""
+
+    line: int
+    name: str
     submitted: float
     duration: float
-    size: float
+    size: int
     timeout: float
+    partial: bool
+    user: str
 
 
 def is_swf(file: TraceFile) -> bool:
@@ -37,42 +45,60 @@ def is_swf(file: TraceFile) -> bool:
 
 
 def read_swf(file: TraceFile, pool: Pool) -> Trace:
-    """The jobs whose submit time, size, run time and requested time are known. Raises `InputError`."""
+    """The jobs whose submit time, size and run time are known. Raises `InputError`."""
 
     @cache
-    def template(size: float, user: str) -> RunTemplate:
+    def template(size: int, user: str) -> RunTemplate:
         labels = LabelSet({} if user.startswith("-") else {TENANT_LABEL: user})
-        request = Request({"runs": 1, "cpu": int(size)})
+        request = Request({"runs": 1, "cpu": size})
         return RunTemplate(namespace=pool[0], runtime=pool[1], request=request, labels=labels)
 
-    rows: list[Arrival] = []
+    known: list[_Job] = []
     unknown: list[int] = []
-    for number, line in enumerate(file.lines(), 1):
-        fields = line.partition(";")[0].split()
-        if not fields:
-            continue
-        try:
-            at, duration, size, timeout = _job(fields)
-        except ValueError as error:
-            raise InputError(f"{file.name}:{number}: {error}") from error
-        if at < 0 or duration <= 0 or size <= 0 or timeout <= 0:
-            unknown.append(number)
+    for job in _jobs(file):
+        if job.submitted >= 0 and job.duration > 0 and job.size > 0:
+            known.append(job)
         else:
-            rows.append(Arrival(at, duration, fields[0], template(size, fields[_USER - 1]), timeout))
-    file.check_rows(len(rows))
-    what = "submit time, size, run time or requested time is unknown or 0"
-    if not rows:
+            unknown.append(job.line)
+    file.check_rows(len(known))
+    what = "submit time is unknown, or the size or run time is unknown or 0"
+    if not known:
         why = f"in every row the {what}" if unknown else "name a trace with at least one job"
         raise InputError(f"{file.name} has no job to simulate: {why}")
-    if unknown:
-        file.note(f"left out {counted(len(unknown), 'job')} whose {what} (first on line {unknown[0]})")
-    times = from_zero([row.at for row in rows])
-    if times[0] != rows[0].at:
-        rows = [Arrival(at, *row[1:]) for at, row in zip(times, rows, strict=True)]
+    file.note_lines(f"left out {{}} for which the {what}", unknown, "job")
+    overruns = [job.line for job in known if job.duration > job.timeout > 0]
+    file.note_lines("shortened {} to the requested time", overruns, "job")
+    rows = (
+        Arrival(
+            at, job.duration, job.name, template(job.size, job.user), job.timeout if job.timeout > 0 else None
+        )
+        for at, job in zip(from_zero([job.submitted for job in known]), known, strict=True)
+    )
     return Trace(rows, file.notes)
 
 
-def _job(fields: Sequence[str]) -> _Job:
+def _jobs(file: TraceFile) -> list[_Job]:
+    """Each job once. An interrupted job has a line for each part, which may follow a line for the whole."""
+    jobs: list[_Job] = []
+    parts: list[int] = []
+    for number, line in enumerate(file.lines(), 1):
+        if not (fields := line.partition(";")[0].split()):
+            continue
+        try:
+            job = _job(number, fields)
+        except ValueError as error:
+            raise InputError(f"{file.name}:{number}: {error}") from error
+        if not (job.partial and jobs and jobs[-1].name == job.name):
+            jobs.append(job)
+            continue
+        parts.append(number)
+        if jobs[-1].partial:
+            jobs[-1] = jobs[-1]._replace(duration=max(jobs[-1].duration, 0) + max(job.duration, 0))
+    file.note_lines("read {} as part of the job above, which was interrupted", parts)
+    return jobs
+
+
+def _job(line: int, fields: Sequence[str]) -> _Job:
     if len(fields) != _FIELDS:
         raise ValueError(f"a job has {_FIELDS} fields, not {len(fields)}: write -1 for what is unknown")
     size = _number(fields, _REQUESTED)
@@ -81,7 +107,14 @@ def _job(fields: Sequence[str]) -> _Job:
     if not size.is_integer():
         raise ValueError(f"field {_REQUESTED} or {_ALLOCATED}: {size} is not a whole number of processors")
     return _Job(
-        _number(fields, _SUBMIT_TIME), _number(fields, _RUN_TIME), size, _number(fields, _REQUESTED_TIME)
+        line,
+        name=fields[0],
+        submitted=_number(fields, _SUBMIT_TIME),
+        duration=_number(fields, _RUN_TIME),
+        size=int(size),
+        timeout=_number(fields, _REQUESTED_TIME),
+        partial=fields[_STATUS - 1] in _PARTIAL,
+        user=fields[_USER - 1],
     )
 
 

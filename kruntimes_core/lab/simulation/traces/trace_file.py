@@ -7,13 +7,13 @@ import gzip
 import io
 import sys
 import zlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, islice
 from pathlib import Path
 from typing import BinaryIO, TextIO, cast
 
 from kruntimes_core.lab.simulation.workload import MOST_RUNS
-from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.messages import InputError, counted
 
 MOST_BYTES = 1 << 30
 HEAD_LINES = 200
@@ -61,6 +61,11 @@ class TraceFile:
     def note(self, text: str) -> None:
         """Tell the user what was ignored or assumed."""
         self.notes.append(f"{self.name}: {text}")
+
+    def note_lines(self, text: str, lines: Sequence[int], what: str = "line") -> None:
+        """Add a note on some lines, if there are any. `{}` in the text stands for how many they are."""
+        if lines:
+            self.note(f"{text.format(counted(len(lines), what))} (first on line {lines[0]})")
 
     def check_rows(self, number: int) -> None:
         """Raises `InputError` if a trace cannot have that many rows."""

@@ -13,6 +13,7 @@ from kruntimes_core.lab.simulation.traces.formulas import escaped
 from kruntimes_core.lab.simulation.traces.header import (
     ARRIVAL,
     DURATION,
+    EMPTY_LABEL,
     LABEL,
     NAME,
     NAMESPACE,
@@ -92,7 +93,7 @@ def _template_cells(template: RunTemplate, resources: Sequence[str], keys: Seque
         escaped(template.namespace),
         escaped(template.runtime),
         *(format_amount(template.request[name]) if name in template.request else "" for name in resources),
-        *(escaped(template.labels.get(key, "")) for key in keys),
+        *((escaped(template.labels[key]) or EMPTY_LABEL) if key in template.labels else "" for key in keys),
     ]
 
 

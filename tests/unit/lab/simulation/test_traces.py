@@ -165,6 +165,59 @@ def test_keys_of_labels_keep_their_case(read):
     assert (dict(run.template.labels), dict(run.template.request)) == ({"myKey": "x"}, {"cpu": 2, "runs": 3})
 
 
+@pytest.mark.parametrize(
+    ("title", "resource", "cell", "amount"),
+    [
+        ("memory_mib", "memory", "512", 512 << 20),
+        ("memory_mib", "memory", "1Gi", 1 << 30),
+        ("MemoryGiB", "memory", "0.5", 1 << 29),
+        ("Mem [GB]", "memory", "1.1", 1_100_000_000),
+        ("mem_bytes", "memory", "7", 7),
+        ("cpu_milli", "cpu", "3152", 4),
+        ("ReqMem", "memory", "62.50G", 64_000 << 20),
+        ("mem", "memory", "4G", 4 * 10**9),
+        ("CPU_MILLI", "cpu_milli", "3152", 3152),
+    ],
+)
+def test_a_request_is_in_the_unit_of_its_header(read, title, resource, cell, amount):
+    (run,) = read(f"arrival,{title}\n0,{cell}\n", **{f"request.{resource}": title}).arrivals(lambda: 1)
+    assert run.template == template(**{resource: amount})
+
+
+def test_a_unit_in_brackets_is_no_part_of_the_name_of_a_resource(read):
+    trace = read("arrival,request.Memory (MiB),request.disk_gb\n0,2,3\n")
+    assert trace.arrivals(lambda: 1)[0].template == template(memory=2 << 20, disk_gb=3)
+    assert trace.notes == ["t.csv: a bare 1 in the column 'request.Memory (MiB)' is 1Mi"]
+
+
+SACCT = """JobID|Submit|Elapsed|Timelimit|TimelimitRaw
+7|2026-01-31T10:00:00|1-00:00:05|UNLIMITED|UNLIMITED
+7.batch|2026-01-31T10:00:09|1-00:00:05||
+7.0|2026-01-31T10:00:10|00:10:00||
+8_1|2026-01-31T10:00:30|00:02:00|Partition_Limit|Partition_Limit
+8_1.extern|2026-01-31T10:00:31|00:02:00||
+9+0|2026-01-31T10:01:00|00:03:00|01:00:00|60
+"""
+
+
+@pytest.mark.parametrize("limit", ["Timelimit", "TimelimitRaw"])
+def test_sacct_gives_each_job_once_with_its_time_limit(read, limit):
+    trace = read(SACCT, name="sacct.txt", arrival="Submit", duration="Elapsed", timeout=limit)
+    runs = [(run.at, run.duration, run.timeout) for run in trace.arrivals(None)]
+    assert runs == [(0, 86_405, None), (30, 120, None), (60, 180, 3600)]
+    assert {
+        "sacct.txt: skipped 3 lines with a step of a Slurm job (first on line 3)",
+        "sacct.txt: read UNLIMITED as no timeout in 1 line (first on line 2)",
+        "sacct.txt: read Partition_Limit as no timeout in 1 line (first on line 5)",
+    } <= set(trace.notes)
+    with pytest.raises(InputError, match=r"t.csv:7: column 'Elapsed': 'x' is not a duration"):
+        read(SACCT.replace("00:03:00", "x"), arrival="Submit", duration="Elapsed")
+
+
+def test_an_id_with_a_dot_is_a_step_only_below_its_job(read):
+    assert len(read("JobID,arrival\n7.0,0\n7.1,0\n8,1\n80.0,2\n").arrivals(lambda: 1)) == 4
+
+
 REFUSED = {
     "": " is empty",
     "arrival\n": " has no row below its header",
@@ -180,6 +233,7 @@ REFUSED = {
     "arrival,duration\n1,1:30\n": ":2: column 'duration': '1:30' is not a duration",
     "arrival,timeout\n1,0\n": ":2: column 'timeout': a timeout is more than 0",
     "arrival,request.cpu\n1,1\n1,500m\n": ":3: column 'request.cpu': '500m' is not a whole number",
+    "arrival,request.memory (kB)\n1,-0.0001\n": ":2: column 'request.memory (kB)': '-0.0001' is negative",
     "arrival,duration\n1,1,5\n": ":2: the row has 3 cells and the header 2",
     'arrival,duration\n1,"1,500"\n': ":2: column 'duration': '1,500' is ambiguous",
     "arrival;duration\n1;1.500\n": ":2: column 'duration': '1.500' is ambiguous",
@@ -255,13 +309,15 @@ def test_the_limits_on_rows_and_cells_are_exact(read, monkeypatch):
         read(CLEAN + "d,1\n")
 
 
-def job(number, submit, run=10, allocated=4, requested=8, time=60, user=7):
-    return f" {number} {submit} 99 {run} {allocated} -1 -1 {requested} {time} -1 1 {user} 1 -1 -1 -1 -1 -1\n"
+def job(number, submit, run=10, allocated=4, requested=8, time=60, status=1, user=7):
+    return (
+        f" {number} {submit} 99 {run} {allocated} -1 -1 {requested} {time} -1 {status} {user} 1{' -1' * 5}\n"
+    )
 
 
 @pytest.mark.parametrize("name", ["log.swf", "log"])
 def test_swf_gives_the_jobs_that_are_known_and_counts_the_others(read, name):
-    unknown = job(1, 0, run=-1) + job(2, 0, allocated=0, requested=-1) + job(3, 0, time=-1) + job(4, -1)
+    unknown = job(1, 0, run=-1) + job(2, 0, allocated=0, requested=-1) + job(3, 0, run=0) + job(4, -1)
     trace = read(
         "; Version: 2.2\n" + unknown + job(5, 100, run=70) + job(6, 103, requested=-1, user=-1), name
     )
@@ -270,9 +326,28 @@ def test_swf_gives_the_jobs_that_are_known_and_counts_the_others(read, name):
         Arrival(0, 70, "5", template(tenant="7", cpu=8), 60),
         Arrival(3, 10, "6", template(cpu=4), 60),
     ]
-    (note,) = trace.notes
+    note, shortened = trace.notes
+    assert shortened == f"{name}: shortened 1 job to the requested time (first on line 6)"
     assert note.startswith(f"{name}: left out 4 jobs")
     assert note.endswith("(first on line 2)")
+
+
+def test_a_job_without_a_requested_time_has_no_timeout(read):
+    trace = read(job(1, 0, run="1e+05", time=-1) + job(2, ".5", time=0), "log")
+    runs = trace.arrivals(None)
+    assert [(run.at, run.lasts, run.timeout) for run in runs] == [(0, 100_000, None), (0.5, 10, None)]
+    assert trace.notes == []
+
+
+@pytest.mark.parametrize(("whole", "parts"), [("", "2 lines"), (job(1, 0, run=30), "3 lines")])
+def test_an_interrupted_job_counts_once(read, whole, parts):
+    lines = job(1, 0, run=5, status=2) + job(1, -1, run=10, status=2) + job(1, -1, run=15, status=3)
+    trace = read(whole + lines + job(2, 4, status=4) + job(3, 5, status=5), "t.swf")
+    runs = trace.arrivals(None)
+    assert [(run.name, run.at, run.duration) for run in runs] == [("1", 0, 30), ("2", 4, 10), ("3", 5, 10)]
+    assert trace.notes == [
+        f"t.swf: read {parts} as part of the job above, which was interrupted (first on line 2)"
+    ]
 
 
 @pytest.mark.parametrize(
@@ -280,7 +355,7 @@ def test_swf_gives_the_jobs_that_are_known_and_counts_the_others(read, name):
     [
         (job(1, 0) + "2 0 1\n", ":2: a job has 18 fields, not 3"),
         (job(1, 0, run="nan"), ":1: field 4: 'nan' is not a number"),
-        (job(1, 0, time=-1), " has no job to simulate"),
+        (job(1, 0, run=-1), " has no job to simulate"),
     ],
 )
 def test_a_bad_job_is_an_error(read, content, problem):
