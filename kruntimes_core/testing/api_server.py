@@ -32,13 +32,16 @@ _GROUPS = {
 
 @dataclass(frozen=True, slots=True)
 class ServedApi:
-    """A running API server. url: its address on loopback. kubeconfig: a file that leads any client to it.
+    """The API server of `kruntimes dev`, on loopback, which the fixture `api_server` provides.
 
-    The methods raise `ValueError` with the server's message if the server refuses a request.
+    It has the CRDs and the namespace `team-a`, but no scheduler and no simulated Pods. Use it to test a
+    controller or a command. If the server refuses a request, the methods raise `ValueError` with its message.
     """
 
     url: str
+    """The server's address. It asks for no credentials."""
     kubeconfig: Path
+    """The path of a kubeconfig for kubectl, a client library or `kruntimes scheduler`."""
 
     def create(self, obj: Object) -> Object:
         """Create an object, and then write its status if it has one. Returns it with the server's UID."""
@@ -51,7 +54,7 @@ class ServedApi:
         return self._request("PATCH", f"{path}/{made['metadata']['name']}/status", {"status": obj["status"]})
 
     def get(self, kind: str, name: str, namespace: str = NAMESPACE) -> Object:
-        """Read an object. kind: as in a manifest, such as `Run`."""
+        """Read an object. `kind` is as in a manifest, such as `Run`."""
         return self._request("GET", f"{_path(kind, namespace)}/{name}")
 
     def _request(self, method: str, path: str, body: Object | None = None) -> Object:

@@ -40,9 +40,9 @@ _LONGEST_SECONDS = 2**63 // 10**9
 
 
 def matching(labels: Mapping[str, str] | None = None, /, **more: str) -> LabelSelector:
-    """A selector for Runs with all of the given labels, as if they stood in `matchLabels`.
+    """A selector for Runs that have all the given labels, as in `matching(app="db")`.
 
-    labels: for keys that are not Python names (`app.kubernetes.io/name`).
+    Pass a mapping for keys that are not Python names, such as `app.kubernetes.io/name`.
     """
     return LabelSelector.of({**(labels or {}), **more})
 
@@ -86,10 +86,7 @@ def make_run(
     max_attempts: int = 1,
     function: bool = False,
 ) -> Run:
-    """A Run; its uid is `uid-<name>` unless given, and its request always has `runs` (1 unless given).
-
-    timeout: in seconds.
-    """
+    """A `Run`. By default, its UID is `uid-<name>` and it requests one slot. `timeout` is in seconds."""
     return Run(
         namespace=namespace,
         name=name,
@@ -148,12 +145,12 @@ def make_pod(
     latest_ends: Iterable[tuple[datetime, Mapping[str, int]]] = (),
     runs: Iterable[ActiveRun] = (),
 ) -> RuntimePod:
-    """An available Runtime Pod with the label `runtime`, and room for two Runs unless `capacity` is given.
+    """A `RuntimePod`, which by default is available and has two slots.
 
-    targets: the labels of the active or assumed Runs on the Pod, one mapping for each Run. They do not change
-    `usage`, which is an argument of its own. latest_ends: a time and a request for each Run with a timeout.
-    Such a Run has started at `NOW`, or a minute before its end if that is not later than `NOW`. runs: further
-    Runs, with a start of your choice. The Pod has all of them in both `latest_ends` and `runs`.
+    `targets` has the labels of each Run on the Pod, and does not change `usage`. `latest_ends` has a time and
+    a request for each Run with a timeout. Such a Run started at the kit's initial time, or a minute before
+    its end if it is already due by then. `runs` adds `ActiveRun`s with a start of your choice. The Runs of
+    these two arguments appear in both attributes of the Pod.
     """
     active = [
         *(_ending_at(end, request) for end, request in latest_ends),
@@ -214,10 +211,10 @@ def make_snapshot(
     workspaces: Iterable[Workspace] = (),
     now: datetime = NOW,
 ) -> Snapshot:
-    """A snapshot of these Pods of one Runtime; the namespace's targets are those of the Pods.
+    """A `Snapshot` of these Pods of one Runtime, with their targets.
 
-    elsewhere: the labels of further targets in the namespace, on Pods of other Runtimes. Raises `ValueError`
-    for a Pod of another Runtime or namespace, and for two Pods or workspaces of one name.
+    `elsewhere` has the labels of further targets, on Pods of other Runtimes. Raises `ValueError` for a Pod of
+    another Runtime or namespace, and for two Pods or workspaces with the same name.
     """
     for pod in members_of("the Pods", pods, RuntimePod):
         if (pod.namespace, pod.runtime) != (namespace, runtime):

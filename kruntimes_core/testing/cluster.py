@@ -50,23 +50,31 @@ class RunFields(TypedDict, total=False):
 
 @dataclass(frozen=True)
 class Placement:
-    """A Run at one moment: `phase`, `pod` and `message` of its status, and the last decision's `reason`."""
+    """The state of a Run at one moment.
+
+    Reading `rejections` or `scores` calls the hooks again, with the snapshot of the last decision.
+    """
 
     run: str
+    """The name of the Run."""
     phase: str
+    """`status.phase`, such as `Pending`, `Scheduled` or `Failed`."""
     pod: str | None
+    """The name of the Run's Pod, or None."""
     reason: str | None
+    """The reason of the last decision: `Assigned`, or why the Run waits or has failed."""
     message: str
+    """`status.message`."""
     _decision: Decision | None = field(repr=False, compare=False)
 
     @property
     def rejections(self) -> dict[str, str]:
-        """The reason for which each Pod was rejected, by the name of the Pod."""
+        """Why each Pod was rejected, as `{pod: reason}`."""
         return {one["pod"]: one["reason"] for one in self._candidates if one["reason"]}
 
     @property
     def scores(self) -> dict[str, dict[str, int]]:
-        """The normalized scores (0..100, before weights) of the feasible Pods: by plugin, then by Pod."""
+        """The normalized scores of the feasible Pods before weights, as `{plugin: {pod: score}}`."""
         scores: dict[str, dict[str, int]] = {}
         for one in self._candidates:
             for plugin, score in one["scores"].items():
@@ -91,16 +99,26 @@ class _FeedingHost(Host):
 
 
 class Cluster:
-    """Pods, Runs and a scheduler with the supplied plugins. Other plugins take part once they are enabled.
+    """The real engine with the embedded API server, on one thread and in virtual time.
 
-    After each change, except `submit`, the scheduler decides all that it can. So these methods raise
-    `PluginError` if a plugin fails, and `AssertionError` if a Pod is oversold or a Run bound twice. A name
-    stands for one Run or Pod, whatever its namespace: an unknown name raises `LookupError`, and a name that
-    is taken `ValueError`.
+    The default plugins take part. Other plugins take part only after `enable`, so installing one does not
+    affect your tests. If RuntimePodAvailability is not installed, a stand-in keeps Runs off full and
+    unavailable Pods.
+
+    After each call except `submit`, the scheduler decides all that it can. If a hook fails, the call raises
+    `PluginError`, with the plugin's exception as its cause. If a Pod is overcommitted or a Run is bound
+    twice, it raises `AssertionError`.
+
+    Runs and Pods are in the Runtime `py` and the namespace `team-a` by default. Their names must be unique
+    across namespaces: an unknown name raises `LookupError`, and a name that is taken raises `ValueError`.
+
+    The `fields` of a Run are `labels`, `annotations`, `request`, `affinity` (from `make_affinity`),
+    `workspace`, `timeout`, `runtime` and `namespace`. The timeout is in seconds. A Run ends only when you
+    call `end`, even if it has a timeout.
     """
 
     def __init__(self, *, reuse: bool = True) -> None:
-        """reuse: False makes the host call the hooks for each decision, instead of reusing their answers."""
+        """With `reuse=False`, the scheduler calls the hooks for each decision and reuses no result."""
         self._plugins = {plugin.name: plugin for plugin in supplied_plugins()}
         self._host = _FeedingHost(profiles_of(*self._plugins.values()), reuse=reuse)
         self._host.engine.journal.listeners.append(self._decided)
@@ -116,8 +134,9 @@ class Cluster:
     def enable(self, plugin: object, *, arguments: Mapping[str, Any] | None = None, weight: int = 1) -> None:
         """Add a plugin after the others, or replace the one with the same name.
 
-        plugin: the name of an installed plugin; or a class, a module or an object with hooks. arguments,
-        weight: as in a configuration. Raises `InputError` with the line that the scheduler would print.
+        `plugin` is the name of an installed plugin, or a class, module or object with hooks. `arguments` and
+        `weight` are as in a configuration. Raises `InputError` if a scheduler would refuse the plugin, and
+        `ValueError` for a second plugin with a hook that only one may implement.
         """
         built = active_plugin(plugin, arguments, weight)
         for other in self._plugins.values():
@@ -131,7 +150,7 @@ class Cluster:
         self._reload()
 
     def disable(self, name: str) -> None:
-        """Remove a plugin, such as `LeastLoaded`. Raises `LookupError` unless it is enabled or supplied."""
+        """Remove a plugin, such as `LeastLoaded`. Raises `LookupError` unless it is enabled or a default."""
         if name not in self._plugins and name not in SUPPLIED:
             raise LookupError(f"no plugin {name!r} is enabled{did_you_mean(name, self._plugins)}")
         self._plugins.pop(name, None)
@@ -151,7 +170,7 @@ class Cluster:
         runtime: str = RUNTIME,
         namespace: str = NAMESPACE,
     ) -> None:
-        """Add Runtime Pods with room for `runs` Runs each. capacity: further resources, as `{"gpu": 1}`."""
+        """Add Runtime Pods with `runs` slots each. `capacity` adds other resources, as in `{"gpu": 1}`."""
         if runs < 1:
             # The scheduler would ignore such a capacity, and give the Pod the default room.
             raise ValueError(f"a Pod has room for 1 Run or more, not {runs}: fill it with `running`")
@@ -196,7 +215,11 @@ class Cluster:
     # Objects that plugins watch
 
     def apply(self, obj: Mapping[str, Any]) -> None:
-        """Add or replace an object of any kind, given as in a manifest. Only watches see it."""
+        """Add or replace an object of any kind, given as in a manifest.
+
+        Only watches see it, so add Runtime Pods and Runs with their own methods. If its kind has namespaces
+        and the object gives none, it is in `team-a`.
+        """
         check_text("the object's apiVersion", mapping("the object", obj).get("apiVersion"))
         check_text("the object's kind", obj.get("kind"))
         check_text("the object's metadata.name", members(obj.get("metadata")).get("name"))
@@ -209,7 +232,7 @@ class Cluster:
         self._replace((obj["apiVersion"].rpartition("/")[0], obj["kind"], object_key(stored)), stored)
 
     def node(self, name: str, labels: Mapping[str, str] | None = None) -> None:
-        """Add or replace a Node. Pods name their Node in `pods`, which does not create it."""
+        """Add or replace a Node. `pods` puts Pods on `node-1` by default, but does not create that Node."""
         metadata = {"name": name, **_texts("labels", labels)}
         self.apply({"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": {}, "status": {}})
 
@@ -221,7 +244,7 @@ class Cluster:
         self.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, **_texts("data", data)})
 
     def delete(self, kind: str, key: str) -> None:
-        """Delete what `apply`, `node` or `config_map` added. key: as in `watched`, such as `ops/switches`."""
+        """Delete what `apply`, `node` or `config_map` added, as in `delete("ConfigMap", "ops/switches")`."""
         found = [one for one in self._objects if one[1:] == (kind, key)]
         if not found:
             known = [one[2] for one in self._objects if one[1] == kind]
@@ -232,17 +255,17 @@ class Cluster:
     # Runs
 
     def place(self, name: str, **fields: Unpack[RunFields]) -> Placement:
-        """Add a Pending Run, and return what the scheduler made of it."""
+        """Add a Pending Run, let the scheduler decide, and return the Run's `Placement`."""
         self.submit(name, **fields)
         return self.run(name)
 
     def submit(self, *names: str, **fields: Unpack[RunFields]) -> None:
-        """Add Pending Runs to the queue. The scheduler decides at the next call other than `submit`."""
+        """Add Pending Runs without deciding, so that they compete in the queue at the next call."""
         for name in names:
             self._add_run(name, **fields)
 
     def running(self, *names: str, on: str, **fields: Unpack[RunFields]) -> None:
-        """Add Runs that already run on the Pod `on`. No plugin is asked."""
+        """Add Runs that already run on the Pod `on`. No plugin is called for them."""
         pod = self.pod(on)
         fields = {"namespace": pod.namespace, "runtime": pod.runtime, **fields}
         for name in names:
@@ -254,7 +277,7 @@ class Cluster:
         self._label(RUNS, name, labels)
 
     def end(self, *names: str) -> None:
-        """End Runs as Succeeded, which frees their room."""
+        """End Runs as Succeeded, which frees their capacity."""
         self.settle()
         for name in names:
             self._host.end(name, self._namespace(RUNS, name))
@@ -263,7 +286,7 @@ class Cluster:
     def refuse_bind(self, name: str) -> None:
         """Make the API server refuse the next bind of a Run, which need not exist yet.
 
-        The host calls `unreserve` with `bound=False`, and tries the Run again after its backoff.
+        The scheduler calls `unreserve` with `bound=False`, and tries the Run again after its backoff.
         """
         self._host.disturb(name, _refuse_bind)
 
@@ -279,7 +302,7 @@ class Cluster:
             raise errors[0] from errors[0].__context__
 
     def advance(self, seconds: float) -> None:
-        """Let virtual time pass: backoffs end, `retry_at` comes, and the Pods send their heartbeats."""
+        """Let virtual time pass, so that backoffs end, `retry_at` is reached, and Pods send heartbeats."""
         if seconds < 0:
             raise ValueError(f"time cannot go back: advance by 0 seconds or more, not {seconds}")
         self._host.advance(seconds)
@@ -293,7 +316,7 @@ class Cluster:
         return self._host.now.wall
 
     def run(self, name: str) -> Placement:
-        """Where a Run is now, or why it waits."""
+        """The current `Placement` of a Run."""
         self.settle()
         namespace = self._namespace(RUNS, name)
         status, entry = self._host.status(name, namespace), self._host.engine.find(namespace, name)
@@ -316,20 +339,20 @@ class Cluster:
 
     @property
     def placed(self) -> list[str]:
-        """The Runs that the scheduler has bound so far, in that order; those that ended included."""
+        """The names of all Runs that the scheduler has bound, in that order, including those that ended."""
         self.settle()
         return [write.name for write in self._host.server.accepted if _is_bind(write)]
 
     @property
     def waiting(self) -> list[str]:
-        """The Runs that are Pending now, in order of arrival."""
+        """The names of the Pending Runs, in order of arrival."""
         self.settle()
         runs = self._namespaces[RUNS].items()
         return [name for name, namespace in runs if self._host.status(name, namespace)["phase"] == "Pending"]
 
     @property
     def holds(self) -> dict[str, str]:
-        """The Pod on which room is held for a Run now, by the name of the Run."""
+        """The current holds, as `{run: pod}`."""
         self.settle()
         return {hold.run.name: hold.pod.name for hold in self._host.engine.holds.all()}
 

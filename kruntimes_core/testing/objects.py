@@ -48,7 +48,7 @@ def _metadata(
 def condition_object(
     kind: str, status: bool | str = True, *, reason: str = "Test", message: str = "", since: datetime = NOW
 ) -> Object:
-    """One metav1.Condition of type `kind`; `status` is a bool, or `Unknown`."""
+    """A condition of type `kind` as JSON. `status` is a bool or `Unknown`."""
     if type(status) is not bool and status not in _CONDITION_STATUSES:
         refuse("the status of a condition", status, "True, False or 'Unknown'")
     return {
@@ -61,7 +61,7 @@ def condition_object(
 
 
 def term_object(labels: Mapping[str, str] | None = None, *, expressions: Iterable[Object] = ()) -> Object:
-    """One affinity term: `matchLabels`, and `matchExpressions` of {key, operator, values}."""
+    """An affinity term as JSON. Each of the `expressions` has `key`, `operator` and `values`."""
     selector: Object = {}
     if labels:
         check_texts("matchLabels", mapping("matchLabels", labels))
@@ -78,7 +78,7 @@ def affinity_object(
     preferred: Iterable[tuple[int, Object]] = (),
     preferred_anti: Iterable[tuple[int, Object]] = (),
 ) -> Object:
-    """`spec.affinity` from terms (see `term_object`); the preferred ones come as (weight, term)."""
+    """`spec.affinity` as JSON, from the results of `term_object`. A preferred term is `(weight, term)`."""
     affinity: Object = {}
     for key, terms, weighted in (
         ("runAffinity", required, preferred),
@@ -118,11 +118,11 @@ def run_object(
     status: Mapping[str, Any] | None = None,
     metadata: Mapping[str, Any] | None = None,
 ) -> Object:
-    """A Run that executes an inline task: Pending, or Running on `pod` when one is named.
+    """A Run with an inline task, as JSON. It is Pending, or Running if you give a `pod`.
 
-    requests: integer types become `int`; other values pass unchanged, so that a test can give bad ones.
-    pod_uid: `uid-<pod>` unless given. phase: overrides Pending or Running. metadata, spec, status: further
-    fields, or other values of those above.
+    `phase` overrides that, and `pod_uid` is `uid-<pod>` by default. In `requests`, integer types become `int`
+    and other values are not checked, so that a test can give bad ones. `metadata`, `spec` and `status` add or
+    replace fields.
     """
     run_spec: Object = {
         "runtime": runtime,
@@ -169,10 +169,10 @@ def pod_object(
     node: str = "node-1",
     metadata: Mapping[str, Any] | None = None,
 ) -> Object:
-    """A core/v1 Pod of a Runtime, available at `probed_at` and for the staleness limit after it.
+    """A Runtime Pod as JSON, whose last heartbeat was at `probed_at`.
 
-    capacity: resource name to quantity (a text, or a whole number), advertised as annotations; none unless
-    given.
+    For a live scheduler, give the present time. `capacity` maps resources to quantities or whole numbers,
+    which the Pod advertises as annotations. By default it advertises none.
     """
     check_texts("annotations", mapping("annotations", annotations))
     annotations = dict(annotations or {}) | {
@@ -213,7 +213,7 @@ def workspace_object(
     bound_pod: str | None = "py-0",
     metadata: Mapping[str, Any] | None = None,
 ) -> Object:
-    """A PersistentWorkspace, bound to the Pod `py-0` unless said otherwise."""
+    """A PersistentWorkspace as JSON, by default bound to the Pod `py-0`."""
     status: Object = {"phase": phase}
     if bound_pod is not None:
         status["boundPod"] = bound_pod

@@ -1,6 +1,8 @@
-"""Strategies of hypothesis for the objects that the API allows, and for histories of a `Cluster`.
+"""Hypothesis strategies for the objects that the API allows, and for histories of a `Cluster`.
 
-Keys and values come mostly from a small set, so that selectors match and Runs compete for the same resources.
+Keys and values come from small sets, so that selectors match and Runs compete for the same resources. By
+default, labels have the keys `app` and `tier`, and the resources are `runs`, `cpu` and `gpu`. Pass the keys
+that your plugin reads.
 """
 
 from __future__ import annotations
@@ -71,7 +73,7 @@ def selectors(
 
 
 def affinities(keys: Sequence[str] = _KEYS, values: Sequence[str] = _VALUES) -> st.SearchStrategy[Affinity]:
-    """Up to two terms of each of the four kinds."""
+    """An `Affinity` with up to two terms of each of the four kinds."""
     terms = st.lists(selectors(keys, values), max_size=2)
     weighted = st.lists(st.tuples(st.integers(1, 100), selectors(keys, values)), max_size=2)
     return st.builds(
@@ -80,12 +82,12 @@ def affinities(keys: Sequence[str] = _KEYS, values: Sequence[str] = _VALUES) -> 
 
 
 def requests(resources: Iterable[str] = _RESOURCES) -> st.SearchStrategy[Request]:
-    """`runs` and some of these resources: mostly small amounts, sometimes 2**63 - 1."""
+    """A `Request` for `runs` and some of these resources. Amounts are small, or sometimes 2^63-1."""
     return _amounts(resources, 1, 1, 1, 2, 3, _LARGEST).map(Request)
 
 
 def capacities(resources: Iterable[str] = _RESOURCES) -> st.SearchStrategy[Capacity]:
-    """`runs` and some of these resources: mostly small amounts, sometimes a fraction or 2**63 - 1."""
+    """A `Capacity` of `runs` and some of these resources. Amounts are small, fractional or 2^63-1."""
     return _amounts(resources, 2, 1, 3, 4, 8, Fraction(5, 2), _LARGEST).map(Capacity)
 
 
@@ -97,7 +99,7 @@ def _amounts(resources: Iterable[str], *amounts: int | Fraction) -> st.SearchStr
 
 
 def runs(**fields: st.SearchStrategy[Any]) -> st.SearchStrategy[Run]:
-    """Runs. fields: strategies for arguments of `make_run`, as in `labels=label_sets(["team"])`."""
+    """A `Run`. `fields` are strategies for arguments of `make_run`, as in `labels=label_sets(["team"])`."""
     defaults: dict[str, st.SearchStrategy[Any]] = {
         "name": st.integers(0, 999).map("run-{}".format),
         "labels": label_sets(),
@@ -115,9 +117,10 @@ def runs(**fields: st.SearchStrategy[Any]) -> st.SearchStrategy[Run]:
 
 @st.composite
 def pods(draw: st.DrawFn, /, **fields: st.SearchStrategy[Any]) -> RuntimePod:
-    """Pods, also unavailable and overfull ones. fields: strategies for arguments of `make_pod`.
+    """A `RuntimePod`, which may be unavailable or overcommitted.
 
-    Unless `usage` is given, it is the sum of one request for each target, and the Pod has these in `runs`.
+    `fields` are strategies for arguments of `make_pod`. Unless you give `usage`, the Pod has one entry in
+    `runs` for each target, and its usage is the sum of their requests.
     """
     defaults: dict[str, st.SearchStrategy[Any]] = {
         "name": st.integers(0, 9).map("py-{}".format),
@@ -160,7 +163,7 @@ def workspaces() -> st.SearchStrategy[Workspace]:
 
 @st.composite
 def snapshots(draw: st.DrawFn, /, *, max_pods: int = 5, **fields: st.SearchStrategy[Any]) -> Snapshot:
-    """Snapshots of the Pods `py-0` and so on, or of none. fields: of `pods`."""
+    """A `Snapshot` of up to `max_pods` Pods, named `py-0` and so on. `fields` are as for `pods`."""
     names = [f"py-{number}" for number in range(draw(st.integers(0, max_pods)))]
     return make_snapshot(
         *(draw(pods(name=st.just(name), **fields)) for name in names),
@@ -171,7 +174,10 @@ def snapshots(draw: st.DrawFn, /, *, max_pods: int = 5, **fields: st.SearchStrat
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Step:
-    """One call of a method of `Cluster`. Call the step with the cluster; it prints as the line of a test."""
+    """One call of a method of `Cluster`.
+
+    `step(cluster)` makes the call. A step prints as a line that you can paste into a test.
+    """
 
     method: str
     arguments: tuple[Any, ...]
@@ -199,9 +205,11 @@ def histories(
     resources: Sequence[str] = (),
     max_steps: int = 30,
 ) -> list[Step]:
-    """Steps for an empty cluster: Pods and Runs come and go, readiness changes, binds fail, time passes.
+    """A list of steps for an empty cluster.
 
-    labels: of Pods and Runs. affinity: of Runs; none by default. resources: those besides `runs`.
+    Pods and Runs come and go, readiness changes, binds are refused, and time passes. `labels` is the strategy
+    for the labels of Pods and Runs. By default, Runs have no `affinity`, and there are no `resources` other
+    than `runs`.
     """
     new = {"labels": (label_sets() if labels is None else labels).map(dict)}
     new_pod = st.fixed_dictionaries(new | {"capacity": _amounts(resources, 2, 1, 4)})

@@ -1,7 +1,12 @@
 """The Runs and Pods with which a plugin is checked: ordinary ones, and odd ones that the API allows.
 
+Pods are idle, full, overcommitted, unavailable or without a Node, or have a capacity of 2.5 or 2^63-1. Runs
+lack labels, a creation time, their workspace or any Pods, or have a name of 253 characters.
+
 A hook that reads the label `priority` shows its mistakes only if that label is there. So the objects carry
-the keys that the hooks were seen to look up, with odd values and with the texts of the plugin's own code.
+the keys that the hooks were seen to look up or to search by a prefix, with odd values and with the texts of
+the plugin's own code and arguments. If a hook reads `namespace`, `runtime` or `node`, these texts are tried
+as such names too.
 """
 
 from __future__ import annotations

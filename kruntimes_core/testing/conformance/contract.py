@@ -18,16 +18,20 @@ from kruntimes_core.testing.plugins import find_plugin
 
 
 class PluginContract:
-    """Derive a class whose name begins with `Test`, and set `plugin`. The checks run once for each class."""
+    """A test class with one test for each check of `kruntimes plugins check`, and one for `host_api`.
+
+    Derive a class whose name begins with `Test`, and set `plugin`. The checks run once for each class, and
+    the test of a skipped check passes. To accept a finding, override its test, as in `test_purity = None`.
+    """
 
     plugin: ClassVar[object]
-    """The name of an installed plugin; or a class, a module or an object with hooks."""
+    """The name of an installed plugin, or a class, module or object with hooks."""
     arguments: ClassVar[Mapping[str, Any] | None] = None
-    """As in a configuration."""
+    """The arguments, as in a configuration. Derive one class for each set of arguments."""
     strict: ClassVar[bool] = False
     """Whether a warning fails its test."""
     host_api: ClassVar[str] = HOST_API
-    """The version of the contract. Set it, and a kit with an older or incompatible contract fails a test."""
+    """The version that the tests are for, such as `"1.0"`. An older or incompatible kit fails a test."""
 
     def test_host_api(self) -> None:
         """The installed kit has the contract of `host_api`, or a compatible later one."""

@@ -10,22 +10,73 @@ from kruntimes_core.model.messages import counted
 
 
 class Check(StrEnum):
-    """The checks, in the order of a report."""
+    """The checks, in the order of a report.
+
+    A check is skipped if it does not apply, or if it would only repeat another failure.
+    """
 
     LOAD = "load"
+    """Fails if the scheduler refuses the plugin or cannot build it. Warns if a packaged plugin has no
+    `host_api`, or if `host_api` includes a version that lacks something that the plugin uses. Also warns of
+    code that has no effect: `unreserve` without `reserve`, unused `watches`, a misspelt or misplaced
+    attribute, or a function that has the name of a newer hook but no `hookimpl`.
+    """
     IMPORT = "import"
+    """Warns if the import takes more than 1 s of CPU time."""
     OBJECTS = "objects"
+    """Fails if a hook or `keep` raises for a test object. Warns if `prefilter` raises `InvalidRun` for every
+    Run, if a lookup in `watched` omits the namespace or the name of the watch, or if `keep` needs a field of
+    a kind that the check does not know.
+    """
     ANSWERS = "answers"
+    """Fails if a result breaks the contract of its hook, as an undeclared reason or a score above 100 does.
+    This includes a `permanent` rejection that ends when usage falls, and a filter that provides `capacity`
+    but accepts a full Pod. Warns if a result changes with time but has no `retry_at`, if `admit` always
+    rejects without `permanent`, if a group's key falls as it uses more, or if `postfilter` gives up a new
+    hold at once.
+    """
     SCORES = "scores"
+    """Fails if raw scores cannot be ordered, or if the promise `normalize_keeps_best` is broken. Warns if
+    `normalize` changes the order of the scores.
+    """
     PURITY = "purity"
+    """Fails if a hook or `keep` uses a clock, a random value, a file or a socket, or if it sleeps, calls
+    `breakpoint()` or starts a program or thread. Warns of `hash`. In `reserve`, `unreserve` and most hooks of
+    a `stateful` plugin, failures become warnings, and the first two may use files, sockets and random values.
+    Logging, printing, Prometheus metrics, `time.perf_counter`, imports, a file that is read only at the first
+    call, and a `random.Random` seeded from the arguments are allowed.
+    """
     GLOBALS = "globals"
+    """Fails if a hook changes a global or a class attribute of the plugin's package. `functools.cache` and a
+    global that is set once from `None` are allowed.
+    """
     MUTATION = "mutation"
+    """Fails if a hook or `keep` tries to change its arguments."""
     DETERMINISM = "determinism"
+    """Fails if equal arguments give different results, for example in a new instance, in another order of
+    calls, or after a reservation in a plugin that is not `stateful`. Warns if such a plugin runs a background
+    thread, or if `unreserve` changes its results. Counters and correct caches in `self` are allowed.
+    """
     UNRESERVE = "unreserve"
+    """Fails if `unreserve` does not give back what `reserve` took, or if it changes the plugin when it is
+    repeated or has no reservation.
+    """
     THREADS = "threads"
+    """Fails if a second instance cannot be built, or if two instances on two threads disturb each other.
+    Warns if the plugin starts a thread that is not a daemon, or if two profiles that share a module disturb
+    each other.
+    """
     SPEED = "speed"
+    """Warns if one decision on 1,000 Pods takes 0.2 s of CPU time, and fails at 2.5 s. Also fails if the
+    hooks compute or wait for 20 s over all test objects.
+    """
     REUSE = "reuse"
+    """Warns if a hook takes `run` or `snapshot` without using it, if Runs cannot share the state of
+    `prefilter`, or if `keep` returns a whole object or a heartbeat. It also reports the calls for a second,
+    equal Run after one of 1,000 Pods has changed, and how many of 1,000 candidates `postfilter` reads.
+    """
     TEMPLATE = "template"
+    """Warns if the code still has the comment with which `plugins new` marks its example rule."""
 
 
 class CheckStatus(StrEnum):
