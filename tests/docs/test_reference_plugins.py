@@ -9,6 +9,7 @@ import yaml
 
 import kruntimes_core
 from kruntimes_core.framework.configuration import SUPPLIED, Configuration, build_profiles, load_configuration
+from kruntimes_core.framework.hookspecs import hook_names
 from kruntimes_core.framework.plugin_registry import HOST_API, PluginRegistry
 from kruntimes_core.framework.plugin_registry import checks as declared
 from kruntimes_core.testing import run_object
@@ -72,3 +73,8 @@ def test_the_readme_of_an_optional_plugin_is_true(name: str) -> None:
 def test_the_table_of_hooks_says_which_only_one_plugin_may_implement() -> None:
     said = {row[0].partition("]")[0][1:]: row[2] for row in rows(API.text.partition("\n## ")[0])}
     assert (said["queue_key"], said["postfilter"], said["filter"]) == ("one", "one", "any number")
+
+
+def test_the_page_on_writing_opens_with_all_hooks_in_their_order() -> None:
+    cells = first_column(page("docs/plugins/writing.md").text.partition("\n## ")[0])
+    assert tuple(", ".join(cells).split(", ")) == hook_names()
