@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
+from kruntimes_core.model.selectors import LabelSelector
 from kruntimes_core.model.watch import Source, Watch, source_of
 
 T = TypeVar("T")
@@ -58,6 +59,22 @@ class Hook:
     names: tuple[str, ...]
 
 
+class Subject(NamedTuple):
+    """What a workload must have for an argument of a plugin to have an effect.
+
+    A plugin declares this in its attribute `applies_to`, which maps the name of an argument to a mapping with
+    some of these fields: `{"limits.ci.cpu": {"runs": LabelSelector.of({"tenant": "ci"}), "request": "cpu"}}`.
+    A simulation warns of each argument whose subject it lacks. No decision depends on it.
+    """
+
+    runs: LabelSelector = LabelSelector()
+    """A Run whose labels match."""
+    request: str | None = None
+    """A resource that such a Run requests."""
+    capacity: str | None = None
+    """A resource that a Pod has."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ActivePlugin:
     """One plugin of a profile, built with its arguments."""
@@ -73,6 +90,7 @@ class ActivePlugin:
     normalize_keeps_best: bool = False
     group_label: str | None = None
     watches: Mapping[str, Watch] = field(default_factory=dict)
+    applies_to: Mapping[str, Subject] = field(default_factory=dict)
 
     @property
     def origin(self) -> str:

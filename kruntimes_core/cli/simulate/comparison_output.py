@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from kruntimes_core.cli.simulate.result_table import seconds_text
 from kruntimes_core.lab.simulation.figures import (
     GROUPINGS,
     OF_PLACED_RUNS,
@@ -28,6 +29,8 @@ def comparison_lines(document: Document, screen: Screen, *, saved: bool) -> Iter
     figures = document["figures"]
     yield from (printable(f"{side.upper()}: {document[side]['file']}") for side in "ab")
     yield _method(document["seeds"], saved=saved)
+    if waits := document["realWaits"]:
+        yield _real_beside_a(waits)
     uses = [name for name in figures if name.startswith(f"{UTILIZATION}[")]
     overall = [name for name in ("runs.total", UNPLACED, *OF_PLACED_RUNS, SECONDS) if name in figures]
     yield from _table("FIGURE", [*overall, *uses], document, screen)
@@ -57,6 +60,15 @@ def _method(seeds: Sequence[int], *, saved: bool) -> str:
     return (
         f"Means over seeds {seeds[0]} to {seeds[-1]}. If its interval includes 0, a difference may be chance."
     )
+
+
+def _real_beside_a(waits: Document) -> str:
+    real, simulated = (
+        f"{seconds_text(waits[kind]['mean'])} (p95 {seconds_text(waits[kind]['p95'])})"
+        for kind in ("real", "simulated")
+    )
+    runs = counted(waits["runs"], "Run")
+    return f"The mean wait of {runs} was {real} in the cluster, and is {simulated} in A."
 
 
 def _differing(figures: Document, grouping: str) -> list[str]:

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from kruntimes_core.lab.simulation.results import Document
+from kruntimes_core.lab.simulation.figures import WAIT_FIGURES
+from kruntimes_core.lab.simulation.results import Document, real_waits_by_tenant
+from kruntimes_core.lab.simulation.workload import TENANT_LABEL
 from kruntimes_core.model.messages import counted
 from kruntimes_core.output.screen import Screen
 from kruntimes_core.output.table import NONE, table
+from kruntimes_core.output.text import printable
 
-_WAITS = ("mean", "p50", "p95", "p99", "max")
 _GROUPS = (("byRuntime", "runtime"), ("byTenant", "tenant"), ("bySize", "request"))
 _SHOWN_ROWS = 20
 _EXACT_SECONDS = 120
@@ -24,6 +26,9 @@ def result_lines(document: Document, screen: Screen) -> Iterator[str]:
     yield f"{placed} in {seconds_text(document['seconds'])} of virtual time{end}"
     yield ""
     yield from _waits(document, screen)
+    if document["realWaits"]:
+        yield ""
+        yield from _real_waits(document, screen)
     if used := document["utilization"]:
         yield ""
         rows = [(one["runtime"], one["resource"], _share(one["mean"])) for one in used]
@@ -49,12 +54,31 @@ def _waits(document: Document, screen: Screen) -> Iterator[str]:
         # A single group would repeat the first row.
         if len(groups) > 1:
             rows += [_row(f"{key} {one[key] or NONE}", one) for one in groups]
-    yield from table(("WAITS OF", "RUNS", "PLACED", *(key.upper() for key in _WAITS)), rows, screen)
+    yield from table(("WAITS OF", "RUNS", "PLACED", *(key.upper() for key in WAIT_FIGURES)), rows, screen)
     yield from notes
+    if document["tenantLabel"] != TENANT_LABEL and len(document["byTenant"]) > 1:
+        yield printable(f"the tenants are the values of the label {document['tenantLabel']}")
+
+
+def _real_waits(document: Document, screen: Screen) -> Iterator[str]:
+    latency = seconds_text(document["startLatencySeconds"])
+    yield f"The Runs that also started in the cluster, simulated with a start latency of {latency}:"
+    groups = [("all", document["realWaits"])]
+    if len(document["byTenant"]) > 1:
+        tenants = list(real_waits_by_tenant(document).items())
+        if len(tenants) > _SHOWN_ROWS:
+            tenants = sorted(tenants, key=lambda one: -one[1]["runs"])[:_SHOWN_ROWS]
+        groups += [(f"tenant {tenant or NONE}", waits) for tenant, waits in tenants]
+    columns = [(side, key) for key in ("mean", "p95") for side in ("real", "simulated")]
+    rows = [
+        (title, waits["runs"], *(seconds_text(waits[side][key]) for side, key in columns))
+        for title, waits in groups
+    ]
+    yield from table(("WAITS OF", "RUNS", *(f"{side} {key}".upper() for side, key in columns)), rows, screen)
 
 
 def _row(title: str, group: Document) -> tuple[object, ...]:
-    waits = (seconds_text(group["waitSeconds"][key]) for key in _WAITS)
+    waits = (seconds_text(group["waitSeconds"][key]) for key in WAIT_FIGURES)
     return title, group["runs"]["total"], group["runs"]["placed"], *waits
 
 

@@ -12,6 +12,7 @@ from kruntimes_core.framework.configuration import Configuration, Profiles, buil
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
 from kruntimes_core.lab.offline_plan.watched_input import declared_watches
 from kruntimes_core.lab.simulation.own_objects import supplies
+from kruntimes_core.lab.simulation.results import tenant_label_of
 from kruntimes_core.lab.simulation.simulator import Simulator
 from kruntimes_core.lab.simulation.workload import Workload
 from kruntimes_core.output.screen import follow, print_notes
@@ -38,6 +39,13 @@ def started(
         _say_once(workload.watched.doubtful(profiles, lambda: effective_document(configuration, registry)))
         simulator = calls.call(lambda: Simulator(workload, profiles, configuration, registry.current))
         yield simulator, calls.values(simulator.steps())
+
+
+def tenant_label(configurations: Sequence[Configuration], plugin_files: Sequence[PluginFile]) -> str:
+    """The label by which the results of these configurations are grouped, known before any simulation."""
+    registry = PluginRegistry(files=plugin_files)
+    with closing(with_time_limit(registry.current)) as calls:
+        return calls.call(lambda: tenant_label_of(build_profiles(one, registry) for one in configurations))
 
 
 def _lacking(workload: Workload, profiles: Profiles) -> Iterator[str]:

@@ -33,11 +33,12 @@ from kruntimes_core.framework.hookspecs import (
     hook_names,
 )
 from kruntimes_core.framework.plugin_registry.errors import HOST_API, InvalidPlugin, plugin_code
-from kruntimes_core.framework.profile import Hook
+from kruntimes_core.framework.profile import Hook, Subject
 from kruntimes_core.framework.runtime.plugin_calls import safe_repr
 from kruntimes_core.model.deprecated import warn
 from kruntimes_core.model.fields import is_qualified_name
 from kruntimes_core.model.messages import did_you_mean
+from kruntimes_core.model.selectors import LabelSelector
 from kruntimes_core.model.watch import Watch
 
 CAPACITY = "capacity"
@@ -47,6 +48,7 @@ _REASON = re.compile(r"[A-Z][A-Za-z0-9]*")
 # metav1.Condition takes a reason of 1,024 characters; a text of that length fits every message.
 _LONGEST = 1_024
 _RETURN = "return"
+_SUBJECT_TYPES = {"runs": LabelSelector, "request": str, "capacity": str}
 _WHY_NOT = {
     "wrapper": "wrappers are not supported",
     "hookwrapper": "wrappers are not supported",
@@ -69,6 +71,7 @@ class Declaration:
     on_by_default: bool = True
     group_label: str | None = None
     watches: Mapping[str, Watch] = field(default_factory=dict)
+    applies_to: Mapping[str, Subject] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -395,7 +398,32 @@ def _read_declaration(plugin: object, hooks: Mapping[str, Hook]) -> Declaration:
         group_label=_group_label(plugin) if hooks.keys() & GROUP_HOOKS else None,
         # An older plugin may have an attribute of this name for a purpose of its own.
         watches=_watches(plugin) if any("watched" in hook.names for hook in hooks.values()) else {},
+        applies_to=_applies_to(plugin),
     )
+
+
+def _applies_to(plugin: object) -> Mapping[str, Subject]:
+    """See `Subject`. A plugin for an earlier host API may use the name for something else."""
+    try:
+        return _subjects(_attribute(plugin, "applies_to", {}))
+    except InvalidPlugin:
+        if accepts(plugin, "1.0") or accepts(plugin, "1.1"):
+            return {}
+        raise
+
+
+def _subjects(value: Any) -> Mapping[str, Subject]:
+    if not isinstance(value, Mapping) or not all(
+        type(argument) is str
+        and isinstance(subject, Mapping)
+        and all(isinstance(part, _SUBJECT_TYPES.get(key, ())) for key, part in subject.items())
+        for argument, subject in value.items()
+    ):
+        advice = (
+            'make it a mapping such as {"quota": {"runs": LabelSelector.parse("team"), "request": "cpu"}}'
+        )
+        raise InvalidPlugin(f"applies_to is {_short(value)}: {advice}")
+    return {argument: Subject(**subject) for argument, subject in value.items()}
 
 
 def _watches(plugin: object) -> Mapping[str, Watch]:

@@ -252,6 +252,7 @@ def build_plugin(
         normalize_keeps_best=declaration.normalize_keeps_best,
         group_label=declaration.group_label,
         watches=declaration.watches,
+        applies_to=declaration.applies_to,
     )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from statistics import fmean
@@ -12,11 +13,15 @@ from kruntimes_core.lab.simulation.figures import (
     OF_PLACED_RUNS,
     SLOT_SHARE,
     UNPLACED,
+    WAIT_FIGURES,
     Figure,
     Figures,
     figures_of,
 )
-from kruntimes_core.lab.simulation.results import Document
+from kruntimes_core.lab.simulation.idle_settings import setting_lines
+from kruntimes_core.lab.simulation.real_waits import real_wait_warnings
+from kruntimes_core.lab.simulation.results import Document, real_waits_by_tenant
+from kruntimes_core.lab.simulation.workload import TENANT_LABEL
 from kruntimes_core.model.messages import counted
 
 COMPARISON_API_VERSION = "kruntimes.io/comparison/v1"
@@ -48,6 +53,8 @@ def comparison_document(
     differences = _differences(*([figures_of(one) for one in side.documents] for side in (a, b)))
     check_groups(conditions, differences)
     other = _other_workload(a.documents[0], b.documents[0])
+    # B is the change, so only A can stand for what ran in the cluster.
+    real, of_tenants = _real_waits(a)
     return {
         "apiVersion": COMPARISON_API_VERSION,
         "a": _side(a),
@@ -55,7 +62,14 @@ def comparison_document(
         "seeds": list(seeds),
         "confidence": CONFIDENCE,
         "sameWorkload": not other,
-        "warnings": [*other, *_unplaced_warnings(a, b)],
+        "realWaits": real,
+        "warnings": [
+            *other,
+            *_other_tenants(a.documents[0], b.documents[0]),
+            *_unplaced_warnings(a, b),
+            *_setting_warnings(a, b),
+            *(f"A: {line}" for line in real_wait_warnings(real, of_tenants)),
+        ],
         "figures": {str(figure): _figure(difference) for figure, difference in differences.items()},
         "failIf": [_verdict(condition, differences) for condition in conditions],
     }
@@ -106,6 +120,57 @@ def _other_workload(a: Document, b: Document) -> list[str]:
     if "runs" in differing or a["runs"]["total"] != b["runs"]["total"]:
         return ["A and B are of different workloads: their Runs differ, by trace, scenario or seed"]
     return ["A and B are of different workloads: the same Runs, but other Pods"] if differing else []
+
+
+def _other_tenants(a: Document, b: Document) -> list[str]:
+    ours, theirs = (one.get("tenantLabel", TENANT_LABEL) for one in (a, b))
+    if ours == theirs:
+        return []
+    return [f"the tenants of A are by the label {ours}, and those of B by {theirs}: they do not compare"]
+
+
+def _setting_warnings(a: Side, b: Side) -> list[str]:
+    ours, theirs = _without_effect(a), _without_effect(b)
+    # Those of B alone come first, because they are about the change.
+    return setting_lines(
+        [
+            *(f"B: {line}" for line in theirs if line not in ours),
+            *(f"{'A and B' if line in theirs else 'A'}: {line}" for line in ours),
+        ]
+    )
+
+
+def _without_effect(side: Side) -> dict[str, None]:
+    """The messages about the settings that have an effect with no seed. One seed may lack a rare tenant."""
+    seeds = [
+        {
+            (one["profile"], one["plugin"], argument): one["message"]
+            for one in document.get("settingsWithoutEffect", ())
+            for argument in one["arguments"] or [""]
+        }
+        for document in side.documents
+    ]
+    always = set(seeds[0]).intersection(*seeds)
+    # A message may name several settings, so take those of the seed that has the fewest others.
+    return dict.fromkeys(message for key, message in min(seeds, key=len).items() if key in always)
+
+
+def _real_waits(side: Side) -> tuple[Document | None, dict[str | None, Document]]:
+    """The `realWaits` of all Runs and of each tenant, as means over the seeds."""
+    overall = [one["realWaits"] for one in side.documents if one.get("realWaits")]
+    tenants: defaultdict[str | None, list[Document]] = defaultdict(list)
+    for document in side.documents:
+        for tenant, waits in real_waits_by_tenant(document).items():
+            tenants[tenant].append(waits)
+    return _mean_waits(overall) if overall else None, {key: _mean_waits(one) for key, one in tenants.items()}
+
+
+def _mean_waits(seeds: Sequence[Document]) -> Document:
+    means = {
+        kind: {key: _rounded(fmean(one[kind][key] for one in seeds)) for key in WAIT_FIGURES}
+        for kind in ("real", "simulated")
+    }
+    return {"runs": round(fmean(one["runs"] for one in seeds)), **means}
 
 
 def _side(side: Side) -> Document:

@@ -13,29 +13,29 @@ from math import fsum
 from operator import itemgetter
 
 from kruntimes_core.lab.simulation.simulator import SimulatedRun
-from kruntimes_core.lab.simulation.workload import TENANT_LABEL, Pool
+from kruntimes_core.lab.simulation.workload import Pool
 
 Tenant = str | None
 
 
-def contended_shares(runs: Sequence[SimulatedRun]) -> dict[Tenant, float]:
-    """Each tenant's share of the slot time in those periods; empty if there were none."""
+def contended_shares(runs: Sequence[SimulatedRun], label: str) -> dict[Tenant, float]:
+    """Each tenant's share of the slot time in those periods; empty if there were none. label: of tenants."""
     pools: defaultdict[Pool, list[SimulatedRun]] = defaultdict(list)
     for run in runs:
         if run.placed is not None:
             pools[run.arrival.template.pool].append(run)
     seconds: defaultdict[Tenant, float] = defaultdict(float)
     for members in pools.values():
-        if len(set(map(_tenant, members))) > 1:
-            until = _contended_until(members)
+        if len({_tenant(run, label) for run in members}) > 1:
+            until = _contended_until(members, label)
             for run in members:
                 held = until[run.end] - until[run.placed]
-                seconds[_tenant(run)] += held * run.arrival.template.request.get("runs", 1)
+                seconds[_tenant(run, label)] += held * run.arrival.template.request.get("runs", 1)
     total = fsum(seconds.values())
     return {tenant: held / total for tenant, held in seconds.items()} if total else {}
 
 
-def _contended_until(runs: Sequence[SimulatedRun]) -> dict[float | None, float]:
+def _contended_until(runs: Sequence[SimulatedRun], label: str) -> dict[float | None, float]:
     """For the time of each placement and end, how long tenants have competed before it."""
     changes = merge(
         ((run.arrived, run, 1) for run in sorted(runs, key=lambda run: run.arrived)),
@@ -49,7 +49,7 @@ def _contended_until(runs: Sequence[SimulatedRun]) -> dict[float | None, float]:
     for at, run, step in changes:
         if len(waiting) > 1:
             total += at - before
-        before, tenant = at, _tenant(run)
+        before, tenant = at, _tenant(run, label)
         if step < 1:
             until[at] = total
         waiting[tenant] += step
@@ -58,5 +58,5 @@ def _contended_until(runs: Sequence[SimulatedRun]) -> dict[float | None, float]:
     return until
 
 
-def _tenant(run: SimulatedRun) -> Tenant:
-    return run.arrival.template.labels.get(TENANT_LABEL)
+def _tenant(run: SimulatedRun, label: str) -> Tenant:
+    return run.arrival.template.labels.get(label)

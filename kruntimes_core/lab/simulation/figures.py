@@ -7,14 +7,12 @@ from typing import Any, NamedTuple
 
 from kruntimes_core.lab.simulation.results import Document, simulation_document
 from kruntimes_core.lab.simulation.simulator import CapacityChange, SimulatedRun
-from kruntimes_core.lab.simulation.workload import Workload
+from kruntimes_core.lab.simulation.workload import TENANT_LABEL, Workload
 from kruntimes_core.model.pod import offers_capacity
 
 UNPLACED = "runs.unplaced"
-OF_PLACED_RUNS = (
-    *(f"waitSeconds.{key}" for key in ("mean", "p50", "p95", "p99", "max")),
-    "boundedSlowdown.mean",
-)
+WAIT_FIGURES = ("mean", "p50", "p95", "p99", "max")
+OF_PLACED_RUNS = (*(f"waitSeconds.{key}" for key in WAIT_FIGURES), "boundedSlowdown.mean")
 """The figures that leave out the Runs that were never placed."""
 OF_RUNS = ("runs.total", "runs.placed", UNPLACED, *OF_PLACED_RUNS)
 SLOT_SHARE = "slotShare.contended"
@@ -62,8 +60,8 @@ def _at(part: Document, path: str) -> Any:
     return part[outer][inner]
 
 
-def figures_to_expect(workload: Workload) -> set[Figure]:
+def figures_to_expect(workload: Workload, tenant_label: str = TENANT_LABEL) -> set[Figure]:
     """Which figures a simulation of the workload has, known before it runs."""
     runs = [SimulatedRun(arrival, arrival.at) for arrival in workload.arrivals]
     joins = [CapacityChange(one.joins, one.pod, 1) for one in workload.pods if offers_capacity(one.pod)]
-    return set(figures_of(simulation_document(runs, joins)))
+    return set(figures_of(simulation_document(runs, joins, tenant_label)))

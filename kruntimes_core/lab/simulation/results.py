@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from math import ceil, fsum
 from typing import Any
 
+from kruntimes_core.framework.profile import Profiles
 from kruntimes_core.lab.simulation.contention import contended_shares
+from kruntimes_core.lab.simulation.idle_settings import setting_lines, settings_without_effect
+from kruntimes_core.lab.simulation.real_waits import real_wait_warnings
 from kruntimes_core.lab.simulation.simulator import CapacityChange, SimulatedRun, Simulator
 from kruntimes_core.lab.simulation.workload import TENANT_LABEL, RunTemplate
 from kruntimes_core.model.quantity import format_amount
@@ -23,26 +26,55 @@ _MOST_SIZES = 16
 """With more different requests than this, each amount is rounded up to a power of two."""
 
 
-def result_of(simulator: Simulator) -> Document:
-    """The document of a simulation that has ended, with the warnings about it."""
-    return simulation_document(simulator.runs, simulator.capacity_changes) | {"warnings": []}
+def result_of(simulator: Simulator, tenant_label: str | None = None) -> Document:
+    """The document of a simulation that has ended, with the warnings about it.
+
+    tenant_label: by default that of its own plugins. The two sides of a comparison need the same one.
+    """
+    label = tenant_label or tenant_label_of([simulator.profiles])
+    document = simulation_document(simulator.runs, simulator.capacity_changes, label)
+    idle = settings_without_effect(simulator.workload, simulator.profiles)
+    return document | {
+        "startLatencySeconds": round(float(simulator.workload.start_latency), _DIGITS),
+        "settingsWithoutEffect": idle,
+        "warnings": [
+            *setting_lines([one["message"] for one in idle]),
+            *real_wait_warnings(document["realWaits"], real_waits_by_tenant(document)),
+        ],
+    }
 
 
-def simulation_document(runs: Sequence[SimulatedRun], changes: Sequence[CapacityChange]) -> Document:
-    """The document for a simulation that has ended. Waits are those of the placed Runs."""
+def tenant_label_of(configured: Iterable[Profiles]) -> str:
+    """The label that names a Run's tenant: the first by which a plugin orders groups, or else `tenant`."""
+    plugins = (plugin for profiles in configured for profile in profiles.all for plugin in profile.plugins)
+    return next((plugin.group_label for plugin in plugins if plugin.group_label), TENANT_LABEL)
+
+
+def simulation_document(
+    runs: Sequence[SimulatedRun], changes: Sequence[CapacityChange], tenant_label: str = TENANT_LABEL
+) -> Document:
+    """The figures of a simulation that has ended. Waits are those of the placed Runs."""
     seconds = duration_of(runs)
     sizes = {run.arrival.template.request for run in runs}
     size = _size if len(sizes) <= _MOST_SIZES else _size_class
+    real = _real_waits(runs)
     return {
         "apiVersion": SIMULATION_API_VERSION,
         "seconds": seconds,
         **_waits(runs),
+        "realWaits": real,
+        "tenantLabel": tenant_label,
         "byRuntime": _grouped(runs, "runtime", lambda template: (template.runtime, template.runtime)),
-        "byTenant": _by_tenant(runs),
+        "byTenant": _by_tenant(runs, tenant_label, with_real_waits=real is not None),
         "bySize": _grouped(runs, "request", size),
         "utilization": _utilization(runs, changes, seconds),
         "unplaced": _unplaced(runs),
     }
+
+
+def real_waits_by_tenant(document: Document) -> dict[str | None, Document]:
+    """The `realWaits` of each tenant that has some. A result of an earlier release has none."""
+    return {one["tenant"]: one["realWaits"] for one in document.get("byTenant", ()) if one.get("realWaits")}
 
 
 def duration_of(runs: Sequence[SimulatedRun]) -> float:
@@ -62,12 +94,25 @@ def _waits(runs: Sequence[SimulatedRun]) -> Document:
         for run in runs
         if run.end is not None
     ]
-    ranks = {f"p{share}": share for share in _PERCENTILES} | {"max": 100}
     return {
         "runs": {"total": len(runs), "placed": len(waits), "unplaced": len(runs) - len(waits)},
-        "waitSeconds": {"mean": _mean(waits), **{key: _rank(waits, share) for key, share in ranks.items()}},
+        "waitSeconds": _summary(waits),
         "boundedSlowdown": {"mean": _mean(slowdowns)},
     }
+
+
+def _real_waits(runs: Sequence[SimulatedRun]) -> Document | None:
+    """Both waits of the Runs that started in the cluster and in the simulation; None if there is none."""
+    both = [run for run in runs if run.arrival.real_wait is not None and run.start is not None]
+    if not both:
+        return None
+    real = sorted(run.arrival.real_wait or 0.0 for run in both)
+    return {"runs": len(both), "real": _summary(real), "simulated": _summary(waits_of(both))}
+
+
+def _summary(ordered: Sequence[float]) -> Document:
+    ranks = {f"p{share}": share for share in _PERCENTILES} | {"max": 100}
+    return {"mean": _mean(ordered), **{key: _rank(ordered, share) for key, share in ranks.items()}}
 
 
 def _mean(values: Sequence[float]) -> float | None:
@@ -86,6 +131,12 @@ _Group = tuple[Any, str | None]
 
 
 def _grouped(runs: Sequence[SimulatedRun], key: str, of: Callable[[RunTemplate], _Group]) -> list[Document]:
+    return [{key: title, **_waits(members)} for title, members in _groups(runs, of)]
+
+
+def _groups(
+    runs: Sequence[SimulatedRun], of: Callable[[RunTemplate], _Group]
+) -> list[tuple[str | None, list[SimulatedRun]]]:
     groups: defaultdict[_Group, list[SimulatedRun]] = defaultdict(list)
     known: dict[int, list[SimulatedRun]] = {}
     for run in runs:
@@ -93,20 +144,23 @@ def _grouped(runs: Sequence[SimulatedRun], key: str, of: Callable[[RunTemplate],
         if (members := known.get(id(template))) is None:
             members = known[id(template)] = groups[of(template)]
         members.append(run)
-    return [{key: group[1], **_waits(groups[group])} for group in sorted(groups, key=lambda one: one[0])]
+    return [(group[1], groups[group]) for group in sorted(groups, key=lambda one: one[0])]
 
 
-def _by_tenant(runs: Sequence[SimulatedRun]) -> list[Document]:
-    groups, shares = _grouped(runs, "tenant", _tenant), contended_shares(runs)
-    for group in groups:
-        group["slotShare"] = {
-            "contended": round(shares.get(group["tenant"], 0.0), _DIGITS) if shares else None
+def _by_tenant(runs: Sequence[SimulatedRun], label: str, *, with_real_waits: bool) -> list[Document]:
+    shares = contended_shares(runs, label)
+    return [
+        {
+            "tenant": tenant,
+            **_waits(members),
+            "slotShare": {"contended": round(shares.get(tenant, 0.0), _DIGITS) if shares else None},
+            **({"realWaits": _real_waits(members)} if with_real_waits else {}),
         }
-    return groups
+        for tenant, members in _groups(runs, lambda template: _tenant(template.labels.get(label)))
+    ]
 
 
-def _tenant(template: RunTemplate) -> _Group:
-    tenant = template.labels.get(TENANT_LABEL)
+def _tenant(tenant: str | None) -> _Group:
     return (tenant is None, tenant or ""), tenant
 
 

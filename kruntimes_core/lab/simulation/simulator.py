@@ -97,7 +97,8 @@ class Simulator(VirtualTimeDriver):
         self.runs: list[SimulatedRun] = []
         """In order of arrival; a Run's UID is its index."""
         self.capacity_changes: list[CapacityChange] = []
-        self._workload = workload
+        self.workload = workload
+        self.profiles = profiles
         self._latency = ticks(workload.start_latency)
         self._versions = count(1)
         self._watch: deque[events.Event] = deque()
@@ -138,7 +139,7 @@ class Simulator(VirtualTimeDriver):
                 self._note_unplaced(seen.run)
 
     def _begin(self) -> None:
-        workload = self._workload
+        workload = self.workload
         self.engine.journal.listeners.append(_stop_at_error)
         self.tell(events.PodsListed(observations=()))
         self.tell(events.RunsListed(observations=()))
@@ -193,7 +194,7 @@ class Simulator(VirtualTimeDriver):
     # Runs
 
     def _arrive(self) -> None:
-        arrivals, number = self._workload.arrivals, len(self.runs)
+        arrivals, number = self.workload.arrivals, len(self.runs)
         arrival, uid = arrivals[number], str(number)
         template = arrival.template
         self.runs.append(SimulatedRun(arrival, self.seconds))

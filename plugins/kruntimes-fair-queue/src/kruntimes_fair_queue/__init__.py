@@ -20,7 +20,7 @@ from typing import ClassVar
 from pydantic import BaseModel, ConfigDict, Field, PositiveInt
 from pydantic.alias_generators import to_camel
 
-from kruntimes_core import Run, hookimpl
+from kruntimes_core import LabelSelector, Operator, Requirement, Run, hookimpl
 
 # Users write labels, so memory needs a bound. A flow that was forgotten begins again as a newcomer.
 _FLOWS, _RUNTIMES = 65_536, 8_192
@@ -109,6 +109,7 @@ class FairQueue:
         self._flow = lru_cache(_FLOWS)(lambda *_: Flow())
         self._time = lru_cache(_RUNTIMES)(lambda *_: VirtualTime())
         self._warnings, self._minute_ends = 0, float("-inf")
+        self.applies_to = {name: {"runs": runs} for name, runs in _runs_concerned(arguments).items()}
 
     @hookimpl
     @_group_is_optional
@@ -146,3 +147,20 @@ class FairQueue:
             _log.warning(problem, label, run.namespace, run.name)
         elif self._warnings == _WARNINGS_A_MINUTE + 1:
             _log.warning("more Runs have a label %s that is no whole number: not named for a minute", label)
+
+
+def _runs_concerned(arguments: FairQueue.Arguments) -> dict[str, LabelSelector]:
+    """The Runs that each argument is about. Defaults are left out: few workloads have both labels."""
+    changed, label = arguments.model_dump(by_alias=True, exclude_defaults=True), arguments.tenant_label
+    runs = {}
+    if "tenantLabel" in changed:
+        runs["tenantLabel"] = LabelSelector([Requirement(label, Operator.EXISTS)])
+    for tenant in arguments.shares:
+        if not tenant:
+            runs['shares.""'] = LabelSelector([Requirement(label, Operator.DOES_NOT_EXIST)])
+        elif tenant.isprintable():  # a selector takes no line break
+            runs[f"shares.{tenant}"] = LabelSelector.of({label: tenant})
+    for name in ("priorityLabel", "maxPriority", "priorityFactor"):
+        if name in changed and arguments.max_priority:
+            runs[name] = LabelSelector([Requirement(arguments.priority_label, Operator.EXISTS)])
+    return runs

@@ -13,10 +13,22 @@ from typing import Annotated, Any, ClassVar, NamedTuple
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, field_validator
 from pydantic.alias_generators import to_camel
 
-from kruntimes_core import Capacity, LabelSet, Reject, Request, Usage, hookimpl, parse_amount
+from kruntimes_core import (
+    Capacity,
+    LabelSelector,
+    LabelSet,
+    Operator,
+    Reject,
+    Request,
+    Requirement,
+    Usage,
+    hookimpl,
+    parse_amount,
+)
 
 _NAME = "[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
 _LABEL = f"^([a-z0-9.-]+/)?{_NAME}$"
+_NO_TENANT = '""'
 Amount = Annotated[int, BeforeValidator(parse_amount, json_schema_input_type=int | str)]
 Weight = Annotated[float, Field(ge=1e-6, le=1e6, strict=True)]
 
@@ -86,6 +98,7 @@ class FairShare:
         self.group_label = arguments.tenant_label
         self._weights = arguments.weights
         self._limits = arguments.limits
+        self.applies_to = _subjects(arguments)
 
     @hookimpl
     def group_cost(self, group: str, used: Mapping[str, int], capacity: Capacity) -> float:
@@ -124,3 +137,23 @@ class FairShare:
                     "LimitReached", f"{resource}: {used} in use + {amount} requested > limit {limit}"
                 )
         return None
+
+
+def _subjects(arguments: FairShare.Arguments) -> dict[str, dict[str, object]]:
+    """The Runs and the resource that each argument is about."""
+    label = arguments.tenant_label
+
+    def runs_of(tenant: str) -> LabelSelector:
+        without_label = LabelSelector([Requirement(label, Operator.DOES_NOT_EXIST)])
+        return LabelSelector.of({label: tenant}) if tenant else without_label
+
+    subjects: dict[str, dict[str, object]] = {}
+    # A limit for the Runs without a tenant is of use even if no Run has one.
+    if "" not in arguments.limits:
+        subjects["tenantLabel"] = {"runs": LabelSelector([Requirement(label, Operator.EXISTS)])}
+    for tenant in arguments.weights:
+        subjects[f"weights.{tenant or _NO_TENANT}"] = {"runs": runs_of(tenant)}
+    for tenant, limits in arguments.limits.items():
+        for name in limits:
+            subjects[f"limits.{tenant or _NO_TENANT}.{name}"] = {"runs": runs_of(tenant), "request": name}
+    return subjects

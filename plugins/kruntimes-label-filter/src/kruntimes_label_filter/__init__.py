@@ -91,6 +91,15 @@ class LabelFilter:
         nodes = [pool.nodes for _, pool, _ in self._rules if pool.nodes is not None]
         self._node_keys = {one.key for selector in nodes for one in selector.requirements}
         self.watches = {"nodes": Watch("nodes", keep=self._node_labels)} if nodes else {}
+        # An exclusive rule keeps Runs off its Pods even if no Run matches it.
+        self.applies_to = {
+            f"rules[{place}]": {"runs": runs}
+            for place, (runs, _, exclusive) in enumerate(self._rules)
+            if not exclusive
+        } | {
+            f"matchLabelKeys[{place}]": {"runs": LabelSelector.parse(key)}
+            for place, key in enumerate(self._keys)
+        }
 
     def _node_labels(self, node: Mapping[str, Any]) -> dict[str, str]:
         labels = node["metadata"].get("labels") or {}

@@ -39,6 +39,7 @@ class MostLoaded:
 
     def __init__(self, arguments: Arguments) -> None:
         self._weights = arguments.resources
+        self.applies_to = {f"resources.{name}": {"capacity": name} for name in arguments.resources}
 
     @hookimpl
     def prefilter(self, request: Request) -> Request:

@@ -1,0 +1,144 @@
+"""The settings of a configuration that cannot have an effect on a workload, such as a limit for no tenant.
+
+Plugins say what their arguments apply to (see `Subject`), so this module knows none of them.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from functools import cached_property
+from typing import Any
+
+from kruntimes_core.framework.profile import ActivePlugin, Profile, Profiles, Subject
+from kruntimes_core.lab.simulation.workload import RunTemplate, Workload
+from kruntimes_core.model.messages import similar_object
+from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.selectors import LabelSelector, Operator
+
+_LISTED_NAMES = 8
+_MOST_LINES = 10
+
+
+def settings_without_effect(workload: Workload, profiles: Profiles) -> list[dict[str, Any]]:
+    """One entry for each profile that places no Run, and one for the arguments that share a cause."""
+    templates = list({id(one.template): one.template for one in workload.arrivals}.values())
+    everything = _Scope(templates, [one.pod for one in workload.pods])
+    return [
+        entry for profile in profiles.all if templates for entry in _entries(profile, profiles, everything)
+    ]
+
+
+def setting_lines(messages: Sequence[str]) -> list[str]:
+    """The first few. A cluster's configuration may name hundreds of tenants that a trace does not have."""
+    more = len(messages) - _MOST_LINES
+    if more < 2:
+        return list(messages)
+    return [*messages[:_MOST_LINES], f"{more} more settings have no effect on this workload"]
+
+
+def _entries(profile: Profile, profiles: Profiles, everything: _Scope) -> Iterator[dict[str, Any]]:
+    own = _Scope(
+        [one for one in everything.runs if profiles.of(one.runtime) is profile],
+        [one for one in everything.pods if profiles.of(one.runtime) is profile],
+    )
+    if not own.runs and profile.runtimes and profile is not profiles.queue_profile:
+        runtimes = sorted(profile.runtimes)
+        hint = _hint(runtimes[0], {one.runtime for one in everything.runs})
+        cause = f"no Run has the Runtime {' or '.join(runtimes)}{hint}"
+        message = f"the profile {profile.name} has no effect, as {cause}"
+        yield {"profile": profile.name, "plugin": None, "arguments": [], "message": message}
+    for plugin in profile.plugins:
+        # There is one queue, and one instance of a plugin orders it for all profiles.
+        scope = everything if plugin is profiles.queue_plugin else own
+        if scope.runs:
+            where = f" in the profile {profile.name}" if len(profiles.all) > 1 else ""
+            for cause, arguments in _by_cause(plugin, scope).items():
+                verb = "has" if len(arguments) == 1 else "have"
+                message = f"{_listed(arguments)} of {plugin.name} {verb} no effect{where}, as {cause}"
+                yield {
+                    "profile": profile.name,
+                    "plugin": plugin.name,
+                    "arguments": arguments,
+                    "message": message,
+                }
+
+
+def _by_cause(plugin: ActivePlugin, scope: _Scope) -> dict[str, list[str]]:
+    found: defaultdict[str, list[str]] = defaultdict(list)
+    for argument, subject in plugin.applies_to.items():
+        if cause := scope.lack(subject):
+            found[cause].append(argument)
+    return found
+
+
+class _Scope:
+    """The Runs and the Pods for which a plugin is called."""
+
+    def __init__(self, runs: Sequence[RunTemplate], pods: Sequence[RuntimePod]) -> None:
+        self.runs = runs
+        self.pods = pods
+
+    def lack(self, subject: Subject) -> str | None:
+        """Why the subject is not among them; None if it is."""
+        selector, request, capacity = subject
+        if next(self._matching(selector), None) is None:
+            return self._unmatched(selector)
+        if request is not None and not any(request in one.request for one in self._matching(selector)):
+            if request not in self._requested:
+                return f"no Run requests {request}{_hint(request, self._requested)}"
+            return f"no Run with {selector!s} requests {request}"
+        if capacity is not None and capacity not in self._offered:
+            return f"no Pod has the resource {capacity}{_hint(capacity, self._offered)}"
+        return None
+
+    def _matching(self, selector: LabelSelector) -> Iterator[RunTemplate]:
+        return (one for one in self._candidates(selector) if selector.matches(one.labels))
+
+    def _candidates(self, selector: LabelSelector) -> Iterable[RunTemplate]:
+        """Runs among which all matches are, so that a weight for each of many tenants stays cheap."""
+        for one in selector.requirements:
+            if one.operator is Operator.IN:
+                return (run for value in one.values for run in self._by_label.get(one.key, {}).get(value, ()))
+        return self.runs
+
+    def _unmatched(self, selector: LabelSelector) -> str:
+        for one in sorted(selector.requirements, key=lambda one: (one.key, sorted(one.values))):
+            values = self._by_label.get(one.key, {})
+            if one.operator in (Operator.IN, Operator.EXISTS) and not values:
+                return f"no Run has the label {one.key}{_hint(one.key, self._by_label)}"
+            if one.operator is Operator.IN and one.values.isdisjoint(values):
+                wanted = sorted(one.values)
+                return f"no Run has {one.key}={' or '.join(wanted)}{_hint(wanted[0], values)}"
+            if one.operator is Operator.DOES_NOT_EXIST and sum(map(len, values.values())) == len(self.runs):
+                return f"every Run has the label {one.key}"
+        return f"no Run matches {selector!s}"
+
+    @cached_property
+    def _by_label(self) -> dict[str, dict[str, list[RunTemplate]]]:
+        index: dict[str, dict[str, list[RunTemplate]]] = {}
+        for run in self.runs:
+            for key, value in run.labels.items():
+                index.setdefault(key, {}).setdefault(value, []).append(run)
+        return index
+
+    @cached_property
+    def _requested(self) -> set[str]:
+        return {name for run in self.runs for name in run.request}
+
+    @cached_property
+    def _offered(self) -> set[str]:
+        return {name for pod in self.pods for name in pod.capacity}
+
+
+def _hint(name: str, known: Collection[str]) -> str:
+    """A similar name, or else all names if they are few. The name may be right, and only absent here."""
+    if (similar := similar_object(name, known)) is not None:
+        return f": did you mean {similar}?"
+    return f" (the workload has {_listed(sorted(known))})" if 0 < len(known) <= _LISTED_NAMES else ""
+
+
+def _listed(names: Sequence[str]) -> str:
+    if len(names) > _LISTED_NAMES:
+        return f"{', '.join(names[: _LISTED_NAMES - 1])} and {len(names) - _LISTED_NAMES + 1} more"
+    return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))

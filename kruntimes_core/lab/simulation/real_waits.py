@@ -1,0 +1,55 @@
+"""Whether the simulated waits agree with those that the same Runs had in a cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from math import sqrt
+from typing import Any
+
+_Part = Mapping[str, Any]
+
+_MOST_DIFFERENCE = 0.25
+"""As a share of the real mean wait."""
+_LEAST_SECONDS = 0.25
+"""A smaller difference of the means does not matter to anybody, however many Runs show it."""
+_LEAST_RUNS_OF_TENANT = 20
+"""The mean wait of fewer Runs depends too much on the order in which they happened to start."""
+_ADVICE = (
+    "unless you changed the configuration or the Pods on purpose, check that they and the start latency are"
+    " those of the cluster"
+)
+
+
+def real_wait_warnings(overall: _Part | None, tenants: Mapping[str | None, _Part]) -> list[str]:
+    """At most one line. overall, tenants: the `realWaits` of all Runs, and of each tenant that has some."""
+    if overall is None:
+        return []
+    if _differ(overall, overall["real"]["mean"]):
+        return [_line(overall, "")]
+    # Another order of the queue moves waits from one tenant to another, and may leave their mean as it was.
+    differing = [
+        (tenant, waits)
+        for tenant, waits in tenants.items()
+        if waits["runs"] >= _LEAST_RUNS_OF_TENANT
+        and _differ(waits, max(waits["real"]["mean"], overall["real"]["mean"]))
+    ]
+    if not differing:
+        return []
+    tenant, waits = max(differing, key=lambda one: _gap(one[1]))
+    return [_line(waits, " of the Runs without a tenant" if tenant is None else f" of the tenant {tenant}")]
+
+
+def _gap(waits: _Part) -> float:
+    return float(abs(waits["simulated"]["mean"] - waits["real"]["mean"]))
+
+
+def _differ(waits: _Part, scale: float) -> bool:
+    # A cluster notes whole seconds, so one real wait is wrong by up to a second. In a mean these errors
+    # cancel out, and what is left shrinks with the square root of the number of Runs.
+    rounding = 1 / sqrt(waits["runs"])
+    return _gap(waits) > max(_MOST_DIFFERENCE * scale, rounding, _LEAST_SECONDS)
+
+
+def _line(waits: _Part, whose: str) -> str:
+    real, simulated = (f"{round(waits[key]['mean'], 2):g}s" for key in ("real", "simulated"))
+    return f"the mean wait{whose} is {simulated} in the simulation, but was {real} in the cluster: {_ADVICE}"
