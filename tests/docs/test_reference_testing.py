@@ -32,7 +32,8 @@ def test_a_class_has_these_members(kind: type) -> None:
     names = [
         name for name in (*vars(kind), *inspect.get_annotations(kind)) if not name.startswith(("_", "test_"))
     ]
-    assert set(first_column(KIT.section(kind.__name__))) == {as_shown(kind, name) for name in names}
+    shown = {row for row in first_column(KIT.section(kind.__name__)) if not row.startswith(kind.__name__)}
+    assert shown == {as_shown(kind, name) for name in names}
 
 
 def test_functions_strategies_and_checks_are_listed() -> None:

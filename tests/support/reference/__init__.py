@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable
 from functools import cache
 
-from reference import commands, keys, metrics, plugin_api, readmes
+from reference import commands, keys, metrics, plugin_api, readmes, testing_kit
 
 PARTS: dict[str, Callable[..., str]] = {
     "command": commands.command,
@@ -20,6 +20,8 @@ PARTS: dict[str, Callable[..., str]] = {
     "host-api": plugin_api.host_api,
     "public-names": plugin_api.public_names,
     "plugin-readmes": readmes.plugin_readmes,
+    "plugin-checks": testing_kit.plugin_checks,
+    "testing-kit": testing_kit.kit_reference,
 }
 
 
