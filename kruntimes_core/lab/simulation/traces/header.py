@@ -20,6 +20,8 @@ EMPTY_LABEL = "'"
 """The cell for a label whose value is empty, since an empty cell means that there is no label."""
 INVISIBLE = "\N{ZERO WIDTH NO-BREAK SPACE}\N{ZERO WIDTH SPACE}"
 
+_COLUMNS = {name.replace("_", gap): name for name in (*TIMES, *_TEXTS) for gap in ("_", " ", "-", "")}
+"""By each spelling in lower case: `Real Wait` is `real_wait`."""
 _RECORDED = [NAME, ARRIVAL, ESTIMATED, DURATION, TIMEOUT, NAMESPACE, RUNTIME]
 """How the header begins that `kruntimes trace` writes."""
 _DELIMITERS = "\t,;|"
@@ -192,8 +194,8 @@ def _meaning(title: str, *, exact_keys: bool = False) -> str | None:
     if match and title[match.end(1)] in " ([":
         title = match[1]
     lower = title.lower()
-    if lower in TIMES or lower in _TEXTS:
-        return lower
+    if column := _COLUMNS.get(lower):
+        return column
     for prefix in (REQUEST, LABEL):
         if lower.startswith(prefix) and lower != prefix:
             # Keys are case-sensitive, but `LABEL.TEAM` is a header in another case.
@@ -202,7 +204,8 @@ def _meaning(title: str, *, exact_keys: bool = False) -> str | None:
             )
             return title if exact else lower
     match = _WITH_TIME_UNIT.fullmatch(title)
-    return match[1].lower() if match and match[1].lower() in TIMES else None
+    column = _COLUMNS.get(match[1].lower()) if match else None
+    return column if column in TIMES else None
 
 
 def _our_name(name: str) -> str:

@@ -154,6 +154,7 @@ def test_real_waits_come_only_from_their_own_column(read, tmp_path):
     rows = "\n2,1.5\n1,\n0,0\n"
     assert waits(read("arrival,real_wait" + rows)) == [0, None, 1.5]
     assert waits(read("arrival,queued_min" + rows, real_wait="queued_min")) == [0, None, 90]
+    assert waits(read("arrival,Real Wait (min)" + rows)) == [0, None, 90]
     assert waits(read("arrival,wait" + rows)) == [None, None, None]
     assert waits(read(job(1, 0), "t.swf")) == [None]
     write_runs("out.csv", [SimulatedRun(Arrival(0, 1, "a", template(), real_wait=5), 0, 0, 2, 3, "py-0")])
