@@ -65,6 +65,8 @@ class Header:
     titles: Sequence[str]
     places: Mapping[str, int]
     """By our name of a column, where it is."""
+    spellings: Mapping[str, str]
+    """By our name of a mapped column, how `--column` spelled it. That may give a unit, as a title does."""
 
     def title(self, column: str) -> str:
         """What the file calls a column."""
@@ -72,18 +74,19 @@ class Header:
 
     def unit(self, column: str) -> float:
         """The seconds that the number 1 stands for: `duration (ms)` holds milliseconds."""
-        title = self.title(column)
-        if title.lower() == "timelimitraw":  # Slurm's sacct gives it in minutes
+        if self.title(column).lower() == "timelimitraw":  # Slurm's sacct gives it in minutes
             return 60.0
-        match = _WITH_TIME_UNIT.fullmatch(title)
-        return _SECONDS[match[2].lower()] if match else 1.0
+        return _SECONDS[self._unit_name(column, _WITH_TIME_UNIT) or "s"]
 
     def amount_unit(self, column: str) -> Fraction:
         """The amount that the number 1 stands for. A resource whose own name has a unit is counted in it."""
-        match = _WITH_AMOUNT_UNIT.fullmatch(self.title(column))
-        return (
-            _AMOUNTS[match[2].lower()] if match and not _WITH_AMOUNT_UNIT.fullmatch(column) else Fraction(1)
-        )
+        if _WITH_AMOUNT_UNIT.fullmatch(column):
+            return Fraction(1)
+        return _AMOUNTS[self._unit_name(column, _WITH_AMOUNT_UNIT) or "b"]
+
+    def _unit_name(self, column: str, pattern: re.Pattern[str]) -> str | None:
+        match = pattern.fullmatch(self.spellings.get(column, "")) or pattern.fullmatch(self.title(column))
+        return match[2].lower() if match else None
 
     @property
     def recorded(self) -> bool:
@@ -131,7 +134,8 @@ def find_header(file: TraceFile, columns: Mapping[str, str]) -> Header:
     for name, (first, *others) in found.items():
         if others:
             raise InputError(f"{where}: columns {first + 1} and {others[0] + 1} are both {name}: rename one")
-    return Header(line, delimiter, titles, {name: places[0] for name, places in found.items()})
+    spellings = {_our_name(name): name.strip() for name in columns}
+    return Header(line, delimiter, titles, {name: places[0] for name, places in found.items()}, spellings)
 
 
 def listed(titles: Sequence[str]) -> str:

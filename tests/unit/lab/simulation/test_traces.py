@@ -185,6 +185,11 @@ def test_a_request_is_in_the_unit_of_its_header(read, title, resource, cell, amo
     assert run.template == template(**{resource: amount})
 
 
+def test_a_mapping_can_give_the_unit_that_a_header_lacks(read):
+    trace = read("arrival,took,mem\n0,500,2\n", duration_ms="took", **{"request.memory (GiB)": "mem"})
+    assert trace.arrivals(None) == [Arrival(0, 0.5, "1", template(memory=2 << 30))]
+
+
 def test_a_unit_in_brackets_is_no_part_of_the_name_of_a_resource(read):
     trace = read("arrival,request.Memory (MiB),request.disk_gb\n0,2,3\n")
     assert trace.arrivals(lambda: 1)[0].template == template(memory=2 << 20, disk_gb=3)
