@@ -147,7 +147,7 @@ def _simulated(
     plugin_files: Sequence[PluginFile],
 ) -> list[list[Document]]:
     """For each configuration, its result with each seed."""
-    from kruntimes_core.cli.simulate.running import started
+    from kruntimes_core.cli.simulate.running import started, tenant_label
     from kruntimes_core.lab.simulation.conditions import check_groups
     from kruntimes_core.lab.simulation.figures import figures_to_expect
     from kruntimes_core.lab.simulation.results import result_of
@@ -161,14 +161,15 @@ def _simulated(
             for configuration, documents in zip(configurations, results, strict=True):
                 with started(workload, configuration, plugin_files) as (simulator, steps):
                     yield from (done + placed for placed in steps)
-                documents.append(result_of(simulator))
+                documents.append(result_of(simulator, label))
                 done += len(workload.arrivals)
                 yield done
 
-    first = workloads.of(seeds[0])
+    # Both sides are grouped by one label, or their rows could not be compared.
+    first, label = workloads.of(seeds[0]), tenant_label(configurations, plugin_files)
     # Find a mistyped group before a long simulation. With more seeds, a later one may have it.
     if len(seeds) == 1 and any(one.figure.grouping for one in conditions):
-        check_groups(conditions, figures_to_expect(first))
+        check_groups(conditions, figures_to_expect(first, label))
     follow(runs_done(), "comparing", len(configurations) * len(seeds) * len(first.arrivals))
     return results
 

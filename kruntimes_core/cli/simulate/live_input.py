@@ -206,10 +206,11 @@ def _built(
 
 
 def _other_versions(profiles: Profiles, theirs: dict[str, str]) -> Iterator[str]:
-    ours = {plugin.name: plugin.origin for profile in profiles.all for plugin in profile.plugins}
-    for name, origin in ours.items():
-        if theirs.get(name, origin) != origin:
-            yield f"warning: the plugin {name} is {origin} here, and {theirs[name]} in the scheduler"
+    ours = {plugin.name: plugin for profile in profiles.all for plugin in profile.plugins}
+    for name, plugin in ours.items():
+        # Only the version counts: the same file may have another path there.
+        if name in theirs and not theirs[name].endswith(f" {plugin.version}"):
+            yield f"warning: the plugin {name} is {plugin.origin} here, and {theirs[name]} in the scheduler"
 
 
 # The objects

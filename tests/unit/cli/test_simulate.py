@@ -109,6 +109,37 @@ def test_the_pods_of_a_dump_are_idle(simulate):
     assert "as idle, without its" in simulate("--trace", "t.csv", "-f", DUMP)[2]
 
 
+def test_another_number_of_pods_keeps_the_capacity_of_a_dump(simulate):
+    Path("t.csv").write_text("arrival,duration,namespace,runtime,request.cpu\n" + "0,1,team-a,py,4\n" * 3)
+    starts = [start for start, _, _ in lives(simulate, "--trace", "t.csv", "-f", DUMP, "--pods", "2")]
+    assert starts == [0, 0, 1]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "starts"),
+    [("", [2, 14, 26]), ("--start-latency 500ms", [0.5, 11, 21.5]), ("--start-latency 0", [0, 10, 20])],
+)
+def test_the_start_latency_replaces_that_of_the_scenario(simulate, arguments, starts):
+    Path("s.yaml").write_text(HEAD + ONE_SLOT + THREE + "startLatency: 2s\n")
+    assert [start for start, _, _ in lives(simulate, "s.yaml", *arguments.split())] == starts
+
+
+def test_the_plugins_of_each_profile_are_named(simulate):
+    (line,) = simulate("s.yaml")[2].splitlines()
+    assert line.startswith("plugins with the default configuration: RuntimePodAvailability, RunAffinity, ")
+    only = {"disabled": ["*"], "enabled": ["RuntimePodAvailability"]}
+    more = {
+        "name": "own",
+        "runtimes": ["py"],
+        "plugins": only | {"enabled": [*only["enabled"], "MostLoaded"]},
+    }
+    Path("c.yaml").write_text(json.dumps({"plugins": only, "profiles": [more]}))
+    assert simulate("s.yaml", "--config", "c.yaml")[2].splitlines() == [
+        "plugins with c.yaml, profile default: RuntimePodAvailability",
+        "plugins with c.yaml, profile own: RuntimePodAvailability, MostLoaded",
+    ]
+
+
 def test_runs_in_a_namespace_without_pods_get_a_warning(simulate):
     Path("s.yaml").write_text(HEAD + ONE_SLOT + THREE.replace("10s", "10s, namespace: other"))
     code, _, errors = simulate("s.yaml")
@@ -183,7 +214,8 @@ def test_a_seed_gives_the_same_bytes_in_every_process(simulate):
         ("--trace t.csv --column arrival", "NAME=HEADER"),
         ("--trace t.csv --pods 100001", "not in the range 1<=x<=100000"),
         ("s.yaml --pods 2000000", "not in the range 1<=x<=100000"),
-        ("--trace t.csv -f s.yaml --pods 1", "leave out --pods"),
+        ("s.yaml --start-latency -1s", "'-1s' is not a duration"),
+        ("s.yaml --start-latency 2", "'2' is not a duration"),
     ],
 )
 def test_bad_input_is_refused_and_nothing_is_lost(simulate, arguments, said):

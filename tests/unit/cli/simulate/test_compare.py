@@ -159,7 +159,7 @@ def test_bad_input_is_one_line(run, old, new, arguments, said):
 def test_the_pods_that_are_needed_depend_on_the_configuration(run):
     line = "simulate --trace t.csv --capacity runs=4,cpu=2 --pods-for waitSeconds.p99<=2"
     out, err = run(line)
-    assert not err
+    assert [note.partition(":")[0] for note in err.splitlines()] == ["plugins with the default configuration"]
     assert "The Runtime default/py needs 3 Pods for waitSeconds.p99<=2." in out
     assert (rows(out)["2"], rows(out)["3"]) == (["no", "9", "0"], ["yes", "0", "0"])
     document = json.loads(run(f"{line} --config pack.yaml --runs-out runs.csv --html r.html -o json").out)
