@@ -278,7 +278,9 @@ class Scenario(Section):
     """The seed of random arrivals and durations, unless `--seed` is given."""
 
     start_latency: Time = 0
-    """The time from the placement of a Run to its start. The Run uses its capacity meanwhile."""
+    """The time from the placement of a Run to its start. The Run uses its capacity meanwhile. If this is
+    left out and a trace has real waits, it is estimated from them.
+    """
 
     dump: FileName | None = None
     """Manifests whose Runtime Pods are simulated as idle, relative to the scenario."""

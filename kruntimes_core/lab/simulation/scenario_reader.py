@@ -46,7 +46,7 @@ def read_scenario(path: str, note: Note, fleet: Fleet | None = None) -> Workload
         fleet=fleet,
         streams=streams,
         seed=scenario.seed,
-        start_latency=scenario.start_latency,
+        start_latency=scenario.start_latency if "start_latency" in scenario.model_fields_set else None,
         source_files=reader.files,
     )
 

@@ -7,14 +7,17 @@ sequence Python keeps from version to version.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
+from itertools import groupby
 from math import ceil, inf, log
+from operator import attrgetter
 from random import Random
 from typing import NamedTuple
 
 from kruntimes_core.lab.simulation.traces import Trace, read_trace
+from kruntimes_core.lab.simulation.traces.trace import NO_DURATION
 from kruntimes_core.lab.simulation.workload import Arrival, Pool, RunTemplate
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import LabelSet
@@ -147,6 +150,8 @@ class TraceStream(Stream):
     """The Runs of a trace. The stream's own values count where a row has none."""
 
     trace: Trace
+    spread: bool = False
+    """Whether the trace is a cluster's, whose times were cut to whole seconds; see `_spread`."""
 
     @classmethod
     def read(
@@ -165,12 +170,18 @@ class TraceStream(Stream):
             note(f"{path} has durations, so the given duration is not used")
         if not trace.has_durations and durations is None:
             note(f"{path} lacks durations, so such Runs take 2s: choose with --duration, or in the stream")
-        return cls(trace=trace, durations=durations or USUAL_DURATION)
+        spread = _is_cut_to_seconds(trace.arrivals(float))
+        return cls(trace=trace, durations=durations or USUAL_DURATION, spread=spread)
+
+    @property
+    def recorded(self) -> Sequence[Arrival]:
+        """Its rows as the file has them."""
+        return self.trace.arrivals(lambda: NO_DURATION)
 
     @property
     def random(self) -> bool:
         """Whether the seed matters."""
-        return not self.trace.has_durations and self.durations.random
+        return self.spread or (not self.trace.has_durations and self.durations.random)
 
     @property
     def pools(self) -> Collection[Pool]:
@@ -186,6 +197,8 @@ class TraceStream(Stream):
         """Its Runs, in order of time."""
         completed = cache(self._completed)
         rows = self.trace.arrivals(self._drawn_duration(seed))
+        if self.spread:
+            rows = _spread(rows, self._generator(seed, "arrivals"))
         for at, duration, name, template, timeout, real_wait in rows:
             if self.start + at < self.until:
                 limit = self.timeout if timeout is None else timeout
@@ -200,3 +213,25 @@ class TraceStream(Stream):
             labels=LabelSet({**own.labels, **row.labels}),
             affinity=own.affinity,
         )
+
+
+def _is_cut_to_seconds(rows: Sequence[Arrival]) -> bool:
+    """Durations do not count, since `kruntimes trace` estimates those of the Runs that have not ended."""
+    waits = [row.real_wait for row in rows if row.real_wait is not None]
+    return bool(waits) and not any(wait % 1 for wait in waits) and not any(row.at % 1 for row in rows)
+
+
+def _spread(rows: Sequence[Arrival], random: Random) -> list[Arrival]:
+    """The rows in the same order, each at a random time within its second. The first stays at 0.
+
+    With whole seconds, Runs would arrive at the very instant at which others end, and wait too little. Each
+    end moves with its Run's start, so the ends are spread too. The durations stay as they are: their mean is
+    right already, and a random part would only add to the error of each.
+    """
+    spread = [
+        row._replace(at=second + fraction)
+        for second, group in groupby(rows, attrgetter("at"))
+        for together in [list(group)]
+        for row, fraction in zip(together, sorted(random.random() for _ in together), strict=True)
+    ]
+    return [rows[0], *spread[1:]]

@@ -7,8 +7,10 @@ from dataclasses import dataclass, replace
 from operator import attrgetter
 
 from kruntimes_core.lab.simulation.fleet import Fleet
-from kruntimes_core.lab.simulation.streams import Stream
+from kruntimes_core.lab.simulation.start_latency import estimate_start_latency
+from kruntimes_core.lab.simulation.streams import Stream, TraceStream
 from kruntimes_core.lab.simulation.workload import Pool, Workload
+from kruntimes_core.model.messages import counted
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,8 +42,24 @@ class Workloads:
         return *self.source_files, *self.fleet.files
 
     def with_start_latency(self, given: float | None, note: Callable[[str], None]) -> Workloads:
-        """These workloads with the start latency that the user gave, if any."""
-        return self if given is None else replace(self, start_latency=given)
+        """With the given latency, else the scenario's, else an estimate if a trace has real waits.
+
+        note: tells the user of an estimate.
+        """
+        if given is not None:
+            return replace(self, start_latency=given)
+        if self.start_latency is not None:
+            return self
+        estimate = estimate_start_latency(
+            one.recorded for one in self.streams if isinstance(one, TraceStream)
+        )
+        if estimate is None:
+            return self
+        note(
+            f"estimated a start latency of {estimate.seconds:g}s from the real waits of"
+            f" {counted(estimate.runs, 'Run')}: choose another with --start-latency"
+        )
+        return replace(self, start_latency=estimate.seconds)
 
     def of(self, seed: int) -> Workload:
         """The workload of a seed. Runs of one instant arrive in the order of their streams."""
