@@ -224,7 +224,7 @@ def _is_cut_to_seconds(rows: Sequence[Arrival]) -> bool:
 def _spread(rows: Sequence[Arrival], random: Random) -> list[Arrival]:
     """The rows in the same order, each at a random time within its second. The first stays at 0.
 
-    With whole seconds, Runs would arrive at the very instant at which others end, and wait too little. Each
+    With whole seconds, Runs would arrive at the very instant at which others end, unlike in the cluster. Each
     end moves with its Run's start, so the ends are spread too. The durations stay as they are: their mean is
     right already, and a random part would only add to the error of each.
     """
