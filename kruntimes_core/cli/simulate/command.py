@@ -92,7 +92,7 @@ def simulate(
     """
     # Imported late: help needs neither YAML nor the engine.
     from kruntimes_core.cli.simulate.plugin_notes import plugin_lines, unused_dump_lines
-    from kruntimes_core.cli.simulate.running import simulate_once
+    from kruntimes_core.cli.simulate.running import simulate_once, tenant_label
     from kruntimes_core.framework.configuration import configuration_from
     from kruntimes_core.lab.simulation.fingerprint import fingerprint
     from kruntimes_core.lab.simulation.results import result_of
@@ -122,6 +122,7 @@ def simulate(
             drawn,
             targets,
             lambda one, description: simulate_once(one, configuration, plugin_files, description),
+            tenant_label([configuration], plugin_files),
         )
         workloads = replace(workloads, fleet=replace(workloads.fleet, pods=drawn.pods))
     else:

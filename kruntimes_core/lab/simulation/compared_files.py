@@ -47,12 +47,27 @@ class _OfRuns(_Part):
     bounded_slowdown: _Mean
 
 
+class _KnownWaits(_Part):
+    mean: _Number
+    p50: _Number
+    p95: _Number
+    p99: _Number
+    max: _Number
+
+
+class _RealWaits(_Part):
+    runs: Annotated[_Number, Field(ge=1)]
+    real: _KnownWaits
+    simulated: _KnownWaits
+
+
 class _OfRuntime(_OfRuns):
     runtime: str
 
 
 class _OfTenant(_OfRuns):
     tenant: str | None
+    real_waits: _RealWaits | None = None
 
 
 class _OfSize(_OfRuns):
@@ -69,6 +84,13 @@ class _Unplaced(_Part):
     message: str
 
 
+class _WithoutEffect(_Part):
+    profile: str
+    plugin: str | None
+    arguments: list[str]
+    message: str
+
+
 class _Result(_OfRuns):
     seconds: _Number = 0
     workload: dict[str, str] = {}
@@ -77,6 +99,9 @@ class _Result(_OfRuns):
     by_size: list[_OfSize] = []
     utilization: list[_Use] = []
     unplaced: list[_Unplaced] = []
+    real_waits: _RealWaits | None = None
+    tenant_label: str = ""
+    settings_without_effect: list[_WithoutEffect] = []
 
 
 def read_compared(path: str) -> Configuration | Document:

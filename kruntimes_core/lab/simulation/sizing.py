@@ -20,9 +20,9 @@ from kruntimes_core.lab.simulation.figures import (
     figures_of,
     figures_to_expect,
 )
-from kruntimes_core.lab.simulation.results import Document, simulation_document
+from kruntimes_core.lab.simulation.results import Document, simulation_document, tenant_label_of
 from kruntimes_core.lab.simulation.simulator import Simulator
-from kruntimes_core.lab.simulation.workload import MOST_PODS, Arrival, FleetPod, Pool, Workload
+from kruntimes_core.lab.simulation.workload import MOST_PODS, TENANT_LABEL, Arrival, FleetPod, Pool, Workload
 from kruntimes_core.model.messages import InputError, counted, quoted
 from kruntimes_core.model.pod import RuntimePod, nameless_order, typical_pods, undrained
 
@@ -48,13 +48,13 @@ def parse_target(written: str) -> Condition:
 
 
 def size_runtimes(
-    workload: Workload, conditions: Sequence[Condition], simulate: Simulate
+    workload: Workload, conditions: Sequence[Condition], simulate: Simulate, tenant_label: str = TENANT_LABEL
 ) -> tuple[Workload, Simulator, list[Document]]:
     """The workload with the Pods that were found, its simulation, and the answer for each Runtime.
 
     A Runtime keeps its Pods if no condition concerns it, or no number helps. Raises `InputError`.
     """
-    searches = _searches(workload, conditions, simulate)
+    searches = _searches(workload, conditions, simulate, tenant_label)
     found = {search.pool: search.fewest() for search in searches}
     pods = [one for one in workload.pods if found.get(_pool(one.pod)) is None]
     for search in searches:
@@ -64,7 +64,9 @@ def size_runtimes(
     return sized, together, [search.answer(found[search.pool], together) for search in searches]
 
 
-def _searches(workload: Workload, conditions: Sequence[Condition], simulate: Simulate) -> list[_Search]:
+def _searches(
+    workload: Workload, conditions: Sequence[Condition], simulate: Simulate, tenant_label: str
+) -> list[_Search]:
     arrivals: defaultdict[Pool, list[Arrival]] = defaultdict(list)
     pods: defaultdict[Pool, list[RuntimePod]] = defaultdict(list)
     for arrival in workload.arrivals:
@@ -75,7 +77,7 @@ def _searches(workload: Workload, conditions: Sequence[Condition], simulate: Sim
     for pool in sorted(arrivals):
         models = [FleetPod(replace(undrained(pod), unavailable=None)) for pod in typical_pods(pods[pool])]
         alone = replace(workload, arrivals=arrivals[pool], pods=models)
-        figures = figures_to_expect(alone)
+        figures = figures_to_expect(alone, tenant_label)
         known |= figures
         if own := [condition for condition in conditions if condition.figure in figures]:
             if not alone.pods:
@@ -165,6 +167,7 @@ class _Search:
         document = simulation_document(
             [run for run in simulator.runs if run.arrival.template.pool == self.pool],
             [change for change in simulator.capacity_changes if _pool(change.pod) == self.pool],
+            tenant_label_of([simulator.profiles]),
         )
         figures = figures_of(document)
         unmet = [

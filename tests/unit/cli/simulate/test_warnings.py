@@ -191,3 +191,24 @@ def test_the_table_the_page_and_the_comparison_show_real_beside_simulated(comman
     assert re.search(r"&lt;b&gt;</td><td>1</td>\s*<td>5m</td>", page.partition("Real mean")[2])
     out = command(f"compare default.yaml default.yaml {ON_TRACE} --start-latency 0")[1]
     assert "The mean wait of 2 Runs was 2m30s (p95 5m) in the cluster" in out
+
+
+def test_both_sides_of_a_comparison_and_the_conditions_follow_that_label(command):
+    enabling("FairShare", "tenantLabel: team")
+    code, out, _ = command(
+        f"compare default.yaml c.yaml {ON_TRACE} --fail-if byTenant[blue].runs.placed<2 -o json"
+    )
+    comparison = json.loads(out)
+    assert (code, comparison["warnings"]) == (0, [])
+    assert [comparison["figures"]["byTenant[blue].runs.total"][side] for side in "ab"] == [2, 2]
+    (answer,) = result(command, "--config c.yaml --pods-for byTenant[blue].waitSeconds.max<=0")["podsFor"]
+    assert (answer["pods"], answer["met"]) == (3, True)
+
+
+@pytest.mark.parametrize(
+    "damage", [{"realWaits": {"runs": 0}}, {"settingsWithoutEffect": [{}]}, {"tenantLabel": None}]
+)
+def test_a_saved_result_with_a_damaged_key_is_refused(command, damage):
+    Path("r.json").write_text(json.dumps(result(command, "") | damage))
+    code, _, errors = command("compare r.json r.json")
+    assert (code, next(iter(damage)) in errors) == (2, True)
