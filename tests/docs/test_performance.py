@@ -8,7 +8,7 @@ from kruntimes_core.cli.bench.command import bench
 from kruntimes_core.cli.bench.report import settings_of
 from kruntimes_core.cli.main import app
 from kruntimes_core.lab.bench.engine.workloads import WORKLOADS
-from tests.docs.pages import first_column, page, rows
+from tests.docs.pages import page, rows
 
 PAGE = page("docs/performance.md").text
 
@@ -25,21 +25,46 @@ def test_a_command_is_understood(arguments: str) -> None:
             settings_of(context.params).load.check()
 
 
-def test_a_measurement_changes_the_figures_and_nothing_else() -> None:
-    spread = {"median": 0.002, "lowest": 0.001, "highest": 0.03}
+def report(median: float) -> figures.Report:
+    spread = {"median": median, "lowest": median / 2, "highest": median * 15}
     keys = [key for key, _ in figures.LATENCY_COLUMNS + figures.BACKLOG_COLUMNS]
     names = ["decide", "whole", "a Pod", *figures.SIMULATED.values()]
-    report = {
+    return {
         "summary": dict.fromkeys([*keys, "residentBytes"], spread),
         "workloads": [{"figures": [{"name": name, **spread} for name in names]}],
         "machine": {"processors": 7},
         "server": {"version": "v1.37.2"},
     }
-    reports = dict.fromkeys(figures.COMMANDS, report)
+
+
+def test_each_headline_has_the_figure_of_its_own_command_and_keeps_its_conditions() -> None:
+    # No real measurement gives these values, so every row of the table changes.
+    medians = {
+        figures.BACKLOG: 7_001,
+        figures.LARGE_BACKLOG: 5_001,
+        figures.ROUNDS_OF_STEADY: 0.002,
+        figures.DECISION: 11,
+        figures.NEW_REQUEST: 12,
+        figures.BURST: 13e6,
+        figures.MEMORY: 99_000,
+    }
     readme = page("README.md").text
-    headlines = figures.with_headlines(readme, reports)
-    assert "| 2.0 ms at the median, 2.0 ms at p99 |" in headlines
-    assert first_column(headlines) == first_column(readme)
+    written = figures.with_headlines(readme, {command: report(one) for command, one in medians.items()})
+    changed = [(old, new) for old, new in zip(rows(readme), rows(written), strict=True) if old != new]
+    assert [new[1] for _, new in changed] == [
+        "7,001 Runs a second",
+        "5,001 Runs a second",
+        "2.0 ms at the median, 2.0 ms at p99",
+        "11 µs",
+        "12 µs",
+        "13 MB",
+        "99 kB",
+    ]
+    assert all((old[0], old[2]) == (new[0], new[2]) for old, new in changed)
+
+
+def test_a_measurement_changes_the_figures_and_nothing_else() -> None:
+    reports = dict.fromkeys(figures.COMMANDS, report(0.002))
     written = figures.rewritten(PAGE, reports)
     assert "| 50 Runs at once, 2 Pods | 2.0 (1.0 to 30) |" in written
     assert "\nHardware: 7 CPUs (" in written

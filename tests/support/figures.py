@@ -30,8 +30,10 @@ NAMESPACES = 50
 STEADY = "--mode open --rate 40 --seconds 10 --duration 500ms"
 ROUNDS_OF_STEADY = f"{STEADY} --repeat 3"
 DECISION = "engine --workload placements --waiting 0"
+NEW_REQUEST = "engine --workload new-states --waiting 0"
 BURST = "--mode burst --runs 50 --pods 2 --repeat 3"
 BACKLOG = "--runs 1000 --repeat 3"
+LARGE_BACKLOG = "--runs 5000 --pods 500"
 SPREAD = f"--runs 1000 --namespaces {NAMESPACES} --pods {NAMESPACES}"
 MEMORY = "engine --workload memory --pods 5000 --known 90000 --waiting 10000 --repeat 1"
 HEARTBEAT = "engine --workload heartbeats --waiting 0"
@@ -47,14 +49,14 @@ LATENCIES = {
 BACKLOGS = {
     "1,000 Runs, 20 Pods": BACKLOG,
     f"1,000 Runs in {NAMESPACES} namespaces": SPREAD,
-    "5,000 Runs, 500 Pods": "--runs 5000 --pods 500",
+    "5,000 Runs, 500 Pods": LARGE_BACKLOG,
 }
 DECISIONS = {
     "among 1,000 Pods": DECISION,
     "among 5,000 Pods": "engine --workload placements --waiting 0 --pods 5000 --known 25000",
     "1,000 Pods, required affinity": "engine --workload affinity --waiting 0",
     "1,000 Pods, preferred affinity": "engine --workload preferences --waiting 0",
-    "1,000 Pods, a request not seen before": "engine --workload new-states --waiting 0",
+    "1,000 Pods, a request not seen before": NEW_REQUEST,
 }
 FREED_SLOT = "engine --workload freed-slot --waiting 10000"
 COMPETING = "--config docs/examples/bench-tenants.yaml"
@@ -77,7 +79,7 @@ SIMULATED = {
 # A column is its key in the report, and the factor to its unit.
 CPU = ("processorSecondsPerRun", 1_000)
 LATENCY_COLUMNS = [("p50Seconds", 1_000), ("p99Seconds", 1_000), CPU]
-BACKLOG_COLUMNS = [("perSecond", 1), ("shareOfCeiling", 100), ("firstSeconds", 1), CPU]
+BACKLOG_COLUMNS = [("perSecond", 1), ("firstSeconds", 1), CPU]
 
 
 def measured(*, tiny: bool) -> dict[str, Report]:
@@ -130,24 +132,37 @@ def rewritten(page: str, reports: Mapping[str, Report]) -> str:
         _memory(reports),
         _simulated(reports[SIMULATION]),
     ]
-    bodies = ["".join(f"| {' | '.join(row)} |\n" for row in table) for table in tables]
+    bodies = [_lines(table) for table in tables]
     page = re.sub(r"(<!-- measured -->\n\n.*\n.*\n)(?:\|.*\n)*", lambda found: found[1] + bodies.pop(0), page)
     return re.sub(r"(?m)^Hardware: .*", lambda _: _hardware(reports[BACKLOG]), page)
 
 
 def with_headlines(readme: str, reports: Mapping[str, Report]) -> str:
-    """The README with these figures in the table of its section "Figures"."""
-    backlog, steady = (reports[one]["summary"] for one in (BACKLOG, ROUNDS_OF_STEADY))
-    rate, share = backlog["perSecond"]["median"], min(backlog["shareOfCeiling"]["median"], 1)
+    """The README with these figures, and the conditions of each, in the table of its section "Figures"."""
+    small, large = (reports[one]["summary"]["perSecond"]["median"] for one in (BACKLOG, LARGE_BACKLOG))
+    steady = reports[ROUNDS_OF_STEADY]["summary"]
     p50, p99 = (_number(steady[key]["median"] * 1_000) for key in ("p50Seconds", "p99Seconds"))
+    cached, new = (_number(_figure(reports[one], "decide")["median"]) for one in (DECISION, NEW_REQUEST))
     base, run = _megabytes(reports[BURST]), _figure(reports[MEMORY], "a Run")["median"] / 1_000
-    table = (
-        f"| a backlog is placed at | {rate:,.0f} Runs a second, {share:.0%} of what this API server takes |\n"
-        f"| from creation to bind, at 40 Runs a second | {p50} ms at the median, {p99} ms at p99 |\n"
-        f"| a decision among 1,000 Pods | {_figure(reports[DECISION], 'decide')['median']:,.0f} µs |\n"
-        f"| memory | {base:,.0f} MB, and {run:.1f} kB for each stored Run |\n"
-    )
+    rows = [
+        ("placing a backlog of 1,000 Runs on 20 Pods", f"{_number(small)} Runs a second", "real"),
+        ("placing a backlog of 5,000 Runs on 500 Pods", f"{_number(large)} Runs a second", "real"),
+        (
+            "from creation to bind, at 40 Runs a second on 20 Pods",
+            f"{p50} ms at the median, {p99} ms at p99",
+            "real",
+        ),
+        ("a decision among 1,000 Pods, for a request whose results are cached", f"{cached} µs", "none"),
+        ("a decision among 1,000 Pods, for a new request", f"{new} µs", "none"),
+        ("memory of the scheduler with 50 Runs and 2 Pods", f"{_number(base)} MB", "real"),
+        ("memory for each stored Run, if 70 % of the Runs have ended", f"{_number(run)} kB", "none"),
+    ]
+    table = _lines(rows)
     return re.sub(r"(## Figures\n(?s:.*?)\| --- .*\n)(?:\|.*\n)*", lambda found: found[1] + table, readme)
+
+
+def _lines(rows: Iterable[Sequence[str]]) -> str:
+    return "".join(f"| {' | '.join(row)} |\n" for row in rows)
 
 
 def _megabytes(report: Report) -> float:

@@ -98,13 +98,13 @@ class StayType(DurationType):
 )
 @click.option("--config", metavar="FILE", help="The configuration of kruntimes scheduler.")
 @number_option(
-    "--repeat", kind=_AT_LEAST_ONE, default=1, about="Rounds; the ceiling is measured between them."
+    "--repeat", kind=_AT_LEAST_ONE, default=1, about="Rounds; the reference rate is measured between them."
 )
 @number_option(
     "--ceiling-patches",
     kind=_AT_LEAST_ONE,
     default=500,
-    about="Bare patches that measure, before and after each round, how many the API server takes.",
+    about="Bare patches that measure the reference rate before and after each round.",
 )
 @number_option("--in-flight", kind=Count(1, 128), default=32, about="Bare patches at a time.")
 @number_option(
@@ -141,8 +141,8 @@ def bench(ctx: click.Context, /, window: float, form: str, html: str | None, **o
     """Load a scheduler on a real API server, and judge it from outside.
 
     The bench can measure any program that binds Runs. It observes the Runs with its own watch and one clock.
-    It reports rates as a share of the bare patches that the same API server takes in the same minutes. It
-    creates its own namespaces, and deletes them at the end.
+    For comparison it reports a reference rate of bare status patches on the same API server, which a
+    scheduler can exceed. It creates its own namespaces, and deletes them at the end.
 
     Exit codes: 0 every Run was placed and every rule was kept, 1 otherwise, 2 the bench cannot measure.
     """

@@ -94,8 +94,8 @@ def _milliseconds(seconds: float) -> str:
 
 ROWS: Mapping[str, tuple[str, Callable[[float], str]]] = {
     "perSecond": ("placements a second", lambda value: f"{value:.1f}"),
-    "ceilingPerSecond": ("bare patches a second: the ceiling", lambda value: f"{value:.1f}"),
-    "shareOfCeiling": ("share of the ceiling", lambda value: f"{value:.0%}"),
+    "ceilingPerSecond": ("reference rate, bare patches a second", lambda value: f"{value:.1f}"),
+    "shareOfCeiling": ("placements to the reference rate", lambda value: f"{value:.0%}"),
     "p50Seconds": ("latency p50", _milliseconds),
     "p95Seconds": ("latency p95", _milliseconds),
     "p99Seconds": ("latency p99", _milliseconds),

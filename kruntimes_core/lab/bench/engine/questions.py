@@ -1,4 +1,8 @@
-"""For how long a question about a long queue keeps the scheduler from placing Runs: its longest step."""
+"""For how long a question about a long queue keeps the scheduler from placing Runs: its longest step.
+
+The target is at most 10 ms. A step includes any garbage collection that happens during it. The queue has
+twenty times `--waiting` Runs, and `why` is asked about the last of them.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""What a simulated Run costs: in time beside a placement, with ten times the Runs, and in memory."""
+"""What a simulated Run costs: in time beside a placement, with ten times the Runs, and in memory.
+
+The targets are these. A simulated Run takes at most 1.5 times as long as a whole placement, and `--waiting 0`
+makes that comparison strictest. Ten times the Runs take at most 12 times as long, also if nearly all of them
+wait. An ended Run takes less than 1,000 bytes.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Whether a freed slot costs more when the waiting Runs are of many kinds than when they are of few."""
+"""Whether a freed slot costs more when the waiting Runs are of many kinds than when they are of few.
+
+The target is that "many to few" is at most 3. In the cases called "requests" the Runs request different
+amounts of memory and the Pods lack slots, whereas with "scarce memory" the Pods have slots but lack memory.
+`CrowdedCluster` describes the case in which the timeouts differ.
+"""
 
 from __future__ import annotations
 

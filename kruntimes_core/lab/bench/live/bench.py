@@ -131,7 +131,7 @@ async def _cleaned(cluster: LoadedCluster, seconds: float, tell: Tell) -> AsyncI
 
 
 class _Bench:
-    """The ceiling, a round, the ceiling, a round, ... and the ceiling."""
+    """Runs the rounds, and measures the reference rate before and after each."""
 
     def __init__(
         self, settings: BenchSettings, cluster: LoadedCluster, ceiling: Ceiling, folder: Path, tell: Tell
@@ -219,10 +219,10 @@ class _Bench:
     async def _measure_ceiling(self) -> None:
         samples = await self._ceiling.measure(alone=not self._settings.external)
         self._samples.append(samples)
-        self._tell(f"the API server takes {harmonic_mean(samples):.0f} bare patches a second")
+        self._tell(f"the reference rate is {harmonic_mean(samples):.0f} bare patches a second")
 
     async def _measure_round(self, number: int) -> None:
-        """A round, the ceiling after it, and their figures."""
+        """A round, the reference rate after it, and their figures."""
         gc.collect()
         # Keep the collector from scanning existing objects during the measurement.
         gc.freeze()

@@ -1,4 +1,9 @@
-"""The API server's own throughput: bare patches shaped like a bind, with no scheduling.
+"""The reference rate: how fast the API server accepts bare patches, which are binds without any scheduling.
+
+The client has as many requests in flight and as many watches open as a scheduler. Still, the rate is no upper
+bound: it is measured at other moments than a round, by another client, and in samples so short that their
+start and end, when fewer requests are in flight, count. The name "ceiling" stays because released JSON keys
+and a flag have it.
 
 The patches go to ended Runs that resemble those of the load, in the same namespaces. So schedulers ignore
 them, and the same objects serve before, between and after the loads.
@@ -26,13 +31,13 @@ _IN_TURN = 16
 """How many Runs take turns for each patch in flight.
 
 A bind patches a Run that was left alone for a while. To patch one that was patched a moment ago takes an API
-server with etcd a sixth longer, so a few Runs alone would show too low a ceiling.
+server with etcd a sixth longer, so a few Runs alone would show too low a rate.
 """
 _WATCH_SECONDS = 600
 
 
 class Ceiling:
-    """Measures it, again and again, on the same Runs."""
+    """Measures the reference rate, again and again, on the same Runs."""
 
     def __init__(self, cluster: LoadedCluster, transport: Transport, patches: int, in_flight: int) -> None:
         """transport: for watches. patches: in one measurement. in_flight: at a time."""

@@ -169,7 +169,7 @@ class BenchSettings:
     repeat: int = 1
     ceiling_patches: int = 500
     in_flight: int = 32
-    """Patches of the ceiling at a time."""
+    """How many patches are in flight while the reference rate is measured."""
     patience_seconds: float = 60.0
     """A round ends if nothing is placed for this long."""
     anywhere: bool = False

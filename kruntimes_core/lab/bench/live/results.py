@@ -92,7 +92,7 @@ class Results:
     in_flight: int
     rounds: Sequence[RoundResult]
     ceiling: Sequence[Sequence[float]]
-    """The samples of each measurement of the ceiling."""
+    """The samples of each measurement of the reference rate."""
     violations: Sequence[Violation]
     gaps: int
     """How often the bench's watches missed something, so that the judgement is incomplete."""
@@ -166,6 +166,11 @@ def round_of(
     waited: all Runs existed before the scheduler could begin, so their wait counts from then, and start-up is
     not charged to placements. own_versions: versions that the scheduler did not write. ceiling: bare patches
     a second, in samples before and after the round, `in_flight` at a time.
+
+    The CPU time for a Run counts from the first placement if the Runs waited, and otherwise from the first
+    Run, to the last placement. So the lower the rate is, the more of it goes to heartbeats and other events.
+    A latency is too long if the bench saw the placement late, and too short if it saw the creation late.
+    It is 0 if the bench received both together.
     """
     released, first, last = round_.released, round_.first, round_.last
     if released is None or last is None:
