@@ -42,6 +42,8 @@ __all__ = ["ClusterAccess", "PageError", "SchedulerUnreachableError"]
 T = TypeVar("T")
 _PAGE_SECONDS = 60.0
 _LONGEST_PROBLEM = 500
+_NOT_FOUND_IN_GO = "404 page not found\n"
+"""What an API server or the Go scheduler responds if the user gave its port by mistake."""
 
 
 class ClusterAccess:
@@ -178,7 +180,7 @@ def _document(address: str, path: str, query: Mapping[str, str]) -> Any:
         connection.request("GET", f"{path}?{urlencode(query)}")
         response = connection.getresponse()
         text = response.read().decode(errors="replace")
-    if text == NO_SUCH_PAGE:
+    if text in (NO_SUCH_PAGE, _NOT_FOUND_IN_GO):
         raise HTTPException("there is no such page: name the debug port, or upgrade the scheduler")
     if response.status != 200 and response.headers.get_content_type() == "text/plain":
         raise PageError(response.status, " ".join(text.split())[:_LONGEST_PROBLEM])

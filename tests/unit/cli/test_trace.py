@@ -95,10 +95,13 @@ def test_the_real_wait_is_known_for_a_first_attempt_that_has_started(trace):
 def test_the_trace_is_simulated_as_it_is(trace, tmp_path, capsys):
     _, out, _ = trace([run("instant", 0, 0, 0), run("done", 0, 1, 5), run("runs", 1, 5), run("waits", 2)])
     (tmp_path / "t.csv").write_text(out)
-    fleet = ["--pods", "1", "--capacity", "runs=1"]
+    fleet = ["--pods", "1", "--capacity", "runs=1", "--start-latency", "0"]
     assert main(["simulate", "--trace", str(tmp_path / "t.csv"), *fleet, "-o", "json"]) == 0
     document = json.loads(capsys.readouterr().out)
-    assert (document["runs"]["placed"], document["waitSeconds"]["max"]) == (4, 4)
+    assert document["runs"]["placed"] == 4
+    assert document["realWaits"]["runs"] == 3
+    # The last Run waits for 4 s in whole seconds. Its arrival and that of another each move by less than one.
+    assert 3 < document["waitSeconds"]["max"] < 5
 
 
 # Words that mean something to the reader, among others that Kubernetes allows.

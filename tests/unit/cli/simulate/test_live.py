@@ -226,6 +226,12 @@ def test_without_the_scheduler_the_configuration_must_be_given(command, refusing
     command(f"{line} {refusing} --config defaults.yaml")
 
 
+def test_the_port_of_the_api_server_is_recognised_as_a_wrong_one(command, kubeconfig):
+    address = yaml.safe_load(kubeconfig.read_text())["clusters"][0]["cluster"]["server"].partition("//")[2]
+    errors = command(f"simulate --live --debug-address {address}", 2)[1]
+    assert f"of the scheduler at {address}: there is no such page: name the debug port" in errors
+
+
 def test_a_plugin_that_only_the_scheduler_has_is_named(command):
     errors = command("simulate --live", 2)[1]
     assert errors.startswith("error: the scheduler uses 1 plugin that this machine lacks: Closed (")
