@@ -95,6 +95,7 @@ def simulate(
     from kruntimes_core.cli.simulate.running import simulate_once, tenant_label
     from kruntimes_core.framework.configuration import configuration_from
     from kruntimes_core.lab.simulation.fingerprint import fingerprint
+    from kruntimes_core.lab.simulation.fleet import lacking_resources
     from kruntimes_core.lab.simulation.results import result_of
     from kruntimes_core.lab.simulation.sizing import parse_target, size_runtimes
     from kruntimes_core.lab.simulation.traces import write_runs
@@ -117,6 +118,7 @@ def simulate(
         rules = rules if config else [SCHEDULERS, *rules]
     outputs = checked_outputs({"--runs-out": runs_out, "--html": html}, [*workloads.files, *rules])
     drawn = workloads.of(workloads.seed)
+    print_notes(lacking_resources(drawn))
     if targets:
         drawn, simulator, answers = size_runtimes(
             drawn,
@@ -130,7 +132,8 @@ def simulate(
     print_notes(plugin_lines(simulator.engine.profiles, whose))
     if config is None:
         print_notes(unused_dump_lines(simulator.engine.profiles, workloads.fleet.dumped_plugins))
-    document = result_of(simulator) | {"workload": fingerprint(drawn), "podsFor": answers}
+    document = result_of(simulator, other_pods=workloads.other_pods or bool(targets))
+    document |= {"workload": fingerprint(drawn), "podsFor": answers}
     # The files first: the reader of the output may go away.
     if runs_out is not None:
         write_runs(str(outputs["--runs-out"]), simulator.runs)

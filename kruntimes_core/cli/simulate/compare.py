@@ -118,7 +118,10 @@ def compare(
         elif seeds:
             print_note("--seeds has no effect: the workload has no randomness")
         results = _simulated((a, b), workloads, drawn or [workloads.seed], conditions, plugin_files)
-    document = comparison_document(Side(files[0], results[0]), Side(files[1], results[1]), conditions, drawn)
+    other_pods = workloads is not None and workloads.other_pods
+    document = comparison_document(
+        Side(files[0], results[0]), Side(files[1], results[1]), conditions, drawn, other_pods=other_pods
+    )
     _show(document, form, saved=isinstance(a, dict))
     return Exit.ANSWER_IS_NO if any(check["failed"] for check in document["failIf"]) else Exit.DONE
 
@@ -150,6 +153,7 @@ def _simulated(
     from kruntimes_core.cli.simulate.running import started, tenant_label
     from kruntimes_core.lab.simulation.conditions import check_groups
     from kruntimes_core.lab.simulation.figures import figures_to_expect
+    from kruntimes_core.lab.simulation.fleet import lacking_resources
     from kruntimes_core.lab.simulation.results import result_of
 
     results: list[list[Document]] = [[], []]
@@ -167,6 +171,7 @@ def _simulated(
 
     # Both sides are grouped by one label, or their rows could not be compared.
     first, label = workloads.of(seeds[0]), tenant_label(configurations, plugin_files)
+    print_notes(lacking_resources(first))
     # Find a mistyped group before a long simulation. With more seeds, a later one may have it.
     if len(seeds) == 1 and any(one.figure.grouping for one in conditions):
         check_groups(conditions, figures_to_expect(first, label))

@@ -61,7 +61,7 @@ class WorkloadOptions(NamedTuple):
             workloads = read_scenario(str(EXAMPLE) if scenario is None else scenario, note, dump)
         if self.pods or self.capacity or not workloads.fleet.pods:
             equal = workloads.fleet.of_equal_pods(workloads.pools, self.pods, self.capacity, note)
-            workloads = replace(workloads, fleet=equal)
+            workloads = replace(workloads, fleet=equal, other_pods=dump is not None)
             if dump is not None:
                 note(f"replacing them with {counted(len(equal.pods), 'equal Pod')} without labels")
         workloads.fleet.note_missing(workloads.pools, note)

@@ -47,14 +47,18 @@ class PairedFigure:
 
 
 def comparison_document(
-    a: Side, b: Side, conditions: Sequence[Condition], seeds: Sequence[int] = ()
+    a: Side, b: Side, conditions: Sequence[Condition], seeds: Sequence[int] = (), *, other_pods: bool = False
 ) -> Document:
-    """seeds: empty if chance has no part. Raises `InputError` for a condition on an unknown group."""
+    """Raises `InputError` for a condition on an unknown group.
+
+    seeds: empty if chance has no part. other_pods: as for `result_of`.
+    """
     differences = _differences(*([figures_of(one) for one in side.documents] for side in (a, b)))
     check_groups(conditions, differences)
     other = _other_workload(a.documents[0], b.documents[0])
     # B is the change, so only A can stand for what ran in the cluster.
     real, of_tenants = _real_waits(a)
+    placed = round(fmean(one["runs"]["placed"] for one in a.documents))
     return {
         "apiVersion": COMPARISON_API_VERSION,
         "a": _side(a),
@@ -68,7 +72,7 @@ def comparison_document(
             *_other_tenants(a.documents[0], b.documents[0]),
             *_unplaced_warnings(a, b),
             *_setting_warnings(a, b),
-            *(f"A: {line}" for line in real_wait_warnings(real, of_tenants)),
+            *(f"A: {line}" for line in real_wait_warnings(None if other_pods else real, of_tenants, placed)),
         ],
         "figures": {str(figure): _figure(difference) for figure, difference in differences.items()},
         "failIf": [_verdict(condition, differences) for condition in conditions],

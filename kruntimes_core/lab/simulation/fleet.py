@@ -18,10 +18,11 @@ from kruntimes_core.lab.simulation.workload import (
     MOST_PODS,
     FleetPod,
     Pool,
+    Workload,
     equal_pods,
 )
 from kruntimes_core.model.decode import Decoder
-from kruntimes_core.model.messages import InputError, counted, plural
+from kruntimes_core.model.messages import InputError, counted, plural, similar_object
 from kruntimes_core.model.pod import DEFAULT_RUNS, RuntimePod, typical_pods
 from kruntimes_core.model.quantity import capacity_amount
 from kruntimes_core.model.workspace import Workspace
@@ -32,6 +33,7 @@ Note = Callable[[str], None]
 # As in `kruntimes dev`.
 _USUAL_PODS = 3
 _USUAL_CAPACITY = {"runs": 4, "cpu": 8}
+_MOST_LACKING = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,6 +106,31 @@ class Fleet:
             nodes = cycle([pod.node for pod in known] or [None])
             pods += [FleetPod(replace(one.pod, node=next(nodes))) for one in equal]
         return replace(self, pods=pods)
+
+
+def lacking_resources(workload: Workload) -> list[str]:
+    """A warning for each of the first few resources that Runs request and no Pod of their Runtime offers."""
+    offered: defaultdict[Pool, set[str]] = defaultdict(set)
+    for one in workload.pods:
+        offered[one.pod.namespace, one.pod.runtime].update(one.pod.capacity)
+    lacking: dict[str, Pool] = {}
+    for template in {id(one.template): one.template for one in workload.arrivals}.values():
+        if template.pool in offered:  # `Fleet.note_missing` tells of Runs that have no Pod at all
+            for resource in set(template.request) - offered[template.pool]:
+                lacking.setdefault(resource, template.pool)
+    return [
+        _lacking_line(resource, pool, offered[pool])
+        for resource, pool in sorted(lacking.items())[:_MOST_LACKING]
+    ]
+
+
+def _lacking_line(resource: str, pool: Pool, offered: set[str]) -> str:
+    similar = similar_object(resource, offered)
+    hint = f" (they offer {similar}: did you mean the same resource?)" if similar else ""
+    return (
+        f"warning: Runs request {resource}, which no Pod of the Runtime {'/'.join(pool)} offers{hint}:"
+        " choose what the Pods offer with --capacity"
+    )
 
 
 def read_dump(filenames: Sequence[str], note: Note) -> Fleet:

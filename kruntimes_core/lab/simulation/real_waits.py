@@ -14,16 +14,32 @@ _LEAST_SECONDS = 0.25
 """A smaller difference of the means does not matter to anybody, however many Runs show it."""
 _LEAST_RUNS_OF_TENANT = 20
 """The mean wait of fewer Runs depends too much on the order in which they happened to start."""
+_MOST_WITHOUT_REAL_WAIT = 0.1
+"""As a share of the placed Runs. A busy cluster always has a few Runs that have only just arrived."""
 _ADVICE = (
     "unless you changed the configuration or the Pods on purpose, check that they and the start latency are"
     " those of the cluster"
 )
 
 
-def real_wait_warnings(overall: _Part | None, tenants: Mapping[str | None, _Part]) -> list[str]:
-    """At most one line. overall, tenants: the `realWaits` of all Runs, and of each tenant that has some."""
-    if overall is None:
+def real_wait_warnings(overall: _Part | None, tenants: Mapping[str | None, _Part], placed: int) -> list[str]:
+    """At most one line.
+
+    overall, tenants: the `realWaits` of all Runs, and of each tenant that has some.
+    placed: how many Runs the simulation placed, with or without a real wait.
+    """
+    if overall is None or not (lines := _difference(overall, tenants)):
         return []
+    # While Runs still queue, those that have started are the lucky ones, so their mean is too low.
+    if (without := placed - overall["runs"]) > _MOST_WITHOUT_REAL_WAIT * placed:
+        return [
+            f"no real wait is known for {without} of {placed} Runs, and the real waits are only of those that"
+            " had started, so they say little about the simulation: if Runs still queue, try again later"
+        ]
+    return lines
+
+
+def _difference(overall: _Part, tenants: Mapping[str | None, _Part]) -> list[str]:
     if _differ(overall, overall["real"]["mean"]):
         return [_line(overall, "")]
     # Another order of the queue moves waits from one tenant to another, and may leave their mean as it was.

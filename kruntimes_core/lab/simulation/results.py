@@ -26,20 +26,22 @@ _MOST_SIZES = 16
 """With more different requests than this, each amount is rounded up to a power of two."""
 
 
-def result_of(simulator: Simulator, tenant_label: str | None = None) -> Document:
+def result_of(simulator: Simulator, tenant_label: str | None = None, *, other_pods: bool = False) -> Document:
     """The document of a simulation that has ended, with the warnings about it.
 
     tenant_label: by default that of its own plugins. The two sides of a comparison need the same one.
+    other_pods: the user has changed the Pods on purpose, so the waits need not agree with the real ones.
     """
     label = tenant_label or tenant_label_of([simulator.profiles])
     document = simulation_document(simulator.runs, simulator.capacity_changes, label)
     idle = settings_without_effect(simulator.workload, simulator.profiles)
+    real = None if other_pods else document["realWaits"]
     return document | {
         "startLatencySeconds": round(float(simulator.workload.start_latency), _DIGITS),
         "settingsWithoutEffect": idle,
         "warnings": [
             *setting_lines([one["message"] for one in idle]),
-            *real_wait_warnings(document["realWaits"], real_waits_by_tenant(document)),
+            *real_wait_warnings(real, real_waits_by_tenant(document), document["runs"]["placed"]),
         ],
     }
 

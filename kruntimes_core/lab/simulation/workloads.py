@@ -25,6 +25,8 @@ class Workloads:
     """None if nobody has set it; Runs then start at once."""
     source_files: Sequence[str] = ()
     """The scenario and the traces."""
+    other_pods: bool = False
+    """Whether the user has replaced the Pods of a cluster, to see what others would do."""
 
     @property
     def random(self) -> bool:

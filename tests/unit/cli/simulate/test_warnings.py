@@ -2,11 +2,15 @@
 
 import json
 import re
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
 from kruntimes_core.cli.main import main
+from kruntimes_core.lab.simulation.workload import equal_pods
+from kruntimes_core.model.encode import encode_pod
+from kruntimes_core.model.pod import PodObservation
 
 TRACE = """\
 arrival,duration,request.cpu,label.tenant,label.team,runtime
@@ -212,3 +216,42 @@ def test_a_saved_result_with_a_damaged_key_is_refused(command, damage):
     Path("r.json").write_text(json.dumps(result(command, "") | damage))
     code, _, errors = command("compare r.json r.json")
     assert (code, next(iter(damage)) in errors) == (2, True)
+
+
+@pytest.mark.parametrize(
+    ("line", "warns"),
+    [
+        ("simulate -f pods.yaml", True),
+        ("simulate --pods 8", True),  # without a dump, --pods describes the cluster
+        ("simulate -f pods.yaml --pods 8", False),
+        ("simulate -f pods.yaml --capacity runs=8", False),
+        ("simulate --pods-for waitSeconds.max<=1", False),
+        ("compare default.yaml default.yaml -f pods.yaml", True),
+        ("compare default.yaml default.yaml -f pods.yaml --pods 8", False),
+    ],
+)
+def test_pods_that_were_changed_on_purpose_get_both_waits_and_no_warning(command, line, warns):
+    Path("t.csv").write_text("arrival,duration,real_wait\n0,100,0\n10,100,300\n")
+    (one,) = equal_pods(("default", "py"), 1, {"runs": 2})
+    now = datetime(2026, 1, 1, tzinfo=UTC)
+    Path("pods.yaml").write_text(json.dumps(encode_pod(PodObservation(pod=one.pod, probed_at=now), now)))
+    _, out, errors = command(f"{line} --trace t.csv --start-latency 0 -o json")
+    assert json.loads(out)["realWaits"]["real"]["mean"] == 150
+    assert ("but was 150s in the cluster" in errors) == warns
+
+
+@pytest.mark.parametrize("name", ["simulate", "compare default.yaml default.yaml"])
+def test_a_resource_that_no_pod_offers_is_named(command, name):
+    def notes(options):
+        return [
+            line for line in command(f"{name} --trace t.csv {options}")[2].splitlines() if "request " in line
+        ]
+
+    assert notes("--capacity runs=4,cpu=8") == []
+    assert notes("--capacity runs=4,cpus=8") == [
+        "warning: Runs request cpu, which no Pod of the Runtime default/py offers (they offer cpus: did you"
+        " mean the same resource?): choose what the Pods offer with --capacity"
+    ]
+    Path("t.csv").write_text("arrival,duration,request.memory\n0,1,1Gi\n0,1,2Gi\n")
+    (line,) = notes("")
+    assert "request memory, which no Pod of the Runtime default/py offers: choose" in line

@@ -95,3 +95,13 @@ def test_a_result_of_an_earlier_release_compares_with_a_new_one():
     assert (comparison["realWaits"], comparison["warnings"]) == (None, [])
     (line,) = compared([new], [new | {"tenantLabel": "team"}])["warnings"]
     assert line.startswith("the tenants of A are by the label tenant, and those of B by team")
+
+
+@pytest.mark.parametrize(
+    ("queued", "start"), [(2, "the mean wait is 9s"), (3, "no real wait is known for 3 of 21 Runs")]
+)
+def test_runs_that_still_queue_are_named_as_the_cause_of_a_difference(queued, start):
+    result = simulated(runs(*[1] * 18, *[None] * queued), latency=9)
+    (line,) = result["warnings"]
+    assert line.startswith(start)
+    assert compared([result], [result])["warnings"] == [f"A: {line}"]
