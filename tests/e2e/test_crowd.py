@@ -4,7 +4,7 @@ Two schedulers take turns on one API server. One has the crowd in its namespace,
 is suspended outside its turns, so that no texts are written during the other's. Short turns expose both to
 the same noise of the machine, and to the same periodic work of the API server.
 
-As a benchmark it checks the targets of docs/performance.md. Its short form shows that all is placed and
+As a benchmark it checks the targets that are set below. Its short form shows that all is placed and
 written. In which order is counted in tests/unit/cluster/api_dispatcher/test_request_shares.py.
 """
 

@@ -249,8 +249,8 @@ def test_the_report_shows_what_was_measured() -> None:
     assert text.startswith("drain: 3 Runs on 1 Pod of 3 slots, 1 namespace, 1 Runtime\n")
     for name, value in {
         "placements a second": "0.2",
-        "bare patches a second: the ceiling": "1.5",
-        "share of the ceiling": "12%",
+        "reference rate, bare patches a second": "1.5",
+        "placements to the reference rate": "12%",
         "latency p50": "500.0 ms",
         "latency p99": "2.00 s",
         "processor time for a Run": "2.00 ms",
@@ -271,7 +271,7 @@ def test_every_figure_has_a_row_and_what_nobody_knows_has_none() -> None:
 
 
 def test_what_says_nothing_is_not_shown() -> None:
-    missing = {"shareOfCeiling": "share of the ceiling", "perSecond": "placements a second"}
+    missing = {"shareOfCeiling": "placements to the reference rate", "perSecond": "placements a second"}
     few = replace(RESULTS, rounds=[replace(ROUND, figures={**MEASURED, **dict.fromkeys(missing)})])
     shown = [line.partition("  ")[0] for line in lines(few)]
     document = few.document(10.0)
