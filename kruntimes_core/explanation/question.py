@@ -60,6 +60,8 @@ class Question:
     since: datetime | None
     ahead: int | None = None
     """How many Runs of its equivalence class are tried before a waiting Run."""
+    expected_start_seconds: float | None = None
+    """An estimate of when a waiting Run starts, in seconds from `now`; None if there is no estimate."""
     allocations: tuple[Allocation, ...]
     """What all other Runs hold."""
     waiters: Sequence[Waiter] = ()

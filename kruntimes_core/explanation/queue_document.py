@@ -52,6 +52,7 @@ def queue_document(
                 "group": group,
                 "nextTry": format_time(next_try) if next_try else None,
                 "tenant": tenant,
+                "expectedStartSeconds": None,
             }
             for name, group, next_try, tenant in runs
         ],
@@ -74,9 +75,15 @@ def group_document(group: PendingGroup, now: datetime) -> dict[str, Any]:
         "since": format_time(group.since),
         "ageSeconds": int(group.age_seconds(now)),
         "nextTry": format_time(group.next_try) if group.next_try is not None else None,
+        "lastExpectedStartSeconds": None,
         "request": dict(group.oldest.request),
         "needs": needs_text(group.oldest),
     }
+
+
+def last_expected_start(group: PendingGroup) -> float | None:
+    """Return the group's `lastExpectedStartSeconds`."""
+    return None
 
 
 def outage_text(groups: Sequence[PendingGroup]) -> str:
@@ -120,10 +127,23 @@ def by_reason(groups: Iterable[G], getter: Callable[[str], Callable[[G], Any]]) 
     )
 
 
-def row_document(oldest: Mapping[str, Any], counts: Sequence[int]) -> dict[str, Any]:
-    """A row for people, from the document of its oldest group and the sizes of all its groups."""
+def row_document(
+    oldest: Mapping[str, Any], counts: Sequence[int], last_starts: Sequence[float | None] = ()
+) -> dict[str, Any]:
+    """Return a row for people, from the document of its oldest group.
+
+    counts, last_starts: the size and the `lastExpectedStartSeconds` of each of the row's groups. The row gets
+    the latest of these starts, or None if one of them is unknown.
+    """
     needs = oldest["needs"] if len(counts) == 1 else f"{len(counts)} groups, such as {oldest['needs']}"
-    return {**oldest, "count": sum(counts), "groups": len(counts), "needs": needs}
+    known = [start for start in last_starts if start is not None]
+    return {
+        **oldest,
+        "count": sum(counts),
+        "groups": len(counts),
+        "needs": needs,
+        "lastExpectedStartSeconds": max(known) if len(known) == len(counts) else None,
+    }
 
 
 def _counts_text(groups: Sequence[PendingGroup]) -> str:
