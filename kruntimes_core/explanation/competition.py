@@ -197,11 +197,12 @@ def _hold_document(hold: Hold, now: datetime) -> Document:
     if hold.pod.fits(hold.run.request):
         when = "fits there now"
     elif hold.start is None:
-        when = "starts when enough Runs there have ended; some of them have no timeout or may be retried"
+        when = "starts when enough of the Runs there have ended"
     elif hold.start < now:
-        when = f"was to start by {start}, but a Run there is past its timeout"
+        # This need not mean that a Run is past its timeout, which counts only once the Run has started.
+        when = f"was expected to start by {start}, but the Runs there have not ended yet"
     else:
-        when = f"starts by {start} if the Runs there end by their timeouts"
+        when = f"starts by {start} at the latest, going by the timeouts of the Runs there"
     return {
         "namespace": hold.run.namespace,
         "runtime": hold.run.runtime,
@@ -254,5 +255,5 @@ def _limit_document(first: _Limited, runs: int) -> Document:
         "detail": message.limit or None,
         "count": runs,
         "oldest": first.oldest,
-        "text": f"{message.plugin} holds back {counted(runs, 'Run')}{whose}: {message.reason}{detail}",
+        "text": f"{message.plugin} blocks {counted(runs, 'Run')}{whose}: {message.reason}{detail}",
     }

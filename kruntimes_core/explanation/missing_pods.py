@@ -107,12 +107,13 @@ def _start_pods(replay: Replay, model: RuntimePod, only_one: bool) -> Pausing[bo
 
 
 def _text(found: MissingPodsDocument) -> str:
+    """Returns the count in words, to follow the name of the Runtime."""
     pods, like, left = found["pods"], found["like"], found["notHelped"]
     if like is None:
-        return f"no Pod exists, and {'at least 1 is needed' if pods else 'one would place no Run'}"
-    more = f"{counted(pods, 'more Pod')} like {like} would place {counted(found['runs'], 'waiting Run')}"
+        return "it has no Pods, " + ("and needs at least 1" if pods else "and a Pod alone would start no Run")
+    more = f"{counted(pods, 'more Pod')} like {like} would start {counted(found['runs'], 'waiting Run')}"
     if not found["complete"]:
-        return f"{more}; the queue is too long to count exactly"
+        return f"{more}; this is an estimate, because the queue is very long"
     if not pods:
-        return f"more Pods like {like} would place no Run" if left else "no more Pods are needed"
-    return more + (f", and no such Pod helps {counted(left, 'other')}" if left else "")
+        return f"adding Pods like {like} does not help the waiting Runs" if left else "it needs no more Pods"
+    return more + (f"; {counted(left, 'other Run')} would still wait for something else" if left else "")

@@ -60,4 +60,4 @@ def test_the_count_of_missing_pods_copies_the_pod_that_stays(host: Host) -> None
     for name in ("a", "b", "c", "d", "e", "r"):
         host.run(name)
     host.settle()
-    assert ask(host)["missingPods"]["text"] == "2 more Pods like py-2 would place 4 waiting Runs"
+    assert ask(host)["missingPods"]["text"] == "2 more Pods like py-2 would start 4 waiting Runs"

@@ -82,7 +82,7 @@ def test_a_large_run_behind_small_ones_learns_how_many_pods_it_needs(host: Host)
         " with room going first to small-004 and 99 other Runs"
     )
     assert answer["missingPods"]["text"] == (
-        "25 more Pods like py-0 would place 100 waiting Runs, and no such Pod helps 1 other"
+        "25 more Pods like py-0 would start 100 waiting Runs; 1 other Run would still wait for something else"
     )
     tried = ask(host, pods=["like=py-0,cpu=16"])
     assert (tried["outcome"], tried["reason"]) == ("Waiting", "InsufficientCapacity")

@@ -50,7 +50,7 @@ def test_an_added_pod_is_on_the_node_of_its_model():
     host.settle()
     answer = ask(host)
     assert "the fleet: one more Pod like py-0 starts" in helps(answer)
-    assert answer["missingPods"]["text"] == "1 more Pod like py-0 would place 1 waiting Run"
+    assert answer["missingPods"]["text"] == "1 more Pod like py-0 would start 1 waiting Run"
     assert [ask(host, pods=[f"like=py-{n}"])["pod"] for n in (0, 1)] == ["py-new-1", None]
 
 
