@@ -16,7 +16,7 @@ BASE_COMPLETION = 'available runtime pods for runtime "{runtime}"'
 NO_RUNTIME_PODS = "NoRuntimePods"
 # The reason of a Run that only holds keep off the Pods with capacity.
 ROOM_HELD = "RoomHeld"
-HELD_COMPLETION = f"{BASE_COMPLETION}: the free room is held for another run"
+HELD_COMPLETION = f"{BASE_COMPLETION}: the free capacity is held for another run"
 
 RejectionKind = tuple[str, bool, datetime | None]
 """Reason, whether the Run is pinned elsewhere, and when the rejection may expire."""
