@@ -7,7 +7,7 @@ A Run's text may lag behind. A group has the latest answer for the Run's equival
 from __future__ import annotations
 
 import heapq
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -19,17 +19,43 @@ from kruntimes_core.engine.clock import SECOND, EngineClock, Now
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import Cause, Tier, capacities_of, never_fits
 from kruntimes_core.engine.runs import Order, RunEntry
-from kruntimes_core.engine.scheduling_queue import Bucket, BucketMember, PendingIndex, PendingState
+from kruntimes_core.engine.scheduling_queue import (
+    Bucket,
+    BucketMember,
+    EquivalenceClass,
+    Pace,
+    PendingIndex,
+    PendingState,
+)
+from kruntimes_core.framework.runtime import ROOM_HELD
 from kruntimes_core.model.pausing import Pausing, finished
-from kruntimes_core.model.pod import Capacity, Unavailability
+from kruntimes_core.model.pod import Capacity, Unavailability, offers_capacity
 from kruntimes_core.model.run import Run
 
-__all__ = ["URGENCY", "ListedRun", "PendingGroup", "PendingRuns", "PendingState", "QueueListing"]
+__all__ = [
+    "URGENCY",
+    "ListedRun",
+    "PendingGroup",
+    "PendingRuns",
+    "PendingState",
+    "QueueListing",
+    "QueuePlace",
+]
 
 URGENCY: Mapping[str | None, int] = {Tier.ERROR: 0, Tier.NEVER: 1, Tier.NOW: 2, None: 3}
 MANY_CLASSES = 200
+_CLASSES_A_STEP = 8
 _REUSE_TICKS_A_CLASS = SECOND // 2000
 """How long groups are reused, per class: about thirty times what it takes to compute them."""
+
+
+class QueuePlace(NamedTuple):
+    """The place of a Run among equal waiting Runs, and how quickly such Runs were placed recently."""
+
+    ahead: int
+    placements: int
+    ticks: int
+    """How long those placements took, including the time since the last one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,6 +88,8 @@ class PendingGroup:
     """When this scheduler first found the oldest Run held back, in ticks."""
     next_try: datetime | None
     """When a timer will retry the oldest Run; None if there is no such timer."""
+    last_places: tuple[QueuePlace | None, ...] = ()
+    """For each class of the group, the place of its last Run; see `PendingRuns.first_place`."""
 
     def age_seconds(self, now: datetime) -> float:
         """How long the oldest Run has been Pending; never negative."""
@@ -82,6 +110,8 @@ class ListedRun(NamedTuple):
     """When a timer will retry the Run; None if there is no such timer."""
     tenant: str | None = None
     """None if no plugin orders tenants."""
+    place: QueuePlace | None = None
+    """See `PendingRuns.first_place`."""
 
 
 class QueueListing:
@@ -102,6 +132,11 @@ class QueueListing:
         self.runs: list[ListedRun] = []
         """`find_first` fills this list."""
         self._indexes = {bucket: index for index, (_, buckets) in enumerate(groups) for bucket in buckets}
+        self._last_places = {
+            bucket: place
+            for group, buckets in groups
+            for bucket, place in zip(buckets, group.last_places, strict=True)
+        }
         self._members = members
         self._now = now
         self._tenant_of = tenant_of
@@ -118,14 +153,18 @@ class QueueListing:
                 heapq.heappush(heaps[line], (due, member.entry.order, position))
             yield
         turns = sorted((heap[0][0], 0, heap[0], heap) for heap in heaps.values())
+        listed: Counter[Pace | None] = Counter()
         while turns and len(self.runs) < most:
             _, turn, _, heap = heapq.heappop(turns)
             member = self._members[heapq.heappop(heap)[-1]]
             if heap:
                 heapq.heappush(turns, (heap[0][0], turn + 1, heap[0], heap))
             run, next_try = member.entry.run, _next_try(member, self._now)
+            last = self._last_places[member.bucket]
+            place = last._replace(ahead=listed[member.bucket.pace]) if last else None
+            listed[member.bucket.pace] += 1
             self.runs.append(
-                ListedRun(run.name, self._indexes[member.bucket], next_try, self._tenant_of(run))
+                ListedRun(run.name, self._indexes[member.bucket], next_try, self._tenant_of(run), place)
             )
             yield
 
@@ -202,6 +241,19 @@ class PendingRuns:
         member = self._index.member(entry)
         return (member.bucket.cause, _next_try(member, now)) if member is not None else (None, None)
 
+    def pace_of(self, entry: RunEntry) -> Pace | None:
+        """Return the pace of the queue in which a Run waits for a Pod; all Runs of that queue share it."""
+        bucket = self._index.bucket_of(entry)
+        return bucket.pace if bucket is not None else None
+
+    def first_place(self, entry: RunEntry, now: Now) -> QueuePlace | None:
+        """Return the place of the first Run in this Run's queue.
+
+        Returns None if no Run was placed from that queue, or if the end of other Runs would not help.
+        """
+        bucket = self._index.bucket_of(entry)
+        return _place(bucket, 0, self._usable_capacities, now) if bucket is not None else None
+
     def members(self) -> list[BucketMember]:
         """The Pending Runs of this moment, in no particular order. It costs one reference for each."""
         return self._index.members()
@@ -216,17 +268,24 @@ class PendingRuns:
         buckets = self._index.buckets()
         firsts, sizes = [one.heap[0] for one in buckets], [one.size for one in buckets]
         alike: dict[tuple[Hashable, Cause], list[int]] = {}
+        queue_sizes: Counter[Pace | None] = Counter()
         for place, first in enumerate(firsts):
+            queue_sizes[first.bucket.pace] += sizes[place]
             if namespace in (None, first.bucket.key.namespace):
                 # Classes that differ only in what no row shows, such as preferences, make one group.
                 alike.setdefault((first.bucket.key[:-1], first.bucket.cause), []).append(place)
             yield
-        pods_of = cache(self._pods)
+        pods_of, usable = cache(self._pods), cache(self._usable_capacities)
         heap: list[tuple[_Urgency, _GroupWithBuckets]] = []
         for (_, cause), places in alike.items():
             oldest, count = min([firsts[one] for one in places]), sum([sizes[one] for one in places])
-            group = _group(oldest, count, cause, pods_of(*oldest.bucket.key[:2]), now)
-            heapq.heappush(heap, (_urgency(group), (group, [firsts[one].bucket for one in places])))
+            own, last_places = [firsts[one].bucket for one in places], []
+            for bucket in own:
+                last_places.append(_place(bucket, queue_sizes[bucket.pace] - 1, usable, now))
+                if len(last_places) % _CLASSES_A_STEP == 0:
+                    yield
+            group = _group(oldest, count, cause, pods_of(*oldest.bucket.key[:2]), tuple(last_places), now)
+            heapq.heappush(heap, (_urgency(group), (group, own)))
             yield
         groups = []
         while heap:
@@ -242,8 +301,48 @@ class PendingRuns:
         ended = bool(pods) and all(self._cache.pods.living_uid(namespace, pod.name) is None for pod in pods)
         return _RuntimePods(capacities_of(by_name), stale or ended, ended)
 
+    def _usable_capacities(self, namespace: str, runtime: str) -> frozenset[Capacity]:
+        pods = self._cache.pods_of(namespace, runtime).values()
+        return frozenset([pod.capacity for pod in pods if offers_capacity(pod)])
 
-def _group(oldest: BucketMember, count: int, cause: Cause, pods: _RuntimePods, now: Now) -> PendingGroup:
+
+def _place(
+    bucket: Bucket, ahead: int, usable: Callable[[str, str], frozenset[Capacity]], now: Now
+) -> QueuePlace | None:
+    """Return a place in the bucket's queue, or None as `PendingRuns.first_place` does.
+
+    usable: gives the capacities of a Runtime's Pods that take new Runs.
+    """
+    waiting = bucket.key.held_by
+    if isinstance(waiting, Cause) or not waiting.pace.gaps or not _waits_for_other_runs(waiting):
+        return None
+    capacities = usable(*bucket.key[:2])
+    if not capacities or never_fits(capacities, waiting.key.request):
+        return None
+    pace = waiting.pace
+    ticks = sum(pace.gaps) + pace.since_last_placement(now.ticks)
+    # A Run with a hold was the first of its class, and stays the first of the queue.
+    return QueuePlace(ahead if waiting.key.holder is None else 0, len(pace.gaps), ticks)
+
+
+def _waits_for_other_runs(waiting: EquivalenceClass) -> bool:
+    """Return whether a class waits for capacity, or at a limit on what other Runs use."""
+    message = waiting.message
+    if message.permanent or message.broken:
+        return False
+    if message.limit is not None:
+        return waiting.usage_reads is not None
+    return message.reason == ROOM_HELD or message.plugin in waiting.dependencies.capacity_plugins
+
+
+def _group(
+    oldest: BucketMember,
+    count: int,
+    cause: Cause,
+    pods: _RuntimePods,
+    last_places: tuple[QueuePlace | None, ...],
+    now: Now,
+) -> PendingGroup:
     run = oldest.entry.run
     never = cause.tier is Tier.NOW and never_fits(pods.capacities, run.request)
     return PendingGroup(
@@ -263,6 +362,7 @@ def _group(oldest: BucketMember, count: int, cause: Cause, pods: _RuntimePods, n
         arrival=oldest.arrival,
         held_since=oldest.held_since,
         next_try=_next_try(oldest, now),
+        last_places=last_places,
     )
 
 

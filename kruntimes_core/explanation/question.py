@@ -12,10 +12,11 @@ from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.decisions import WRITE_FAILED, Decision, History, Outcome, PodRejection
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.runs import Order, RunEntry, Stage, pending_since
-from kruntimes_core.engine.scheduling_queue import BucketMember, SharesRecord
+from kruntimes_core.engine.scheduling_queue import BucketMember, Pace, SharesRecord
 from kruntimes_core.explanation.backlog import RUNS_A_STEP, Standing, Waiter, waiters_of
 from kruntimes_core.explanation.changes import Situation
 from kruntimes_core.explanation.competition import Competition, RunStandings
+from kruntimes_core.explanation.expected_start import expected_start
 from kruntimes_core.explanation.missing_pods import MissingPods
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import ROOM_HELD
@@ -59,7 +60,7 @@ class Question:
     """Whether this engine tried to place the Run."""
     since: datetime | None
     ahead: int | None = None
-    """How many Runs of its equivalence class are tried before a waiting Run."""
+    """How many Runs with the same needs and tenant are tried before a waiting Run."""
     expected_start_seconds: float | None = None
     """An estimate of when a waiting Run starts, in seconds from `now`; None if there is no estimate."""
     allocations: tuple[Allocation, ...]
@@ -129,10 +130,14 @@ class Questions:
         question = self._without_other_runs(entry, now, source)
         if question.decision.outcome not in _WAITS:
             return question
-        members, own_class, order = self._pending.members(), entry.equivalence_class, entry.order
+        members, pace, order = self._pending.members(), self._pending.pace_of(entry), entry.order
+        first = self._pending.first_place(entry, now) if source is BasisSource.HOST else None
         waiters = yield from waiters_of(members, (namespace, entry.run.runtime), now, self._profiles.holds)
-        ahead = None if own_class is None else (yield from _ahead(members, own_class, order))
-        return replace(question, waiters=waiters, ahead=ahead)
+        if pace is None:
+            return replace(question, waiters=waiters)
+        ahead = yield from _ahead(members, pace, order)
+        start = expected_start(first._replace(ahead=ahead) if first else None)
+        return replace(question, waiters=waiters, ahead=ahead, expected_start_seconds=start)
 
     def _without_other_runs(self, entry: RunEntry, now: Now, source: BasisSource) -> Question:
         namespace = entry.run.namespace
@@ -245,10 +250,11 @@ def _of_others(seen: RunObservation, last: Decision | None) -> Decision:
     return Decision(run=run, outcome=outcome, reason=reason, message=seen.message)
 
 
-def _ahead(members: Sequence[BucketMember], own_class: object, order: Order) -> Pausing[int]:
+def _ahead(members: Sequence[BucketMember], pace: Pace, order: Order) -> Pausing[int]:
+    """Count the Runs that wait before this order in the queue that has this pace."""
     ahead = 0
     for start in range(0, len(members), RUNS_A_STEP):
-        entries = [member.entry for member in members[start : start + RUNS_A_STEP]]
-        ahead += sum([one.order < order for one in entries if one.equivalence_class is own_class])
+        some = members[start : start + RUNS_A_STEP]
+        ahead += sum([one.entry.order < order for one in some if one.bucket.pace is pace])
         yield
     return ahead

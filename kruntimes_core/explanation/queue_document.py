@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.pending_runs import URGENCY, ListedRun, PendingGroup, PendingState
 from kruntimes_core.explanation.competition import Standings
+from kruntimes_core.explanation.expected_start import expected_start, latest
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.run import Run
@@ -52,9 +53,9 @@ def queue_document(
                 "group": group,
                 "nextTry": format_time(next_try) if next_try else None,
                 "tenant": tenant,
-                "expectedStartSeconds": None,
+                "expectedStartSeconds": expected_start(place),
             }
-            for name, group, next_try, tenant in runs
+            for name, group, next_try, tenant, place in runs
         ],
     }
 
@@ -75,15 +76,15 @@ def group_document(group: PendingGroup, now: datetime) -> dict[str, Any]:
         "since": format_time(group.since),
         "ageSeconds": int(group.age_seconds(now)),
         "nextTry": format_time(group.next_try) if group.next_try is not None else None,
-        "lastExpectedStartSeconds": None,
+        "lastExpectedStartSeconds": last_expected_start(group),
         "request": dict(group.oldest.request),
         "needs": needs_text(group.oldest),
     }
 
 
 def last_expected_start(group: PendingGroup) -> float | None:
-    """Return the group's `lastExpectedStartSeconds`."""
-    return None
+    """Return in how many seconds the group's last Run will probably start; None if a part is unknown."""
+    return latest(map(expected_start, group.last_places))
 
 
 def outage_text(groups: Sequence[PendingGroup]) -> str:
@@ -136,13 +137,12 @@ def row_document(
     the latest of these starts, or None if one of them is unknown.
     """
     needs = oldest["needs"] if len(counts) == 1 else f"{len(counts)} groups, such as {oldest['needs']}"
-    known = [start for start in last_starts if start is not None]
     return {
         **oldest,
         "count": sum(counts),
         "groups": len(counts),
         "needs": needs,
-        "lastExpectedStartSeconds": max(known) if len(known) == len(counts) else None,
+        "lastExpectedStartSeconds": latest(last_starts),
     }
 
 

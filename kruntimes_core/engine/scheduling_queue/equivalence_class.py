@@ -24,6 +24,7 @@ from typing import NamedTuple
 from kruntimes_core.engine.current_profiles import ProfileDependencies
 from kruntimes_core.engine.runs import Order, RunEntry
 from kruntimes_core.engine.scheduling_queue.need_index import Need, NeedIndex, Wanted, least
+from kruntimes_core.engine.scheduling_queue.pace import Pace
 from kruntimes_core.framework.runtime import Unschedulable, WaitingMessage
 from kruntimes_core.framework.runtime.admission import UsageReads
 from kruntimes_core.framework.runtime.watch_reads import ReadKey
@@ -47,6 +48,11 @@ class ClassKey(NamedTuple):
     request: Request
     holder: str | None
     """The UID of a Run with a hold, which waits alone."""
+
+    @property
+    def without_holder(self) -> Hashable:
+        """What the classes that share a `Pace` have in common."""
+        return self[:-1]
 
 
 def class_key(entry: RunEntry, profile: str, states: Hashable, dependencies: ProfileDependencies) -> ClassKey:
@@ -90,6 +96,7 @@ class EquivalenceClass:
     """The result of the latest plan; its Runs may still show the messages of earlier ones."""
     need: Need
     """No larger than the need of any of its Runs."""
+    pace: Pace
     former_text: str | None = None
     """The message of the plan before."""
     wakes_at: WakesAt = WakesAt.ENOUGH_CAPACITY

@@ -13,6 +13,7 @@ from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.decisions import Cause
 from kruntimes_core.engine.runs import RunEntry, pending_since
 from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass
+from kruntimes_core.engine.scheduling_queue.pace import Pace
 
 _NO_CAUSE = Cause(None, None, "", "")
 
@@ -70,6 +71,8 @@ class Bucket:
     """Pending Runs with the same needs and the same cause. Only `PendingIndex` changes a bucket."""
 
     key: BucketKey
+    pace: Pace | None
+    """The pace of the queue in which the Runs wait; None unless they wait for a Pod."""
     size: int = 0
     heap: list[BucketMember] = field(default_factory=list)
     """The first is the oldest Run. Others may have left the bucket."""
@@ -124,7 +127,8 @@ class PendingIndex:
         if former is not None and former.until == until and former.bucket.key == key:
             return
         self.remove(entry)
-        bucket = self._buckets.setdefault(key, Bucket(key))
+        pace = None if isinstance(held_by, Cause) else held_by.pace
+        bucket = self._buckets.setdefault(key, Bucket(key, pace))
         since, held_since = former.since if former else pending_since(entry, now), now.ticks
         if former is not None and former.bucket.cause.tier is bucket.cause.tier:
             held_since = former.held_since

@@ -181,6 +181,9 @@ class SchedulingQueue:
 
     def placed(self, entry: RunEntry, pod: RuntimePod) -> None:
         """Note a placement, and update the greatest keys, which later calls of `queue_key` receive."""
+        bucket = self.index.bucket_of(entry)
+        if bucket is not None and bucket.pace is not None:
+            self.unschedulable.paces.placed(bucket.pace)
         self.index.put(entry, PendingState.BINDING)
         if self._profiles.groups:
             self.groups.leave(entry, placed=True)

@@ -26,6 +26,7 @@ from kruntimes_core.engine.scheduling_queue.groups import Groups
 from kruntimes_core.engine.scheduling_queue.hold_search import HoldSearch
 from kruntimes_core.engine.scheduling_queue.holds import Holds
 from kruntimes_core.engine.scheduling_queue.need_index import Need
+from kruntimes_core.engine.scheduling_queue.pace import Paces
 from kruntimes_core.engine.scheduling_queue.shares import Group
 from kruntimes_core.engine.scheduling_queue.waiting_classes import WaitingClasses
 from kruntimes_core.framework.runtime import NO_PODS, HoldsView, Unschedulable
@@ -75,6 +76,7 @@ class UnschedulableRuns:
         """Gives the present Pods of a namespace and Runtime."""
         self.keeps_reasons_current = True
         """False where nobody reads why Runs wait. Then no class is woken for a Pod that it does not fit."""
+        self.paces = Paces(clock)
         self._classes: dict[ClassKey, EquivalenceClass] = {}
         self._runtimes: dict[tuple[str, str], _WaitingRuntime] = {}
         self._any_change: dict[str, dict[EquivalenceClass, None]] = {}
@@ -311,9 +313,9 @@ class UnschedulableRuns:
     def _new_class(
         self, key: ClassKey, entry: RunEntry, dependencies: ProfileDependencies, outcome: Unschedulable
     ) -> EquivalenceClass:
-        waiting = EquivalenceClass(
-            key, dependencies, outcome.waiting_message, Need(dict(key.request.items())).of(entry.run)
-        )
+        need = Need(dict(key.request.items())).of(entry.run)
+        pace = self.paces.class_created(key.without_holder)
+        waiting = EquivalenceClass(key, dependencies, outcome.waiting_message, need, pace)
         self._classes[key] = waiting
         if key[:2] not in self._runtimes:
             self._runtimes[key[:2]] = _WaitingRuntime(key, self._groups, dependencies.holds)
@@ -414,6 +416,7 @@ class UnschedulableRuns:
             return
         waiting.void()
         del self._classes[key]
+        self.paces.class_dropped(key.without_holder, waiting.pace)
         discard(self._any_change, key.namespace, waiting)
         discard(self._reading_watched, key.profile, waiting)
         self._reading_usage.remove(waiting)

@@ -1,0 +1,85 @@
+"""The pace of a queue: how quickly the Runs of an equivalence class were placed while they had to wait.
+
+The engine only keeps this record. `explanation/expected_start.py` turns it into an estimate.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from dataclasses import dataclass
+
+from kruntimes_core.engine.clock import SECOND, EngineClock
+from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
+
+KEPT_PLACEMENTS = 32
+_SHORTEST_MEMORY = 300 * SECOND
+"""In ticks: the pace of an empty queue stays valid for at least this long."""
+_PACE_BYTES = 2 * KIB
+
+
+@dataclass(slots=True, eq=False)
+class Pace:
+    """A stopwatch that runs while equal Runs wait, and is read at each placement. Times are in ticks."""
+
+    key_hash: int
+    classes: int = 0
+    """How many classes share it now. A Run with a hold has a class of its own, but is in the same queue."""
+    gaps: tuple[int, ...] = ()
+    """The time that the stopwatch showed at each of the last placements."""
+    counted: int = 0
+    """The time from the last placement until `counted_at`."""
+    counted_at: int = 0
+
+    def since_last_placement(self, now: int) -> int:
+        """Return for how long Runs have waited since the last placement."""
+        return self.counted + (max(now - self.counted_at, 0) if self.classes else 0)
+
+    def count_until(self, now: int) -> None:
+        """Bring `counted` up to date. Call this before `classes` changes."""
+        self.counted, self.counted_at = self.since_last_placement(now), now
+
+    def is_recent(self, now: int) -> bool:
+        """Return whether the pace of an empty queue is still valid. A slow pace stays valid for longer."""
+        return now - self.counted_at <= max(_SHORTEST_MEMORY, sum(self.gaps))
+
+
+class Paces:
+    """The paces of the queues that have Runs, and of a bounded number of queues that are empty now."""
+
+    def __init__(self, clock: EngineClock) -> None:
+        self._clock = clock
+        self._waiting: dict[Hashable, Pace] = {}
+        self._empty: BoundedCache[int, Pace] = BoundedCache(4 * MIB, _PACE_BYTES)
+        """By the hash of the key, because a key can contain large values of Runs that were deleted."""
+
+    def class_created(self, key: Hashable) -> Pace:
+        """Return the pace for a new class, and start its stopwatch. key: what its Runs have in common."""
+        now, pace = self._clock.now.ticks, self._waiting.get(key)
+        if pace is None:
+            key_hash = hash(key)
+            pace = self._empty.get(key_hash)
+            if pace is None or pace.classes or not pace.is_recent(now):
+                pace = Pace(key_hash)
+            self._waiting[key] = pace
+        pace.count_until(now)
+        pace.classes += 1
+        return pace
+
+    def class_dropped(self, key: Hashable, pace: Pace) -> None:
+        """Stop the stopwatch, unless another class shares it."""
+        pace.count_until(self._clock.now.ticks)
+        pace.classes -= 1
+        if not pace.classes:
+            self._waiting.pop(key, None)
+            self._remember(pace)
+
+    def placed(self, pace: Pace) -> None:
+        """Record the placement of a Run that had waited."""
+        pace.count_until(self._clock.now.ticks)
+        pace.gaps, pace.counted = (*pace.gaps[1 - KEPT_PLACEMENTS :], pace.counted), 0
+        if not pace.classes:  # the last Run can leave its class before it is placed
+            self._remember(pace)
+
+    def _remember(self, pace: Pace) -> None:
+        if pace.gaps:
+            self._empty.keep(pace.key_hash, pace, _PACE_BYTES)

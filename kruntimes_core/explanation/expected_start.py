@@ -1,0 +1,33 @@
+"""The expected start of a waiting Run, estimated from the recent pace of its queue.
+
+For example, the last 32 Runs of a class were placed within 20 seconds, and 79 Runs of the class are ahead.
+The Run then needs 80 placements, which take 50 seconds. The rule needs no model of the plugins, because their
+effect is already in the pace. docs/performance.md says how accurate it is.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from kruntimes_core.engine.clock import SECOND
+from kruntimes_core.engine.pending_runs import QueuePlace
+
+FEWEST_PLACEMENTS = 5
+
+
+def expected_start(place: QueuePlace | None) -> float | None:
+    """Return in how many seconds a Run will probably start, or None if too little is known."""
+    # In a plan no time passes, so its placements say nothing about a pace.
+    if place is None or place.placements < FEWEST_PLACEMENTS or not place.ticks:
+        return None
+    return round((place.ahead + 1) * place.ticks / place.placements / SECOND, 1)
+
+
+def latest(starts: Iterable[float | None]) -> float | None:
+    """Return the latest of some expected starts, or None if one is unknown or there are none."""
+    known = []
+    for start in starts:
+        if start is None:
+            return None
+        known.append(start)
+    return max(known, default=None)
