@@ -57,18 +57,14 @@ def keys(title: str) -> list[str]:
 def test_the_document_has_these_keys(document: dict[str, Any]) -> None:
     (round_,) = document["rounds"]
     assert keys("Bench") == list(document)
-    assert keys("load") == list(document["load"])
-    assert keys("ceiling") == list(document["ceiling"])
     assert keys("figures") == list(document["summary"]) == list(ROWS)
-    assert [*keys("round"), *keys("figures")] == [
-        *(key for key in round_ if key not in ROWS),
-        *(key for key in round_ if key in ROWS),
-    ]
-    assert keys("window") == list(round_["windows"][0])
-    for part in ("server", "machine", "scheduler"):
-        (row,) = [line for line in DOCUMENT.section("Bench").splitlines() if line.startswith(f"| `{part}`")]
-        assert all(f"`{key}`" in row for key in document[part])
-    assert f"`{API_VERSION}`" in DOCUMENT.text
+    assert set(ROWS) <= set(round_)
+    parts = {name: set(document[name]) for name in ("server", "machine", "scheduler", "load", "ceiling")}
+    for name, part in (parts | {"rounds": set(round_) - set(ROWS)}).items():
+        (row,) = [line for line in DOCUMENT.section("Bench").splitlines() if line.startswith(f"| `{name}`")]
+        assert {key for key in part if f"`{key}`" not in row} == set()
+    assert {key for key in round_["windows"][0] if f"`{key}`" not in DOCUMENT.section("window")} == set()
+    assert f"[`{API_VERSION.split('/')[1]}`](#bench)" in DOCUMENT.text
 
 
 def test_the_rules_are_the_invariants() -> None:

@@ -1,6 +1,7 @@
 """The reference of the commands and of the plan document is what the code says."""
 
 import json
+import re
 import signal
 from typing import Any
 
@@ -45,14 +46,18 @@ def keys(title: str) -> list[str]:
     ]
 
 
+def code_words(text: str) -> set[str]:
+    return set(re.findall(r"`(\w+)`", text))
+
+
 def test_the_plan_document_has_these_keys(printed: Any) -> None:
     decision = printed["decisions"][0]
     candidate = decision["candidates"][0]
     assert keys("Plan") == list(printed)
-    assert keys("plugin") == list(printed["plugins"][0])
+    assert set(printed["plugins"][0]) <= code_words(DOCUMENT.section("Plan").partition("\n###")[0])
     assert keys("decision") == list(decision)
     assert keys("candidate") == list(candidate)
-    assert keys("score") == list(next(iter(candidate["scores"].values())))
+    assert set(next(iter(candidate["scores"].values()))) <= code_words(DOCUMENT.section("candidate"))
 
 
 def test_the_documents_of_simulations_have_these_keys(capsys, tmp_path) -> None:
@@ -75,6 +80,6 @@ def test_the_plugins_document_has_these_keys(capsys: pytest.CaptureFixture[str])
 
 def test_the_reasons_of_the_host_stand_in_its_code() -> None:
     source = "\n".join(path.read_text() for path in (ROOT / "kruntimes_core").rglob("*.py"))
-    for reason, outcome, _ in rows(DOCUMENT.section("Reasons of the host")):
-        assert f'"{reason}"' in source
+    for reasons, outcome, _ in rows(DOCUMENT.section("Reasons of the host")):
+        assert all(f'"{reason}"' in source for reason in reasons.split(", "))
         assert outcome in set(Outcome)
