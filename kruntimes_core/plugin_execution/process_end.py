@@ -3,14 +3,17 @@
 When a process ends, Python waits for non-daemon threads, for pools, for the processes of `multiprocessing`
 and for the handlers of `atexit`, all without a time limit.
 
-A `__del__` that hangs cannot be ended from Python. Its file and line are printed, and SIGALRM ends the
-process, which changes the exit code. The first process of a container ignores that signal, so there the
-kubelet ends it. The Lease has been released by then.
+No Python thread can end a `__del__` that hangs, or C code that keeps the interpreter lock. For these, the
+file and line are printed, and a timer of the C library ends the process. A timer cannot tell a hang from a
+slow machine, so it too exits with the code of the work. Only Linux has this timer. Elsewhere SIGALRM ends
+the process, which changes the exit code.
 """
 
 from __future__ import annotations
 
+import ctypes
 import faulthandler
+import math
 import os
 import signal
 import sys
@@ -37,7 +40,8 @@ _LOOK_SECONDS = 5.0
 _TELL_SECONDS = 1.0
 """The time limit for reporting the leftovers, because standard error may block."""
 LAST_RESORT_SECONDS = 15
-"""After this time the kernel ends the process. Longer than Python needs to free the largest plan."""
+"""After this time the process ends in any case. Longer than Python needs to free the largest plan."""
+_SIGEV_THREAD = 2
 _POOLS = ("concurrent.futures.process.", "concurrent.futures.thread.")
 _LOOP = ("asyncio.base_events", "BaseEventLoop.run_forever")
 
@@ -53,7 +57,8 @@ class ProcessEnd:
 
     def __init__(self) -> None:
         self._code = 0
-        self._begun = False
+        self._deadline: float | None = None
+        self._timer: _ExitTimer | None = None
         self._looked = threading.Event()
         self._told = threading.Event()
 
@@ -63,14 +68,25 @@ class ProcessEnd:
         code: the exit code; that of the last call counts. tell: None for a line on standard error.
         """
         self._code = code
-        if self._begun:
-            return
-        self._begun = True
-        # Start both threads now, because Python starts none during shutdown. Even now that may fail.
-        with suppress(RuntimeError):
-            for work in (lambda: self._tell(tell or _note), self._end):
-                threading.Thread(target=work, name="kruntimes-end", daemon=True).start()
-            _arm_last_resort()
+        if self._deadline is None:
+            self._deadline = time.monotonic() + LAST_RESORT_SECONDS
+            # Start both threads now, because Python starts none during shutdown. Even now that may fail.
+            with suppress(RuntimeError):
+                for work in (lambda: self._tell(tell or _note), self._end):
+                    threading.Thread(target=work, name="kruntimes-end", daemon=True).start()
+                faulthandler.dump_traceback_later(LAST_RESORT_SECONDS - _TELL_SECONDS, file=2)
+        self._arm_last_resort(max(1, math.ceil(self._deadline - time.monotonic())))
+
+    def _arm_last_resort(self, seconds: int) -> None:
+        """Limit what no Python thread can limit. An earlier timer is replaced, as it has the old code."""
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        try:
+            self._timer = _ExitTimer(seconds, self._code)
+        except OSError:
+            signal.signal(signal.SIGALRM, signal.SIG_DFL)
+            signal.alarm(seconds)
 
     def _tell(self, tell: Tell) -> None:
         time.sleep(GRACE_SECONDS)
@@ -91,11 +107,42 @@ class ProcessEnd:
         os._exit(self._code)
 
 
-def _arm_last_resort() -> None:
-    """Limit what no thread of Python can limit: a finalizer, or code in C that holds the interpreter lock."""
-    faulthandler.dump_traceback_later(LAST_RESORT_SECONDS - _TELL_SECONDS, file=2)
-    signal.signal(signal.SIGALRM, signal.SIG_DFL)
-    signal.alarm(LAST_RESORT_SECONDS)
+class _TimerEvent(ctypes.Structure):
+    """Linux's `struct sigevent`. Its size is 64 bytes, and the fields that are not named here stay zero."""
+
+    _fields_ = (
+        ("argument", ctypes.c_int),
+        ("rest_of_argument", ctypes.c_byte * (ctypes.sizeof(ctypes.c_void_p) - ctypes.sizeof(ctypes.c_int))),
+        ("signal", ctypes.c_int),
+        ("notify", ctypes.c_int),
+        ("function", ctypes.c_void_p),
+        ("rest", ctypes.c_byte * 48),
+    )
+
+
+class _ExitTimer:
+    """Has the C library call `_exit(code)` on a thread of its own, which does not need the interpreter."""
+
+    def __init__(self, seconds: int, code: int) -> None:
+        """Start the timer. Raises `OSError` if the system has no such timer."""
+        if sys.platform != "linux":
+            raise OSError("only Linux has this timer")
+        libc = ctypes.CDLL(None)
+        # Before glibc 2.34, the timers were in a separate library.
+        self._library = libc if hasattr(libc, "timer_create") else ctypes.CDLL("librt.so.1")
+        self._id = ctypes.c_void_p()
+        leave = ctypes.cast(libc["_exit"], ctypes.c_void_p)
+        event = _TimerEvent(argument=code, notify=_SIGEV_THREAD, function=leave)
+        # A `struct itimerspec`: seconds and nanoseconds of the interval, then of the first expiry.
+        once = (ctypes.c_long * 4)(0, 0, seconds, 0)
+        if self._library.timer_create(
+            time.CLOCK_MONOTONIC, ctypes.byref(event), ctypes.byref(self._id)
+        ) or self._library.timer_settime(self._id, 0, once, None):
+            raise OSError("the timer cannot be started")
+
+    def cancel(self) -> None:
+        """Stop the timer."""
+        self._library.timer_delete(self._id)
 
 
 def _note(left: Sequence[str]) -> None:

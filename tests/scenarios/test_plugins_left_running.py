@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import signal
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -176,14 +175,14 @@ def test_what_ends_by_itself_is_waited_for_in_silence(tmp_path: Path) -> None:
     assert len(done) == 1
 
 
-def test_what_no_thread_can_limit_is_shown_and_ended_by_the_kernel(tmp_path: Path) -> None:
+def test_what_no_thread_can_limit_is_shown_and_ended_with_the_code_of_the_work(tmp_path: Path) -> None:
     sooner = "from kruntimes_core.plugin_execution import process_end; process_end.LAST_RESORT_SECONDS = 3; "
     finalizer = "import signal, sys; sys.x = type('X', (), {'__del__': lambda _, f=signal.pause: f()})()"
     lock = "import re; atexit.register(lambda: re.match('(a+)+b', 'a' * 99))"
     kinds = {name: Kind("at_import", sooner + one, "") for name, one in (("del", finalizer), ("lock", lock))}
     plan = ("plan", "-f", cluster_file(tmp_path), "-o", "name")
     for kind, ended in run_together(sites_of(tmp_path, kinds, kinds), *plan).items():
-        assert (ended.returncode, ended.stdout) == (-signal.SIGALRM, "run.kruntimes.io/r1 -n team-a\n"), kind
+        assert (ended.returncode, ended.stdout) == (0, "run.kruntimes.io/r1 -n team-a\n"), kind
         assert re.search(r'/site/\w+\.py", line \d+ in <lambda>', ended.stderr), ended.stderr
 
 
