@@ -331,7 +331,7 @@ def _waits_for_other_runs(waiting: EquivalenceClass) -> bool:
     if message.permanent or message.broken:
         return False
     if message.limit is not None:
-        return waiting.usage_reads is not None
+        return bool(waiting.usage_reads)
     return message.reason == ROOM_HELD or message.plugin in waiting.dependencies.capacity_plugins
 
 
