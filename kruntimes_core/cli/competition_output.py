@@ -6,12 +6,13 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from kruntimes_core.explanation.competition import tenant_text
+from kruntimes_core.explanation.waiting_words import HAS_HAD
 from kruntimes_core.output.screen import Screen
 from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable, wrapped
 
 _Document = Mapping[str, Any]
-_HEADINGS = ("RUNTIME", "TENANT", "SHARE", "STANDING", "WAITING", "USES")
+_HEADINGS = ("RUNTIME", "TENANT", "WAITING", "HAS HAD", "USES")
 _FEW = 10
 
 
@@ -34,7 +35,7 @@ def competition_lines(
         shown = shares if wide or len(shares) <= _FEW else sorted(shares, key=_weight)[:_FEW]
         yield ""
         yield from table(_HEADINGS, [_row(one, namespace) for one in shown], screen, keep=_HEADINGS[:-1])
-        yield from _more(shares, shown, "shares")
+        yield from _more(shares, shown, "tenants")
 
 
 def _weight(share: _Document) -> tuple[bool, float]:
@@ -42,8 +43,9 @@ def _weight(share: _Document) -> tuple[bool, float]:
 
 
 def _row(share: _Document, namespace: str | None) -> tuple[object, ...]:
-    tenant, percent = tenant_text(share["tenant"]), f"{share['share']:.0%}"
-    return _runtime(share, namespace), tenant, percent, share.get("standing"), share["waiting"], share["uses"]
+    uses = f"{share['share']:.0%} ({share['uses']})" if share["used"] else share["uses"]
+    has_had = HAS_HAD.get(share.get("standing", ""))
+    return _runtime(share, namespace), tenant_text(share["tenant"]), share["waiting"], has_had, uses
 
 
 def _runtime(document: _Document, namespace: str | None) -> str:

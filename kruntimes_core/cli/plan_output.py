@@ -12,6 +12,7 @@ from kruntimes_core.cli.competition_output import competition_lines
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.explanation import alike, group_of
 from kruntimes_core.explanation.queue_document import outage_of
+from kruntimes_core.explanation.waiting_words import FITS
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, PodStates
 from kruntimes_core.lab.offline_plan.manifest_reader import Unreadable
@@ -32,7 +33,7 @@ DecisionDocument = Mapping[str, Any]
 _RESOURCE = "run.kruntimes.io"
 _COLUMNS = ("run", "runtime", "outcome", "pod", "reason")
 _WIDE_COLUMNS = ("until", "never", "uid")
-_CAUSE_HEADINGS = ("NAMESPACE", "RUNTIME", "REASON", "NEVER", "RUNS")
+_CAUSE_HEADINGS = ("NAMESPACE", "RUNTIME", "REASON", "FITS", "RUNS")
 _SHOWN_CAUSES = 20
 _AVAILABLE, _DRAINED = "Available", "PodDrained"
 _INDENT = "  "
@@ -102,7 +103,8 @@ def _table(
     several = namespaces or len({decision["namespace"] for decision in decisions}) > 1
     keys = (*(["namespace"] if several else []), *_COLUMNS, *(_WIDE_COLUMNS if wide else ()), "message")
     rows = ([_value(decision[key]) for key in keys] for decision in decisions)
-    yield from table([key.upper() for key in keys], rows, screen, colours={"OUTCOME": OUTCOME_COLOURS})
+    headings = ["NEVER-FITS" if key == "never" else key.upper() for key in keys]
+    yield from table(headings, rows, screen, colours={"OUTCOME": OUTCOME_COLOURS})
 
 
 def _value(value: object) -> object:
@@ -238,7 +240,9 @@ def what_waits(decisions: Sequence[DecisionDocument], states: PodStates | None) 
     )
     # As in the table of Runs, omit the namespace if there is only one.
     start = 0 if len({made["namespace"] for made in decisions}) > 1 else 1
-    shown = [(*map(_value, cause[start:]), runs) for cause, runs in rows[:_SHOWN_CAUSES]]
+    shown = [
+        (*cause[start:3], FITS["never" if cause[3] else "now"], runs) for cause, runs in rows[:_SHOWN_CAUSES]
+    ]
     yield from table(_CAUSE_HEADINGS[start:], shown, Screen(), _INDENT)
     if left := rows[_SHOWN_CAUSES:]:
         yield f"{_INDENT}and {sum(runs for _, runs in left)} more in {counted(len(left), 'row')}"

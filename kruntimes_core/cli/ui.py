@@ -54,7 +54,7 @@ def ui(
 ) -> Exit:
     """Open the scheduler's live page in a browser.
 
-    The page shows what holds Runs back, the Pods with their load, and the latest decisions; with RUN it
+    The page shows why Runs wait, the Pods with their load, and the latest decisions; with RUN it
     begins at that Run. The command forwards a port to the leader with kubectl, until Ctrl-C.
 
     Exit codes: 0 the page was reached, 2 it cannot be reached.

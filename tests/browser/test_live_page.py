@@ -40,12 +40,13 @@ def test_each_view_shows_the_state_of_the_engine(page: Page, served: Served) -> 
     groups = served.on_loop(lambda site: engine.pending.groups(site.clock.now()))
     assert column(page, 1) == [str(group.count) for group in groups] == ["3", "14", "5", "2"]
     for group, text in zip(groups, column(page, 2), strict=True):
-        assert text.endswith(f"{group.reason} from {group.plugin} {group.message}")
+        source = group.plugin.replace("host", "the scheduler")
+        assert text.endswith(f"{group.reason} from {source} {group.message}")
 
     page.get_by_role("link", name="train-0").click()
     answer = served.wait(served.site.host.answers.answer("team-a", "train-0", AnswerOptions()))
     assert answer is not None
-    expect(page.locator("#summary")).to_contain_text(answer["summary"].partition(", ")[2])  # without the age
+    expect(page.locator("#summary")).to_contain_text(answer["summary"].partition(": ")[2])  # without the age
     assert column(page, 2, "#help") == [one["text"] for one in answer["help"]["suggestions"]] != []
     assert column(page, 3, "#funnel") == [f"{one['after']} of 3" for one in answer["funnel"]] != []
     assert column(page, 3, "#history") == [answer["reason"]]

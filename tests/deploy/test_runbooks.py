@@ -108,7 +108,7 @@ ANSWERS = {
         "runs:9",
         "kruntimes.io/capacity.runs:3",
     ],
-    "HeartbeatsStale": ["NEXT TRY", "silent-0", "T"],
+    "HeartbeatsStale": ["FITS", "silent-0", "T"],
     "PluginErrors": ["breaks-a-plugin", "note of breaks-a-plugin"],
     "WritesInDoubt": ["[+]etcd ok", "FailedUpdateStatus"],
     "Conflicts": ["waits", "Pending"],

@@ -40,16 +40,16 @@ default/train (runtime py): Waiting, PodTooSmall
 
 FIRST_NOTES = """\
 4 Runs: 2 Scheduled, 2 Waiting
-  RUNTIME   REASON                 NEVER   RUNS
-  py        PodTooSmall            true    1
-  py        AffinityNotSatisfied   false   1
+  RUNTIME   REASON                 FITS      RUNS
+  py        PodTooSmall            never     1
+  py        AffinityNotSatisfied   not now   1
 2 Runtime Pods: 2 Available
 """
 
 # scrape: third attempt, 10 s * 2 after 09:15:35. etl-2 fills the cpu of the Pod where its cohort is, so etl-3
 # finds the cohort's Pod full and the others without it. cache-1 seeds its cohort; lonely avoids it.
 CLUSTER_DUMP = """\
-NAMESPACE   RUN               OUTCOME     POD             REASON                 UNTIL                  NEVER
+NAMESPACE   RUN               OUTCOME     POD             REASON                 UNTIL                  NEVER-FITS
 team-a      scrape            Backoff     <none>          RetryDelay             2026-03-10T09:15:55Z   false
 team-a      etl-2             Scheduled   py-7d4f9-0      Assigned               <none>                 false
 team-a      etl-3             Waiting     <none>          AffinityNotSatisfied   <none>                 false
@@ -95,11 +95,11 @@ def test_the_dump_of_two_namespaces(capsys: pytest.CaptureFixture[str]) -> None:
         "1 of 5 ready Runtime Pods has no heartbeat within 15 s of 2026-03-10T09:15:42Z: unless this is an"
         " outage, give an earlier --now, or dump Pods and Runs together",
         "11 Runs: 5 Scheduled, 4 Waiting, 1 Backoff, 1 Cancelled",
-        "  NAMESPACE   RUNTIME   REASON                 NEVER   RUNS",
-        "  team-a      torch     PodTooSmall            true    1",
-        "  team-a      py        AffinityNotSatisfied   false   1",
-        "  team-a      py        WorkspaceMissing       false   1",
-        "  team-b      py        AntiAffinityConflict   false   1",
+        "  NAMESPACE   RUNTIME   REASON                 FITS      RUNS",
+        "  team-a      torch     PodTooSmall            never     1",
+        "  team-a      py        AffinityNotSatisfied   not now   1",
+        "  team-a      py        WorkspaceMissing       not now   1",
+        "  team-b      py        AntiAffinityConflict   not now   1",
         "6 Runtime Pods: 4 Available, 1 HeartbeatStale, 1 PodNotRunning",
     ]
 

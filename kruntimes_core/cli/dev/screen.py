@@ -90,7 +90,7 @@ class Lines(Display):
         """See `Display`."""
         self._silent_for += 1
         phases = ", ".join(f"{number} {phase}" for phase, number in overview.phases)
-        line = f"{overview.placements} placed: {phases}" if phases else ""
+        line = f"{phases}; {overview.placements} placed so far" if phases else ""
         if line != self._last and self._silent_for > _SILENT_LOOKS:
             self._last, self._silent_for = line, 0
             click.echo(line, file=self._out)
@@ -232,7 +232,7 @@ def _pods(pods: Sequence[RuntimePod], width: int, room: int, *, unicode: bool) -
     bar = min(max((width - longest) // max(len(resources), 1) - fixed, _SHORTEST_BAR), _LONGEST_BAR)
     table = Table(box=None, padding=(0, _GAP, 0, 0), header_style="bold", show_edge=False, pad_edge=False)
     if hidden:
-        table.caption, table.caption_justify = printable(f"no room for {', '.join(hidden)}"), "left"
+        table.caption, table.caption_justify = printable(f"too narrow to show {', '.join(hidden)}"), "left"
     for heading in ("POD", *(resource.upper() for resource in resources)):
         table.add_column(heading, no_wrap=True, overflow="ellipsis")
     for name, pod in zip(names, shown, strict=True):

@@ -17,7 +17,7 @@ _SECONDS_AFTER_ANSWER = 2.0
 # Poll less often when it is costly: a plan lists all Runs and Pods, and naming Runs visits each one.
 _SECONDS_AFTER_EFFORT = 15.0
 _MANY_RUNS = 10_000
-_FOLLOW_THE_CLOCK = ("ageSeconds", "nextTry", "since")
+_FOLLOW_THE_CLOCK = ("ageSeconds", "nextTry", "since", "lastExpectedStartSeconds", "expectedStartSeconds")
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,9 +47,7 @@ class ClusterQueue:
         notes = document["basis"]["notes"]
         notes.append("planned on live objects: the scheduler may have other plugins or settings")
         if document["states"][PendingState.QUEUED]:
-            notes.append(
-                "nothing holds the queued Runs back: if they stay, check that a scheduler is running"
-            )
+            notes.append("the queued Runs fit now: if they stay Pending, check that a scheduler is running")
         notes.extend(planner.skipped_reserves)
         notes.extend(error.with_place for error in planner.plugin_errors)
         return document

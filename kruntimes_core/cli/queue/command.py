@@ -1,4 +1,4 @@
-"""`kruntimes queue`: what waits, in groups: from the leader, or by a plan on live objects."""
+"""`kruntimes queue`: which Runs wait, by cause: from the leader, or by a plan on live objects."""
 
 from __future__ import annotations
 
@@ -61,8 +61,8 @@ def queue(
     """Show which Runs wait, and for what.
 
     There is a row for each Runtime and reason, and -o wide splits it by what the Runs need; rows that need an
-    operator come first. The command asks the leading scheduler through a port-forward. If it cannot, it
-    plans on live objects. It never writes to the cluster.
+    operator come first. ALL START IN is an estimate for the last Run of a row. The command asks the leading
+    scheduler through a port-forward. If it cannot, it plans on live objects. It never writes to the cluster.
 
     Exit codes: 0 the queue was shown, whether Runs wait or not, 2 bad input, or the cluster cannot be read.
     """

@@ -9,8 +9,10 @@ from operator import itemgetter
 from typing import Any
 
 from kruntimes_core.cli.competition_output import competition_lines
+from kruntimes_core.engine.decisions import HOST, Tier
 from kruntimes_core.explanation.competition import tenant_text
-from kruntimes_core.explanation.queue_document import TIER_LABELS, QueueDocument, by_reason, row_document
+from kruntimes_core.explanation.queue_document import QueueDocument, by_reason, row_document
+from kruntimes_core.explanation.waiting_words import FITS, about, counted_ago
 from kruntimes_core.model.times import format_duration
 from kruntimes_core.output.documents import write_json, write_yaml
 from kruntimes_core.output.screen import Screen, print_lines, print_notes, standard_output, write_output
@@ -18,11 +20,12 @@ from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable, wrapped
 
 _Group = Mapping[str, Any]
-_HEADINGS = ("RUNTIME", "RUNS", "TIER", "REASON", "AGE", "NEXT TRY", "OLDEST", "NEEDS")
-_RUN_HEADINGS = ("PLACE", "RUN", "RUNTIME", "TENANT", "REASON", "NEXT TRY", "NEEDS")
-_COLOURS = {
-    "TIER": {TIER_LABELS["now"]: "yellow", TIER_LABELS["never"]: "red", TIER_LABELS["error"]: "magenta"}
-}
+_Row = dict[str, object]
+"""The cells of a row, by heading."""
+_KEPT_BESIDE = ("RUNTIME", "RUNS", "FITS", "REASON", "AGE", "ALL START IN")
+_COLOURS = {"FITS": {FITS[Tier.NOW]: "yellow", FITS[Tier.NEVER]: "red", FITS[Tier.ERROR]: "magenta"}}
+# A scheduler of release 0.2.0 gives neither key.
+_LAST_START, _START = "lastExpectedStartSeconds", "expectedStartSeconds"
 _LINES_IN_SIGHT = 20
 """So many lines fit even a small terminal, with the notes and the prompt after them."""
 _WITHOUT_TIMER = {"waiting": "on change", "queued": "now", "backoff": "now"}
@@ -47,19 +50,22 @@ def show_queue(document: QueueDocument, form: str, namespace: str | None, *, wat
 
 def _hints(rows: Sequence[_Group]) -> Iterator[str]:
     if any(row["groups"] > 1 for row in rows):
-        yield "see each group: add -o wide"
-    if held_back := next((row for row in rows if row["tier"]), None):
-        yield f"see what would help: kruntimes why {held_back['namespace']}/{held_back['oldest']}"
+        yield "split the rows by what the Runs need: add -o wide"
+    if blocked := next((row for row in rows if row["tier"]), None):
+        yield f"see what would help: kruntimes why {blocked['namespace']}/{blocked['oldest']}"
 
 
 def _by_reason(groups: Sequence[_Group]) -> list[_Group]:
-    return [row_document(row[0], [one["count"] for one in row]) for row in by_reason(groups, itemgetter)]
+    return [
+        row_document(row[0], [one["count"] for one in row], [one.get(_LAST_START) for one in row])
+        for row in by_reason(groups, itemgetter)
+    ]
 
 
 def queue_lines(
     document: QueueDocument, screen: Screen, namespace: str | None, *, wide: bool
 ) -> Iterator[str]:
-    """The summary and the table. wide: a row and the text for each group, and then the Runs in order.
+    """The summary and the table. wide: a row and the message for each group, and then the Runs in order.
 
     An outage is said again at the end if the first line may have scrolled away.
     """
@@ -75,25 +81,49 @@ def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wi
     for part in (document["summary"] + where).split("; "):
         yield from _fitted(part, screen)
     if groups:
-        yield from table(
-            _HEADINGS,
-            [_row(group, namespace, now) for group in (groups if wide else _by_reason(groups))],
-            screen,
-            colours=_COLOURS,
-            keep=_HEADINGS[:-2],
-        )
+        shown = groups if wide else _by_reason(groups)
+        estimates = any(group.get(_LAST_START) is not None for group in shown)
+        timers = any(group["nextTry"] for group in shown)
+        rows = [_row(group, namespace, now) for group in shown]
+        yield from _table(rows, {"ALL START IN": estimates, "NEXT TRY": wide or timers}, screen, _KEPT_BESIDE)
+        if estimates:
+            yield from _fitted("Start times are estimates, from the recent pace of similar Runs.", screen)
     for missing in document.get("missingPods", ()):  # an older scheduler does not count them
-        yield from _fitted(f"Runtime {_runtime(missing, namespace)}: {missing['text']}", screen)
+        text = missing["text"] + counted_ago(missing["at"], now)
+        yield from _fitted(f"Runtime {_runtime(missing, namespace)}: {text}", screen)
     yield from competition_lines(document, screen, namespace, wide=wide)
     if wide:
         yield from _messages(groups, screen, namespace)
         yield from _runs(document, screen, namespace, now)
 
 
-def _row(group: _Group, namespace: str | None, now: datetime) -> tuple[object, ...]:
-    cause = TIER_LABELS.get(group["tier"]), _reason(group)
-    times = format_duration(group["ageSeconds"]), _next_try(group, now)
-    return _runtime(group, namespace), group["count"], *cause, *times, group["oldest"], group["needs"]
+def _table(
+    rows: Sequence[_Row], wanted: Mapping[str, bool], screen: Screen, keep: Sequence[str]
+) -> Iterator[str]:
+    """wanted: for each optional column, whether to show it."""
+    headings = [heading for heading in rows[0] if wanted.get(heading, True)]
+    cells = [[row[heading] for heading in headings] for row in rows]
+    return table(headings, cells, screen, colours=_COLOURS, keep=keep)
+
+
+def _row(group: _Group, namespace: str | None, now: datetime) -> _Row:
+    return {
+        "RUNTIME": _runtime(group, namespace),
+        "RUNS": group["count"],
+        "FITS": FITS.get(group["tier"]),
+        "REASON": _reason(group),
+        "AGE": format_duration(group["ageSeconds"]),
+        "ALL START IN": _start(group, _LAST_START),
+        "NEXT TRY": _next_try(group, now),
+        "OLDEST": group["oldest"],
+        "NEEDS": group["needs"],
+    }
+
+
+def _start(group: _Group, key: str) -> str | None:
+    if group.get(key) is not None:
+        return about(group[key])
+    return "unknown" if group["tier"] == Tier.NOW else None
 
 
 def _runtime(group: _Group, namespace: str | None) -> str:
@@ -113,7 +143,7 @@ def _next_try(group: _Group, now: datetime) -> str | None:
 
 def _messages(groups: Sequence[_Group], screen: Screen, namespace: str | None) -> Iterator[str]:
     messages = dict.fromkeys(
-        f"{_runtime(group, namespace)}: {_reason(group)} ({group['plugin']}): {group['message']}"
+        f"{_runtime(group, namespace)}: {_reason(group)} ({_source(group)}): {group['message']}"
         for group in groups
         if group["plugin"]
     )
@@ -122,25 +152,39 @@ def _messages(groups: Sequence[_Group], screen: Screen, namespace: str | None) -
         yield from _fitted(message, screen)
 
 
+def _source(group: _Group) -> str:
+    return "the scheduler" if group["plugin"] == HOST else str(group["plugin"])
+
+
 def _runs(document: QueueDocument, screen: Screen, namespace: str | None, now: datetime) -> Iterator[str]:
     runs = [document["groups"][run["group"]] | run for run in document["runs"]]
     tenants = any(run.get("tenant") is not None for run in runs)
     places: Counter[object] = Counter()
-    rows = []
+    rows: list[_Row] = []
     for run in runs:
         tenant, runtime = run.get("tenant"), _runtime(run, namespace)
         line = None if tenant is None else (runtime, tenant)
         places[line] += 1
-        whose = (runtime, tenant_text(tenant)) if tenants else (runtime,)
-        rows.append((places[line], run["name"], *whose, _reason(run), _next_try(run, now), run["needs"]))
+        rows.append(
+            {
+                "PLACE": places[line],
+                "RUN": run["name"],
+                "RUNTIME": runtime,
+                "TENANT": tenant_text(tenant),
+                "REASON": _reason(run),
+                "STARTS IN": _start(run, _START),
+                "NEXT TRY": _next_try(run, now),
+                "NEEDS": run["needs"],
+            }
+        )
     if rows:
-        headings = [heading for heading in _RUN_HEADINGS if tenants or heading != "TENANT"]
+        estimates = any(run.get(_START) is not None for run in runs)
         yield ""
         if tenants:
             yield from _fitted(
-                "Each tenant has its own places: freed room goes to tenants by their use.", screen
+                "Each tenant has its own line. The tenant that has had the least goes first.", screen
             )
-        yield from table(headings, rows, screen, keep=_RUN_HEADINGS[:2])
+        yield from _table(rows, {"TENANT": tenants, "STARTS IN": estimates}, screen, ("PLACE", "RUN"))
         if more := sum(document["states"].values()) - len(rows):
             yield f"and {more} more: raise --max-runs"
 

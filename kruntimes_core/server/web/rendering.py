@@ -8,8 +8,10 @@ from urllib.parse import urlencode
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
+from kruntimes_core.engine.decisions import HOST
 from kruntimes_core.explanation.competition import competition_sentences
 from kruntimes_core.explanation.queue_document import TIER_LABELS
+from kruntimes_core.explanation.waiting_words import HAS_HAD, about, counted_ago
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.times import format_duration, format_time
 from kruntimes_core.output.text import printable
@@ -60,11 +62,18 @@ def _environment() -> Environment:
         finalize=lambda value: printable(value) if type(value) is str else value,
     )
     environment.globals.update(
-        asset=asset, competition_sentences=competition_sentences, link=link, TIER_LABELS=TIER_LABELS
+        asset=asset,
+        competition_sentences=competition_sentences,
+        link=link,
+        HAS_HAD=HAS_HAD,
+        HOST=HOST,
+        TIER_LABELS=TIER_LABELS,
     )
     environment.filters.update(
+        about=about,
         amount=format_amount,
         counted=_counted,
+        counted_ago=counted_ago,
         duration=format_duration,
         number="{:,}".format,
         rfc3339=format_time,

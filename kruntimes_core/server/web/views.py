@@ -19,7 +19,13 @@ from kruntimes_core.engine.decisions import Decision, Outcome, Tier
 from kruntimes_core.engine.pending_runs import PendingGroup
 from kruntimes_core.explanation import AnswerOptions
 from kruntimes_core.explanation.competition import Standings
-from kruntimes_core.explanation.queue_document import by_reason, group_document, outage_text, row_document
+from kruntimes_core.explanation.queue_document import (
+    by_reason,
+    group_document,
+    last_expected_start,
+    outage_text,
+    row_document,
+)
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.snapshot import Pods
@@ -82,7 +88,7 @@ class View(ABC):
 
 
 class WaitingView(View):
-    """What holds Runs back: the groups of the queue document, by Runtime and reason or one by one."""
+    """Why Runs wait: the groups of the queue document, by Runtime and reason or one by one."""
 
     name, path, title = "waiting", "/", "Waiting"
     choices: ClassVar = {"tier": (*Tier, "none"), "sort": ("size", "age"), "rows": ("groups",)}
@@ -114,7 +120,12 @@ class WaitingView(View):
         elif self.filters["sort"]:
             alike.sort(key=lambda row: -row[0].age_seconds(now))
         rows = Rows(alike, self.page)
-        shown = [row_document(group_document(row[0], now), [one.count for one in row]) for row in rows.shown]
+        shown = [
+            row_document(
+                group_document(row[0], now), [one.count for one in row], [*map(last_expected_start, row)]
+            )
+            for row in rows.shown
+        ]
         most = sorted(missing, key=lambda one: -one["pods"])[:ROWS]
         competing = {key: Rows(found, 1) for key, found in standings.document(now).items()}
         return {

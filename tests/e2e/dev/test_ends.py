@@ -83,7 +83,7 @@ def test_a_demo_of_some_runs_ends_too(tmp_path: Path) -> None:
 def test_it_stops_cleanly_when_it_is_told_to(tmp_path: Path, number: signal.Signals) -> None:
     with running(tmp_path, "--demo") as dev:
         assert dev.url().startswith("http://127.0.0.1:")
-        dev.out.wait(lambda text: "placed: " in text)
+        dev.out.wait(lambda text: "placed so far" in text)
         assert len(files(tmp_path)) == 1
         assert dev.end(number) == 0
         last = dev.out.whole().splitlines()[-1]

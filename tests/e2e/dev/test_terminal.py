@@ -32,14 +32,14 @@ def test_there_are_no_colours_where_they_are_not_wanted(tmp_path: Path) -> None:
 @pytest.mark.parametrize("term", ["dumb", ""])
 def test_a_terminal_that_cannot_draw_gets_lines(tmp_path: Path, term: str) -> None:
     with on_terminal(tmp_path, "--demo", TERM=term) as dev:
-        dev.out.wait(lambda text: "placed: " in text)
+        dev.out.wait(lambda text: "placed so far" in text)
         assert dev.end() == 0
         assert "\x1b" not in dev.out.whole()
 
 
 def test_lines_can_be_asked_for(tmp_path: Path) -> None:
     with on_terminal(tmp_path, "--demo", "--no-table") as dev:
-        dev.out.wait(lambda text: "placed: " in text)
+        dev.out.wait(lambda text: "placed so far" in text)
         assert dev.end() == 0
         assert "\x1b" not in dev.out.whole()
 

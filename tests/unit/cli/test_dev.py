@@ -111,7 +111,7 @@ def test_pods_beyond_the_room_are_counted() -> None:
 
 
 def test_resources_beyond_the_room_are_named() -> None:
-    assert "no room for cpu" in drawn(overview(), width=24)
+    assert "too narrow to show cpu" in drawn(overview(), width=24)
 
 
 def test_a_pod_that_takes_no_runs_says_why() -> None:
@@ -150,7 +150,7 @@ def test_lines_come_at_most_at_every_fifth_look_and_only_with_news() -> None:
     with Lines(out, io.StringIO()) as lines:
         for placements in [0, 0, 1, 2, 3, 4, 5, 6, 6, 6, 6, 6, 6, 6]:
             lines.show(placed(placements))
-    assert out.getvalue().splitlines() == ["1 placed: 1 Running", "6 placed: 6 Running"]
+    assert out.getvalue().splitlines() == ["1 Running; 1 placed so far", "6 Running; 6 placed so far"]
 
 
 def test_a_reader_that_went_away_is_noticed_without_news() -> None:

@@ -277,12 +277,12 @@ def test_a_thousand_waiting_runs_of_five_causes_are_a_few_lines(plan: Plan) -> N
         1,
         [
             ["1000", "Runs:", "1000", "Waiting"],
-            ["RUNTIME", "REASON", "NEVER", "RUNS"],
-            ["dead", "HeartbeatStale", "false", "300"],
-            ["large", "PodTooSmall", "true", "40"],
-            ["full", "InsufficientCapacity", "false", "400"],
-            ["absent", "NoRuntimePods", "false", "200"],
-            ["cohort", "AffinityNotSatisfied", "false", "60"],
+            ["RUNTIME", "REASON", "FITS", "RUNS"],
+            ["dead", "HeartbeatStale", "not", "now", "300"],
+            ["large", "PodTooSmall", "never", "40"],
+            ["full", "InsufficientCapacity", "not", "now", "400"],
+            ["absent", "NoRuntimePods", "not", "now", "200"],
+            ["cohort", "AffinityNotSatisfied", "not", "now", "60"],
             ["4", "Runtime", "Pods:", "3", "Available,", "1", "HeartbeatStale"],
         ],
     )

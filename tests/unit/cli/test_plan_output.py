@@ -74,7 +74,7 @@ def test_wide_adds_what_is_seldom_asked_for(capsys: pytest.CaptureFixture[str]) 
     until = "2026-01-02T03:04:05Z"
     lines = shown(capsys, decision(), waiting(never=True, uid=None, until=until, message=""), form="wide")
     assert [cells(line)[5:] for line in lines] == [
-        ["UNTIL", "NEVER", "UID", "MESSAGE"],
+        ["UNTIL", "NEVER-FITS", "UID", "MESSAGE"],
         ["<none>", "false", "U-r1", "<none>"],
         [until, "true", "<none>", "<none>"],
     ]
@@ -285,10 +285,10 @@ def test_what_can_never_be_placed_is_the_first_cause_then_the_most_runs() -> Non
     affine = waiting(reason="AffinityNotSatisfied")
     runs = [affine, waiting(), waiting(), never, decision(), waiting(outcome="Backoff", reason="PluginError")]
     assert [line.split() for line in plan_output.what_waits(runs, None)] == [
-        ["RUNTIME", "REASON", "NEVER", "RUNS"],
-        ["py", "InsufficientCapacity", "true", "1"],
-        ["py", "InsufficientCapacity", "false", "2"],
-        ["py", "AffinityNotSatisfied", "false", "1"],
+        ["RUNTIME", "REASON", "FITS", "RUNS"],
+        ["py", "InsufficientCapacity", "never", "1"],
+        ["py", "InsufficientCapacity", "not", "now", "2"],
+        ["py", "AffinityNotSatisfied", "not", "now", "1"],
     ]
     assert list(plan_output.what_waits([decision()], None)) == []
 
@@ -296,6 +296,6 @@ def test_what_can_never_be_placed_is_the_first_cause_then_the_most_runs() -> Non
 def test_causes_beyond_twenty_are_summed_up() -> None:
     runs = [waiting(runtime=f"py-{number:02}", namespace=f"n-{number % 2}") for number in range(25)]
     lines = list(plan_output.what_waits([*runs, runs[24], runs[24]], None))
-    assert lines[0].split() == ["NAMESPACE", "RUNTIME", "REASON", "NEVER", "RUNS"]
-    assert lines[1].split() == ["n-0", "py-24", "InsufficientCapacity", "false", "3"]
+    assert lines[0].split() == ["NAMESPACE", "RUNTIME", "REASON", "FITS", "RUNS"]
+    assert lines[1].split() == ["n-0", "py-24", "InsufficientCapacity", "not", "now", "3"]
     assert (len(lines), lines[-1]) == (22, "  and 5 more in 5 rows")

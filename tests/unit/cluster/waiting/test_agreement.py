@@ -27,6 +27,7 @@ from tests.unit.cluster.waiting.terminal import Terminal
 
 Change = Callable[[Site], object]
 BADGES = {"now": "not now", "never": "never fits", "error": "error", None: "backoff"}
+FITS = {"now": "not now", "never": "never", "error": "error", None: "<none>"}
 DB = term_object({"app": "db"})
 
 
@@ -219,9 +220,10 @@ async def test_all_say_the_same(
         row.tier,
     )
     assert (group["plugin"], group["since"], group["nextTry"]) == (why["plugin"], why["since"], why["until"])
-    assert f"{BADGES[row.tier]} {row.reason} from {row.plugin} {group['message']}" in waiting_page
+    source = "the scheduler" if row.plugin == "host" else row.plugin
+    assert f"{BADGES[row.tier]} {row.reason} from {source} {group['message']}" in waiting_page
     _, table, _ = await terminal.kruntimes("queue -A")
-    assert f"{BADGES[row.tier] if row.tier else '<none>'} {row.reason}" in " ".join(table.split())
+    assert f"{FITS[row.tier]} {row.reason}" in " ".join(table.split())
     assert all(event["note"].startswith(group["message"]) for event in way.of("r"))
     if row.outcome == "Waiting":
         assert group["message"] == way.of("r")[0]["note"] == text

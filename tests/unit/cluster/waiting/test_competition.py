@@ -71,18 +71,17 @@ def test_queue_shows_the_hold_the_limit_and_the_shares(competing):
         assert lines[0] == "6 pending Runs: 1 never admitted, 5 waiting"
         assert lines[lines.index("") :] == [
             "",
-            "Hold in py: py-0 is held for large, which starts when enough Runs there have ended; "
-            "some of them have no timeout or may be retried",
+            "Hold in py: py-0 is held for large, which starts when enough of the Runs there have ended",
             "",
-            "Limit in py: FairShare holds back 1 Run of the tenant red: "
+            "Limit in py: FairShare blocks 1 Run of the tenant red: "
             "LimitReached (cpu: 2 in use + 1 requested > limit 2)",
-            "Limit in py: FairShare holds back 1 Run of the tenant red: "
+            "Limit in py: FairShare blocks 1 Run of the tenant red: "
             "LargerThanLimit (cpu: 3 requested > limit 2)",
             "",
-            "RUNTIME   TENANT   SHARE   STANDING   WAITING   USES",
-            "py        blue     50%     ahead      3         cpu=4 of 8, runs=1 of 8",
-            "py        red      25%     even       2         cpu=2 of 8, runs=1 of 8",
-            "py        green    0%      behind     1         nothing",
+            "RUNTIME   TENANT   WAITING   HAS HAD               USES",
+            "py        blue     3         more than its share   50% (cpu=4 of 8, runs=1 of 8)",
+            "py        red      2         its share             25% (cpu=2 of 8, runs=1 of 8)",
+            "py        green    1         less than its share   nothing",
         ]
         document, reference = await terminal.document("queue -A"), page("docs/reference/formats.md")
         for key, section in (("holds", "A hold"), ("shares", "A share"), ("limits", "A limit")):
@@ -115,7 +114,7 @@ def test_timeouts_give_a_latest_start(competing):
         assert (hold["run"], hold["pod"], hold["bars"]) == ("large", "py-0", False)
         assert datetime.fromisoformat(hold["latestStart"]) == now + timedelta(seconds=60 - 6)
         await site.passes(60)
-        assert "a Run there is past its timeout" in (await terminal.kruntimes("why team-a/large"))[1]
+        assert "the Runs there have not ended yet" in (await terminal.kruntimes("why team-a/large"))[1]
 
     competing(scene, timeout="60s")
 
@@ -141,7 +140,7 @@ def test_the_page_shows_them_and_a_label_stays_text(competing):
         text = text_of(await view(site, "/"))
         assert "Latest start large py-0 team-a/py" in text
         assert "LimitReached from FairShare cpu: 2 in use + 1 requested > limit 2 red" in text
-        assert "blue team-a/py 50% ahead of its share 3 cpu=4 of 8" in text
+        assert "blue team-a/py 50% more than its share 3 cpu=4 of 8" in text
         assert "Shares of the tenants" not in await view(site, "/?runtime=other")
         assert "py-0 is held for large" in text_of(await view(site, "/ui/run?run=b1"))
         # An API server refuses this value, but the page must not rely on that.
@@ -167,7 +166,7 @@ def test_a_plan_on_files_says_which_run_holds_which_pod(tmp_path, capsys):
         return capsys.readouterr().out
 
     assert "Hold in team-a/py: py-0 is held for large" in shown()
-    assert "team-a/py green 0% behind 1 nothing" in " ".join(shown().split())
+    assert "team-a/py green 1 less than its share nothing" in " ".join(shown().split())
     assert [(one["run"], one["pod"]) for one in json.loads(shown("-o", "json"))["holds"]] == [
         ("large", "py-0")
     ]

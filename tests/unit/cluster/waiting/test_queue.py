@@ -37,12 +37,12 @@ async def test_the_forms_of_a_namespace(site: Site, capsys: Capture) -> None:
     _, shown, _ = await terminal.kruntimes("queue -n team-a -o wide --max-runs 3")
     assert shown.splitlines() == [
         "4 pending Runs: 4 waiting",
-        "RUNTIME   RUNS   TIER      REASON          AGE   NEXT TRY    OLDEST   NEEDS",
+        "RUNTIME   RUNS   FITS      REASON          AGE   NEXT TRY    OLDEST   NEEDS",
         "py        3      not now   NoRuntimePods   5s    on change   c        runs=1",
         "py        1      not now   NoRuntimePods   5s    on change   a        runs=2",
-        "Runtime py: no Pod exists, and at least 1 is needed",
+        "Runtime py: it has no Pods, and needs at least 1",
         "",
-        f"py: NoRuntimePods (host): {NO_PODS_TEXT}",
+        f"py: NoRuntimePods (the scheduler): {NO_PODS_TEXT}",
         "",
         "PLACE   RUN   RUNTIME   REASON          NEXT TRY    NEEDS",
         "1       c     py        NoRuntimePods   on change   runs=1",
@@ -83,7 +83,7 @@ async def test_a_row_for_each_runtime_and_reason_and_the_outage_in_sight(site: S
     outage, _, _, *rows = shown.splitlines()[:-3]  # each Runtime also has a line about its Pods
     assert outage == "outage: all Runtime Pods of team-a/sql have ended: replace them"
     assert [row.split()[:2] for row in rows] == [["sql", "1"], ["py", "12"], ["go", "3"]]
-    assert rows[1].split(maxsplit=8)[-1] == "m1       12 groups, such as memory=1Gi"
+    assert rows[1].split(maxsplit=6)[-1] == "m1       12 groups, such as memory=1Gi"
     assert "add -o wide" in hints
     assert len((await terminal.document("queue -A"))["groups"]) == 14
     wide = (await terminal.kruntimes("queue -n team-a -o wide"))[1].splitlines()

@@ -12,7 +12,7 @@ from engine_scenes import BASE_TEXT
 from virtual.site import Site
 
 from kruntimes_core.cli.main import main
-from kruntimes_core.explanation.queue_document import TIER_LABELS
+from kruntimes_core.explanation.waiting_words import FITS
 from kruntimes_core.testing.harness import PODS, RUNS
 from kruntimes_core.testing.objects import affinity_object, term_object, time_text
 from tests.docs.pages import page
@@ -84,10 +84,10 @@ def counted_alike(terminal: Terminal, causes: list[tuple[str, str, str, int]], d
     )
     assert main(["plan", "-f", str(dump)]) == 1
     notes = terminal.capsys.readouterr().err
-    rows = re.findall(r"^  \w+ +(\w+) +(true|false) +(\d+)$", notes, re.MULTILINE)
+    rows = re.findall(r"^  \w+ +(\w+) +(never|not now) +(\d+)$", notes, re.MULTILINE)
     assert rows[0][0] == "HeartbeatStale"
     for _, reason, tier, count in causes:
-        assert sum(int(row[2]) for row in rows if row[:2] == (reason, json.dumps(tier == "never"))) == count
+        assert sum(int(row[2]) for row in rows if row[:2] == (reason, FITS[tier])) == count
     return notes
 
 
@@ -131,12 +131,10 @@ async def test_one_queue_and_one_why_lead_to_cause_and_remedy(
     outage, _, _, *lines = shown.splitlines()
     rows = [re.split("  +", line) for line in lines if not line.startswith("Runtime ")]
     assert (code, outage) == (0, "outage: no Runtime Pod of team-a/node has a fresh heartbeat")
-    assert [row[1:4] for row in rows] == [
-        [str(n), TIER_LABELS[tier], reason] for _, reason, tier, n in FIVE_CAUSES
-    ]
+    assert [row[1:4] for row in rows] == [[str(n), FITS[tier], reason] for _, reason, tier, n in FIVE_CAUSES]
     assert f"$ kruntimes queue -A\n{shown}{hint}" in page("docs/reference/cli.md").text
 
-    asked = [hint.partition("kruntimes ")[2], *(f"why team-a/{row[6]}" for row in rows[1:])]
+    asked = [hint.partition("kruntimes ")[2], *(f"why team-a/{row[5]}" for row in rows[1:])]
     for line, (cause, remedy) in zip(asked, CAUSE_AND_REMEDY, strict=True):
         code, answer, _ = await terminal.kruntimes(line)
         assert code == 1

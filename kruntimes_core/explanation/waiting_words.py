@@ -1,0 +1,31 @@
+"""The words about waiting Runs that `queue`, `plan` and the live page have in common."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime
+
+from kruntimes_core.model.times import format_duration
+
+FITS: Mapping[str, str] = {"now": "not now", "never": "never", "error": "error"}
+"""The column FITS, by the `tier` of a document."""
+HAS_HAD: Mapping[str, str] = {
+    "ahead": "more than its share",
+    "even": "its share",
+    "behind": "less than its share",
+}
+"""What a tenant has had, by its `standing`. A bare "ahead" would read as "goes first", the opposite."""
+# Documents have whole seconds, so a count that was made just now can seem one second old.
+_OLD_SECONDS = 2
+
+
+def about(seconds: float) -> str:
+    """Return an estimated wait, as in `about 50s`, without digits that it cannot support."""
+    step = 1 if seconds < 20 else 5 if seconds < 90 else 60 if seconds < 7200 else 3600
+    return f"about {format_duration(max(round(seconds / step), 1) * step)}"
+
+
+def counted_ago(at: str, now: datetime) -> str:
+    """Return the words to append to a count that was made at the time `at`; none if it is new."""
+    age = (now - datetime.fromisoformat(at)).total_seconds()
+    return f" (counted {format_duration(age)} ago)" if age >= _OLD_SECONDS else ""
