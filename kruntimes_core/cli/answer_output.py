@@ -1,13 +1,15 @@
-"""An answer for people: the summary first, then what would help, the funnel, the Pods and the history."""
+"""Prints an answer for people: the explanation and what to do, and on request all that it rests on."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
-from kruntimes_core.engine.decisions import HOST
+from kruntimes_core.engine.decisions import HOST, INSUFFICIENT_CAPACITY
 from kruntimes_core.explanation import BasisSource, group_of
 from kruntimes_core.explanation.competition import competition_sentences
+from kruntimes_core.framework.runtime import ROOM_HELD
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.times import format_duration
 from kruntimes_core.output.screen import Screen
@@ -38,43 +40,84 @@ _INDENT = "  "
 _Document = Mapping[str, Any]
 
 
-def answer_lines(answer: _Document, screen: Screen, asked: QuestionOptions) -> Iterator[str]:
-    """The lines of an answer document. asked: the options with which it was made."""
+def answer_lines(
+    answer: _Document, screen: Screen, asked: QuestionOptions, wide: bool = False
+) -> Iterator[str]:
+    """Yields the lines of an answer document. asked: the options with which it was made. wide: show all."""
+    explained = answer.get("explanation")
+    if explained is None:  # a scheduler of release 0.2.0 has its advice in the summary and the tables
+        explained, wide = {"sentences": [answer["summary"]], "actions": []}, True
     colour = "red" if answer["tier"] in ("never", "error") else OUTCOME_COLOURS.get(answer["outcome"])
-    yield from (screen.painted(line, colour) for line in _prose(answer["summary"], screen))
-    pods = (
-        [_one_pod(answer, screen)]
-        if asked.pod
-        else [_funnel(answer, screen), _pods(answer, screen, asked.all_pods)]
-    )
-    first = (_help(answer, screen), _competition(answer, screen))
-    for section in (*first, *pods, _history(answer, screen), _basis(answer, screen)):
+    first, *others = explained["sentences"]
+    yield from (screen.painted(line, colour) for line in _prose(first, screen))
+    yield from (line for sentence in others for line in _prose(sentence, screen))
+    sections = [_actions(explained["actions"], screen)]
+    if wide:
+        sections += [_help(answer, screen), _competition(answer, screen)]
+        sections += [] if asked.pod else [_funnel(answer, screen)]
+    if asked.pod:
+        sections.append(_one_pod(answer, screen))
+    elif wide or asked.all_pods or _pods_tell_the_cause(answer):
+        sections.append(_pods(answer, screen, asked.all_pods))
+    if wide:
+        sections += [_history(answer, screen), _basis(answer, screen)]
+    else:
+        # Without these notes, the result of a what-if or of a cut-off question would be hard to understand.
+        cut_off = not answer["funnel"] and not answer["help"]["complete"]
+        notes = answer["help"]["notes"] if answer["whatIf"] or cut_off else []
+        sections.append(_notes([*notes, *answer["basis"]["notes"]], screen))
+    for section in sections:
         if lines := list(section):
             yield from ("", *lines)
 
 
-def candidate_table(groups: Iterable[_Document], pods: int, screen: Screen) -> Iterator[str]:
-    """A line for each group of candidates: one Pod by name, several as in `12 of 15`. pods: their number."""
+def _pods_tell_the_cause(answer: _Document) -> bool:
+    """Returns whether the table of Pods says more than the sentences do."""
+    if answer["outcome"] == "Scheduled":
+        return bool(answer["pods"] > 1 and not answer["whatIf"])
+    if answer["tier"] not in ("now", "never") or answer["limit"]:
+        return False
+    return any(one["reason"] not in (INSUFFICIENT_CAPACITY, ROOM_HELD) for one in answer["candidates"])
+
+
+def _actions(actions: Sequence[_Document], screen: Screen) -> Iterator[str]:
+    if actions:
+        yield "What to do:"
+    inner = replace(screen, columns=screen.columns and screen.columns - len(_INDENT))
+    for action in actions:
+        yield from (_INDENT + line for line in _prose(action["text"], inner))
+        if action["command"]:  # on one line however long it is, so that it can be copied
+            yield 3 * _INDENT + printable(action["command"])
+
+
+def candidate_table(
+    groups: Iterable[_Document], pods: int, screen: Screen, totals: bool = True
+) -> Iterator[str]:
+    """Yields a line for each group of candidates: one Pod by name, several as in `12 of 15`.
+
+    pods: the number of all Pods. totals: whether to show the column of the total scores.
+    """
     rows = [
         (
             one["pods"][0] if one["count"] == 1 else f"{one['count']} of {pods}",
             one["verdict"],
-            one["total"],
+            *([one["total"]] if totals else []),
             one["text"],
         )
         for one in groups
     ]
-    return _table(("POD", "VERDICT", "TOTAL", "WHY"), rows, screen)
+    return _table(("POD", "VERDICT", *(["TOTAL"] if totals else []), "WHY"), rows, screen)
 
 
 def _help(answer: _Document, screen: Screen) -> Iterator[str]:
     found = answer["help"]
-    if found["suggestions"]:
+    # A scheduler of release 0.2.0 gives no `action`.
+    rows = [(one.get("action", ", ".join(one["jobs"])), one["text"]) for one in found["suggestions"]]
+    if advised := [row for row in rows if row[0]]:
         yield "What would help:"
-        rows = [(", ".join(one["jobs"]), one["text"]) for one in found["suggestions"]]
-        yield from _table(("WHOSE JOB", "THE RUN FITS IF"), rows, screen)
+        yield from _table(("ACTION", "THE RUN STARTS IF"), advised, screen)
     if missing := answer.get("missingPods"):  # an older scheduler does not count them
-        yield from _prose(f"Runtime {missing['runtime']}: {missing['text']}.", screen)
+        yield from _prose(f"For the whole queue of Runtime {missing['runtime']}: {missing['text']}.", screen)
     yield from _notes(found["notes"], screen)
 
 
@@ -106,7 +149,9 @@ def _pods(answer: _Document, screen: Screen, all_pods: bool) -> Iterator[str]:
         return
     unasked = ", ".join(step["plugin"] for step in answer["funnel"] if step["alone"] is None)
     yield from _prose(f"Candidates, without asking {unasked}:" if unasked else "Candidates:", screen)
-    yield from candidate_table(groups, answer["pods"], screen)
+    yield from candidate_table(
+        groups, answer["pods"], screen, totals=any(one["total"] is not None for one in groups)
+    )
     if more := answer["pods"] - sum(one["count"] for one in groups):
         yield f"{_INDENT}and {more} more: --all-pods lists them"
 

@@ -94,32 +94,41 @@ class ClusterAnswers:
         return plugins_document(describe_plugins(*here)), effective_document(*here)
 
     def _compared(self, answer: AnswerDocument, theirs: _Setup | None) -> AnswerDocument:
-        """The answer, with a note if the local plugins or configuration differ from the scheduler's."""
-        notes = answer["basis"]["notes"]
+        """Returns the answer with notes about packages, and for a plan settings, unlike the scheduler's."""
+        notes, planned = answer["basis"]["notes"], answer["basis"]["source"] != BasisSource.HOST
         if theirs is None:
-            if answer["basis"]["source"] != BasisSource.HOST:
+            if planned:
                 notes.append("the scheduler may have other plugins or another configuration than this plan")
             return answer
         try:
-            differences = "; ".join(_differences(self._here.calls.call(self._ours), theirs))
+            ours = self._here.calls.call(self._ours)
         except InputError as error:  # a plugin that is broken here must not hide the scheduler's answer
-            differences = str(error)
-        if differences:
-            notes.append(f"this installation differs from the scheduler's: {differences}")
+            notes.append(f"the plugins on this machine cannot be compared with the scheduler's: {error}")
+            return answer
+        formats = [wrong_format(their, our["apiVersion"]) for our, their in zip(ours, theirs, strict=True)]
+        if packages := "; ".join(filter(None, formats) if any(formats) else _other_packages(ours, theirs)):
+            notes.append(f"this installation differs from the scheduler's: {packages}")
+        # The local settings have no part in an answer that the scheduler gave.
+        if planned and not any(formats) and (settings := "; ".join(_other_settings(ours, theirs))):
+            notes.append(f"this plan has other settings than the scheduler: {settings}")
         return answer
 
 
-def _differences(ours: _Setup, theirs: _Setup) -> Iterator[str]:
-    formats = [wrong_format(their, our["apiVersion"]) for our, their in zip(ours, theirs, strict=True)]
-    if any(formats):
-        yield from filter(None, formats)
-        return
+def _other_packages(ours: _Setup, theirs: _Setup) -> Iterator[str]:
+    """Yields a clause for each active plugin of the scheduler that is missing here or has another version."""
+    here = {one["name"]: f"{one['distribution']} {one['version']}" for one in ours[0]["plugins"]}
+    for name, there in sorted(active_versions(theirs[0]).items()):
+        if name not in here:
+            yield f"{name} is installed only there"
+        elif here[name] != there:
+            yield f"{name} is {here[name]} here and {there} there"
+
+
+def _other_settings(ours: _Setup, theirs: _Setup) -> Iterator[str]:
+    """Yields a clause for each plugin that is active on one side only, and one for other differences."""
     here, there = active_versions(ours[0]), active_versions(theirs[0])
-    for name in sorted(here.keys() | there.keys()):
-        if name not in here or name not in there:
-            yield f"{name} is active only {'here' if name in here else 'there'}"
-        elif here[name] != there[name]:
-            yield f"{name} is {here[name]} here and {there[name]} there"
+    for name in sorted(here.keys() ^ there.keys()):
+        yield f"{name} is active only {'here' if name in here else 'there'}"
     fields = [name for name in _DECIDING if ours[1][name] != theirs[1].get(name)]
     if here.keys() != there.keys() and "plugins" in fields:
         fields.remove("plugins")

@@ -28,7 +28,14 @@ from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.cli.question_options import question_options, run_reference
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.times import parse_time
-from kruntimes_core.output.screen import follow, note_waiting, print_note, print_notes, standard_output
+from kruntimes_core.output.screen import (
+    follow,
+    note_waiting,
+    print_lines,
+    print_note,
+    print_notes,
+    standard_output,
+)
 from kruntimes_core.server.answer_query import QuestionOptions
 
 if TYPE_CHECKING:
@@ -96,7 +103,7 @@ _Named = Sequence[tuple[str | None, str]]
     "--explain",
     is_flag=True,
     help="Say why each Pod was chosen or not; Pods with the same verdict share a line."
-    " With names of Runs: the whole answer for these alone, as kruntimes why gives it.",
+    " With names of Runs: explain only these, as kruntimes why does; -o wide adds all details.",
 )
 @question_options
 @CONFIG
@@ -163,7 +170,7 @@ def plan(
     print_notes(() if live else plan_output.absent(reading.world, namespace))
     if named:
         answers = calls.call(lambda: _answers(planner, reading.world, named, options, live))
-        plan_output.show_answers(planner.head(), answers, standard_output(), form, question)
+        _show_answers(planner, answers, form, question)
         return _exit(answers, print_notes(plan_output.broken_plugins(planner.plugin_errors)))
     print_notes(plan_output.skipped(reading.skipped))
     plan_output.show(
@@ -194,6 +201,22 @@ def _answers(
 
     source, plain = BasisSource.LIVE if live else BasisSource.FILE, replace(options, what_if=WhatIf())
     return [planner.answer(world.find(*run), plain, source, options.what_if) for run in named]
+
+
+def _show_answers(
+    planner: Planner, answers: Sequence[AnswerDocument], form: str, asked: QuestionOptions
+) -> None:
+    """Print the answers for the named Runs. In a document they take the place of the decisions."""
+    from kruntimes_core.cli import plan_output
+    from kruntimes_core.cli.answer_output import answer_lines
+
+    screen = standard_output()
+    if form in ("json", "yaml"):
+        plan_output.show(planner.head(), answers, None, screen, form=form)
+        return
+    for place, answer in enumerate(answers):
+        print_lines(["", "---", ""] if place else [], screen)
+        print_lines(answer_lines(answer, screen, asked, wide=form == "wide"), screen)
 
 
 def _exit(decisions: Sequence[AnswerDocument], bad: int) -> Exit:

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     cls=PluginCommand,
     epilog=examples(
         "kruntimes why train-1 -n team-a",
+        "kruntimes why train-1 -o wide",
         "kruntimes why train-1 --pod py-0",
         "kruntimes why train-1 --if request.gpu=1",
         "kruntimes why train-1 --add-pod like=py-0,gpu=2",
@@ -49,7 +50,10 @@ if TYPE_CHECKING:
 @CONFIG
 @PLUGIN
 @cluster_options
-@output_option(("table", "json", "yaml"), "How to show the answer.")
+@output_option(
+    ("table", "wide", "json", "yaml"),
+    "How to show the explanation. wide: also every suggestion, the filters, the Pods and the history.",
+)
 def why(
     *,
     run: str,
@@ -79,9 +83,9 @@ def why(
         answers = ClusterAnswers(access, question, config, plugin_files)
         ask = answers.by_plan if live or config or plugin_files else answers.by_scheduler
         answer = ask(namespace or access.namespace, name)
-    if form == "table":
+    if form in ("table", "wide"):
         screen = standard_output()
-        print_lines(answer_lines(answer, screen, question), screen)
+        print_lines(answer_lines(answer, screen, question, wide=form == "wide"), screen)
     else:
         (write_json if form == "json" else write_yaml)(answer)
     return Exit.DONE if answer["outcome"] == "Scheduled" else Exit.ANSWER_IS_NO

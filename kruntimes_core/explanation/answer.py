@@ -24,7 +24,7 @@ from kruntimes_core.engine.decisions import (
 )
 from kruntimes_core.explanation.backlog import Backlog, backlog_of
 from kruntimes_core.explanation.candidates import candidate_groups, surveyed_candidates
-from kruntimes_core.explanation.changes import AddPod, Change, Job, Situation, WaitUntil, WithoutPlugin
+from kruntimes_core.explanation.changes import AddPod, Change, Situation, WaitUntil, WithoutPlugin
 from kruntimes_core.explanation.competition import RunStandings
 from kruntimes_core.explanation.missing_pods import MissingPodsDocument, count_missing_pods, waiting_now
 from kruntimes_core.explanation.question import QUEUED, BasisSource, Question
@@ -32,7 +32,15 @@ from kruntimes_core.explanation.queue_document import selector_text
 from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays, runs_text
 from kruntimes_core.explanation.slices import Pausing, Sliced
 from kruntimes_core.explanation.suggestions import HelpSearch, Suggestion
-from kruntimes_core.explanation.summary import help_notes, summary, watched_cause
+from kruntimes_core.explanation.summary import (
+    Facts,
+    action_label,
+    explanation,
+    help_notes,
+    summary,
+    waiting_helps,
+    watched_cause,
+)
 from kruntimes_core.explanation.survey import (
     Survey,
     Surveyor,
@@ -46,6 +54,7 @@ from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.framework.runtime import BASE_COMPLETION, waiting_text
 from kruntimes_core.model.kept_values import Watched
 from kruntimes_core.model.messages import InputError, object_hint, similar_object
+from kruntimes_core.model.pod import Unavailability
 from kruntimes_core.model.run import DISCARDED_AFFINITY, Phase
 from kruntimes_core.model.times import format_time
 
@@ -274,6 +283,7 @@ class Answer(Sliced):
             "apiVersion": ANSWER_API_VERSION,
             "now": format_time(question.now),
             "summary": "",
+            "explanation": None,
             **decision_document(made, lambda uid: self._uid(uid) or None, tier is Tier.NEVER),
             "phase": question.seen.phase.name.title(),
             "tier": tier.value if tier else None,
@@ -281,6 +291,7 @@ class Answer(Sliced):
             "error": made.error.with_place if made.error else None,
             "since": format_time(question.since) if question.since else None,
             "ahead": None if self._changes else question.ahead,
+            "expectedStartSeconds": None,
             "request": dict(sorted(found.situation.run.request.items())),
             "whatIf": [change.document() for change in self._assumed],
             "help": self._help(found),
@@ -293,7 +304,12 @@ class Answer(Sliced):
             "history": list(self._history()),
             "basis": self._basis(found),
         }
-        document["summary"] = summary(document, self._doubt(found))
+        if not self._assumed and waiting_helps(document):
+            document["expectedStartSeconds"] = question.expected_start_seconds
+        for suggestion in document["help"]["suggestions"]:
+            suggestion["action"] = action_label(document, suggestion)
+        document["explanation"] = explanation(document, self._facts(found))
+        document["summary"] = summary(document["explanation"])
         document["help"]["notes"] = [
             *self._foreign_pods(),
             *self._missing(found),
@@ -316,26 +332,26 @@ class Answer(Sliced):
 
     def _first(self, found: _Findings) -> Iterator[str]:
         if found.first:
-            yield f"the room goes first to {runs_text([one.run_name for one in found.first])}"
+            yield f"{runs_text([one.run_name for one in found.first])} would start before it"
 
     def _foreign_pods(self) -> Iterator[str]:
         """A whole plan may add Pods of any Runtime, so these are notes and no errors."""
         models = dict.fromkeys(change.like for change in self._assumed if isinstance(change, AddPod))
         return filter(None, map(self._question.runtime_mismatch, models))
 
-    def _doubt(self, found: _Findings) -> str | None:
-        """A sentence that matters more than any suggestion: a likely typo, an outage, or a watched object."""
+    def _facts(self, found: _Findings) -> Facts:
+        """Returns what the sentences need besides the document."""
         question, runtime, pods = self._question, found.situation.run.runtime, found.situation.snapshot.pods
+        staying = (name for name, pod in pods.items() if pod.unavailable is not Unavailability.TERMINATING)
+        replicas = sum(name not in question.ended for name in staying)
         if found.decision.outcome is not Outcome.WAITING:
-            return None
-        if not pods and (similar := similar_object(runtime, question.runtimes)):
-            return f"Did you mean the Runtime {similar}? Then create the Run again with that name ({Job.RUN})"
-        if pods and question.ended.issuperset(pods):
-            return f"This is an outage: all Pods of the Runtime {runtime} have ended, and none starts again"
-        for plugin in question.profile.plugins:
-            if plugin.name == found.decision.plugin:
-                return watched_cause(plugin, found.survey.watch_reads)
-        return None
+            return Facts(replicas)
+        rejecting = next((one for one in question.profile.plugins if one.name == found.decision.plugin), None)
+        return Facts(
+            replicas,
+            None if pods else similar_object(runtime, question.runtimes),
+            watched_cause(rejecting, found.survey.watch_reads) if rejecting else None,
+        )
 
     def _missing(self, found: _Findings) -> Iterator[str]:
         """Notes about a Runtime or affinity target that does not exist: a typo, or not created yet."""

@@ -27,8 +27,8 @@ _TOLD_HOLDS = 5
 _TENANTS_A_STEP = 20
 _NO_STANDING = "Tenants get free capacity by what they have used, not in order of arrival"
 _STANDINGS = {
-    "ahead": "It is ahead of its share, so tenants that have had less go first",
-    "behind": "It is behind its share, so it goes before tenants that have had more",
+    "ahead": "It has had more than its share, so tenants that have had less go first",
+    "behind": "It has had less than its share, so it goes before tenants that have had more",
     "even": "It has had about its share, and takes turns with the other tenants",
 }
 _Tenant = tuple[str, str, str | None]

@@ -40,7 +40,7 @@ from kruntimes_core.explanation.changes import (
     new_pod_name,
 )
 from kruntimes_core.explanation.queue_document import selector_text
-from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays, runs_text
+from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays
 from kruntimes_core.explanation.slices import Pausing
 from kruntimes_core.explanation.survey import Survey, in_time
 from kruntimes_core.framework.hookspecs import Reject
@@ -48,6 +48,7 @@ from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import InvalidRunResult
 from kruntimes_core.model.hold import Hold
+from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import RuntimePod, Unavailability, typical_pods
 from kruntimes_core.model.selectors import LabelSelector
 from kruntimes_core.model.workspace import WorkspacePhase
@@ -77,7 +78,7 @@ class Suggestion:
     changes: Changes
     pod: str
     first: tuple[str, ...] = ()
-    """The other Runs that get room before it, in order."""
+    """The other Runs that start before it, in order."""
 
     @property
     def rank(self) -> tuple[int, ...]:
@@ -94,7 +95,7 @@ class Suggestion:
 
     def document(self) -> dict[str, Any]:
         """The suggestion in an answer document."""
-        first = f", with room going first to {runs_text(self.first)}" if self.first else ""
+        first = f"; {counted(len(self.first), 'other Run')} would start before it" if self.first else ""
         return {
             "jobs": list(dict.fromkeys(change.job.value for change in self.changes)),
             "text": " and ".join(change.text for change in self.changes) + first,

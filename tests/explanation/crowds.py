@@ -170,7 +170,7 @@ def check_what_if(seed: int, profiles: Profiles) -> tuple[bool, bool] | None:
     answer = ask(crowd.host, pods=["like=py-0,cpu=5"])
     crowd.carry_out(answer["whatIf"])
     assert crowd.host.pod_of("r") == answer["pod"], (seed, answer["pod"])
-    return bool(answer["pod"]), "room goes first" in str(answer["help"]["notes"])
+    return bool(answer["pod"]), "would start before it" in str(answer["help"]["notes"])
 
 
 def check_missing_pods(seed: int, profiles: Profiles) -> int:

@@ -64,9 +64,9 @@ def test_a_waiting_run_has_funnel_help_and_one_line(host: Host) -> None:
     host.advance(150)
     answer = ask(host)
     assert answer["summary"] == (
-        f"{NAMESPACE}/r has been Pending for 2m30s, waiting for a runtime pod that satisfies required run"
-        " affinity. It fits if the Runs on py-0 other than db end (and 1 more that starts meanwhile),"
-        " with room going first to older (wait)."
+        f"{NAMESPACE}/r has been Pending for 2m30s: it is waiting for a runtime pod that satisfies required"
+        " run affinity. 1 Run is ahead of it."
+        " What to do: Wait until the Runs on py-0 other than db end (and 1 more that starts meanwhile)."
     )
     assert [tuple(step.values()) for step in answer["funnel"]] == [
         ("RuntimePodAvailability", 1, 1, {"InsufficientCapacity": 1, "PodNotReady": 1}),
@@ -100,8 +100,7 @@ def test_a_typo_in_the_runtime_comes_before_the_help(host: Host, runtime: str, a
     host.pod(runtime="python")
     host.run("r", runtime=runtime)
     host.settle()
-    before_help = ask(host)["summary"].partition("It fits if")[0]
-    assert ("Did you mean the Runtime python? Then create the Run again" in before_help) is asks
+    assert ("What to do: If you meant the Runtime python, create the Run" in ask(host)["summary"]) is asks
 
 
 def test_a_pod_that_has_failed_is_replaced_and_not_waited_for(host: Host) -> None:
@@ -110,7 +109,7 @@ def test_a_pod_that_has_failed_is_replaced_and_not_waited_for(host: Host) -> Non
     host.settle()
     answer = ask(host)
     assert helps(answer) == ["the fleet: a new Pod replaces the ended Pod py-0"]
-    assert "This is an outage: all Pods of the Runtime py have ended" in answer["summary"]
+    assert "Replace the Pod py-0, which has ended and does not start again" in answer["summary"]
 
 
 @pytest.mark.parametrize("elsewhere", [False, True])
@@ -186,7 +185,7 @@ def test_a_plugin_with_state_is_named_and_not_called(profiles: Profiles, hook: s
     answer = ask(host)
     assert (answer["reason"], answer["help"]["leftOut"], helps(answer)) == ("No", ["Rule"], [])
     assert answer["groups"][0]["text"] == "Rule: No"
-    assert "The plugin Rule holds it back" in answer["summary"]
+    assert "Wait for the plugin Rule, which decides by its own state" in answer["summary"]
     assert "Rule was not asked" in ask(host, ifs=["label.a=b"])["summary"]
     assert calls == []
 
@@ -222,7 +221,7 @@ def test_an_invalid_run_is_told_apart_also_after_a_failover(profiles: Profiles) 
 
     host = with_rule(profiles, prefilter=rule)
     for asked in (host, Host(host.engine.profiles, server=host.server)):
-        assert "r is invalid (NoTeam): give the label team. Correct that" in ask(asked)["summary"]
+        assert "r is invalid (NoTeam): give the label team. What to do: Correct that" in ask(asked)["summary"]
     assert ask(host, ifs=["label.team=a"])["pod"] == "py-0"
 
 

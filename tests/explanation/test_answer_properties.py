@@ -186,7 +186,7 @@ def comparable(answer: AnswerDocument, same_order: bool) -> AnswerDocument:
     if answer["phase"] != "Pending":
         return {key: answer[key] for key in ("outcome", "phase", "pod", "podUID", "reason", "message")}
     if not same_order:
-        answer = answer | {"summary": None, "missingPods": None, "help": {}}
+        answer = answer | {"summary": None, "explanation": None, "missingPods": None, "help": {}}
     return answer | {"history": None, "basis": None, "ahead": None, "help": answer["help"] | {"notes": None}}
 
 

@@ -78,15 +78,15 @@ def behind_small_runs(host: Host, small: int = 100, **large: Any) -> Host:
 def test_a_large_run_behind_small_ones_learns_how_many_pods_it_needs(host: Host) -> None:
     answer = ask(behind_small_runs(host, requests={"cpu": 16}))
     assert helps(answer)[0] == (
-        "the fleet: 26 more Pods like py-0 start one after another with cpu=16,"
-        " with room going first to small-004 and 99 other Runs"
+        "the fleet: 26 more Pods like py-0 start one after another with cpu=16;"
+        " 100 other Runs would start before it"
     )
     assert answer["missingPods"]["text"] == (
         "25 more Pods like py-0 would start 100 waiting Runs; 1 other Run would still wait for something else"
     )
     tried = ask(host, pods=["like=py-0,cpu=16"])
     assert (tried["outcome"], tried["reason"]) == ("Waiting", "InsufficientCapacity")
-    assert "the room goes first to small-004 and 3 other Runs" in tried["help"]["notes"]
+    assert "small-004 and 3 other Runs would start before it" in tried["help"]["notes"]
 
 
 def rejections_in_plan(host: Host) -> list[tuple[str, str]]:
@@ -129,7 +129,7 @@ def test_a_hold_shows_in_the_funnel_and_a_tenant_that_uses_less_goes_first(shari
     assert rejections_in_plan(host) == [("Backfill", "RoomHeld")]
     assert [answer["funnel"][-1][key] for key in ("plugin", "alone")] == ["Backfill", 0]
     assert "the fleet: 2 more Pods like py-0 start" in str(helps(answer))
-    assert ask(host, pods=["like=py-0"])["help"]["notes"][0].startswith("the room goes first to other")
+    assert ask(host, pods=["like=py-0"])["help"]["notes"][0] == "other would start before it"
 
 
 def test_a_holder_is_told_to_wait_for_the_pod_that_is_held_for_it(sharing: Profiles) -> None:
@@ -180,7 +180,7 @@ def test_changes_are_named_in_the_order_in_which_they_must_happen(host: Host) ->
     host.settle()
     assert helps(ask(host))[-1] == (
         "an operator, wait: the annotation kruntimes.io/unschedulable is removed from py-0"
-        " and 1 Run on py-0 ends, with room going first to older"
+        " and 1 Run on py-0 ends; 1 other Run would start before it"
     )
 
 
@@ -202,8 +202,8 @@ def test_runs_that_a_broken_plugin_holds_back_compete_once_it_is_disabled(profil
         host.run(name)
     host.settle()
     assert helps(ask(host))[0] == (
-        "an operator, wait: the plugin Broken is disabled and 1 Run on py-0 ends,"
-        " with room going first to older"
+        "an operator, wait: the plugin Broken is disabled and 1 Run on py-0 ends;"
+        " 1 other Run would start before it"
     )
 
 
@@ -219,10 +219,11 @@ def test_a_queue_too_long_to_follow_gives_no_false_advice(
     monkeypatch.setattr(replay, "MOST_PLANS", 101)
     answer = ask(behind_small_runs(host, 150, requests={"cpu": 1}))
     assert (helps(answer), answer["help"]["queueTooLong"]) == ([], True)
-    assert answer["summary"].endswith(
-        "A long queue goes first, too long to find what places this Run (wait, the fleet)."
-        " With about 25 more Pods like py-0, 100 waiting Runs would start."
-    )
+    assert "About 150 Runs are ahead of it" in answer["summary"]
+    assert answer["explanation"]["actions"][1] == {
+        "text": "Or add 25 Pods, which would start 100 waiting Runs:",
+        "command": "kruntimes scale py --replicas 26 -n team-a",
+    }
     assert (answer["missingPods"]["pods"], answer["missingPods"]["complete"]) == (25, False)
     assert ask(host, pods=["like=py-0,runs=140,cpu=140"])["reason"] == "Queued"
 

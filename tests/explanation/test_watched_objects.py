@@ -26,11 +26,12 @@ def test_missing_objects_are_the_cause_and_not_what_a_filter_would_make_of_none(
     assert (answer["reason"], answer["tier"], answer["plugin"]) == ("WatchForbidden", "error", "Gpu")
     assert answer["summary"].endswith(
         "watch nodes (see `kruntimes config rbac`), for plugin Gpu."
-        " Grant the rules that kruntimes config rbac prints (an operator)."
+        " What to do: Ask an operator to grant the scheduler the rules that this prints:"
+        " kruntimes config rbac"
     )
     assert answer["missingPods"] is None
     assert "NoGpu" not in str(answer["candidates"])
-    assert helps(answer) == ["an operator: the plugin Gpu is disabled, with room going first to first"]
+    assert helps(answer) == ["an operator: the plugin Gpu is disabled; 1 other Run would start before it"]
     assert ask(host, pods=["like=py-0"])["reason"] == "WatchForbidden"
     assert ask(host, without=["Gpu"])["pod"] == "py-1"
 
@@ -80,7 +81,7 @@ def test_the_answer_names_the_objects_by_which_the_run_is_rejected(hooks, object
     host.pod("py-3", node="n3")
     host.run("r")
     host.settle()
-    assert f". Gpu decides by {objects}: a change there may place the Run. " in ask(host)["summary"]
+    assert f". The plugin Gpu decides by {objects}, so a change there may" in ask(host)["summary"]
 
 
 def test_no_object_is_named_if_the_run_waits_for_something_else():

@@ -67,7 +67,8 @@ def document(command: Command, line: str) -> Any:
             0,
             "py-1 is feasible, with the same total (100) as py-0, whose name comes first",
         ),
-        ("default/large", 1, "It fits if it requests cpu=8 instead of 9 (change the Run)."),
+        ("default/large", 1, "reate the Run again so that it requests cpu=8 instead of 9."),
+        ("large -o wide", 1, "\n\nBasis: "),
         ("large --all-pods", 1, "py-2   rejected"),
         ("large --if request.cpu=8 --if label.a=b", 0, "label a=b, default/large would be placed on py-1."),
         ("large --if request.cpu=1 --without LeastLoaded", 0, "would be placed on py-0."),
@@ -101,9 +102,26 @@ def test_one_line_says_what_differs_from_the_scheduler(command: Command, tmp_pat
     answer = document(command, f"why large --config {config} --plugin {plugin}")
     assert answer["funnel"][-1]["reasons"] == {"PodBusy": 1}
     assert answer["basis"]["notes"] == [
-        "this installation differs from the scheduler's: OneAtATime is active only here; RunAffinity is"
+        "this plan has other settings than the scheduler: OneAtATime is active only here; RunAffinity is"
         " active only there; the configuration differs in heartbeatStalenessSeconds"
     ]
+
+
+def test_another_configuration_of_the_scheduler_is_no_other_installation(
+    command: Command, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    get = ClusterAccess.get
+
+    def with_all_plugins(access: ClusterAccess, path: str, query: Any = None) -> Any:
+        found = get(access, path, query)
+        if path == "/plugins":
+            found["plugins"] = [one | {"state": "active"} for one in found["plugins"]]
+        return found
+
+    monkeypatch.setattr(ClusterAccess, "get", with_all_plugins)
+    assert document(command, "why large")["basis"]["notes"] == []
+    (note,) = document(command, "why large --live")["basis"]["notes"]
+    assert note.startswith("this plan has other settings than the scheduler: Backfill is active only there")
 
 
 def test_another_version_of_a_plugin_is_named(command: Command, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -124,9 +142,9 @@ def test_another_version_of_a_plugin_is_named(command: Command, monkeypatch: pyt
 def test_a_screen_loses_no_word(command: Command, columns: int, asked: QuestionOptions) -> None:
     for run in ("small", "large"):
         answer = document(command, f"why {run}")
-        answer["summary"] += "\x1b[2J"
+        answer["explanation"]["sentences"][0] += "\x1b[2J"
         piped, plain, coloured = (
-            "\n".join(answer_lines(answer, screen, asked))
+            "\n".join(answer_lines(answer, screen, asked, wide=True))
             for screen in (Screen(), Screen(columns), Screen(columns, colour=True))
         )
         assert max(map(len, plain.splitlines())) <= columns
@@ -166,7 +184,7 @@ def test_a_plan_is_made_with_the_what_if(command: Command, arguments: str, waiti
     [
         (f"{PLAN} --explain embed", 0, "a scheduler would place it on py-1"),
         (f"{PLAN} --explain embed train", 1, "\n---\n\ndefault/train"),
-        ("plan --live --explain large", 1, "Basis: a plan on live objects"),
+        ("plan --live --explain large -o wide", 1, "Basis: a plan on live objects"),
         ("plan --live --explain small --if request.cpu=2", 2, "the Run small is not Pending"),
         (f"{DUMP} --explain train-large --add-pod like=py-7d4f9-0", 1, "but the Run needs the Runtime torch"),
         (f"{PLAN} --explain trian", 2, "did you mean train?"),

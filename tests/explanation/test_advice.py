@@ -1,0 +1,236 @@
+"""What `why` prints by default for each cause: the cause, the place in the queue, and what to do."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from kruntimes_core import Reject
+from kruntimes_core.cli.answer_output import answer_lines
+from kruntimes_core.explanation import Answer, AnswerDocument, AnswerOptions, BasisSource, Questions, WhatIf
+from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.output.screen import Screen
+from kruntimes_core.server.answer_query import QuestionOptions
+from kruntimes_core.testing import affinity_object, term_object
+from kruntimes_core.testing.harness import Host
+from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+from tests.explanation.asking import ask
+from tests.explanation.crowds import sharing_profiles
+
+
+def shown(answer: AnswerDocument, wide: bool = False) -> str:
+    return "\n".join(answer_lines(answer, Screen(), QuestionOptions(), wide))
+
+
+def with_rule(profiles: Profiles, **rule: Any) -> Host:
+    host = Host(profiles_of(*profiles.all[0].plugins, fake_plugin("Zone", reasons=["WrongZone"], **rule)))
+    host.pod()
+    host.run("r")
+    return host
+
+
+def full(profiles: Profiles, ahead: int = 8) -> Host:
+    host = Host(profiles)
+    for pod in ("py-0", "py-1"):
+        host.pod(pod, runs=2, capacity={"cpu": 2})
+    for name in (*(f"q{number:02}" for number in range(4 + ahead)), "r"):
+        host.run(name, requests={"cpu": 1})
+    return host
+
+
+def one_pod(run: dict[str, Any] | None = None, **pod: Any) -> Callable[[Profiles], Host]:
+    def scene(profiles: Profiles) -> Host:
+        host = Host(profiles)
+        host.pod(**{"runs": 2, **pod})
+        host.run("r", **run or {})
+        return host
+
+    return scene
+
+
+def of_tenants(*runs: tuple[str, str, int]) -> Callable[[Profiles], Host]:
+    """The tenant y may use 3 of the Pod's 4 CPUs. runs: the name, tenant and CPUs of each, in order."""
+
+    def scene(_: Profiles) -> Host:
+        host = Host(sharing_profiles())
+        host.pod(runs=9, capacity={"cpu": 4})
+        for name, tenant, cpu in runs:
+            host.run(name, labels={"tenant": tenant}, requests={"cpu": cpu})
+            host.advance(1)
+        return host
+
+    return scene
+
+
+def stale(profiles: Profiles) -> Host:
+    host = Host(profiles)
+    host.pod()
+    host.silence("py-0")
+    host.advance(20)
+    host.run("r")
+    return host
+
+
+at_limit = of_tenants(("running", "y", 2), ("r", "y", 2))
+CAUSES: dict[str, tuple[Callable[[Profiles], Host], list[str]]] = {
+    "full": (full, ["both Pods of Runtime py are full.", "About 8 Runs are ahead of it.", "Wait, because"]),
+    "no Pods": (
+        one_pod({"runtime": "sql"}),
+        ["Runtime sql has no Pods", "kubectl describe runtime sql", "scale sql --replicas 1 -n team-a"],
+    ),
+    "typo": (one_pod({"runtime": "pyy"}), ["If you meant the Runtime py, create the Run again"]),
+    "too large": (
+        one_pod({"requests": {"gpu": 4}}, capacity={"gpu": 2}),
+        ["Waiting does not help.", "Pods that have gpu=4", "it requests gpu=2 instead of 4"],
+    ),
+    "limit": (at_limit, ["(cpu: 2 in use + 2 requested > limit 3)"]),
+    "above the limit": (
+        of_tenants(("r", "y", 4)),
+        ["Waiting does not help.", "raise the limit of the tenant y", "it requests cpu=3 instead of 4"],
+    ),
+    "other tenants": (
+        of_tenants(("running", "z", 4), ("other", "x", 1), ("r", "z", 1)),
+        ["Its tenant z has had more than its share of the Runtime, so other tenants go first."],
+    ),
+    "own hold": (of_tenants(("running", "x", 2), ("r", "x", 4)), ["too full for it", "py-0 is held for r,"]),
+    "hold": (
+        of_tenants(("running", "x", 2), ("large", "x", 4), ("r", "x", 2)),
+        ["is held for another Run", "py-0 is held for large,", "Wait, because"],
+    ),
+    "affinity": (
+        one_pod({"affinity": affinity_object(required=[term_object({"app": "db"})])}),
+        ["Start what its affinity requires, so that a Run with app=db starts", "AffinityNotSatisfied"],
+    ),
+    "workspace": (one_pod({"workspace": "ws"}), ["kubectl describe persistentworkspace ws -n team-a"]),
+    "drained": (
+        one_pod(annotations={"kruntimes.io/unschedulable": "true"}),
+        ["drained", "kubectl annotate pod py-0 kruntimes.io/unschedulable- -n team-a", "--replicas 2"],
+    ),
+    "not ready": (one_pod(ready=False), ["Pod of Runtime py is not ready.", "kubectl describe pod py-0 -n"]),
+    "stale": (stale, ["is not sending heartbeats.", "kubectl describe pod py-0 -n team-a"]),
+    "plugin error": (
+        lambda profiles: with_rule(profiles, filter=lambda pod: pod.labels["zone"]),
+        ["an error blocks it", "correct or upgrade the plugin Zone"],
+    ),
+    "other filter": (
+        lambda profiles: with_rule(profiles, filter=lambda pod: Reject("WrongZone", "needs zone=b")),
+        ["what the plugin Zone requires", "Zone: WrongZone (needs zone=b)"],
+    ),
+}
+
+
+def asked(host: Host, after: float = 0) -> AnswerDocument:
+    host.settle()
+    host.advance(after)
+    return ask(host)
+
+
+@pytest.mark.parametrize("cause", CAUSES)
+def test_each_cause_is_told_with_its_remedy(profiles: Profiles, cause: str) -> None:
+    scene, expected = CAUSES[cause]
+    text = shown(asked(scene(profiles)))
+    assert [words for words in expected if words not in text] == [], text
+    assert text.count("--replicas") <= 1
+    assert len(text.splitlines()) <= 12
+
+
+def test_wide_adds_what_the_sentences_rest_on(profiles: Profiles) -> None:
+    answer = asked(full(profiles))
+    for heading in ("What would help:", "Filters, on 2 Pods", "Candidates:", "History:", "Basis:"):
+        assert (heading in shown(answer), heading in shown(answer, wide=True)) == (False, True)
+
+
+def test_a_long_wait_gets_one_size_and_that_size_starts_the_run(profiles: Profiles) -> None:
+    host = full(profiles)
+    for number in range(6):  # these come later, and need no Pods for `r` to start
+        host.run(f"z{number}", requests={"cpu": 1})
+    assert "scale" not in shown(asked(host))
+    answer = asked(host, after=90)
+    assert answer["explanation"]["actions"][1:] == [
+        {
+            "text": "Or add 5 Pods, so that it need not wait:",
+            "command": "kruntimes scale py --replicas 7 -n team-a",
+        }
+    ]
+    assert "more Pods" not in shown(answer)
+    for number in range(2, 7):
+        assert host.pod_of("r") is None
+        host.pod(f"py-{number}", runs=2, capacity={"cpu": 2})
+        host.settle()
+    assert host.pod_of("r") == "py-6"
+
+
+def test_a_run_at_its_limit_is_told_to_wait_or_to_have_the_limit_raised(profiles: Profiles) -> None:
+    assert [one["text"] for one in asked(at_limit(profiles), after=90)["explanation"]["actions"]] == [
+        "Wait until other Runs of the tenant y end; more Pods do not lift the limit.",
+        "Or ask an operator to raise the limit of the tenant y in the plugin FairShare.",
+    ]
+
+
+def test_a_run_that_waits_its_turn_is_not_advised_to_drop_its_requests(host: Host) -> None:
+    host.pod(runs=4, capacity={"cpu": 1})
+    for name in ("running", "r"):
+        host.run(name, requests={"cpu": 1})
+    answer = asked(host, after=90)
+    assert "it requests no cpu" in [one["text"] for one in answer["help"]["suggestions"]]
+    assert "requests no cpu" not in shown(answer, wide=True)
+
+
+def test_a_hold_does_not_say_that_a_run_which_never_started_is_past_its_timeout() -> None:
+    host = Host(sharing_profiles())
+    host.pod(runs=9, capacity={"cpu": 4})
+    host.run("placed", requests={"cpu": 2}, spec={"timeout": "10s"})
+    host.settle()
+    host.run("r", requests={"cpu": 4})
+    text = shown(asked(host, after=20))
+    assert host.status("placed")["phase"] == "Scheduled"
+    assert ("the Runs there have not ended yet" in text, "timeout" in text) == (True, False)
+
+
+def estimated(host: Host, seconds: float, **what_if: Any) -> AnswerDocument:
+    host.settle()
+    question = Questions(host.engine).about("team-a", "r", host.now, BasisSource.HOST)
+    assert question is not None
+    options = AnswerOptions(what_if=WhatIf.parse(**what_if))
+    answer = Answer(replace(question, expected_start_seconds=seconds), options)
+    return answer.advance(question.profile, lambda: False) or {}
+
+
+@pytest.mark.parametrize(("seconds", "said", "scales"), [(50, "50s", False), (300, "5m", True)])
+def test_the_estimate_is_shown_and_decides_whether_the_wait_is_long(
+    profiles: Profiles, seconds: int, said: str, scales: bool
+) -> None:
+    answer = estimated(full(profiles), seconds)
+    assert answer["expectedStartSeconds"] == seconds
+    assert f"At the recent pace it starts in about {said} (an estimate)." in shown(answer)
+    assert ("kruntimes scale" in shown(answer)) is scales
+
+
+@pytest.mark.parametrize("cause", ["too large", "not ready", "affinity", "plugin error", "above the limit"])
+def test_there_is_no_estimate_where_waiting_does_not_help(profiles: Profiles, cause: str) -> None:
+    assert estimated(CAUSES[cause][0](profiles), 50)["expectedStartSeconds"] is None
+
+
+def test_a_what_if_has_no_estimate(profiles: Profiles) -> None:
+    answer = estimated(full(profiles), 50, pods=["like=py-0"])
+    assert (answer["outcome"], answer["expectedStartSeconds"]) == ("Waiting", None)
+
+
+def test_a_name_in_a_command_stays_one_word(host: Host) -> None:
+    host.run("r", runtime="a; b")
+    command = asked(host)["explanation"]["actions"][-1]["command"]
+    assert shlex.split(command)[:3] == ["kruntimes", "scale", "a; b"]
+
+
+def test_the_document_of_release_0_2_0_is_printed_in_full(profiles: Profiles) -> None:
+    answer = asked(full(profiles)) | {"summary": "It waits."}
+    del answer["explanation"], answer["expectedStartSeconds"]
+    for suggestion in answer["help"]["suggestions"]:
+        del suggestion["action"]
+    text = shown(answer)
+    assert text.startswith("It waits.\n")
+    assert all(one["text"] in text for one in answer["help"]["suggestions"])
