@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Iterator
 from itertools import islice
 from queue import Empty, SimpleQueue
@@ -16,7 +17,8 @@ T = TypeVar("T")
 
 _LOOKS = 20
 """How often the watchdog checks a call within its limit. It counts checks rather than seconds, so time that
-the process spends stopped does not count.
+the process spends stopped does not count. Nor does the time in which other processes keep the call from
+running: a busy machine must not make a sound plugin fail.
 """
 
 
@@ -52,7 +54,7 @@ def _end_of_job(
     limit_seconds: float,
 ) -> BaseException | None:
     """What the job raised, if anything. The limit is that of each call of a plugin, and not of the job."""
-    seen, looks = -1, 0
+    seen, looks, began = -1, 0, 0.0
     while True:
         try:
             return ended.get(timeout=limit_seconds / _LOOKS)
@@ -60,7 +62,11 @@ def _end_of_job(
             number, calling = current.number, current.calling
         looks = looks + 1 if calling and number == seen else 0
         seen = number
-        if looks == _LOOKS:
+        # A clock that stands still while the thread waits for a processor.
+        now = time.monotonic() - thread.seconds_without_cpu
+        if not looks:
+            began = now
+        if looks >= _LOOKS and now - began >= limit_seconds:
             if not thread.in_debugger:
                 _give_up(thread, current, limit_seconds)
             looks = 0

@@ -79,6 +79,15 @@ class PluginThread:
         return current_frames().get(self._thread.ident or 0)
 
     @property
+    def seconds_without_cpu(self) -> float:
+        """How long the thread has waited for a processor so far; 0 if the system does not say."""
+        try:
+            with open(f"/proc/self/task/{self._thread.native_id}/schedstat", "rb") as figures:
+                return int(figures.read().split()[1]) / 1e9
+        except (OSError, ValueError, IndexError):
+            return 0.0
+
+    @property
     def in_debugger(self) -> bool:
         """Whether the job is stopped in a debugger on a terminal, or has called `lift_time_limit`."""
         if self._thread.debugged:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import itertools
 import signal
 import threading
+import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from functools import partial, wraps
@@ -17,7 +19,7 @@ from kruntimes_core.framework.profile import ActivePlugin, CurrentCall
 from kruntimes_core.framework.runtime import ScheduleResult
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
-from kruntimes_core.plugin_execution.thread import LIMIT_SECONDS
+from kruntimes_core.plugin_execution.thread import LIMIT_SECONDS, PluginThread
 from kruntimes_core.testing.plugins import fake_plugin
 from tests.unit.plugin_execution.scene import work_of
 
@@ -157,6 +159,21 @@ def test_what_the_host_itself_does_between_calls_has_no_limit() -> None:
 
     under_way = Looks()
     assert list(attended((looked.wait(ENOUGH) for _ in range(1)), under_way, limit_seconds=LIMIT)) == [True]
+
+
+def test_time_without_a_processor_is_not_the_time_of_a_plugin(monkeypatch: pytest.MonkeyPatch) -> None:
+    looks, release = itertools.count(), threading.Event()
+
+    def starving(_: PluginThread) -> float:
+        """The call gets no processor for three times its limit, and then it returns."""
+        if next(looks) == 60:
+            release.set()
+        return time.monotonic()
+
+    monkeypatch.setattr(PluginThread, "seconds_without_cpu", property(starving))
+    under_way = CurrentCall()
+    work = work_of(fake_plugin(filter=lambda pod: None if release.wait(ENOUGH) else False))
+    assert [type(result) for result in attended(planning(under_way, work), under_way)] == [ScheduleResult]
 
 
 def test_who_takes_no_more_lets_the_thread_end(planner_threads: Threads) -> None:
