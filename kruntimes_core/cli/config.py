@@ -154,7 +154,7 @@ def _account(_: click.Context, __: click.Parameter, given: str | None) -> tuple[
     "account",
     metavar="NAMESPACE:NAME",
     callback=_account,
-    help=f"Whom the manifests give the permissions. Default: {_ACCOUNT}.",
+    help=f"The ServiceAccount that gets the permissions. Default: {_ACCOUNT}.",
 )
 def rbac(
     config: str | None, plugin_files: tuple[PluginFile, ...], form: str, account: tuple[str, str] | None

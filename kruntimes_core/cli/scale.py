@@ -44,7 +44,7 @@ def _seconds(ctx: click.Context, param: click.Parameter, given: str) -> float:
     type=Count(1),
     required=True,
     metavar="N",
-    help="How many Pods it shall have. The platform needs at least 1.",
+    help="How many Pods the Runtime should have. The platform needs at least 1.",
 )
 @click.option(
     "-n", "--namespace", type=NAMESPACE, metavar="NAME", help="Its namespace. Default: the context's."

@@ -171,7 +171,7 @@ def _address(name: str, default: str, about: str) -> Callable[[Command], Command
 def scheduler(**options: object) -> Exit:
     """Place the Runs of a cluster, until SIGTERM or SIGINT.
 
-    After the signal the scheduler begins no new cycle, and waits until each request in flight has an answer
+    After the signal the scheduler begins no new cycle, and waits until each request in flight has a response
     or has reached its time limit. A second signal ends it at once. On SIGHUP it reads its configuration
     again. On SIGUSR2 it dumps its state to a file, and logs the path.
 

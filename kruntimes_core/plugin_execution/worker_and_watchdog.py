@@ -394,7 +394,7 @@ class ThreadPluginWorker:
         culprit: Culprit | None = culprit_in_error(error, plugins_of(work)) if error is not None else None
         problem = plugin_calls.describe(error) if error is not None else "the worker ended"
         if culprit is None and not isinstance(error, InterruptedCallError):
-            self._log.warning("a plan failed because of a bug in the host", error=problem)
+            self._log.warning("a plan failed because of a bug in the scheduler", error=problem)
         return failure(culprit, problem)
 
     # Deferred unreserves

@@ -95,7 +95,7 @@ LOADING = {
     "dev": "dev --runs 1 --exit-when-done",
     "scheduler": "scheduler --kubeconfig {cluster}",
 }
-OF_SIGNALS = "it handles signals, which belong to the host: remove that"
+OF_SIGNALS = "it handles signals, which belong to the scheduler: remove that"
 
 
 def handler(folder: Path, place: str, kind: str) -> Site:

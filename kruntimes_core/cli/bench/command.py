@@ -138,7 +138,7 @@ class StayType(DurationType):
 @click.option("--html", metavar="FILE", help="Also write a chart, as a self-contained HTML file.")
 @click.pass_context
 def bench(ctx: click.Context, /, window: float, form: str, html: str | None, **options: Any) -> Exit | None:
-    """Load a scheduler on a real API server, and judge it from outside.
+    """Measure how fast a scheduler places Runs on an API server.
 
     The bench can measure any program that binds Runs. It observes the Runs with its own watch and one clock.
     For comparison it reports a reference rate of bare status patches on the same API server, which a

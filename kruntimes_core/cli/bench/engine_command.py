@@ -95,11 +95,11 @@ def engine(
     form: str,
     **sizes: int,
 ) -> Exit:
-    """Measure what a decision costs without an API server, and which plugin causes the cost.
+    """Measure the cost of a decision, and each plugin's part.
 
     The scheduler's engine decides about generated Pods and Runs, with the plugins of the configuration, in
-    this process. Times are processor times. The cost of hooks is measured in one more repeat, by the wall
-    clock.
+    this process and without an API server. Times are processor times. The cost of hooks is measured in one
+    more repeat, by the wall clock.
 
     Exit codes: 0 measured, 2 bad input or a broken plugin.
     """

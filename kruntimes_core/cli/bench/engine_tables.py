@@ -24,8 +24,12 @@ from kruntimes_core.output.table import table
 _A_SECOND = 1_000_000
 # In microseconds. A rate per second means little for anything shorter.
 _SHORTEST = 0.5
-FIGURES = ("WORKLOAD", "FIGURE", "MEDIAN", "LOWEST", "HIGHEST", "UNIT", "A SECOND")
-HOOKS = ("WORKLOAD", "PLUGIN", "HOOK", "CALLS", "MICROSECONDS", "NANOSECONDS A CALL")
+FIGURES = ("WORKLOAD", "FIGURE", "MEDIAN", "LOWEST", "HIGHEST", "UNIT", "PER SECOND")
+HOOKS = ("WORKLOAD", "PLUGIN", "HOOK", "CALLS", "MICROSECONDS", "NANOSECONDS PER CALL")
+_STEPS = (
+    "The steps of a placement are seeing the Run (arrive), choosing its Pod (decide), binding it (send),",
+    "seeing the bind (echo), seeing the Run end (end), and retrying the Runs that wait (offer).",
+)
 GROWTH = ("WORKLOAD", "GROWS WITH", "FROM", "TO", "FIGURE", "FIRST", "LAST", "UNIT", "EXPONENT", "OF CALLS")
 # Show a hook only if its time or number of calls grows, and its cost is not negligible.
 _GROWS, _COUNTS_MICROSECONDS = 0.2, 1.0
@@ -78,6 +82,8 @@ def tables(bench: EngineBench, screen: Screen) -> Iterator[str]:
     yield ", ".join(f"{name} {size:,}" for name, size in asdict(bench.shape).items())
     yield ""
     yield from table(FIGURES, [row for one in bench.measured for row in _figures(one)], screen)
+    if any(one["name"] in _PLACING for one in bench.measured):
+        yield from _STEPS
     hooks = [row for one in bench.measured for row in _hooks(one)]
     if hooks:
         yield ""

@@ -31,7 +31,7 @@ from kruntimes_core.server.process_setup import stop_on_signals
 
 T = TypeVar("T")
 _FIGURES = ("FIGURE", "MEDIAN", "LOWEST", "HIGHEST")
-_WINDOWS = ("ROUND", "FROM", "TO", "PLACED", "A SECOND", "P50", "P99")
+_WINDOWS = ("ROUND", "FROM", "TO", "PLACED", "PER SECOND", "P50", "P99")
 _MEBIBYTE = 2**20
 NO_REAL_SERVER = "this is the embedded server of kruntimes dev: its figures say nothing about a real cluster"
 

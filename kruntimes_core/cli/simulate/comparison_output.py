@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from kruntimes_core.cli.simulate.result_table import seconds_text
 from kruntimes_core.lab.simulation.figures import (
@@ -21,6 +21,15 @@ from kruntimes_core.output.text import printable
 
 _OF_GROUPS = (UNPLACED, "waitSeconds.mean", "waitSeconds.p99", SLOT_SHARE)
 _MOST_GROUP_ROWS = 12
+_HOUR = 3600
+_MEANINGS = {
+    "waitSeconds.p": "p50, p95, p99: 50%, 95% or 99% of the placed Runs started within this time.",
+    "boundedSlowdown.": "boundedSlowdown: how many times as long a Run takes because it waits; 1 is best.",
+    SECONDS: "seconds: how long the whole workload takes.",
+    f"{UTILIZATION}[": "utilization: the share of the Pods' capacity that is in use, from 0 to 1.",
+    SLOT_SHARE: f"{SLOT_SHARE}: the tenant's share of the slots while several tenants wait, from 0 to 1.",
+}
+"""What the figures mean whose names do not say so, by the start of the name that follows a group."""
 _COLOURS = {"RESULT": {"Failed": "red", "Passed": "green"}}
 
 
@@ -28,24 +37,47 @@ def comparison_lines(document: Document, screen: Screen, *, saved: bool) -> Iter
     """saved: the sides are results from files. Each row has the name by which `--fail-if` takes it."""
     figures = document["figures"]
     yield from (printable(f"{side.upper()}: {document[side]['file']}") for side in "ab")
+    yield from _mean_waits(figures["waitSeconds.mean"])
     yield _method(document["seeds"], saved=saved)
     if waits := document["realWaits"]:
         yield _real_beside_a(waits)
     uses = [name for name in figures if name.startswith(f"{UTILIZATION}[")]
     overall = [name for name in ("runs.total", UNPLACED, *OF_PLACED_RUNS, SECONDS) if name in figures]
-    yield from _table("FIGURE", [*overall, *uses], document, screen)
+    listed = [*overall, *uses]
+    yield from _table("FIGURE", listed, document, screen)
     for grouping, key in GROUPINGS.items():
         differing = _differing(figures, grouping)
         largest = set(sorted(differing, key=lambda name: _rank(name, figures[name]))[:_MOST_GROUP_ROWS])
         shown = [name for name in differing if name in largest]
+        listed += shown
         if shown:
             yield from _table(f"DIFFERENT BY {key.upper()}", shown, document, screen)
         if more := len(differing) - len(shown):
             yield f"... and {counted(more, 'smaller difference')}: see -o json"
+    yield ""
+    yield from meanings(listed)
+    yield "--fail-if takes the names in the first column, as in --fail-if 'waitSeconds.p99>+10%'."
     if checks := document["failIf"]:
         rows = [(one["condition"], "Failed" if one["failed"] else "Passed", one["message"]) for one in checks]
         yield ""
         yield from table(("FAIL IF", "RESULT", "MESSAGE"), rows, screen, colours=_COLOURS)
+
+
+def meanings(names: Iterable[str]) -> Iterator[str]:
+    """A line for each kind of figure among `names` that needs an explanation."""
+    paths = [name if name.startswith(UTILIZATION) else _path(name) for name in names]
+    return (line for start, line in _MEANINGS.items() if any(path.startswith(start) for path in paths))
+
+
+def _path(name: str) -> str:
+    """The name of a figure without its group."""
+    return name.rpartition("].")[2]
+
+
+def _mean_waits(figure: Document) -> Iterator[str]:
+    if figure["a"] is not None and figure["b"] is not None:
+        a, b = (shown_figure(SECONDS, figure[side]) for side in "ab")
+        yield f"Placed Runs wait {a} on average with A, and {b} with B."
 
 
 def _method(seeds: Sequence[int], *, saved: bool) -> str:
@@ -57,9 +89,8 @@ def _method(seeds: Sequence[int], *, saved: bool) -> str:
         )
     if len(seeds) == 1:
         return f"One seed ({seeds[0]}), so there is no interval: a difference may be chance."
-    return (
-        f"Means over seeds {seeds[0]} to {seeds[-1]}. If its interval includes 0, a difference may be chance."
-    )
+    simulations = f"{len(seeds)} simulations (seeds {seeds[0]} to {seeds[-1]})"
+    return f"The figures are means of {simulations}. A difference whose interval includes 0 may be chance."
 
 
 def _real_beside_a(waits: Document) -> str:
@@ -110,19 +141,24 @@ def _row(name: str, figure: Document) -> list[str | None]:
         change = "0%"
     else:
         change = "from 0" if relative is None else f"{relative:+.1%}"
-    ends = interval and " to ".join(str(shown_figure(end, "+")) for end in interval)
+    ends = interval and " to ".join(str(shown_figure(name, end, "+")) for end in interval)
     return [
         name,
-        shown_figure(figure["a"]),
-        shown_figure(figure["b"]),
-        shown_figure(difference, "+"),
+        shown_figure(name, figure["a"]),
+        shown_figure(name, figure["b"]),
+        shown_figure(name, difference, "+"),
         change,
         ends,
     ]
 
 
-def shown_figure(value: float | None, sign: str = "-") -> str | None:
-    """Four digits, or all those before the point."""
+def shown_figure(name: str, value: float | None, sign: str = "-") -> str | None:
+    """Four digits, or all those before the point. A time has its unit, and a long one is rounded."""
+    if value is None:
+        return None
+    unit = "s" if SECONDS in _path(name).lower() else ""
     if not value:
-        return None if value is None else "0"
-    return f"{value:{sign}.0f}" if abs(value) >= 10**3 else f"{value:{sign}.4g}"
+        return f"0{unit}"
+    if unit and abs(value) >= _HOUR:
+        return ("-" if value < 0 else sign.strip("-")) + str(seconds_text(abs(value)))
+    return (f"{value:{sign}.0f}" if abs(value) >= 10**3 else f"{value:{sign}.4g}") + unit

@@ -20,10 +20,11 @@ _HOUR = 3600
 
 def result_lines(document: Document, screen: Screen) -> Iterator[str]:
     """The waits, the use of each resource, and why Runs were never placed."""
-    runs, slowdown = document["runs"], document["boundedSlowdown"]["mean"]
+    runs = document["runs"]
     placed = f"{runs['placed']} of {counted(runs['total'], 'Run')} placed"
-    end = "" if slowdown is None else f"; mean bounded slowdown {slowdown:.2f}"
-    yield f"{placed} in {seconds_text(document['seconds'])} of virtual time{end}"
+    yield f"{placed} in {seconds_text(document['seconds'])} of simulated time."
+    if runs["placed"]:
+        yield _how_long(document["waitSeconds"])
     yield ""
     yield from _waits(document, screen)
     if document["realWaits"]:
@@ -40,6 +41,13 @@ def result_lines(document: Document, screen: Screen) -> Iterator[str]:
         yield from table(headings, ([one[key] for key in keys] for one in unplaced[:_SHOWN_ROWS]), screen)
         if len(unplaced) > _SHOWN_ROWS:
             yield f"and {counted(len(unplaced) - _SHOWN_ROWS, 'more reason')}: see -o yaml"
+
+
+def _how_long(waits: Document) -> str:
+    if not waits["max"]:
+        return "Every placed Run started at once."
+    mean, p95, longest = (seconds_text(waits[key]) for key in ("mean", "p95", "max"))
+    return f"They waited {mean} on average. 95% started within {p95}, and the longest wait was {longest}."
 
 
 def _waits(document: Document, screen: Screen) -> Iterator[str]:

@@ -54,7 +54,7 @@ def _lacking(workload: Workload, profiles: Profiles) -> Iterator[str]:
     yield from workload.watched.guessed_keys(profiles)
     plugins = [one.plugin for one in declared_watches(profiles) if one.watch.resource == "nodes"]
     if plugins and not any(one.pod.node for one in workload.pods):
-        remedy = "give nodes in the scenario's fleet, or Pods with -f"
+        remedy = "set nodes under fleet in the scenario, or give Pods with -f"
         yield f"the plugin {plugins[0]} watches nodes, but no Pod is on a Node: {remedy}"
 
 

@@ -1,10 +1,11 @@
-"""The answers of `simulate --pods-for` as text."""
+"""The results of `simulate --pods-for` as text."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import starmap
 
-from kruntimes_core.cli.simulate.comparison_output import shown_figure
+from kruntimes_core.cli.simulate.comparison_output import meanings, shown_figure
 from kruntimes_core.lab.simulation.results import Document
 from kruntimes_core.model.messages import counted
 from kruntimes_core.output.screen import Screen
@@ -20,7 +21,7 @@ def sizing_lines(answers: Sequence[Document], screen: Screen) -> Iterator[str]:
         pods, trials = answer["pods"], answer["trials"]
         shown = trials[-1:] if pods is None else [one for one in trials if pods - 1 <= one["pods"] <= pods]
         rows = [
-            (one["pods"], "yes" if one["met"] else "no", *map(shown_figure, one["figures"].values()))
+            (one["pods"], "yes" if one["met"] else "no", *starmap(shown_figure, one["figures"].items()))
             for one in shown
         ]
         yield ""
@@ -29,6 +30,7 @@ def sizing_lines(answers: Sequence[Document], screen: Screen) -> Iterator[str]:
         for why in shown[0]["unplaced"][:_MOST_REASONS]:
             never = f"With {counted(shown[0]['pods'], 'Pod')}, {counted(why['runs'], 'Run')} never placed"
             yield printable(f"{never}: {why['plugin']}: {why['message']}")
+    yield from meanings(name for answer in answers for name in answer["trials"][-1]["figures"])
 
 
 def _sentence(answer: Document) -> str:

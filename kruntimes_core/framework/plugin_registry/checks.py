@@ -279,10 +279,10 @@ def _check_function(implementation: HookImplementation, owner: object) -> tuple[
 def _check_kind(hook: str, function: Callable[..., Any]) -> None:
     for layer in (function, inspect.unwrap(function)):
         if inspect.iscoroutinefunction(layer) or inspect.isasyncgenfunction(layer):
-            raise InvalidPlugin(f"{hook} is async, but a hook must answer at once: make it a plain function")
+            raise InvalidPlugin(f"{hook} is async, but a hook must return at once: make it a plain function")
         if inspect.isgeneratorfunction(layer):
             raise InvalidPlugin(
-                f"{hook} is a generator, but a hook must return its answer: use return, not yield"
+                f"{hook} is a generator, but a hook must return its result: use return, not yield"
             )
 
 
@@ -472,7 +472,7 @@ def _flag(plugin: object, name: str, *, default: bool) -> bool:
 def _reasons(value: Any) -> Mapping[str, str]:
     if not isinstance(value, Mapping):
         raise InvalidPlugin(
-            f"reasons is a {type(value).__name__}: make it a mapping of CamelCase names to texts"
+            f"reasons is a {type(value).__name__}: make it a mapping of CamelCase names to messages"
         )
     for reason, text in value.items():
         if not isinstance(reason, str) or len(reason) > _LONGEST or not _REASON.fullmatch(reason):
@@ -485,12 +485,14 @@ def _reasons(value: Any) -> Mapping[str, str]:
 
 def _check_text(reason: str, text: Any) -> None:
     if not isinstance(text, str) or not text.strip():
-        raise InvalidPlugin(f"the reason {reason} has no text: say what completes 'waiting for ...'")
+        raise InvalidPlugin(f"the reason {reason} has no message: say what completes 'waiting for ...'")
     if len(text) > _LONGEST:
-        raise InvalidPlugin(f"the text of reason {reason} has {len(text)} characters: use at most {_LONGEST}")
+        raise InvalidPlugin(
+            f"the message of reason {reason} has {len(text)} characters: use at most {_LONGEST}"
+        )
     if re.search(r"[{}]", text.replace("{runtime}", "")):
         raise InvalidPlugin(
-            f"the text of reason {reason} has braces other than the placeholder {{runtime}}: remove them"
+            f"the message of reason {reason} has braces other than the placeholder {{runtime}}: remove them"
         )
 
 
@@ -500,7 +502,7 @@ def _provides(value: Any) -> frozenset[str]:
     for name in value:
         if name != CAPACITY:
             advice = did_you_mean(str(name), [CAPACITY])
-            raise InvalidPlugin(f"it provides {_short(name)}, which this host does not know{advice}")
+            raise InvalidPlugin(f"it provides {_short(name)}, which this scheduler does not know{advice}")
     return frozenset(value)
 
 
@@ -524,7 +526,7 @@ def _check_host_api(value: Any) -> None:
     # A minor version only adds, so a plugin that pins an earlier one works here too.
     if not any(accepted.contains(version, prereleases=True) for version in HOST_APIS):
         raise InvalidPlugin(
-            f"it works with host API {value}, but this host has {HOST_API}: install a matching version"
+            f"it works with host API {value}, but this scheduler has {HOST_API}: install a matching version"
         )
 
 

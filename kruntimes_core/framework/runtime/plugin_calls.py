@@ -235,7 +235,7 @@ def describe(error: BaseException) -> str:
     text = _text(str, error, "its message cannot be read")
     if _OF_SIGNALS in text:
         # Plugins live on threads of their own, so that a hook that hangs can be left behind.
-        return "it handles signals, which belong to the host: remove that"
+        return "it handles signals, which belong to the scheduler: remove that"
     name = _name(error)
     return one_line(f"{name}: {text}" if text else name)
 

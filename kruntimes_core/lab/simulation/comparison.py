@@ -11,6 +11,7 @@ from kruntimes_core.lab.simulation.conditions import Condition, check_groups
 from kruntimes_core.lab.simulation.confidence import CONFIDENCE, interval_of_mean
 from kruntimes_core.lab.simulation.figures import (
     OF_PLACED_RUNS,
+    SECONDS,
     SLOT_SHARE,
     UNPLACED,
     WAIT_FIGURES,
@@ -219,7 +220,8 @@ def _judged(condition: Condition, differences: Mapping[Figure, PairedFigure]) ->
         return False, "A has no such figure, as it places none of these Runs"
     before = a or 0.0
     failed = condition.holds(b, before)
-    why = f"B has {b:.6g}, and the limit is {condition.threshold(before):.6g}"
+    unit = "s" if SECONDS in figure.path.lower() else ""
+    why = f"B has {b:.6g}{unit}, and the limit is {condition.threshold(before):.6g}{unit}"
     if any(condition.holds(before + end, before) != failed for end in difference.interval or ()):
-        why += "; the limit is within the interval, so more seeds may turn this"
+        why += "; the limit is within the interval, so more seeds may change the result"
     return failed, why

@@ -84,7 +84,7 @@ def _keys(given: dict[str, Any]) -> dict[str, Any]:
 
 def _label_value(value: object) -> str:
     if not isinstance(value, str):
-        _refuse("write a text, in quotes")
+        _refuse("write a string, in quotes")
     return value if is_label_value(value) else _refuse("write up to 63 letters, digits, '-', '_' or '.'")
 
 

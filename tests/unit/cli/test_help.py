@@ -65,3 +65,11 @@ def test_the_keys_of_k9s_call_commands_as_they_are(key: str) -> None:
     arguments = yaml.safe_load(K9S.read_text())["plugins"][key]["args"]
     filled = [Template(one).safe_substitute(NAMESPACE="a", NAME="r", CONTEXT="c") for one in arguments]
     parse(filled[filled.index("kruntimes") + 1 :])
+
+
+@pytest.mark.parametrize("group", ["", "bench", "config", "plugins"])
+def test_no_line_in_a_list_of_commands_is_cut(group: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main([*group.split(), "--help"]) == 0
+    commands = capsys.readouterr().out.partition("Commands:")[2]
+    assert commands
+    assert not [line for line in commands.splitlines() if line.endswith("...")]

@@ -53,8 +53,9 @@ def test_a_trace_waits_for_the_given_pods(simulate):
     pods = ("--trace", "t.csv", "--pods", "1", "--capacity", "runs=1")
     assert lives(simulate, *pods) == [(0, 10, "py-0"), (10, 20, "py-0"), (20, 30, "py-0")]
     assert yaml.safe_load(simulate(*pods, "-o", "yaml")[1])["waitSeconds"]["max"] == 19
-    first, _, _, waits, *_ = simulate(*pods)[1].splitlines()
+    first, second, _, _, waits, *_ = simulate(*pods)[1].splitlines()
     assert first.startswith("3 of 3 Runs placed in 30s")
+    assert second == "They waited 9.67s on average. 95% started within 19s, and the longest wait was 19s."
     assert waits.split() == ["all", "3", "3", "9.67s", "10s", "19s", "19s", "19s"]
 
 
@@ -73,7 +74,7 @@ def test_a_trace_waits_for_the_given_pods(simulate):
 )
 def test_a_long_wait_is_rounded_to_two_units(simulate, wait, shown):
     Path("t.csv").write_text(f"arrival,duration\n0,{wait}\n0,1\n")
-    waits = simulate("--trace", "t.csv", "--pods", "1", "--capacity", "runs=1")[1].splitlines()[3]
+    waits = simulate("--trace", "t.csv", "--pods", "1", "--capacity", "runs=1")[1].splitlines()[4]
     assert waits.split()[-1] == shown
 
 

@@ -131,7 +131,7 @@ def test_nothing_that_a_plugin_raises_ends_the_planner(rude: BaseException) -> N
         assert (result.error.plugin, result.error.hook) == ("Rude", "filter")
         assert isinstance(await executed(planner, work_of(fake_plugin(filter=passing))), ScheduleResult)
 
-    assert "bug in the host" not in planning(scene)
+    assert "bug in the scheduler" not in planning(scene)
 
 
 def test_a_defect_of_the_host_ends_one_plan_and_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -149,7 +149,7 @@ def test_a_defect_of_the_host_ends_one_plan_and_is_told(monkeypatch: pytest.Monk
         assert planner.stuck == {}
         assert isinstance(await executed(planner, work), ScheduleResult)
 
-    assert planning(scene).count("a plan failed because of a bug in the host") == 1
+    assert planning(scene).count("a plan failed because of a bug in the scheduler") == 1
 
 
 def test_a_plugin_that_exits_its_thread_is_named() -> None:

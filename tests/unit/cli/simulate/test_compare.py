@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from kruntimes_core.cli.main import main
+from kruntimes_core.cli.simulate.comparison_output import shown_figure
 
 # Packed, the two small Runs leave a whole Pod to the large one. Spread, it waits until they end.
 TRACE = "arrival,duration,request.cpu,label.tenant\n0,10,1,shop\n0,10,1,shop\n1,10,2,lab\n"
@@ -65,18 +66,40 @@ def rows(text):
 def test_a_trace_gives_exact_differences_also_by_tenant_and_size(run):
     out = run(f"compare spread.yaml pack.yaml {ON_TRACE}").out
     assert "exact for this workload" in out
-    assert rows(out)["waitSeconds.mean"] == ["3", "0", "-3", "-100.0%"]
-    assert rows(out)["byTenant[lab].waitSeconds.p99"] == ["9", "0", "-9", "-100.0%"]
+    assert rows(out)["waitSeconds.mean"] == ["3s", "0s", "-3s", "-100.0%"]
+    assert rows(out)["byTenant[lab].waitSeconds.p99"] == ["9s", "0s", "-9s", "-100.0%"]
     assert "bySize[cpu=2].waitSeconds.p99" in out
     assert "shop" not in out
     assert "INTERVAL" not in out
+
+
+def test_the_comparison_opens_with_the_waits_and_explains_the_figures_that_it_shows(run):
+    out = run(f"compare spread.yaml pack.yaml {ON_TRACE}").out
+    assert out.splitlines()[2] == "Placed Runs wait 3s on average with A, and 0s with B."
+    assert rows(out)["runs.total"][:2] == ["3", "3"]
+    explained = [line.partition(":")[0] for line in out.splitlines()[-5:-1]]
+    assert explained == ["p50, p95, p99", "boundedSlowdown", "seconds", "utilization"]
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "sign", "shown"),
+    [
+        ("waitSeconds.p99", 10.04, "-", "10.04s"),
+        ("seconds", 5400, "-", "1h30m"),
+        ("seconds", 5400, "+", "+1h30m"),
+        ("byTenant[a].waitSeconds.max", -5400, "+", "-1h30m"),
+        ("byTenant[seconds].runs.total", 5400, "-", "5400"),
+    ],
+)
+def test_only_times_have_a_unit(name, value, sign, shown):
+    assert shown_figure(name, value, sign) == shown
 
 
 def test_one_true_condition_fails_the_command(run):
     checks = "--fail-if waitSeconds.p99>+10% --fail-if waitSeconds.p99>20"
     run(f"compare spread.yaml pack.yaml {ON_TRACE} {checks}")
     shown = rows(run(f"compare pack.yaml spread.yaml {ON_TRACE} {checks}", 1).out)
-    assert shown["waitSeconds.p99"] == ["0", "9", "+9", "from 0"]
+    assert shown["waitSeconds.p99"] == ["0s", "9s", "+9s", "from 0"]
     assert (shown["waitSeconds.p99>+10%"][0], shown["waitSeconds.p99>20"][0]) == ("Failed", "Passed")
 
 
@@ -102,7 +125,7 @@ def test_each_side_is_the_mean_of_simulate_with_the_same_seeds(run):
 
 def test_a_configuration_does_not_differ_from_itself(run):
     out = run("compare pack.yaml pack.yaml random.yaml --seed 7 --seeds 2").out
-    assert rows(out)["waitSeconds.mean"][2:] == ["0", "0%", "0 to 0"]
+    assert rows(out)["waitSeconds.mean"][2:] == ["0s", "0%", "0s to 0s"]
     assert "DIFFERENT" not in out
 
 
@@ -161,7 +184,7 @@ def test_the_pods_that_are_needed_depend_on_the_configuration(run):
     out, err = run(line)
     assert [note.partition(":")[0] for note in err.splitlines()] == ["plugins with the default configuration"]
     assert "The Runtime default/py needs 3 Pods for waitSeconds.p99<=2." in out
-    assert (rows(out)["2"], rows(out)["3"]) == (["no", "9", "0"], ["yes", "0", "0"])
+    assert (rows(out)["2"], rows(out)["3"]) == (["no", "9s", "0"], ["yes", "0s", "0"])
     document = json.loads(run(f"{line} --config pack.yaml --runs-out runs.csv --html r.html -o json").out)
     assert (document["podsFor"][0]["pods"], document["waitSeconds"]["max"]) == (2, 0)
     assert len({row["pod"] for row in csv.DictReader(Path("runs.csv").read_text().splitlines())}) == 2

@@ -95,7 +95,7 @@ def test_a_verdict_says_when_other_seeds_may_turn_it():
     near, far = compared(a, b, "waitSeconds.max>+10%", "waitSeconds.max>+100%")["failIf"]
     assert near["failed"]
     assert "more seeds" in near["message"]
-    assert far["message"] == "B has 12, and the limit is 20"
+    assert far["message"] == "B has 12s, and the limit is 20s"
 
 
 def test_runs_that_are_never_placed_get_a_warning():

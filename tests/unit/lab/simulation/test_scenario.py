@@ -94,7 +94,7 @@ TERM = "{labelSelector: {matchLabels: {a: b}}, topologyKey: zone}"
         (ONE + ", namespace: Team", ".namespace: write up to 63 of a-z"),
         (ONE + ", from: .nan", ".from: write a time"),
         (ONE + ", requests: {cpu: 500m}", ".requests.cpu: write a whole quantity"),
-        (ONE + ", labels: {tenant: 1}", ".labels.tenant: write a text, in quotes"),
+        (ONE + ", labels: {tenant: 1}", ".labels.tenant: write a string, in quotes"),
         (
             ONE + ", affinity: {runAfinity: {}}",
             ".affinity.runAfinity: unknown key: did you mean runAffinity?",
