@@ -347,10 +347,12 @@ class Answer(Sliced):
         if found.decision.outcome is not Outcome.WAITING:
             return Facts(replicas)
         rejecting = next((one for one in question.profile.plugins if one.name == found.decision.plugin), None)
+        admit = rejecting.hooks.get("admit") if rejecting else None
         return Facts(
             replicas,
             None if pods else similar_object(runtime, question.runtimes),
             watched_cause(rejecting, found.survey.watch_reads) if rejecting else None,
+            admit is not None and "usage" in admit.names,
         )
 
     def _missing(self, found: _Findings) -> Iterator[str]:

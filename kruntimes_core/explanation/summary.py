@@ -29,6 +29,8 @@ from kruntimes_core.model.watch import RBAC_COMMAND, source_of
 _Document = Mapping[str, Any]
 _LONG_WAIT_SECONDS = 60
 """From this wait on, other ways are offered besides waiting."""
+_WHOLE_MINUTES_FROM = 120
+"""An estimate of so many seconds is shown in whole minutes, since it is not more exact than that."""
 _MOST_ACTIONS = 3
 _MOST_KEYS = 3
 _WAITS = (Outcome.WAITING, Outcome.BACKOFF)
@@ -57,6 +59,8 @@ class Facts(NamedTuple):
     """If the Run's Runtime has no Pods, a Runtime whose name the user may have meant."""
     watched: str | None = None
     """The result of `watched_cause` for the plugin that rejects the Run."""
+    limits_usage: bool = False
+    """Whether that plugin admits Runs by what they use. Other rules of `admit` are no limit to raise."""
 
 
 class _Action(NamedTuple):
@@ -252,7 +256,8 @@ def _place(answer: _Document) -> str | None:
 def _estimate(seconds: float | None) -> str | None:
     if seconds is None:
         return None
-    return f"At the recent pace it starts in about {format_duration(max(seconds, 1))} (an estimate)"
+    rounded = max(seconds, 1) if seconds < _WHOLE_MINUTES_FROM else round(seconds / 60) * 60
+    return f"At the recent pace it starts in about {format_duration(rounded)} (an estimate)"
 
 
 # What to do
@@ -267,7 +272,7 @@ def _actions(answer: _Document, facts: Facts) -> Iterator[_Action]:
         live = answer["basis"]["source"] == BasisSource.LIVE and not answer["whatIf"]
         if live and answer["pod"] and answer["phase"] == Phase.PENDING:
             yield _Action("if it stays Pending, check that a scheduler is running")
-    elif answer["limit"]:
+    elif answer["limit"] and facts.limits_usage:
         yield from _for_limit(answer, facts)
     elif not answer["pods"]:
         yield from _for_no_pods(answer, facts)
@@ -347,7 +352,7 @@ def _for_blocked(answer: _Document, facts: Facts) -> Iterator[_Action]:
     if not mild and answer["help"]["queueTooLong"]:
         yield _Action("remove that cause; the queue is too long to work out what else the Run needs")
     elif not mild and answer["funnel"]:
-        yield _Action(f"give the Run or a Pod what the plugin {answer['plugin']} requires")
+        yield _Action(f"change the Run or the cluster to meet the rule of the plugin {answer['plugin']}")
     # Each kind of change is offered once, so that there is only one size to scale to.
     seen: set[str] = set()
     for one in mild or suggestions[:1]:
@@ -376,7 +381,7 @@ def _step(answer: _Document, change: _Document, facts: Facts) -> _Action:
         case "StartTargets":
             action = _Action(f"start what its affinity requires, so that {change['text']}")
         case "AddPod" if change["capacity"]:
-            action = _Action(f"give {runtime} Pods that have {_amounts(change['capacity'])}")
+            action = _Action(f"add a Pod with {_amounts(change['capacity'])} to {runtime}")
         case "AddPod":
             text = f"add {counted(change['count'], 'Pod')}, so that it need not wait"
             action = _Action(text, _scale(answer, facts.replicas + change["count"]))

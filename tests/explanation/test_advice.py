@@ -85,7 +85,7 @@ CAUSES: dict[str, tuple[Callable[[Profiles], Host], list[str]]] = {
     "typo": (one_pod({"runtime": "pyy"}), ["If you meant the Runtime py, create the Run again"]),
     "too large": (
         one_pod({"requests": {"gpu": 4}}, capacity={"gpu": 2}),
-        ["Waiting does not help.", "Pods that have gpu=4", "it requests gpu=2 instead of 4"],
+        ["Waiting does not help.", "add a Pod with gpu=4", "it requests gpu=2 instead of 4"],
     ),
     "limit": (at_limit, ["(cpu: 2 in use + 2 requested > limit 3)"]),
     "above the limit": (
@@ -118,7 +118,7 @@ CAUSES: dict[str, tuple[Callable[[Profiles], Host], list[str]]] = {
     ),
     "other filter": (
         lambda profiles: with_rule(profiles, filter=lambda pod: Reject("WrongZone", "needs zone=b")),
-        ["what the plugin Zone requires", "Zone: WrongZone (needs zone=b)"],
+        ["the rule of the plugin Zone", "Zone: WrongZone (needs zone=b)"],
     ),
 }
 
@@ -171,6 +171,12 @@ def test_a_run_at_its_limit_is_told_to_wait_or_to_have_the_limit_raised(profiles
     ]
 
 
+def test_a_rule_of_admit_that_ignores_usage_is_no_limit_to_raise(profiles: Profiles) -> None:
+    text = shown(asked(with_rule(profiles, admit=lambda: Reject("WrongZone", "closed today"))))
+    assert ("(closed today)" in text, "the rule of the plugin Zone" in text) == (True, True)
+    assert "limit" not in text
+
+
 def test_a_run_that_waits_its_turn_is_not_advised_to_drop_its_requests(host: Host) -> None:
     host.pod(runs=4, capacity={"cpu": 1})
     for name in ("running", "r"):
@@ -200,7 +206,7 @@ def estimated(host: Host, seconds: float, **what_if: Any) -> AnswerDocument:
     return answer.advance(question.profile, lambda: False) or {}
 
 
-@pytest.mark.parametrize(("seconds", "said", "scales"), [(50, "50s", False), (300, "5m", True)])
+@pytest.mark.parametrize(("seconds", "said", "scales"), [(50, "50s", False), (298, "5m", True)])
 def test_the_estimate_is_shown_and_decides_whether_the_wait_is_long(
     profiles: Profiles, seconds: int, said: str, scales: bool
 ) -> None:

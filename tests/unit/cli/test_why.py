@@ -187,6 +187,7 @@ def test_a_plan_is_made_with_the_what_if(command: Command, arguments: str, waiti
         ("plan --live --explain large -o wide", 1, "Basis: a plan on live objects"),
         ("plan --live --explain small --if request.cpu=2", 2, "the Run small is not Pending"),
         (f"{DUMP} --explain train-large --add-pod like=py-7d4f9-0", 1, "but the Run needs the Runtime torch"),
+        (f"{DUMP} --explain scrape", 0, "it is tried again when its retry delay ends, in 13s."),
         (f"{PLAN} --explain trian", 2, "did you mean train?"),
         (f"{PLAN} --pod py-0", 2, "give --explain RUN too"),
         (f"{PLAN} --without Nothing", 2, "there is no active plugin 'Nothing'"),
