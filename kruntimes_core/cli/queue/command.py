@@ -60,9 +60,13 @@ def queue(
 ) -> Exit:
     """Show which Runs wait, and for what.
 
-    There is a row for each Runtime and reason, and -o wide splits it by what the Runs need; rows that need an
-    operator come first. ALL START IN is an estimate for the last Run of a row. The command asks the leading
-    scheduler through a port-forward. If it cannot, it plans on live objects. It never writes to the cluster.
+    There is a row for each Runtime and reason, and -o wide splits it by what the Runs need. Rows that need an
+    operator come first. FITS is "never" if the Runs are larger than every Pod or than a limit. AGE is how
+    long the OLDEST Run has been Pending. ALL START IN is an estimate for the row's last Run. NEXT TRY is when
+    a timer retries the oldest Run, or "on change" if the Run waits for a change in the cluster.
+
+    The command asks the leading scheduler through a port-forward. If it cannot, it plans on live objects. It
+    never writes to the cluster.
 
     Exit codes: 0 the queue was shown, whether Runs wait or not, 2 bad input, or the cluster cannot be read.
     """

@@ -121,12 +121,12 @@ def test_timeouts_give_a_latest_start(competing):
 
 def test_why_says_what_keeps_this_run_waiting(competing):
     async def scene(site, terminal):
-        _, shown, _ = await terminal.kruntimes("why team-a/b3")
+        _, shown, _ = await terminal.kruntimes("why team-a/b3 -o wide")
         assert "This Run could delay large, so it does not go there." in shown
         assert "Share: its tenant blue uses 50% of the Runtime (cpu=4 of 8, runs=1 of 8) and has 3 " in shown
-        assert "the queue has 2 Runs of its tenant with the same needs before this one" in shown
+        assert "2 Runs of its tenant are ahead of it" in shown
         assert "Limit:" not in shown
-        _, shown, _ = await terminal.kruntimes("why team-a/r1")
+        _, shown, _ = await terminal.kruntimes("why team-a/r1 -o wide")
         assert "Limit: FairShare does not admit the Run (cpu: 2 in use + 1 requested > limit 2)." in shown
         for line in ("why team-a/serve", "why team-a/r1 --without FairShare"):
             answer = await terminal.document(line)
@@ -170,4 +170,4 @@ def test_a_plan_on_files_says_which_run_holds_which_pod(tmp_path, capsys):
     assert [(one["run"], one["pod"]) for one in json.loads(shown("-o", "json"))["holds"]] == [
         ("large", "py-0")
     ]
-    assert "Limit: FairShare does not admit the Run" in shown("--explain", "r1")
+    assert "the tenant's limit is reached (cpu: 2 in use" in shown("--explain", "r1")

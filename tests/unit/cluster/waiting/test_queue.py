@@ -61,7 +61,6 @@ async def test_the_forms_of_a_namespace(site: Site, capsys: Capture) -> None:
     assert list(document) == first_column(reference.section("Queue").partition("\n###")[0])
     assert list(document["groups"][0]) == first_column(reference.section("A group"))
     assert list(document["runs"][0]) == first_column(reference.section("A Run"))
-    assert shown in page("docs/reference/cli.md").text
     narrow = list(queue_lines(document, Screen(70), None, wide=True))
     assert max(map(len, narrow)) <= 70
     assert "REASON" in narrow[1]

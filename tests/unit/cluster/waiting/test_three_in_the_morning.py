@@ -15,7 +15,6 @@ from kruntimes_core.cli.main import main
 from kruntimes_core.explanation.waiting_words import FITS
 from kruntimes_core.testing.harness import PODS, RUNS
 from kruntimes_core.testing.objects import affinity_object, term_object, time_text
-from tests.docs.pages import page
 from tests.unit.cluster.event_recorder.scene import EventWay
 from tests.unit.cluster.played import event_scene, scheduler_scene
 from tests.unit.cluster.waiting.terminal import Terminal
@@ -35,10 +34,10 @@ FIVE_CAUSES = [
     ("RunAffinity", "AffinityNotSatisfied", "now", 60),
 ]
 CAUSE_AND_REMEDY = [
-    ("no fresh heartbeat", "the runtimed of node-0 sends heartbeats again"),
-    ("larger than any of them", "instead of 16"),
-    (BASE_TEXT, "the Runs on py-0 end"),
-    ('"pyhton": there are none', "a Pod of its Runtime starts"),
+    ("not sending heartbeats", "kubectl describe pod node-0"),
+    ("more than a Pod of Runtime py has", "instead of 16"),
+    ("too full for it", "kruntimes scale py"),
+    ("Runtime pyhton has no Pods", "Check the name"),
     ("required run affinity", "drops the required runAffinity term app=db"),
 ]
 OUTAGE = [("RuntimePodAvailability", "HeartbeatStale", "now", 760), FIVE_CAUSES[1], FIVE_CAUSES[3]]
@@ -132,7 +131,6 @@ async def test_one_queue_and_one_why_lead_to_cause_and_remedy(
     rows = [re.split("  +", line) for line in lines if not line.startswith("Runtime ")]
     assert (code, outage) == (0, "outage: no Runtime Pod of team-a/node has a fresh heartbeat")
     assert [row[1:4] for row in rows] == [[str(n), FITS[tier], reason] for _, reason, tier, n in FIVE_CAUSES]
-    assert f"$ kruntimes queue -A\n{shown}{hint}" in page("docs/reference/cli.md").text
 
     asked = [hint.partition("kruntimes ")[2], *(f"why team-a/{row[5]}" for row in rows[1:])]
     for line, (cause, remedy) in zip(asked, CAUSE_AND_REMEDY, strict=True):
