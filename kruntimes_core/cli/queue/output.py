@@ -182,7 +182,7 @@ def _runs(document: QueueDocument, screen: Screen, namespace: str | None, now: d
         yield ""
         if tenants:
             yield from _fitted(
-                "Each tenant has its own line. The tenant that has had the least goes first.", screen
+                "Each tenant has its own queue. The tenant that has had the least goes first.", screen
             )
         yield from _table(rows, {"TENANT": tenants, "STARTS IN": estimates}, screen, ("PLACE", "RUN"))
         if more := sum(document["states"].values()) - len(rows):
