@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
-from kruntimes_core.cli.answer_output import OUTCOME_COLOURS, answer_lines, candidate_table
+from kruntimes_core.cli.answer_output import OUTCOME_COLOURS, candidate_table
 from kruntimes_core.cli.competition_output import competition_lines
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.explanation import alike, group_of
@@ -24,7 +24,6 @@ from kruntimes_core.output.documents import stream_json, stream_yaml
 from kruntimes_core.output.screen import Screen, print_lines
 from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable
-from kruntimes_core.server.answer_query import QuestionOptions
 
 DecisionDocument = Mapping[str, Any]
 """A decision of the plan document."""
@@ -70,22 +69,6 @@ def show(
         print_lines(_table(decisions, screen, wide=form == "wide", namespaces=all_namespaces), screen)
         print_lines(competition_lines(head, screen, namespace, wide=form == "wide"), screen)
         print_lines(_explanation(explained or (), screen, all_pods=all_pods), screen)
-
-
-def show_answers(
-    head: Mapping[str, Any],
-    answers: Sequence[DecisionDocument],
-    screen: Screen,
-    form: str,
-    asked: QuestionOptions,
-) -> None:
-    """Write the full answers for some Runs. In a document they replace the decisions, which they extend."""
-    if form in ("json", "yaml"):
-        show(head, answers, None, screen, form=form)
-        return
-    for place, answer in enumerate(answers):
-        print_lines(["", "---", ""] if place else [], screen)
-        print_lines(answer_lines(answer, screen, asked), screen)
 
 
 def _name(decision: DecisionDocument, namespace: str | None) -> str:
