@@ -85,7 +85,7 @@ groups:
       severity: critical
   - alert: KruntimesSchedulerWritesInDoubt
     annotations:
-      description: The Runs of these writes wait, and the room that they may have taken is held for them.
+      description: The Runs of these writes wait, and the capacity that they may have taken stays reserved.
       runbook: docs/runbooks.md#writesindoubt
       summary: For 5 minutes the scheduler has not known whether {{ $value }} of its writes were applied.
     expr: max by (job, namespace) (kruntimes_scheduler_writes_outcome_unknown{job="kruntimes-scheduler-host",namespace="kruntimes-system"})

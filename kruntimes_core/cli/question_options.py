@@ -26,7 +26,7 @@ def question_options(command: Callable[..., Any]) -> Callable[..., Any]:
         metavar="FIELD=VALUE",
         multiple=True,
         help="What if the Run had request.RESOURCE=AMOUNT, label.KEY=VALUE or workspace=[NAME]?"
-        " May be given many times, like the next two.",
+        " May be given many times.",
     )
     @click.option("--without", metavar="PLUGIN", multiple=True, help="What if this plugin were disabled?")
     @click.option(

@@ -210,7 +210,7 @@ def _hold_document(hold: Hold, now: datetime) -> Document:
         "pod": hold.pod.name,
         "since": format_time(hold.since),
         "latestStart": start,
-        "text": f"{hold.pod.name} is held for {hold.run.name}, which {when}",
+        "text": f"{hold.pod.name} is held for the Run {hold.run.name}, which {when}",
     }
 
 

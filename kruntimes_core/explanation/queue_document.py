@@ -136,7 +136,7 @@ def row_document(
     counts, last_starts: the size and the `lastExpectedStartSeconds` of each of the row's groups. The row gets
     the latest of these starts, or None if one of them is unknown.
     """
-    needs = oldest["needs"] if len(counts) == 1 else f"{len(counts)} groups, such as {oldest['needs']}"
+    needs = oldest["needs"] if len(counts) == 1 else f"{len(counts)} kinds, such as {oldest['needs']}"
     return {
         **oldest,
         "count": sum(counts),
@@ -151,7 +151,7 @@ def _counts_text(groups: Sequence[PendingGroup]) -> str:
     for group in groups:
         state = "in a retry delay" if group.state is PendingState.BACKOFF else group.state.value
         word = _TIER_WORDS[group.tier] if group.tier is not None else state
-        counts["never admitted" if group.not_admitted else word] += group.count
+        counts["rejected for good by a plugin" if group.not_admitted else word] += group.count
     listed = ", ".join(f"{count} {word}" for word, count in counts.items())
     return f"{counted(counts.total(), 'pending Run')}: {listed}" if counts else "no pending Runs"
 

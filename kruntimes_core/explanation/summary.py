@@ -15,6 +15,7 @@ from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY, WRITE_FAILED,
 from kruntimes_core.engine.watches import FORBIDDEN, NOT_LISTED, NOT_SERVED
 from kruntimes_core.explanation.changes import Job
 from kruntimes_core.explanation.question import QUEUED, BasisSource
+from kruntimes_core.explanation.waiting_words import about
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.framework.runtime import ROOM_HELD
 from kruntimes_core.framework.runtime.watch_reads import WatchReads
@@ -29,8 +30,6 @@ from kruntimes_core.model.watch import RBAC_COMMAND, source_of
 _Document = Mapping[str, Any]
 _LONG_WAIT_SECONDS = 60
 """From this wait on, other ways are offered besides waiting."""
-_WHOLE_MINUTES_FROM = 120
-"""An estimate of so many seconds is shown in whole minutes, since it is not more exact than that."""
 _MOST_ACTIONS = 3
 _MOST_KEYS = 3
 _WAITS = (Outcome.WAITING, Outcome.BACKOFF)
@@ -254,10 +253,7 @@ def _place(answer: _Document) -> str | None:
 
 
 def _estimate(seconds: float | None) -> str | None:
-    if seconds is None:
-        return None
-    rounded = max(seconds, 1) if seconds < _WHOLE_MINUTES_FROM else round(seconds / 60) * 60
-    return f"At the recent pace it starts in about {format_duration(rounded)} (an estimate)"
+    return None if seconds is None else f"At the recent pace it starts in {about(seconds)} (an estimate)"
 
 
 # What to do
@@ -330,7 +326,7 @@ def _for_waiting(answer: _Document, facts: Facts) -> Iterator[_Action]:
     elif wait and not _lacks_capacity(answer):
         yield _carry_out(answer, wait["changes"], facts)
     else:
-        yield _Action("wait, because it starts by itself when enough Runs have ended")
+        yield _Action("wait, because your Run starts by itself when enough Runs have ended")
     expected = answer["expectedStartSeconds"]
     long = (_age(answer) if expected is None else expected) >= _LONG_WAIT_SECONDS
     if not long and not (expected is None and found["queueTooLong"]):
@@ -341,10 +337,8 @@ def _for_waiting(answer: _Document, facts: Facts) -> Iterator[_Action]:
     missing = answer["missingPods"]
     counted_already = any(Job.FLEET in one["jobs"] for one in others)
     if found["queueTooLong"] and not counted_already and missing and missing["pods"]:
-        pods, runs = counted(missing["pods"], "Pod"), counted(missing["runs"], "waiting Run")
-        yield _Action(
-            f"add {pods}, which would start {runs}", _scale(answer, facts.replicas + missing["pods"])
-        )
+        effect = f"which would start {counted(missing['runs'], 'waiting Run')}"
+        yield _more_pods(answer, facts, missing["pods"], effect)
 
 
 def _for_blocked(answer: _Document, facts: Facts) -> Iterator[_Action]:
@@ -379,12 +373,11 @@ def _step(answer: _Document, change: _Document, facts: Facts) -> _Action:
         case "WaitUntil":
             action = _Action(f"wait {_time_until(answer, change['time'])}, until {change['time']}")
         case "StartTargets":
-            action = _Action(f"start what its affinity requires, so that {change['text']}")
+            action = _Action(f"make sure that {change['text']}, as its affinity requires")
         case "AddPod" if change["capacity"]:
             action = _Action(f"add a Pod with {_amounts(change['capacity'])} to {runtime}")
         case "AddPod":
-            text = f"add {counted(change['count'], 'Pod')}, so that it need not wait"
-            action = _Action(text, _scale(answer, facts.replicas + change["count"]))
+            action = _more_pods(answer, facts, change["count"], "so that it need not wait")
         case "ReplacePod":
             text = f"replace the Pod {change['like']}, which has ended and does not start again"
             action = _Action(text, _describe(answer, "pod", change["like"]))
@@ -400,6 +393,16 @@ def _step(answer: _Document, change: _Document, facts: Facts) -> _Action:
         case "WithoutPlugin":
             action = _Action(f"have the plugin {change['plugin']} disabled, which affects all Runs")
     return action
+
+
+def _more_pods(answer: _Document, facts: Facts, needed: int, effect: str) -> _Action:
+    """Returns the advice to add the `needed` Pods, but at most to double a Runtime whose queue moves.
+
+    It can take dozens of Pods to start a long queue at once, and they would be idle soon afterwards.
+    """
+    if waiting_helps(answer) and needed > facts.replicas > 0:
+        return _Action("double the number of Pods, to shorten the wait", _scale(answer, 2 * facts.replicas))
+    return _Action(f"add {counted(needed, 'Pod')}, {effect}", _scale(answer, facts.replicas + needed))
 
 
 # Small parts

@@ -96,7 +96,11 @@ class Survey:
         return holding or choose_waiting_message(self.filters, kinds, runtime)
 
     def funnel(self) -> Iterator[dict[str, Any]]:
-        """For each filter, how many Pods pass it alone, and how many pass it and all before it."""
+        """For each filter, how many Pods pass it alone, and how many pass it and all before it.
+
+        `PluginError` counts the Pods for which a filter raises, even if an earlier filter would have
+        rejected them first in a real cycle.
+        """
         left = set(self.answers)
         for plugin in self.steps:
             noes = {pod: no for pod, said in self.answers.items() if (no := said.get(plugin.name))}

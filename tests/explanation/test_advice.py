@@ -96,14 +96,17 @@ CAUSES: dict[str, tuple[Callable[[Profiles], Host], list[str]]] = {
         of_tenants(("running", "z", 4), ("other", "x", 1), ("r", "z", 1)),
         ["Its tenant z has had more than its share of the Runtime, so other tenants go first."],
     ),
-    "own hold": (of_tenants(("running", "x", 2), ("r", "x", 4)), ["too full for it", "py-0 is held for r,"]),
+    "own hold": (
+        of_tenants(("running", "x", 2), ("r", "x", 4)),
+        ["too full for it", "py-0 is held for the Run r,"],
+    ),
     "hold": (
         of_tenants(("running", "x", 2), ("large", "x", 4), ("r", "x", 2)),
-        ["is held for another Run", "py-0 is held for large,", "Wait, because"],
+        ["is held for another Run", "py-0 is held for the Run large,", "Wait, because"],
     ),
     "affinity": (
         one_pod({"affinity": affinity_object(required=[term_object({"app": "db"})])}),
-        ["Start what its affinity requires, so that a Run with app=db starts", "AffinityNotSatisfied"],
+        ["Make sure that a Run with app=db starts", "AffinityNotSatisfied"],
     ),
     "workspace": (one_pod({"workspace": "ws"}), ["kubectl describe persistentworkspace ws -n team-a"]),
     "drained": (
@@ -144,23 +147,23 @@ def test_wide_adds_what_the_sentences_rest_on(profiles: Profiles) -> None:
         assert (heading in shown(answer), heading in shown(answer, wide=True)) == (False, True)
 
 
-def test_a_long_wait_gets_one_size_and_that_size_starts_the_run(profiles: Profiles) -> None:
+def test_a_long_wait_gets_one_size_which_at_most_doubles_the_pods(profiles: Profiles) -> None:
     host = full(profiles)
     for number in range(6):  # these come later, and need no Pods for `r` to start
         host.run(f"z{number}", requests={"cpu": 1})
     assert "scale" not in shown(asked(host))
-    answer = asked(host, after=90)
-    assert answer["explanation"]["actions"][1:] == [
-        {
-            "text": "Or add 5 Pods, so that it need not wait:",
-            "command": "kruntimes scale py --replicas 7 -n team-a",
-        }
-    ]
-    assert "more Pods" not in shown(answer)
-    for number in range(2, 7):
-        assert host.pod_of("r") is None
-        host.pod(f"py-{number}", runs=2, capacity={"cpu": 2})
-        host.settle()
+    for size, wanted, text in (
+        (2, 4, "Or double the number of Pods, to shorten the wait:"),
+        (4, 7, "Or add 3 Pods, so that it need not wait:"),
+    ):
+        answer = asked(host, after=90)
+        command = f"kruntimes scale py --replicas {wanted} -n team-a"
+        assert answer["explanation"]["actions"][1:] == [{"text": text, "command": command}]
+        assert "more Pods" not in shown(answer)
+        for number in range(size, wanted):
+            assert host.pod_of("r") is None
+            host.pod(f"py-{number}", runs=2, capacity={"cpu": 2})
+            host.settle()
     assert host.pod_of("r") == "py-6"
 
 

@@ -221,8 +221,8 @@ def test_a_queue_too_long_to_follow_gives_no_false_advice(
     assert (helps(answer), answer["help"]["queueTooLong"]) == ([], True)
     assert "About 150 Runs are ahead of it" in answer["summary"]
     assert answer["explanation"]["actions"][1] == {
-        "text": "Or add 25 Pods, which would start 100 waiting Runs:",
-        "command": "kruntimes scale py --replicas 26 -n team-a",
+        "text": "Or double the number of Pods, to shorten the wait:",
+        "command": "kruntimes scale py --replicas 2 -n team-a",
     }
     assert (answer["missingPods"]["pods"], answer["missingPods"]["complete"]) == (25, False)
     assert ask(host, pods=["like=py-0,runs=140,cpu=140"])["reason"] == "Queued"

@@ -72,7 +72,7 @@
   labels: {severity: warning}
   annotations:
     summary: For 5 minutes the scheduler has not known whether {{ "{{ $value }}" }} of its writes were applied.
-    description: The Runs of these writes wait, and the room that they may have taken is held for them.
+    description: The Runs of these writes wait, and the capacity that they may have taken stays reserved.
 - alert: KruntimesSchedulerConflicts
   # More than one of ten placements, and not a single one by chance.
   expr: |-

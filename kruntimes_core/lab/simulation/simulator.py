@@ -37,7 +37,11 @@ from kruntimes_core.model.workspace import WorkspaceObservation
 _NEVER = 10**20
 """In ticks: later than a `datetime` can be."""
 _EXACT_RETRIES = 2_000
-"""Timers fire on time until they have caused so much plugin work without an event or a placement."""
+"""Timers fire on time until they have caused so much plugin work without an event or a placement.
+
+After that, retries come late by about 0.1 % of the time since the last event for each Run that is being
+retried, and by at most all of that time.
+"""
 _PATIENCE = 365 * 86_400 * SECOND
 """In ticks: for so long, at least, timers are followed after the last event or placement."""
 _MOMENTS_IN_A_STEP = 512

@@ -99,7 +99,7 @@ def test_groups_of_one_reason_share_a_row_until_they_are_asked_for() -> None:
         await site.passes(1)
         page = await view(site, "/?tier=never")
         assert page.count("PodTooSmall</strong>") == 1
-        assert "3 groups, such as cpu=9" in page
+        assert "3 kinds, such as cpu=9" in page
         [details] = re.findall(r'href="([^"]*)">Split by needs', page)
         assert re.findall(r"<code>(.*)</code>", await view(site, html.unescape(details))) == [
             f"cpu={cpu}" for cpu in (9, 10, 11)

@@ -25,7 +25,7 @@ from kruntimes_core.lab.bench.figures import (
 
 API_VERSION = "kruntimes.io/bench-engine/v1"
 Document = dict[str, Any]
-"""The report, or a part of it; docs/reference/cli.md says what each key means."""
+"""The report, or a part of it; docs/reference/formats.md says what each key means."""
 _DIGITS = 3
 _SMALLEST_LARGEST = 8
 

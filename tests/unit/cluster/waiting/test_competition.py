@@ -68,10 +68,10 @@ def test_queue_shows_the_hold_the_limit_and_the_shares(competing):
         site.run("huge", **fields("red", 3))
         await site.passes(1)
         lines = (await terminal.kruntimes("queue -n team-a"))[1].splitlines()
-        assert lines[0] == "6 pending Runs: 1 never admitted, 5 waiting"
+        assert lines[0] == "6 pending Runs: 1 rejected for good by a plugin, 5 waiting"
         assert lines[lines.index("") :] == [
             "",
-            "Hold in py: py-0 is held for large, which starts when enough of the Runs there have ended",
+            "Hold in py: py-0 is held for the Run large, which starts when enough of the Runs there have ended",
             "",
             "Limit in py: FairShare blocks 1 Run of the tenant red: "
             "LimitReached (cpu: 2 in use + 1 requested > limit 2)",
@@ -142,7 +142,7 @@ def test_the_page_shows_them_and_a_label_stays_text(competing):
         assert "LimitReached from FairShare cpu: 2 in use + 1 requested > limit 2 red" in text
         assert "blue team-a/py 50% more than its share 3 cpu=4 of 8" in text
         assert "Shares of the tenants" not in await view(site, "/?runtime=other")
-        assert "py-0 is held for large" in text_of(await view(site, "/ui/run?run=b1"))
+        assert "py-0 is held for the Run large" in text_of(await view(site, "/ui/run?run=b1"))
         # An API server refuses this value, but the page must not rely on that.
         group = site.host.engine.groups.of_runtime("team-a", "py").groups["blue"]
         group.name = "<i>blue"
@@ -165,7 +165,7 @@ def test_a_plan_on_files_says_which_run_holds_which_pod(tmp_path, capsys):
         main(["plan", "-f", str(dump), "--config", str(config), *more])
         return capsys.readouterr().out
 
-    assert "Hold in team-a/py: py-0 is held for large" in shown()
+    assert "Hold in team-a/py: py-0 is held for the Run large" in shown()
     assert "team-a/py green 1 less than its share nothing" in " ".join(shown().split())
     assert [(one["run"], one["pod"]) for one in json.loads(shown("-o", "json"))["holds"]] == [
         ("large", "py-0")

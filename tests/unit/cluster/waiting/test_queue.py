@@ -82,7 +82,7 @@ async def test_a_row_for_each_runtime_and_reason_and_the_outage_in_sight(site: S
     outage, _, _, *rows = shown.splitlines()[:-3]  # each Runtime also has a line about its Pods
     assert outage == "outage: all Runtime Pods of team-a/sql have ended: replace them"
     assert [row.split()[:2] for row in rows] == [["sql", "1"], ["py", "12"], ["go", "3"]]
-    assert rows[1].split(maxsplit=6)[-1] == "m1       12 groups, such as memory=1Gi"
+    assert rows[1].split(maxsplit=6)[-1] == "m1       12 kinds, such as memory=1Gi"
     assert "add -o wide" in hints
     assert len((await terminal.document("queue -A"))["groups"]) == 14
     wide = (await terminal.kruntimes("queue -n team-a -o wide"))[1].splitlines()
