@@ -41,7 +41,7 @@ def test_the_versions_of_this_release() -> None:
         HOST_API,
         tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["requires-python"],
         yaml.safe_load((ROOT / "deploy/chart/Chart.yaml").read_text())["kubeVersion"],
-        *re.findall(r"k8s.io/kubernetes (v\S+)", (ROOT / "tests/cluster/go.mod").read_text()),
+        *re.findall(r"k8s.io/kubernetes (v\S+)", (ROOT / "tests/support/realcluster/go.mod").read_text()),
         run_object("a")["apiVersion"],
         Configuration().api_version,
     ]

@@ -1,6 +1,6 @@
 """Where the binaries are: the variables of controller test suites, or what was built here before.
 
-The versions are those of `tests/cluster/go.mod`, and stand nowhere else.
+The versions are those of `tests/support/realcluster/go.mod`, and stand nowhere else.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-MODULE = Path(__file__).parents[2] / "cluster"
+MODULE = Path(__file__).parent
 """The Go module that names the tools and their versions."""
 
 _KUBERNETES = "k8s.io/kubernetes"
