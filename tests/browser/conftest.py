@@ -11,7 +11,7 @@ from typing import TypeVar
 
 import pytest
 from playwright.sync_api import Browser, Page, expect, sync_playwright
-from virtual.site import Site
+from virtual.scheduler_cluster import Site
 
 from kruntimes_core.cluster.observability.endpoints import Endpoints, ListenAddress
 from kruntimes_core.cluster.observability.http_server import RequestProblems

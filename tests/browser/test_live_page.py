@@ -13,7 +13,7 @@ from playwright.sync_api import Browser, Page, expect
 from kruntimes_core.cli.bench import report
 from kruntimes_core.explanation import AnswerOptions
 from tests.browser.conftest import Served, until
-from tests.unit.cli.bench.test_live import RESULTS
+from tests.cli.bench.test_live import RESULTS
 
 VIEWS = {
     "waiting": "/",

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from playwright.sync_api import Browser, Route, expect
 from virtual.busy_morning import busy_morning
 from virtual.live_page import view
-from virtual.site import Site, play
+from virtual.scheduler_cluster import Site, play
 
 from kruntimes_core.framework.configuration import Configuration, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry

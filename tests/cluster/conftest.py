@@ -1,15 +1,25 @@
-"""Fixtures of the tests that need a real API server."""
+"""What the tests of the host share."""
+
+from __future__ import annotations
+
+import socket
 
 import pytest
 
-from realcluster.client import Client
-from realcluster.fixtures import cluster, kubectl, namespace, service_account
-from realcluster.servers import Cluster
+from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.testing.plugins import installed_profiles
 
-__all__ = ["cluster", "kubectl", "namespace", "server", "service_account"]
+
+@pytest.fixture(scope="session")
+def profiles() -> Profiles:
+    """The five supplied plugins, as the default configuration builds them."""
+    return installed_profiles()
 
 
 @pytest.fixture
-def server(cluster: Cluster) -> Client:
-    """The server whose behaviour is looked at, as its administrator."""
-    return cluster.client()
+def unused_port() -> int:
+    """A port of this machine that nobody listens on."""
+    with socket.socket() as found:
+        found.bind(("127.0.0.1", 0))
+        port: int = found.getsockname()[1]
+        return port

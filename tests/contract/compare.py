@@ -8,7 +8,7 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from tests.contract.normal import Normal
-from tests.contract.site import Site
+from tests.contract.recording_client import Site
 
 ABSENT = "<absent>"
 Transcript = list[tuple[str, Any]]

@@ -19,7 +19,7 @@ from realcluster.access import make_namespace
 from realcluster.client import Client, KeptClient
 from realcluster.servers import Cluster
 from tests.contract.compare import differences, transcript, unexpected
-from tests.contract.site import Site
+from tests.contract.recording_client import Site
 
 Script = Callable[[Site], None]
 REAL, EMBEDDED = "real", "embedded"

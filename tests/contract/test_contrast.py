@@ -10,7 +10,7 @@ from contrast import CREATIONS, OTHER_CREATIONS, STATUS_WRITES, UPDATES, Create,
 from contrast.cases import at_path, named, run_spec
 from contrast.others import template
 from realcluster.client import RUNS, RUNTIMES, WORKSPACES, Answer, Object, Resource
-from tests.contract.site import Site
+from tests.contract.recording_client import Site
 from tests.contract.stage import Stage
 
 SPECS = {

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from tests.contract.site import Site
+from tests.contract.recording_client import Site
 from tests.contract.stage import contract
 
 GROUPS = ("kruntimes.io", "coordination.k8s.io", "events.k8s.io", "apiextensions.k8s.io")

@@ -6,7 +6,7 @@ from typing import Any
 
 from embedded.bodies import event_body, lease_body
 from realcluster.client import CRDS, EVENTS, LEASES, NAMESPACES, OLD_EVENTS, Object
-from tests.contract.site import Site
+from tests.contract.recording_client import Site
 from tests.contract.stage import contract
 
 

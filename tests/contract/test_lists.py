@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from embedded.bodies import pod_body, run_body
 from realcluster.client import PODS, RUNS
-from tests.contract.site import Site
+from tests.contract.recording_client import Site
 from tests.contract.stage import contract
 
 LETTERS = ("a", "b", "c", "d", "e")

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from embedded.bodies import pod_body, run_body
 from realcluster.client import JSON, NAMESPACES, PODS, RUNS
-from tests.contract.site import METADATA_LIST, TABLE, Site
+from tests.contract.recording_client import METADATA_LIST, TABLE, Site
 from tests.contract.stage import contract
 
 AGGREGATED = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from embedded.bodies import pod_body, run_body, workspace_body
 from realcluster.client import PODS, RUNS, WORKSPACES
-from tests.contract.site import Site
+from tests.contract.recording_client import Site
 from tests.contract.stage import contract
 
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from embedded.bodies import pod_body, run_body
 from realcluster.client import PODS, RUNS
-from tests.contract.site import Site
+from tests.contract.recording_client import Site
 from tests.contract.stage import contract
 
 MERGES: tuple[dict[str, Any], ...] = (

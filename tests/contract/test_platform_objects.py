@@ -10,7 +10,7 @@ import copy
 from typing import Any
 
 from realcluster.client import RUNS, RUNTIMES, WORKSPACES, Object, Resource
-from tests.contract.site import Site
+from tests.contract.recording_client import Site
 from tests.contract.stage import contract
 
 NOW, LATER = "2026-01-02T03:04:05Z", "2026-01-02T03:05:06Z"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from embedded.bodies import event_body, pod_body, run_body
 from realcluster.client import EVENTS, OLD_EVENTS, PODS, RUNS
-from tests.contract.site import Site
+from tests.contract.recording_client import Site
 from tests.contract.stage import contract
 
 BY_LABELS = {

@@ -5,7 +5,7 @@ from __future__ import annotations
 from embedded.bodies import pod_body, run_body
 from kruntimes_core.testing import condition_object
 from realcluster.client import PODS, RUNS, RUNTIMES, WORKSPACES
-from tests.contract.site import Site
+from tests.contract.recording_client import Site
 from tests.contract.stage import contract
 
 

@@ -13,7 +13,7 @@ from realcluster.client import (
     RUNTIMES,
     WORKSPACES,
 )
-from tests.contract.site import METADATA, METADATA_LIST, TABLE, Site
+from tests.contract.recording_client import METADATA, METADATA_LIST, TABLE, Site
 from tests.contract.stage import contract
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from realcluster.client import PATCHES, Object, Resource
-from tests.contract.site import TABLE, Site
+from tests.contract.recording_client import TABLE, Site
 from tests.contract.stage import contract
 
 NODES, CONFIG_MAPS = Resource("", "v1", "nodes"), Resource("", "v1", "configmaps")

@@ -7,7 +7,7 @@ from typing import Any
 
 from embedded.bodies import event_body, lease_body, pod_body, run_body
 from realcluster.client import EVENTS, JSON, LEASES, OLD_EVENTS, PODS, RUNS
-from tests.contract.site import METADATA, TABLE, Site
+from tests.contract.recording_client import METADATA, TABLE, Site
 from tests.contract.stage import contract
 
 

@@ -13,9 +13,9 @@ from programs import HELM
 from realcluster.access import install_crds
 from realcluster.fixtures import cluster, kubectl, namespace
 from realcluster.servers import Cluster, running_cluster
+from tests.deploy.admin_kubectl import Site
 from tests.deploy.image import Image
 from tests.deploy.scratch import Builder
-from tests.deploy.site import Site
 
 __all__ = ["cluster", "image", "kubectl", "namespace", "place", "rendered", "site"]
 

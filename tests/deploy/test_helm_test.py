@@ -17,7 +17,7 @@ import pytest
 
 from deployment.chart import Rendered, render
 from kruntimes_core.cluster.observability.metrics import PREFIX
-from tests.deploy.site import Site
+from tests.deploy.admin_kubectl import Site
 
 RESOLVE = socket.getaddrinfo
 SERVICE = "kruntimes-scheduler.kruntimes-system.svc"

@@ -8,7 +8,7 @@ import pytest
 
 from deployment.chart import MANIFESTS, NAMESPACE, Object, Release, Rendered, render
 from realcluster.client import CRDS, PODS, Resource
-from tests.deploy.site import Site
+from tests.deploy.admin_kubectl import Site
 
 pytestmark = pytest.mark.xdist_group("cluster")
 

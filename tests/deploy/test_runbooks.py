@@ -15,7 +15,7 @@ import pytest
 from deployment.chart import NAMESPACE, Object, render
 from realcluster.client import PODS, RUNS, Client
 from realcluster.workload import Workload, now_text, workload_in
-from tests.deploy.site import Site
+from tests.deploy.admin_kubectl import Site
 from tests.docs.pages import Block, blocks_of, page
 
 pytestmark = pytest.mark.xdist_group("cluster")

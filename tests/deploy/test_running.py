@@ -12,8 +12,8 @@ from deployment.chart import render
 from realcluster.client import LEASES
 from realcluster.scheduler import COMMAND
 from realcluster.workload import placed, workload_in
+from tests.deploy.admin_kubectl import Site
 from tests.deploy.image import Image
-from tests.deploy.site import Site
 
 pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(600)]
 

@@ -13,7 +13,7 @@ from deployment.schema import complete_schema, documented_values, paths_of, writ
 from kruntimes_core.cluster.leader_election.elector import LeaseDurations
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.times import parse_duration
-from tests.deploy.meaning import meaning
+from tests.deploy.schema_meaning import meaning
 from tests.docs.pages import Page, first_column
 
 DIGEST = "sha256:" + "0" * 64

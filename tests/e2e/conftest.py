@@ -1,6 +1,10 @@
-"""Fixtures of the tests in which the scheduler is a process on a real API server."""
+"""Fixtures of the tests that need a real API server."""
 
+import pytest
+
+from realcluster.client import Client
 from realcluster.fixtures import cluster, kubectl, namespace, service_account
+from realcluster.servers import Cluster
 from tests.e2e.bench import bench
 from tests.e2e.electing import join, lease_log, traffic
 from tests.e2e.hosts import proxy, start, work
@@ -18,3 +22,9 @@ __all__ = [
     "traffic",
     "work",
 ]
+
+
+@pytest.fixture
+def server(cluster: Cluster) -> Client:
+    """A client of the real API server, as its administrator."""
+    return cluster.client()

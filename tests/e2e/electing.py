@@ -48,7 +48,7 @@ LONG = Election(lease=40, deadline=30, retry=0.5)
 """Outlasts a restart of the servers, even on a machine that does ten things at once."""
 
 SLACK_SECONDS = 3.0 if TIMED else 30.0
-"""The bounds hold on a quiet machine. tests/unit/cluster/leader_election holds them in virtual time."""
+"""The bounds hold on a quiet machine. tests/cluster/leader_election holds them in virtual time."""
 
 
 @dataclass(frozen=True)

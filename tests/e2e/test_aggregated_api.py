@@ -14,8 +14,8 @@ from realcluster.access import RULES
 from realcluster.client import Resource
 from realcluster.scheduler import COMMAND, STEADY
 from realcluster.workload import placed
+from tests.cli.plugin_folder import Site
 from tests.e2e.test_plugin_watches import mentioning
-from tests.scenarios.site import Site
 
 API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")
 METRICS = Resource("metrics.k8s.io", "v1beta1", "pods")

@@ -5,7 +5,7 @@ is suspended outside its turns, so that no texts are written during the other's.
 the same noise of the machine, and to the same periodic work of the API server.
 
 As a benchmark it checks the targets that are set below. Its short form shows that all is placed and
-written. In which order is counted in tests/unit/cluster/api_dispatcher/test_request_shares.py.
+written. In which order is counted in tests/cluster/api_dispatcher/test_request_shares.py.
 """
 
 from __future__ import annotations

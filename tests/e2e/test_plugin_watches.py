@@ -9,7 +9,7 @@ from realcluster.access import RULES, install_crds
 from realcluster.client import Resource
 from realcluster.scheduler import COMMAND, STEADY
 from realcluster.workload import placed
-from tests.scenarios.site import Site
+from tests.cli.plugin_folder import Site
 from timed import TIMED
 
 NODES = Resource("", "v1", "nodes")

@@ -30,7 +30,7 @@ from realcluster.access import CRDS, RULES, install_crds
 from realcluster.client import Resource
 from realcluster.scheduler import COMMAND, STEADY
 from realcluster.workload import placed
-from tests.scenarios.site import Site
+from tests.cli.plugin_folder import Site
 
 EXAMPLES = Path(__file__).parents[2] / "docs/examples/watches"
 NOT_FIRST = '''

@@ -9,7 +9,7 @@ from random import Random
 from typing import Any
 
 import pytest
-from soak.site import Load
+from soak.installation import Load
 from soak.soak import Judge, fitting, soak
 
 from kruntimes_core.testing import pod_object, run_object

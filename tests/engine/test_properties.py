@@ -13,10 +13,10 @@ from kruntimes_core.engine.decisions import candidates_document
 from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.harness import RUNS, Host
-from tests.engine.properties.history import History, placements
-from tests.engine.properties.plugins import COMPETITION, UNUSUAL, with_plugin
-from tests.engine.properties.steps import Step, histories, watch_steps
-from tests.engine.properties.watching import READERS, WatchHistory
+from tests.engine.random_histories.history import History, placements
+from tests.engine.random_histories.plugins import COMPETITION, UNUSUAL, with_plugin
+from tests.engine.random_histories.steps import Step, histories, watch_steps
+from tests.engine.random_histories.watching import READERS, WatchHistory
 
 # The histories are eventful: a property that holds because nothing happens says nothing.
 

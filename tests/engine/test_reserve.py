@@ -19,7 +19,7 @@ from kruntimes_core.testing.harness import (
     refuse,
 )
 from kruntimes_core.testing.plugins import fake_plugin
-from tests.engine.reserving.keeper import RESERVED, Keeper, Log, host_of, unreserved
+from tests.engine.reserving_plugin import RESERVED, Keeper, Log, host_of, unreserved
 
 # A host with two keepers.
 

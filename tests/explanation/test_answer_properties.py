@@ -22,8 +22,8 @@ from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
 from kruntimes_core.testing import affinity_object, term_object
 from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES, Host
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
-from tests.engine.properties.history import History
-from tests.engine.properties.steps import Step, histories
+from tests.engine.random_histories.history import History
+from tests.engine.random_histories.steps import Step, histories
 from tests.explanation.asking import ask
 
 Change = dict[str, Any]

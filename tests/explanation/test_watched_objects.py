@@ -6,7 +6,7 @@ import pytest
 
 from kruntimes_core import Reject
 from kruntimes_core.engine.events import ObjectsUnavailable
-from tests.engine.waking.test_watches import NODES, host_with, needs_gpu, node, watching
+from tests.engine.scheduling_queue.wakeups.test_watches import NODES, host_with, needs_gpu, node, watching
 from tests.explanation.asking import ask, helps
 
 

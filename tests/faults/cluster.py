@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 from itertools import count
 
-from virtual.site import Backup, VirtualCluster
+from virtual.scheduler_cluster import Backup, VirtualCluster
 
 from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES
 from kruntimes_core.testing.objects import Object, affinity_object, condition_object, term_object, time_text

@@ -11,7 +11,7 @@ from functools import partial
 from random import Random
 
 from virtual.calls import line, status
-from virtual.site import Backup
+from virtual.scheduler_cluster import Backup
 from virtual.transport import Stream
 
 from kruntimes_core.testing.harness import PODS, RUNS

@@ -18,7 +18,7 @@ from itertools import count
 from pathlib import Path
 
 from virtual.calls import line, status, target
-from virtual.site import virtual_scheduler
+from virtual.scheduler_cluster import virtual_scheduler
 from virtual.time import VirtualClock, run_virtual
 
 from kruntimes_core.cluster.client.transport import Call, Response

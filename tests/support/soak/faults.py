@@ -11,7 +11,7 @@ from random import Random
 from virtual.calls import status
 
 from faultproxy.faults import Fault, Match
-from soak.site import LEASE_SECONDS, PODS, Member, Site
+from soak.installation import LEASE_SECONDS, PODS, Member, Site
 
 FaultFunction = Callable[[Site, Member, Random], None]
 _HOPELESS = 20

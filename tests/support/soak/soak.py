@@ -19,7 +19,7 @@ from realcluster.client import RUNS
 from realcluster.ledger import Ledger, Statuses
 from realcluster.servers import running_cluster
 from soak.faults import ENDING, FAULTS
-from soak.site import HOPELESS, Load, Site, SoakError, hopeless_have_texts, site_on
+from soak.installation import HOPELESS, Load, Site, SoakError, hopeless_have_texts, site_on
 
 _FAULTS_SECONDS = 40.0
 """From one calm to the next."""

@@ -6,7 +6,7 @@ from random import Random
 
 from kruntimes_core.testing import affinity_object, term_object
 from kruntimes_core.testing.objects import time_text
-from virtual.site import Site
+from virtual.scheduler_cluster import Site
 
 _BUILD = {"namespace": "ci", "runtime": "py", "requests": {"cpu": 2, "memory": "4Gi"}}
 _AGENT = {"namespace": "agents", "runtime": "sandbox", "requests": {"cpu": 1}}

@@ -7,7 +7,7 @@ import re
 from urllib.parse import parse_qsl
 
 from kruntimes_core.server.web.live_page import LivePage
-from virtual.site import Site
+from virtual.scheduler_cluster import Site
 
 
 async def view(site: Site, address: str) -> str:

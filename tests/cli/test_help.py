@@ -1,0 +1,75 @@
+"""What holds for the help of every command, and for the command lines that we hand to users."""
+
+import re
+import shlex
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from string import Template
+
+import click
+import pytest
+import yaml
+
+from kruntimes_core.cli.main import app, main
+
+K9S = Path(__file__).parents[2] / "deploy" / "k9s" / "kruntimes.yaml"
+
+
+def commands(command: click.Command = app, *words: str) -> Iterator[tuple[str, click.Command]]:
+    yield " ".join(words), command
+    if isinstance(command, click.Group):
+        for name in command.list_commands(click.Context(command)):
+            below = command.get_command(click.Context(command), name)
+            assert below is not None
+            yield from commands(below, *words, name)
+
+
+COMMANDS = dict(commands())
+
+
+def parse(words: Sequence[str]) -> None:
+    """Raises `click.UsageError` for a command line that its command does not accept."""
+    length = max(length for length in range(3) if " ".join(words[:length]) in COMMANDS)
+    assert length, f"no such command: {words}"
+    # click keeps the help option of the first context of a command, also for later tests.
+    COMMANDS[" ".join(words[:length])].make_context("kruntimes", list(words[length:]), **app.context_settings)
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_help_fits_a_terminal_and_has_examples_that_the_command_accepts(
+    name: str, capsys: pytest.CaptureFixture[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("COLUMNS", "80")
+    assert main([*name.split(), "--help"]) == 0
+    shown = capsys.readouterr().out
+    assert max(map(len, shown.splitlines())) <= 80
+    assert "[default" not in shown, "write 'Default: x.'"
+    examples = re.findall(r"kruntimes ((?:'[^'\n]*'|[^|>)\n])+)", shown.partition("Examples:")[2])
+    assert examples
+    for file in re.findall(r"\w+\.py", shown):
+        Path(file).touch()
+    for example in examples:
+        parse(shlex.split(example, comments=True))
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_an_unknown_option_is_one_line_and_bad_input(name: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main([*name.split(), "--frobnicate"]) == 2
+    shown = capsys.readouterr()
+    assert (shown.out, shown.err.count("\n")) == ("", 1)
+
+
+@pytest.mark.parametrize("key", ["kruntimes-why", "kruntimes-queue"])
+def test_the_keys_of_k9s_call_commands_as_they_are(key: str) -> None:
+    arguments = yaml.safe_load(K9S.read_text())["plugins"][key]["args"]
+    filled = [Template(one).safe_substitute(NAMESPACE="a", NAME="r", CONTEXT="c") for one in arguments]
+    parse(filled[filled.index("kruntimes") + 1 :])
+
+
+@pytest.mark.parametrize("group", ["", "bench", "config", "plugins"])
+def test_no_line_in_a_list_of_commands_is_cut(group: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main([*group.split(), "--help"]) == 0
+    commands = capsys.readouterr().out.partition("Commands:")[2]
+    assert commands
+    assert not [line for line in commands.splitlines() if line.endswith("...")]

@@ -1,0 +1,71 @@
+"""What `reserve` and `unreserve` are told by a dry run and by a real scheduler, up to the stop."""
+
+from __future__ import annotations
+
+from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import play as play_real
+
+from kruntimes_core.framework.profile import ActivePlugin
+from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+from tests.cluster.dry_run.scene import Beside, play
+
+Calls = list[tuple[object, ...]]
+
+
+def told(calls: Calls) -> ActivePlugin:
+    return fake_plugin(
+        "Told",
+        reserve=lambda run, dry_run: calls.append(("reserve", run.name, dry_run)),
+        unreserve=lambda run, dry_run, bound: calls.append(("unreserve", run.name, dry_run, bound)),
+    )
+
+
+def test_a_dry_run_says_so_and_pairs_the_calls() -> None:
+    calls: Calls = []
+
+    async def scene(site: Site, other: Beside) -> None:
+        await other.starts_with("r1", "r2", pods={"py-0": 2})
+        other.binds("r1", "py-0")
+        await site.passes(1)
+        assert "skipped" not in site.log
+
+    play(profiles_of(told(calls)), scene)
+    assert calls == [
+        ("reserve", "r1", True),
+        ("reserve", "r2", True),
+        ("unreserve", "r1", True, True),
+        ("unreserve", "r2", True, False),
+    ]
+
+
+def test_a_dry_run_skips_hooks_that_cannot_be_told_and_warns_once_for_each_plugin() -> None:
+    calls: Calls = []
+    old = fake_plugin("Old", reserve=lambda: calls.append(("old",)), unreserve=lambda: calls.append(("old",)))
+    half = fake_plugin("Half", reserve=lambda dry_run: None, unreserve=lambda: calls.append(("half",)))
+
+    async def scene(site: Site, other: Beside) -> None:
+        await other.starts_with("r1", pods={"py-0": 2})
+        assert site.log.count("are skipped") == 1
+        site.host.reload(profiles_of(old, half, told(calls)))
+        site.run("r2")
+        await site.passes(1)
+        warned = [line.rpartition("plugin=")[2] for line in site.log.splitlines() if "are skipped" in line]
+        assert warned == ["Old", "Half"]
+
+    play(profiles_of(old, told(calls)), scene)
+    assert [call[0] for call in calls] == ["reserve", "reserve", "unreserve", "unreserve"]
+
+
+def test_a_scheduler_that_stops_unreserves_a_bind_that_no_watch_has_shown() -> None:
+    calls: Calls = []
+
+    async def scene(site: Site) -> None:
+        site.pod("py-0")
+        site.run("r1")
+        site.api.lag_seconds["runs"] = 100
+        site.start()
+        await site.passes(1)
+        assert calls == [("reserve", "r1", False)]
+
+    play_real(profiles_of(told(calls)), scene)
+    assert calls[1:] == [("unreserve", "r1", False, True)]

@@ -1,0 +1,290 @@
+"""A running scheduler follows what its plugins watch, and does without what it cannot read."""
+
+import gc
+import json
+from dataclasses import replace
+
+import pytest
+from virtual.calls import always, status
+from virtual.scheduler_cluster import play
+
+from kruntimes_core import Reject, Watch
+from kruntimes_core.cluster.client.resources import LEASES
+from kruntimes_core.cluster.client.transport import Call
+from kruntimes_core.cluster.dry_run.comparer import DryRunSettings
+from kruntimes_core.cluster.leader_election.protocol import AlwaysLeading
+from kruntimes_core.cluster.observability.endpoints import probe_text
+from kruntimes_core.framework.profile import Profile, Profiles
+from kruntimes_core.model.watch import PackedObject
+from kruntimes_core.testing.plugins import fake_plugin, supplied_plugins
+from tests.cluster.dry_run.scene import Beside
+
+FORBIDDEN = status(403, "Forbidden", 'User "u" cannot list resource "leases" in the namespace "team-a"')
+MISSING = 'missing_permissions{resource="leases.coordination.k8s.io",verb="list"}'
+FOLLOWING = 'plugin_watch_following{plugin="Gate"}'
+
+
+def holder(lease):
+    return lease["spec"]["holderIdentity"]
+
+
+def leases(keep=holder, **more):
+    return Watch(LEASES.title, keep=keep, namespace="team-a", **more)
+
+
+def gate(watch, name="Gate"):
+    def is_open(watched):
+        return None if watched["leases"].get("team-a/gate") == "open" else Reject("Closed")
+
+    return fake_plugin(name, reasons=["Closed"], watches={"leases": watch}, filter=is_open)
+
+
+def gated(*plugins):
+    """The plugins decide for all Runtimes but `other`."""
+    usual = tuple(supplied_plugins())
+    other = Profile(name="other", plugins=usual, runtimes=frozenset({"other"}))
+    return Profiles((Profile(plugins=(*usual, *plugins)), other))
+
+
+def send(site, method, name=None, body=None):
+    headers = {"content-type": f"application/{'merge-patch+' if method == 'PATCH' else ''}json"}
+    call = Call(method=method, path=LEASES.path("team-a", name), headers=headers, timeout_seconds=1)
+    assert site.api.serve(replace(call, body=body and json.dumps(body).encode())).status < 300
+
+
+def begin(site, state="open", **metadata):
+    site.pod("py-0", runs=9)
+    site.run("r")
+    lease = {"metadata": {"name": "gate", **metadata}, "spec": {"holderIdentity": state}}
+    send(site, "POST", body={"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", **lease})
+    site.start()
+
+
+def set_gate(site, state):
+    send(site, "PATCH", "gate", {"spec": {"holderIdentity": state}})
+
+
+def note(site, names=False):
+    lines = probe_text(site.host.ready(), verbose=True, names=names).splitlines()
+    return next((line for line in lines if "plugin-watches" in line), None)
+
+
+def metric(site, series):
+    lines = site.host.metrics.exposition().decode().splitlines()
+    (line,) = (line for line in lines if line.startswith(f"kruntimes_scheduler_{series} "))
+    return float(line.split()[-1])
+
+
+def test_one_watch_serves_all_plugins_and_changes_and_deletions_arrive():
+    async def scene(site):
+        begin(site, "closed")
+        await site.passes(1)
+        assert site.pod_of("r") is None
+        set_gate(site, "open")
+        await site.passes(0.1)
+        assert site.pod_of("r") == "py-0"
+        send(site, "DELETE", "gate")
+        await site.passes(0.1)
+        site.run("later")
+        await site.passes(1)
+        assert site.pod_of("later") is None
+        assert (site.api.count("list", "leases"), site.api.count("watch", "leases")) == (1, 1)
+        assert note(site) == "[+]plugin-watches ok"
+
+    play(gated(gate(leases()), gate(leases(), "Second")), scene)
+
+
+def test_the_server_applies_the_selector():
+    async def scene(site):
+        begin(site)
+        await site.passes(1)
+        assert site.pod_of("r") is None
+        send(site, "PATCH", "gate", {"metadata": {"labels": {"gates": "yes"}}})
+        await site.passes(0.1)
+        assert site.pod_of("r") == "py-0"
+
+    play(gated(gate(leases(selector="gates=yes"))), scene)
+
+
+def test_keep_sees_one_shape_in_lists_and_in_watch_events():
+    seen = []
+
+    async def scene(site):
+        begin(site, managedFields=[{"manager": "m", "operation": "Update"}])
+        await site.passes(1)
+        set_gate(site, "closed")
+        await site.passes(1)
+
+    play(gated(gate(leases(seen.append))), scene)
+    shapes = [(one["apiVersion"], one["kind"], "managedFields" in one["metadata"]) for one in seen]
+    assert shapes == [("coordination.k8s.io/v1", "Lease", False)] * 2
+
+
+@pytest.mark.parametrize(
+    ("verbs", "answer", "said", "reason"),
+    [
+        (["list", "version"], FORBIDDEN, "list leases.coordination.k8s.io: forbidden", "WatchForbidden"),
+        (["list", "version"], status(404), "does not serve them", "WatchNotServed"),
+        (["list"], status(500), "does not answer as it should", "WatchNotListed"),
+    ],
+)
+def test_a_source_that_cannot_be_read_stops_only_its_profile_until_it_can(verbs, answer, said, reason):
+    async def scene(site):
+        site.api.faults += [always((verb, "leases"), answer) for verb in verbs]
+        begin(site)
+        site.pod("other-0", runtime="other")
+        site.run("free", runtime="other")
+        await site.passes(200)
+        assert (site.pod_of("r"), site.pod_of("free")) == (None, "other-0")
+        assert [group.reason for group in site.host.pending_groups()] == [reason]
+        assert all(check.holds for check in [*site.host.ready(), *site.host.alive()])
+        assert said in note(site)
+        assert "team-a" not in note(site)
+        assert "in team-a" in note(site, names=True)
+        assert site.log.count("cannot list leases.coordination.k8s.io in team-a") == 1
+        assert ("kruntimes config rbac" in note(site), "kruntimes config rbac" in site.log) == (
+            reason == "WatchForbidden",
+        ) * 2
+        assert metric(site, f'waiting_runs{{plugin="Gate",reason="{reason}",tier="error"}}') == 1
+        assert metric(site, MISSING) == (reason == "WatchForbidden")
+        assert metric(site, FOLLOWING) == 0
+        assert "team-a" not in site.host.metrics.exposition().decode()
+        site.api.faults.clear()
+        await site.passes(5.1)
+        assert site.pod_of("r") == "py-0"
+        assert note(site) == "[+]plugin-watches ok"
+        assert (metric(site, MISSING), metric(site, FOLLOWING)) == (0, 1)
+
+    play(gated(gate(leases())), scene)
+
+
+def test_with_the_permission_to_list_alone_nothing_is_decided_and_not_listed_again_and_again():
+    async def scene(site):
+        site.api.faults.append(always(("watch", "leases"), FORBIDDEN))
+        begin(site, "closed")
+        await site.passes(1)
+        set_gate(site, "open")
+        await site.passes(60)
+        assert (site.pod_of("r"), site.api.count("list", "leases")) == (None, 1)
+        assert "cannot watch leases" in note(site)
+
+    play(gated(gate(leases())), scene)
+
+
+def test_a_resource_that_is_no_longer_served_is_not_taken_for_empty():
+    async def scene(site):
+        begin(site, "closed")
+        await site.passes(1)
+        site.api.missing.add("leases")
+        site.api.stream_of("leases").end()
+        await site.passes(5)
+        assert [group.reason for group in site.host.pending_groups()] == ["WatchNotServed"]
+
+    play(gated(gate(leases())), scene)
+
+
+def test_while_a_watch_is_down_the_last_values_hold_and_that_is_said():
+    async def scene(site):
+        begin(site)
+        await site.passes(1)
+        site.api.faults += [always((verb, "leases"), status(500)) for verb in ("list", "watch")]
+        site.api.stream_of("leases").cut()
+        await site.passes(200)
+        site.run("later")
+        await site.passes(1)
+        assert (site.pod_of("later"), site.why_not_ready(), metric(site, FOLLOWING)) == ("py-0", [], 0)
+        assert "does not answer as it should" in note(site)
+
+    play(gated(gate(leases())), scene)
+
+
+def test_a_failure_of_keep_is_counted_for_each_object_and_logged_once_for_each_cause():
+    def keep(lease):
+        return int(holder(lease)) and {1}
+
+    async def scene(site):
+        site.start()
+        assert metric(site, 'plugin_errors_total{hook="keep",plugin="Gate"}') == 0
+        for number, state in enumerate(["a", "b", "1", "2", "0"]):
+            send(site, "POST", body={"metadata": {"name": f"l{number}"}, "spec": {"holderIdentity": state}})
+            await site.passes(100)
+        first, second = [line for line in site.log.splitlines() if "failed in keep" in line]
+        assert all(word in first for word in ("ValueError", "object=team-a/l0", "test_plugin_informers.py:"))
+        assert "JSON has no set" in second
+        assert metric(site, 'plugin_errors_total{hook="keep",plugin="Gate"}') == 4
+
+    play(gated(gate(leases(keep))), scene)
+
+
+def test_no_object_outlives_its_keep():
+    listed = []
+    gc.collect()
+
+    async def scene(site):
+        begin(site)
+        await site.passes(1)
+        (lease,) = listed
+        assert (type(lease), gc.get_referrers(lease)) == (dict, [listed])
+        assert not [one for one in gc.get_objects() if type(one) is PackedObject]
+
+    play(gated(gate(leases(listed.append))), scene)
+
+
+def test_a_standby_keeps_the_values_too():
+    class Standby(AlwaysLeading):
+        leading = False
+
+    async def scene(site):
+        begin(site)
+        await site.passes(1)
+        (store,) = site.host.engine.watches.stores
+        assert (site.host.deciding, dict(store.values.by_key)) == (False, {"team-a/gate": "open"})
+
+    play(gated(gate(leases())), scene, leadership=Standby())
+
+
+def test_a_dry_run_compares_only_while_it_knows_the_objects():
+    async def scene(site):
+        other = Beside(site)
+        site.api.missing.add("leases")
+        site.pod("py-0", runs=9)
+        site.run("blind")
+        site.start()
+        await site.passes(1)
+        other.binds("blind", "py-0")
+        await site.passes(1)
+        site.api.missing.clear()
+        send(site, "POST", body={"metadata": {"name": "gate"}, "spec": {"holderIdentity": "open"}})
+        site.run("r")
+        await site.passes(6)
+        other.binds("r", "py-0")
+        await site.passes(1)
+        assert other.counts() == (1, 0, {"gap": 1})
+
+    play(gated(gate(leases())), scene, dry_run=DryRunSettings())
+
+
+def test_a_reload_starts_lists_again_and_stops_watches():
+    same = leases()
+
+    async def scene(site):
+        def watching():
+            return site.api.count("list", "leases"), sum(one.plural == "leases" for one in site.api.streams)
+
+        begin(site)
+        await site.passes(1)
+        assert (watching(), note(site)) == ((0, 0), None)
+        for number, (plugins, expected, placed) in enumerate(
+            [
+                ([gate(same)], (1, 1), True),
+                ([gate(same)], (1, 1), True),
+                ([gate(leases(lambda _: "closed"))], (2, 1), False),
+                ([], (2, 0), True),
+            ]
+        ):
+            site.host.reload(gated(*plugins))
+            site.run(f"r{number}")
+            await site.passes(1)
+            assert (watching(), site.pod_of(f"r{number}") is not None) == (expected, placed)
+
+    play(gated(), scene)

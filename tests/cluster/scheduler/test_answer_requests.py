@@ -1,0 +1,174 @@
+"""Answers in a running scheduler: between plans, under their time limit, and across a reload."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+import threading
+from collections.abc import Callable
+from itertools import groupby
+from typing import Any
+
+import pytest
+from virtual.scheduler_cluster import Site, play
+
+from kruntimes_core import Run
+from kruntimes_core.cluster.clock import SystemClock
+from kruntimes_core.cluster.dry_run.comparer import DryRunSettings
+from kruntimes_core.cluster.observability.endpoints import PageError
+from kruntimes_core.cluster.observability.log import Log
+from kruntimes_core.cluster.scheduler import answer_requests
+from kruntimes_core.explanation import Answer, AnswerOptions
+from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWorker
+from kruntimes_core.server.debug_pages import answer_page
+from kruntimes_core.testing.builders import NAMESPACE
+from kruntimes_core.testing.harness import Host
+from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+
+
+def with_filter(profiles: Profiles, rule: Callable[[Run], None]) -> Profiles:
+    return profiles_of(*profiles.all[0].plugins, fake_plugin("Rule", filter=rule))
+
+
+async def too_large(site: Site) -> None:
+    """No plan of the Run `r` gets as far as the last filter; only its answer does."""
+    for number in range(3):
+        site.pod(f"py-{number}", runs=100)
+    site.run("r", requests={"gpu": 1})
+    site.start()
+    await site.passes(1)
+
+
+def test_an_answer_and_a_long_queue_take_turns(profiles: Profiles) -> None:
+    for_answer: list[bool] = []
+    sites: list[Site] = []
+
+    def slow(run: Run) -> None:
+        sites[0].clock.sleep_through(0.002)
+        for_answer.append(run.name == "r")
+
+    async def scene(site: Site) -> None:
+        sites.append(site)
+        for number in range(3):
+            site.pod(f"other-{number}", runs=100, runtime="other")
+        await too_large(site)
+        for number in range(100):
+            site.run(f"queued-{number}", runtime="other")
+        while not for_answer:
+            await asyncio.sleep(0)
+        assert await site.host.answers.answer(NAMESPACE, "r", AnswerOptions())
+        assert site.pod_of("queued-99") is None
+        assert sum(for_answer) < len(for_answer) / 8
+        # At most one plan in a row, which asks about the three Pods.
+        assert max(len(list(calls)) for answering, calls in groupby(for_answer) if answering) <= 3
+
+    play(with_filter(profiles, slow), scene)
+
+
+def test_an_answer_begins_again_after_a_reload_and_ends_with_its_request(profiles: Profiles) -> None:
+    calls: list[Run] = []
+
+    async def scene(site: Site) -> None:
+        await too_large(site)
+        for disturb in (asyncio.Task.cancel, lambda _: site.host.reload(profiles)):
+            asking = asyncio.create_task(site.host.answers.answer(NAMESPACE, "r", AnswerOptions()))
+            await asyncio.sleep(0)
+            disturb(asking)
+            await site.passes(1)
+        answer = await asking
+        assert answer is not None
+        assert (len(answer["funnel"]), calls) == (3, [])
+        assert await site.host.answers.answer(NAMESPACE, "other", AnswerOptions()) is None
+
+    play(with_filter(profiles, lambda run: calls.append(run)), scene)
+
+
+def test_an_answer_that_takes_too_long_says_what_the_engine_knows(profiles: Profiles) -> None:
+    async def scene(site: Site) -> None:
+        await too_large(site)
+        await site.end_host()
+        answer = await site.host.answers.answer(NAMESPACE, "r", AnswerOptions())
+        assert answer is not None
+        assert (answer["tier"], answer["funnel"]) == ("never", [])
+        assert "more than 30 s" in answer["help"]["notes"][0]
+
+    play(profiles, scene)
+
+
+@pytest.mark.parametrize("interruptible", [True, False])
+def test_a_call_that_hangs_is_named_and_not_repeated(profiles: Profiles, interruptible: bool) -> None:
+    released = threading.Event()
+    calls: list[Run] = []
+
+    def hang(run: Run) -> None:
+        calls.append(run)
+        while not released.wait(0.01 if interruptible else None):
+            pass
+
+    host = Host(with_filter(profiles, hang))
+    host.pod()
+    host.run("r", requests={"gpu": 1})
+    host.settle()
+
+    async def ask() -> Any:
+        clock, loop = SystemClock(), asyncio.get_running_loop()
+        worker = ThreadPluginWorker(Log(io.StringIO(), clock), limit_seconds=0.5, grace_seconds=0.2)
+
+        def wake() -> None:
+            loop.call_soon(requests.submit_next, clock.now())
+
+        requests = answer_requests.AnswerRequests(host.engine, worker, clock, wake)
+        try:
+            await requests.answer(NAMESPACE, "r", AnswerOptions())
+            released.set()
+            while worker.stuck:
+                await asyncio.sleep(0.01)
+            return await requests.answer(NAMESPACE, "r", AnswerOptions())
+        finally:
+            released.set()
+            worker.close()
+
+    assert "plugin Rule (fake-rule 1.0) failed in filter" in asyncio.run(ask())["help"]["notes"][0]
+    assert len(calls) == 1
+
+
+def test_the_page_has_a_status_for_each_refusal(profiles: Profiles) -> None:
+    async def scene(site: Site) -> None:
+        page: Any = answer_page(site.host)
+
+        async def status(**query: str) -> int:
+            with pytest.raises(PageError) as refused:
+                await page(query)
+            return refused.value.status
+
+        assert await status(namespace=NAMESPACE, run="r") == 503
+        await too_large(site)
+        assert (await status(run="r"), await status(namespace="other", run="r")) == (400, 404)
+
+    play(profiles, scene)
+
+
+def test_a_dry_run_says_that_it_binds_nothing(profiles: Profiles) -> None:
+    async def scene(site: Site) -> None:
+        await too_large(site)
+        page: Any = answer_page(site.host)
+        assert "is a dry run" in (await page({"namespace": NAMESPACE, "run": "r"}))[0]
+
+    play(profiles, scene, dry_run=DryRunSettings())
+
+
+def test_a_defect_in_an_answer_ends_only_its_request(
+    profiles: Profiles, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Answer, "advance", lambda *_: 1 / 0)
+
+    async def scene(site: Site) -> None:
+        await too_large(site)
+        with pytest.raises(ZeroDivisionError):
+            await site.host.answers.answer(NAMESPACE, "r", AnswerOptions())
+        site.run("next")
+        await site.passes(1)
+        assert site.pod_of("next")
+
+    play(profiles, scene)

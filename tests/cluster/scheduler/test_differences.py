@@ -1,0 +1,268 @@
+"""Each row of the page on differences from the reference scheduler has a test of its name here."""
+
+from __future__ import annotations
+
+import re
+from datetime import timedelta
+
+import pytest
+from engine_scenes import BASE_TEXT
+from prometheus_client.parser import text_string_to_metric_families
+from virtual.calls import always, status
+from virtual.scheduler_cluster import Site
+
+from kruntimes_core.cluster.observability.metrics import PREFIX
+from kruntimes_core.cluster.permissions import REQUIRED
+from kruntimes_core.testing.builders import NAMESPACE, NOW
+from kruntimes_core.testing.harness import PODS, WORKSPACES
+from kruntimes_core.testing.objects import affinity_object, term_object, time_text
+from tests.cluster.played import scheduler_scene
+from tests.docs.pages import page, rows
+
+PAGE = page("docs/operate/replace-the-go-scheduler.md")
+DIFFERENCES = PAGE.section("Differences from the Go scheduler").partition("### Reasons")[0]
+TABLES = DIFFERENCES + PAGE.section("Edge cases")
+SAID = {row[0]: row[-1] for row in rows(TABLES)}
+BESIDE_A = affinity_object(required=[term_object({"app": "a"})])
+
+
+async def start(site: Site, seconds: float = 1) -> None:
+    site.start()
+    await site.passes(seconds)
+
+
+def series(site: Site) -> list[tuple[str, dict[str, str], float]]:
+    families = text_string_to_metric_families(site.host.metrics.exposition().decode())
+    return [
+        (one.name.removeprefix(PREFIX), one.labels, one.value)
+        for family in families
+        for one in family.samples
+    ]
+
+
+def total(site: Site, name: str, **labels: str) -> float:
+    return sum(value for found, its, value in series(site) if found == name and its.items() >= labels.items())
+
+
+def conditions(site: Site, name: str) -> list[tuple[str, ...]]:
+    return [(one["type"], one["status"], one["reason"]) for one in site.status(name).get("conditions", [])]
+
+
+def test_each_row_has_a_test() -> None:
+    assert {"test_" + re.sub(r"\W", "_", subject.lower()) for subject in SAID} <= globals().keys()
+
+
+@scheduler_scene()
+async def test_workspaces(site: Site) -> None:
+    site.pod("py-0")
+    site.pod("py-1")
+    site.workspace("ws", phase="Pending", bound_pod=None)
+    site.run("r", workspace="ws")
+    await start(site)
+    assert site.status("r")["message"].endswith("unbound: place")
+    site.workspace("ws", bound_pod="py-1")
+    await site.passes(1)
+    assert site.pod_of("r") == "py-1"
+
+
+@scheduler_scene()
+async def test_a_run_is_placed_when_the_platform_reports_that_it_binds_no_workspace(site: Site) -> None:
+    site.pod("py-0")
+    site.workspace("ws", phase="Pending", bound_pod=None)
+    site.run("r", workspace="ws")
+    await start(site)
+    assert site.pod_of("r") is None
+    accepted = {"type": "Accepted", "status": "True", "message": "binding is not implemented yet"}
+    site.server.change(WORKSPACES, NAMESPACE, "ws", {"status": {"conditions": [accepted]}})
+    await site.passes(1)
+    assert site.pod_of("r") == "py-0"
+
+
+@scheduler_scene()
+async def test_cancelled_pending_runs(site: Site) -> None:
+    site.run("r")
+    await start(site)
+    site.change("r", spec={"cancelRequested": True})
+    await site.passes(1)
+    assert site.status("r")["phase"] == "Cancelled"
+    assert f"the message {site.status('r')['message']}." in SAID["cancelled Pending Runs"]
+
+
+@scheduler_scene()
+async def test_future_heartbeats(site: Site) -> None:
+    site.pod("py-0", runs=2, beating=False, probed_at=NOW + timedelta(hours=1))
+    await start(site, 14)
+    for name in ("early", "late"):
+        site.run(name)
+        await site.passes(2)
+    assert (site.pod_of("early"), site.pod_of("late")) == ("py-0", None)
+
+
+@scheduler_scene()
+async def test_quantities(site: Site) -> None:
+    site.pod("py-0", capacity={"gpu": 1})
+    site.run("r", requests={"runs": "1000m", "gpu": "1.0"})
+    await start(site)
+    assert site.pod_of("r") == "py-0"
+
+
+@scheduler_scene()
+async def test_wakeups(site: Site) -> None:
+    site.pod("py-0", runs=2)
+    site.run("r", affinity=BESIDE_A)
+    await start(site, 22)
+    assert total(site, "sync_total") == 1
+    site.run("target", labels={"app": "a"})
+    await site.passes(0.1)
+    assert site.pod_of("r") == "py-0"
+
+
+@pytest.mark.parametrize(("code", "held"), [(504, 1), (422, 0)])
+@scheduler_scene()
+async def test_failed_binds(site: Site, code: int, held: int) -> None:
+    site.api.faults.append(always(("patch", "runs"), status(code)))
+    site.pod("py-0")
+    site.run("r")
+    await start(site, 0.5)
+    assert site.host.engine.cache.allocations == held
+
+
+@scheduler_scene()
+async def test_pending_again(site: Site) -> None:
+    site.run("r")
+    await start(site)
+    (watch,) = (one for one in site.api.streams if one.plural == "runs")
+    watch.silence()
+    site.pod("py-0")
+    await site.passes(1)
+    site.ready("py-0", False)
+    site.change("r", status={"phase": "Pending", "assignedPod": None, "assignedPodUID": None})
+    await site.passes(1)
+    assert site.host.engine.cache.allocations == 1
+    watch.reverse()  # so the engine never takes in the version with the bind
+    watch.silence(False)
+    await site.passes(1)
+    assert site.host.engine.cache.allocations == 0
+
+
+@scheduler_scene()
+async def test_waiting_messages(site: Site) -> None:
+    site.pod("full", namespace="full")
+    site.run("busy", namespace="full", pod="full")
+    site.pod("unready", namespace="unready", ready=False)
+    site.pod("stale", namespace="stale", beating=False, probed_at=NOW - timedelta(minutes=1))
+    site.pod("small", namespace="small")
+    causes = ("full", "empty", "unready", "stale", "small")
+    for cause in causes:
+        site.run(cause, namespace=cause, requests={"runs": 2 if cause == "small" else 1})
+    await start(site)
+    endings = [site.status(cause, cause)["message"].removeprefix(BASE_TEXT) for cause in causes]
+    assert endings == ["", *re.findall(r"`(: [a-z ]+)`", DIFFERENCES)]
+
+
+@scheduler_scene()
+async def test_invalid_selectors(site: Site) -> None:
+    site.run("r", affinity=affinity_object(required=[term_object({"not a key": "a"})]))
+    await start(site)
+    assert (site.status("r")["phase"], site.status("r")["completionTime"]) == ("Failed", time_text(NOW))
+
+
+@scheduler_scene()
+async def test_conditions(site: Site) -> None:
+    site.pod("py-0")
+    site.run("bound")
+    site.run("waiting")
+    site.run("cancelled", spec={"cancelRequested": True})
+    await start(site)
+    assert conditions(site, "bound") == [("Scheduled", "True", "Assigned")]
+    assert conditions(site, "waiting") == []
+    assert conditions(site, "cancelled") == [
+        ("Running", "False", "Cancelled"),
+        ("Completed", "False", "Cancelled"),
+    ]
+
+
+@scheduler_scene(runtime_label=True)
+async def test_runtime_label(site: Site) -> None:
+    site.pod("py-0")
+    site.run("r")
+    await start(site)
+    for number in range(104):
+        site.run(f"r{number}", runtime=f"runtime-{number}")
+    await site.passes(1)
+    labelled = [(name, labels["runtime"]) for name, labels, _ in series(site) if "runtime" in labels]
+    names = {re.sub("_(bucket|count|sum)$", "", name) for name, _ in labelled}
+    assert names == set(re.findall(r"\w+_(?:total|seconds)", SAID["runtime label"]))
+    assert len({runtime for _, runtime in labelled}) == 101
+    assert total(site, "sync_total", runtime="py", result="scheduled") == 1
+    assert total(site, "run_queue_duration_seconds_count", runtime="py") == 1
+    assert (
+        total(site, "no_pods_total", runtime="_other")
+        == total(site, "sync_duration_seconds_count", runtime="_other")
+        == 5
+    )
+
+
+@scheduler_scene()
+async def test_filter_reasons(site: Site) -> None:
+    exposed = {labels["reason"] for name, labels, _ in series(site) if name == "filter_rejections_total"}
+    assert exposed == {reason for row in rows(PAGE.section("Reasons")) for reason in row[1].split(", ")}
+
+
+@scheduler_scene()
+async def test_queue_time(site: Site) -> None:
+    for name, age, attempt in (("first", 100, 1), ("again", 1000, 2), ("future", -50, 1)):
+        created = {"creationTimestamp": time_text(NOW - timedelta(seconds=age))}
+        site.run(name, metadata=created, status={"attempt": attempt})
+    await start(site, 3)
+    site.pod("py-0", runs=3)
+    await site.passes(1)
+    assert total(site, "run_queue_duration_seconds_count") == 3
+    assert total(site, "run_queue_duration_seconds_sum") == pytest.approx(103 + 3 + 0, abs=0.1)
+
+
+@scheduler_scene()
+async def test_other_metrics(site: Site) -> None:
+    site.run("r")
+    await start(site)
+    names = {name for name, _, _ in series(site)}
+    assert set(re.findall(r"\w+_(?:runs|seconds)", SAID["other metrics"])) <= names
+    assert not [name for name in names if name.startswith(("go_", "controller_runtime_", "workqueue_"))]
+    assert not [name for name, labels, _ in series(site) if "runtime" in labels]
+
+
+def test_permissions() -> None:
+    beyond = {one.title for one in REQUIRED if one.resource not in ("runs", "runs/status", "pods", "leases")}
+    assert beyond == set(re.findall(r"[\w.]+\.io", SAID["permissions"]))
+
+
+@scheduler_scene()
+async def test_same_named_pods(site: Site) -> None:
+    site.pod("py-0", runs=1)
+    site.run("old", pod="py-0", labels={"app": "a"})
+    site.run("beside-old", affinity=BESIDE_A)
+    site.run("new")
+    await start(site)
+    site.delete("py-0", kind=PODS)
+    site.pod("py-0", runs=1, uid="successor")
+    await site.passes(1)
+    assert (site.pod_of("beside-old"), site.status("new")["assignedPodUID"]) == (None, "successor")
+
+
+@scheduler_scene()
+async def test_deleting_runs(site: Site) -> None:
+    deleting = {"deletionTimestamp": time_text(NOW), "finalizers": ["example.com/keep"]}
+    site.pod("py-0", runs=1)
+    site.run("active", pod="py-0", metadata=deleting)
+    site.run("pending", metadata=deleting, spec={"cancelRequested": True})
+    site.run("other")
+    await start(site)
+    assert (site.status("other")["message"], site.api.count("patch", "runs")) == (BASE_TEXT, 1)
+
+
+@scheduler_scene()
+async def test_stranded_runs(site: Site) -> None:
+    site.pod("py-1")
+    site.run("r", phase="Scheduled", pod="py-0")
+    await start(site)
+    assert site.pod_of("r") == "py-1"

@@ -1,0 +1,36 @@
+"""A scheduler logs and counts a stuck Run, and places it."""
+
+from __future__ import annotations
+
+from virtual.scheduler_cluster import Site
+from virtual.time import InlinePlanner, run_virtual
+
+from kruntimes_core.engine.plugin_work import PluginWork
+from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.plugin_execution.worker_and_watchdog import Done
+
+
+class Forgetful(InlinePlanner):
+    """Loses its first piece of work."""
+
+    lost = False
+
+    def submit(self, work: PluginWork, done: Done) -> None:
+        if self.lost:
+            super().submit(work, done)
+        self.lost = True
+
+
+def test_a_stuck_run_is_named_in_the_log_and_counted(profiles: Profiles) -> None:
+    async def main() -> None:
+        site = Site(profiles, plugin_worker=Forgetful())
+        site.pod("py-0")
+        site.run("r1")
+        site.start()
+        await site.passes(240)
+        await site.end_host()
+        assert site.pod_of("r1") == "py-0"
+        assert site.log.count("a run was stuck and is read again run=team-a/r1 stage=scheduling") == 1
+        assert b'stuck_runs_total{stage="scheduling"} 1.0' in site.host.metrics.exposition()
+
+    run_virtual(main())

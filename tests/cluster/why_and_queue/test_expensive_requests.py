@@ -1,0 +1,86 @@
+"""Scrapes and questions that ask for too much get a true answer, and do not crowd out placements."""
+
+from __future__ import annotations
+
+import asyncio
+from urllib.error import HTTPError
+
+import pytest
+from virtual.scheduler_cluster import Site, play
+
+from kruntimes_core.cluster import clock
+from kruntimes_core.cluster.scheduler import answer_requests
+from kruntimes_core.engine import pending_runs
+from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.testing.builders import NAMESPACE
+from tests.cluster.why_and_queue.terminal import Terminal
+
+ANSWER = f"/answer?namespace={NAMESPACE}&run=r"
+
+
+async def started(site: Site, capsys: pytest.CaptureFixture[str]) -> Terminal:
+    site.pod("py-0")
+    site.run("r", requests={"gpu": 1})
+    site.run("invalid", requests={"gpu": -1})
+    site.start()
+    await site.passes(1)
+    return Terminal(site, capsys)
+
+
+def test_readers_share_the_groups_of_many_classes(
+    profiles: Profiles, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pending_runs, "MANY_CLASSES", 1)
+
+    async def scene(site: Site) -> None:
+        terminal = await started(site, capsys)
+        (first,), (second,) = (site.host.pending_groups(namespace=one) or [] for one in (None, NAMESPACE))
+        assert first is second
+        assert site.host.pending_groups(namespace="other") == []
+        site.run("later", requests={"gpu": 2})
+        await site.passes(1)
+        assert terminal.metric("pending_runs") == {"waiting": 2}
+
+    play(profiles, scene)
+
+
+def test_no_change_of_a_what_if_is_ignored(
+    profiles: Profiles, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def scene(site: Site) -> None:
+        terminal = await started(site, capsys)
+        assert "a=b and it requests no gpu" in await terminal.page(f"{ANSWER}&if=label.a=b&if=request.gpu=0")
+        for question, problem in {
+            "r" + " --add-pod like=py-0" * 33: "33 changes are too many",
+            "invalid --if request.gpu=0": "cannot try changes on the Run invalid: spec.resources",
+        }.items():
+            code, _, error = await terminal.kruntimes(f"why {NAMESPACE}/{question}")
+            assert code == 2
+            assert problem in error
+        monkeypatch.setattr(answer_requests, "LIMIT_SECONDS", 0)
+        monkeypatch.setattr(site.host.answers, "submit_next", lambda *_, **__: False)
+        with pytest.raises(HTTPError, match="503") as refused:
+            await terminal.page(f"{ANSWER}&if=request.gpu=0")
+        refused.value.close()
+
+    play(profiles, scene)
+
+
+def test_readers_let_the_loop_go_on_while_they_visit_runs_and_classes(
+    profiles: Profiles, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pending_runs, "MANY_CLASSES", 1)
+    monkeypatch.setattr(clock, "_SHORT_SLICE_TICKS", 0)
+
+    async def scene(site: Site) -> None:
+        await started(site, capsys)
+        await site.passes(1)
+        scrape = asyncio.create_task(site.host.scrape(""))
+        count = asyncio.create_task(site.host.answers.missing_pods(NAMESPACE, "py"))
+        await asyncio.sleep(0)
+        assert not scrape.done()
+        assert not site.host.answers.submit_next(site.clock.now())
+        assert b'pending_runs{state="waiting"} 1' in (await scrape)[0]
+        assert (await count)["notHelped"] == 1
+
+    play(profiles, scene)

@@ -1,0 +1,86 @@
+"""Plugins that watch Nodes, and histories in which the Nodes, the permission and `keep` change."""
+
+from __future__ import annotations
+
+from kruntimes_core import Reject, Watch
+from kruntimes_core.engine.events import ObjectChanged, ObjectsListed, ObjectsUnavailable
+from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.framework.profile import ActivePlugin
+from kruntimes_core.model.watch import Source
+from kruntimes_core.testing.harness import Host
+from kruntimes_core.testing.plugins import fake_plugin
+from tests.engine.random_histories.history import History
+from tests.engine.random_histories.plugins import backfill, fair_share, with_plugin
+
+NODES = Source("nodes")
+_NO = Reject("No")
+
+
+def _app(labels):
+    return labels["app"]
+
+
+def _app_of_n1(labels, watched):
+    return labels["app"] == "a" or watched["nodes"].get("n1") == labels["app"]
+
+
+def _filter(pod, state, watched):
+    return None if state == "a" or watched["nodes"].get(pod.node) == state else _NO
+
+
+def _score(pod, watched):
+    return {"a": 100, "b": 50}.get(watched["nodes"].get(pod.node), 0)
+
+
+def _admit(state, watched):
+    return None if state == "a" or "n0" in watched["nodes"] else _NO
+
+
+def _filter_by_all(pod, state, watched):
+    return None if pod.node == "n0" or state in watched["nodes"].values() else _NO
+
+
+READERS = {
+    "prefilter": {"prefilter": _app_of_n1, "filter": lambda state: None if state else _NO},
+    "admit": {"prefilter": _app, "admit": _admit},
+    "filter": {"prefilter": _app, "filter": _filter},
+    "all keys": {"prefilter": _app, "filter": _filter_by_all},
+    "score": {"score": _score, "weight": 10},
+    "holds and shares": {"prefilter": _app, "admit": _admit, "filter": _filter, "score": _score},
+}
+
+
+def reader(kind: str, label: str) -> ActivePlugin:
+    def keep(node):
+        if node["metadata"]["labels"].get(label) == "bad":
+            raise ValueError("bad")
+        return node["metadata"]["labels"].get(label)
+
+    return fake_plugin(reasons=["No"], watches={"nodes": Watch("nodes", keep=keep)}, **READERS[kind])
+
+
+class WatchHistory(History):
+    """Also does what the informer of the Nodes would."""
+
+    def __init__(self, host: Host, kind: str) -> None:
+        super().__init__(host)
+        self.nodes: dict[str, dict] = {}
+        self._kind, self._allowed = kind, True
+        others = (backfill(), fair_share()) if kind == "holds and shares" else ()
+        self._others: Profiles = with_plugin(host.engine.profiles, *others)
+        self.keep("pool")
+
+    def node(self, name: str, labels: dict[str, str] | None) -> None:
+        self.nodes.pop(name, None)
+        if labels is not None:
+            self.nodes[name] = {"metadata": {"name": name, "labels": labels}}
+        if self._allowed:
+            self.host.tell(ObjectChanged(NODES, name, self.nodes.get(name)))
+
+    def permission(self, allowed: bool) -> None:
+        self._allowed = allowed
+        self.host.tell(ObjectsListed(NODES, dict(self.nodes)) if allowed else ObjectsUnavailable(NODES, True))
+
+    def keep(self, label: str) -> None:
+        self.host.engine.reload(with_plugin(self._others, reader(self._kind, label)), self.host.now)
+        self.permission(self._allowed)

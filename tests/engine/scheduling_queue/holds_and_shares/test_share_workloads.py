@@ -1,0 +1,84 @@
+"""A small workload for each rule of shares."""
+
+from statistics import mean
+
+import pytest
+
+from kruntimes_core import LabelSet
+from kruntimes_core.lab.simulation.workload import Arrival, RunTemplate
+from kruntimes_core.testing.plugins import active_plugin
+from tests.engine.scheduling_queue.holds_and_shares.hosts import backfill, fair_share
+from tests.engine.scheduling_queue.holds_and_shares.streams import played, runs, steady
+
+
+def test_a_heavy_tenant_gets_its_weight_beside_more_tenants_than_slots():
+    light = [steady(f"t{n}", 0.5, 10, 0, 400) for n in range(6)]
+    result = played(400, [fair_share(weights={"a": 12})], steady("a", 4, 10, 0, 400), *light, runs=4)
+    assert result.share("a", since=100) == pytest.approx(2 / 3, abs=0.05)
+
+
+def test_weights_count_on_two_slots():
+    streams = steady("a", 1, 5, 0, 500), steady("b", 2, 5, 0, 500)
+    result = played(500, [fair_share(weights={"b": 7})], *streams, runs=2)
+    assert result.share("a", since=100) == pytest.approx(1 / 8, abs=0.04)
+
+
+@pytest.mark.parametrize(
+    "earlier", [[], runs("new", [0], 1, gpu=1)], ids=["newcomer", "has a Run that never fits"]
+)
+def test_nobody_saves_up_credit(earlier):
+    streams = steady("old", 4, 8, 0, 400), steady("new", 4, 8, 300, 400), earlier
+    assert played(380, [fair_share()], *streams, runs=4).share("new", 300) == pytest.approx(0.5, abs=0.1)
+
+
+def test_use_is_free_while_nobody_waits():
+    calm = runs("a", range(0, 290, 10), 29) + runs("b", [0], 300)
+    streams = calm, steady("a", 4, 8, 300, 400), steady("b", 4, 8, 300, 400)
+    assert played(380, [fair_share()], *streams, runs=4).share("a", 300) == pytest.approx(0.5, abs=0.1)
+
+
+def test_hours_of_use_leave_a_debt_of_minutes():
+    streams = runs("a", [0] * 3, 20_000), steady("b", 4, 400, 1, 9_000), runs("a", [20_050], 5)
+    result = played(24_000, [fair_share()], *streams, steady("b", 4, 400, 19_000, 24_000), runs=4)
+    assert result.waits("a")[-1] < 900
+
+
+def test_a_light_tenant_gets_the_next_free_slot_beside_a_flood_and_runs_that_stay():
+    streams = (
+        runs("stays", [0] * 2, 9_000),
+        steady("flood", 3, 10, 1, 600),
+        runs("light", range(400, 560, 20), 1),
+    )
+    assert mean(played(600, [fair_share()], *streams, runs=4).waits("light")) < 10
+
+
+def test_weights_count_beside_runs_that_stay():
+    streams = [runs(tenant, range(1, 900, 6), 10) for tenant in "ab"]
+    used = played(900, [fair_share(weights={"a": 3})], runs("c", [0] * 4, 9_000), *streams, runs=6).slots(200)
+    assert used["a"] / used["b"] == pytest.approx(3, abs=0.6)
+
+
+def test_tenants_that_come_only_once_do_not_starve_a_steady_one():
+    passing = [runs(f"once{n}", [n * 1.8], 4) for n in range(160)]
+    assert played(280, [fair_share()], steady("a", 1, 4, 0, 280), *passing, runs=2).slots(since=80)["a"] > 0
+
+
+def test_an_urgent_run_gets_the_next_slot_of_its_tenant():
+    urgent = Arrival(40, 1, "urgent", RunTemplate(labels=LabelSet({"tenant": "a", "priority": "2"})))
+    streams = steady("a", 2, 15, 0, 150), steady("b", 2, 2, 0, 100), [urgent]
+    assert played(100, [fair_share(), active_plugin("FairQueue")], *streams, runs=2).wait_of("urgent") < 30
+
+
+def test_tiny_runs_win_their_tenant_no_more_holds():
+    large = runs("a", [1] * 30, 60, 90, cpu=4)
+    small = [run._replace(timeout=30) for run in steady("b", 8, 20, 0, 600, cpu=1)]
+    tiny = runs("a", range(2, 600, 15), 0.1, 1)
+    used = played(600, [fair_share(), backfill()], small, large, tiny, pods=2, cpu=4).slots(since=60)
+    assert 4 * used["a"] / (4 * used["a"] + used["b"]) == pytest.approx(0.5, abs=0.12)
+
+
+def test_the_others_share_by_weight_what_a_limit_leaves():
+    shares = fair_share(weights={"a": 50, "b": 3}, limits={"a": {"runs": 2}})
+    used = played(300, [shares], *(steady(t, 4, 12, 0, 300) for t in "abc"), runs=6).slots(since=60)
+    assert used["a"] <= 2.001
+    assert [used[tenant] for tenant in "abc"] == pytest.approx([2, 3, 1], abs=0.3)

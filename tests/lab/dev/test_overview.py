@@ -1,0 +1,99 @@
+"""The counts and the overview show what the API server accepted."""
+
+from __future__ import annotations
+
+from virtual import scheduler_cluster as virtual
+from virtual.calls import always, status
+
+from kruntimes_core.lab.dev.overview import ClusterObserver, RunCounts
+from kruntimes_core.lab.runtimes.behaviour import Behaviour
+from kruntimes_core.testing.plugins import installed_profiles
+from tests.lab.runtimes.scene import TASK_SECONDS, Site, passes, play
+
+BEHAVIOUR = Behaviour(run=(TASK_SECONDS, TASK_SECONDS))
+
+
+def test_a_run_is_counted_from_its_creation_to_its_end() -> None:
+    async def scene(site: Site) -> None:
+        counts = RunCounts(site.clock)
+        site.api.observers.append(counts.note)
+        site.runtime()
+        await passes(2)
+        site.run("r")
+        assert (counts.created, dict(+counts.alive), counts.unfinished) == (1, {"Pending": 1}, 1)
+        site.bind("r", "py-0")
+        await passes(1)
+        assert (dict(+counts.alive), dict(counts.placed_on), counts.well) == (
+            {"Running": 1},
+            {"py-0": 1},
+            False,
+        )
+        await passes(TASK_SECONDS)
+        assert (dict(+counts.alive), dict(counts.ended), counts.well) == ({}, {"Succeeded": 1}, True)
+        site.delete("runs", "r")
+        assert (counts.created, dict(counts.ended)) == (1, {"Succeeded": 1})
+        assert counts.runtimes == {("default", "py")}
+
+    play(scene, BEHAVIOUR)
+
+
+def test_a_retry_is_another_placement_of_the_same_run() -> None:
+    async def scene(site: Site) -> None:
+        counts = RunCounts(site.clock)
+        site.api.observers.append(counts.note)
+        site.runtime()
+        await passes(2)
+        site.run("r", retryPolicy={"maxAttempts": 2})
+        for _ in range(2):
+            site.bind("r", "py-0")
+            await passes(TASK_SECONDS + 1)
+        assert (counts.created, counts.placements, counts.retries) == (1, 2, 1)
+        assert (dict(counts.ended), counts.well) == ({"Failed": 1}, False)
+
+    play(scene, Behaviour(run=(TASK_SECONDS, TASK_SECONDS), failure_rate=1.0))
+
+
+def test_a_run_deleted_before_its_end_did_not_end_well() -> None:
+    async def scene(site: Site) -> None:
+        counts = RunCounts(site.clock)
+        site.api.observers.append(counts.note)
+        site.run("r")
+        site.delete("runs", "r")
+        assert (counts.created, counts.unfinished, counts.well) == (1, 0, False)
+
+    play(scene)
+
+
+def test_the_rate_is_that_of_the_last_ten_seconds() -> None:
+    async def scene(site: Site) -> None:
+        counts = RunCounts(site.clock)
+        site.api.observers.append(counts.note)
+        site.runtime()
+        await passes(20)
+        for number in range(5):
+            site.run(f"r{number}")
+            site.bind(f"r{number}", "py-0")
+        assert counts.rate() == 0.5
+        await passes(11)
+        assert counts.rate() == 0.0
+
+    play(scene)
+
+
+def test_a_bind_is_shown_as_placed_only_if_it_took_effect() -> None:
+    async def scene(site: virtual.Site) -> None:
+        observer = ClusterObserver(site.host.engine, RunCounts(site.clock), site.clock)
+        site.pod("py-0")
+        site.api.faults.append(
+            always(("patch", "runs"), status(400, message='admission webhook "a" denied it'))
+        )
+        site.run("r1")
+        site.start()
+        await site.passes(10)
+        shown = [(one.pod, one.text) for one in observer.overview().decisions]
+        assert shown == [(None, "the API server did not take the bind to py-0")]
+        site.api.faults.clear()
+        await site.passes(20)
+        assert observer.overview().decisions[-1].pod == "py-0"
+
+    virtual.play(installed_profiles(), scene)

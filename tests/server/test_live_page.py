@@ -1,0 +1,224 @@
+"""The views of the live page as HTML, in virtual time. tests/browser opens them in a browser."""
+
+from __future__ import annotations
+
+import asyncio
+import html
+import re
+from collections.abc import AsyncGenerator, Awaitable, Callable
+from typing import Any
+
+import pytest
+from virtual.live_page import text_of, view
+from virtual.scheduler_cluster import Site, play
+
+from kruntimes_core.framework.configuration import Configuration, build_profiles
+from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.model.messages import InputError
+from kruntimes_core.server.web.live_page import LivePage
+
+
+def events(live: LivePage, name: str, **query: str) -> AsyncGenerator[str, None]:
+    content = live.pages()[f"/ui/events/{name}"](query)
+    assert isinstance(content, tuple)
+    assert not isinstance(content[0], str)
+    return content[0]
+
+
+def in_cluster(scene: Callable[[Site], Awaitable[None]]) -> None:
+    async def populated(site: Site) -> None:
+        site.pod("py-10", capacity={"cpu": "1500m"})
+        site.pod("py-2", runs=4, node="Rack-7")
+        site.pod("sql-0", runtime="sql", namespace="other", ready=False)
+        site.run("placed", requests={"cpu": 1})
+        site.start()
+        await site.passes(1)
+        site.run("large", requests={"cpu": 9})
+        site.run(
+            "old", namespace="other", runtime="sql", metadata={"creationTimestamp": "2020-01-01T00:00:00Z"}
+        )
+        for name in ("next", "old"):
+            site.run(name, requests={"cpu": 1})
+        await site.passes(1)
+        await scene(site)
+
+    play(build_profiles(Configuration(), PluginRegistry()), populated)
+
+
+@pytest.mark.parametrize(
+    ("address", "names"),
+    [
+        ("/", "large next old"),
+        ("/?sort=size", "next large old"),
+        ("/?sort=age", "old large next"),
+        ("/?tier=never", "large"),
+        ("/?namespace=other", "old"),
+        ("/?runtime=py&search=insufficient", "next"),
+        ("/ui/pods", "sql-0 py-2 py-10"),
+        ("/ui/pods?sort=load&runtime=py", "py-10 py-2"),
+        ("/ui/pods?state=full", "py-10"),
+        ("/ui/pods?search=rack", "py-2"),
+        ("/ui/pods?namespace=none", ""),
+        ("/ui/decisions?search=py-10", "placed py-10"),
+        ("/ui/decisions?outcome=Waiting&namespace=team-a", "old next large"),
+    ],
+)
+def test_the_address_filters_and_sorts(address: str, names: str) -> None:
+    async def scene(site: Site) -> None:
+        rows = (await view(site, address)).partition("<tbody>")[2].partition("</tbody>")[0]
+        assert re.findall(r">([\w-]+)</a>", rows) == names.split()
+
+    in_cluster(scene)
+
+
+@pytest.mark.parametrize(
+    ("address", "text"),
+    [
+        ("/", "0 error a plugin or a write fails 1 never fits larger than any Pod or a limit 3 not now"),
+        ("/ui/pods", "runs 1 / 1 cpu 1 / 1.5"),
+        ("/?runtime=none", "No row matches the filters."),
+        ("/ui/run", "Enter the name of a Run"),
+        ("/ui/run?run=old", "Several namespaces have a Run of this name: other , team-a"),
+        ("/ui/run?run=other/old", "PodNotReady"),
+        ("/ui/run?run=other/none", "knows no Run of this name in the namespace other"),
+        ("/ui/run?run=placed&pod=py-2", "What each filter says of py-2"),
+        ("/ui/run?run=placed&pod=py-3", "did you mean py-2?"),
+    ],
+)
+def test_what_a_view_says(address: str, text: str) -> None:
+    async def scene(site: Site) -> None:
+        assert text in text_of(await view(site, address))
+
+    in_cluster(scene)
+
+
+def test_groups_of_one_reason_share_a_row_until_they_are_asked_for() -> None:
+    async def scene(site: Site) -> None:
+        for cpu in (10, 11):
+            site.run(f"larger-{cpu}", requests={"cpu": cpu})
+        await site.passes(1)
+        page = await view(site, "/?tier=never")
+        assert page.count("PodTooSmall</strong>") == 1
+        assert "3 kinds, such as cpu=9" in page
+        [details] = re.findall(r'href="([^"]*)">Split by needs', page)
+        assert re.findall(r"<code>(.*)</code>", await view(site, html.unescape(details))) == [
+            f"cpu={cpu}" for cpu in (9, 10, 11)
+        ]
+
+    in_cluster(scene)
+
+
+def test_a_drained_pod_shows_its_heartbeat_and_the_runs_that_are_left() -> None:
+    async def scene(site: Site) -> None:
+        site.stop_beating()
+        site.pod("go-0", runtime="go", runs=4, annotations={"kruntimes.io/unschedulable": "true"})
+        for name in ("b", "a"):
+            site.run(name, runtime="go", pod="go-0")
+        await site.passes(7)
+        shown = text_of(await view(site, "/ui/pods?state=drained"))
+        assert "team-a/go drained heartbeat 7s ago 2 Runs left: a , b runs 2 / 4" in shown
+        assert "py-2" not in shown
+        site.end("a")
+        site.end("b")
+        await site.passes(20)
+        assert "HeartbeatStale drained heartbeat 27s ago 0 Runs left" in text_of(await view(site, "/ui/pods"))
+
+    in_cluster(scene)
+
+
+def test_a_long_table_has_pages_that_keep_the_filters() -> None:
+    async def scene(site: Site) -> None:
+        for number in range(60):
+            site.pod(f"go-{number}", runtime="go")
+        await site.passes(1)
+        assert '"/ui/pods?page=2&amp;runtime=go">Next' in await view(site, "/ui/pods?runtime=go&page=x")
+        assert "51 to 60 of 60 Pods" in await view(site, "/ui/pods?runtime=go&page=99")
+        with pytest.raises(InputError, match="write one of unavailable, full, busy, idle"):
+            await view(site, "/ui/pods?state=ful")
+
+    in_cluster(scene)
+
+
+def test_an_outage_and_a_scheduler_that_does_not_decide_are_announced() -> None:
+    async def scene(site: Site) -> None:
+        assert "notice" not in await view(site, "/")
+        site.stop_beating()
+        await site.passes(60)
+        for address in ("/", "/?search=large"):
+            assert "Outage: no Runtime Pod of team-a/py" in await view(site, address)
+        await site.end_host()
+        assert "is not deciding" in await view(site, "/ui/pods")
+        for address in ("/", "/ui/run?run=large"):
+            assert "Only the scheduler that decides" in await view(site, address)
+
+    in_cluster(scene)
+
+
+def test_every_kind_of_run_has_a_view() -> None:
+    kinds: dict[str, dict[str, Any]] = {
+        "ended": {"pod": "py-2", "phase": "Succeeded"},
+        "running": {"pod": "gone"},
+        "invalid": {"requests": {"cpu": "many"}},
+        "cancelled": {"spec": {"cancelRequested": True}},
+        "no-pods": {"runtime": "go"},
+        "no-workspace": {"workspace": "w"},
+    }
+
+    async def scene(site: Site) -> None:
+        for name, fields in kinds.items():
+            site.run(name, **fields)
+        await site.passes(1)
+        for address in ("/", "/ui/decisions", *(f"/ui/run?run={name}" for name in kinds)):
+            page = await view(site, address)
+            assert "None" not in page
+            assert 'class="empty"' not in page
+
+    in_cluster(scene)
+
+
+@pytest.mark.parametrize(("viewers", "seconds"), [(1, 1), (5, 1), (20, 4)])
+def test_one_update_a_second_unless_many_look(viewers: int, seconds: float) -> None:
+    async def scene(site: Site) -> None:
+        live, loop = LivePage(site.host, site.clock), asyncio.get_running_loop()
+        streams = [events(live, "pods") for _ in range(viewers)]
+        for stream in streams:
+            await anext(stream)
+        began = loop.time()
+        assert re.fullmatch(r"event: view\ndata: .*py-10.*\n\n", await anext(streams[0]))
+        assert loop.time() - began == pytest.approx(seconds)
+        for stream in streams:
+            await stream.aclose()
+        assert live.viewers == 0
+
+    in_cluster(scene)
+
+
+def test_a_stream_asks_plugins_again_when_the_run_changes_or_after_a_while() -> None:
+    async def scene(site: Site) -> None:
+        stream = events(LivePage(site.host, site.clock), "run", run="next")
+        _, *updates = [await anext(stream) for _ in range(9)]
+        assert len(set(updates)) == 2
+        assert "Best scores" not in updates[-1]
+        site.end("placed")
+        assert "Best scores" in await anext(stream)
+        await stream.aclose()
+
+    in_cluster(scene)
+
+
+def test_a_stream_pauses_after_a_slow_answer(monkeypatch: pytest.MonkeyPatch) -> None:
+    asked = []
+
+    async def slow(*question: object) -> None:
+        asked.append(question)
+        await asyncio.sleep(6)
+
+    async def scene(site: Site) -> None:
+        monkeypatch.setattr(site.host.answers, "answer", slow)
+        stream = events(LivePage(site.host, site.clock), "run", run="next")
+        for _ in range(4):
+            await anext(stream)
+        await stream.aclose()
+        assert len(asked) == 1
+
+    in_cluster(scene)

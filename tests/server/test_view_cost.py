@@ -1,0 +1,132 @@
+"""What a view of the live page costs, in lines of code. `tox -e benchmarks` also compares times."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import time
+from collections.abc import Iterable
+from inspect import iscoroutine
+
+import pytest
+from counting.effort import counted_lines
+from virtual.live_page import view
+from virtual.scheduler_cluster import Site
+
+from kruntimes_core.engine.events import PodsListed, RunsListed, WorkspacesListed
+from kruntimes_core.engine.runners import Runners
+from kruntimes_core.framework.configuration import Configuration, build_profiles
+from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.model.decode import Decoder
+from kruntimes_core.server.debug_pages import queue_page
+from kruntimes_core.testing import pod_object, run_object
+from kruntimes_core.testing.objects import Object
+from timed import TIMED
+
+RUNS = 100_000 if TIMED else 12_000
+"""No view looks at each Run, and 100,000 take 20 s to make."""
+PODS, RUNTIMES, RUNNING, WAITING = 5_000, 20, 10_000, RUNS // 10
+ANSWER = "/ui/run?run=team-a/run-0"
+"""Here its plugins are called on the loop; a scheduler calls them on the plugin thread."""
+ADDRESSES = ("/", "/?rows=groups", "/ui/pods", "/ui/pods?sort=load&search=pod", "/ui/decisions", ANSWER)
+
+
+def run_of(number: int) -> Object:
+    name, runtime = f"run-{number}", f"rt-{number % RUNTIMES}"
+    if number < WAITING:
+        return run_object(name, runtime=runtime, requests={"cpu": 1 + number // RUNTIMES % 10})
+    phase = "Running" if number < WAITING + RUNNING else "Succeeded"
+    return run_object(
+        name, runtime=runtime, requests={"cpu": 4, "memory": "1Gi"}, pod=f"pod-{number % PODS}", phase=phase
+    )
+
+
+def large_site(runs: Iterable[Object]) -> Site:
+    site, decoder, runners = Site(build_profiles(Configuration(), PluginRegistry())), Decoder(), Runners()
+    engine, now = site.host.engine, site.clock.now()
+    capacity = {"runs": "4", "cpu": "8500m", "memory": "16Gi"}
+    pods = (
+        pod_object(f"pod-{n}", runtime=f"rt-{n % RUNTIMES}", capacity=capacity, probed_at=now.wall)
+        for n in range(PODS)
+    )
+    engine.handle(PodsListed(observations=tuple(filter(None, map(decoder.pod, pods)))), now)
+    engine.handle(WorkspacesListed(observations=()), now)
+    engine.handle(RunsListed(observations=tuple(map(decoder.run, runs))), now)
+    engine.lead(now)
+    while work := engine.take(now):
+        engine.finish(work, work.execute(runners), now)
+    return site
+
+
+async def show(site: Site, address: str) -> None:
+    page = asyncio.create_task(view(site, address))
+    while not page.done():
+        if not site.host.answers.submit_next(site.clock.now()):
+            await asyncio.wait([page], timeout=0.02)
+    assert {ANSWER: "What would help", "/": f"{RUNTIMES * 2} rows"}.get(
+        address, "1 to 50 of"
+    ) in page.result()
+
+
+async def milliseconds(site: Site, address: str) -> tuple[float, float]:
+    """Processor time of one view: of all threads, and of the loop alone."""
+    total, loop = time.process_time(), time.thread_time()
+    await show(site, address)
+    return (time.process_time() - total) * 1000, (time.thread_time() - loop) * 1000
+
+
+def decoding() -> tuple[float, int]:
+    """The yardstick: the milliseconds and the lines that it takes to decode all Pods once."""
+    objects, began = [pod_object(f"pod-{n}") for n in range(PODS)], time.process_time()
+    assert all(map(Decoder().pod, objects))
+    took = (time.process_time() - began) * 1000
+    with counted_lines() as lines:
+        assert all(map(Decoder().pod, objects))
+    return took, lines()
+
+
+@pytest.fixture(autouse=True)
+def deciding(monkeypatch: pytest.MonkeyPatch) -> None:
+    # The tests drive the engine themselves: 100,000 Runs would take minutes through an API server.
+    monkeypatch.setattr("kruntimes_core.cluster.scheduler.scheduler.Scheduler.deciding", True)
+
+
+@pytest.mark.benchmark
+def test_a_view_costs_less_than_decoding_the_pods_and_little_on_the_loop() -> None:
+    async def measure() -> None:
+        (yardstick, decoding_lines), site = decoding(), large_site(map(run_of, range(RUNS)))
+        sys.stdout.write(f"\ndecoding the Pods: {yardstick:.1f} ms, {decoding_lines} lines")
+        for address in ADDRESSES:
+            await show(site, address)  # the first view compiles the templates
+            with counted_lines() as lines:
+                await show(site, address)
+            sys.stdout.write(f"\n{address}: {lines()} lines on the loop")
+            assert lines() < decoding_lines / (2 if address == ANSWER else 10)
+            if TIMED:
+                # The best time: other work on the machine only adds to it.
+                total, loop = min([await milliseconds(site, address) for _ in range(11)])
+                sys.stdout.write(f", {total:.1f} ms, {loop:.1f} ms of it on the loop")
+                if address == ANSWER:
+                    assert total < yardstick / 2
+                else:
+                    assert total < yardstick / 4
+                    assert loop < yardstick / (40 if address.startswith("/ui") else 12)
+
+    asyncio.run(measure())
+
+
+def test_listing_the_runs_of_a_long_queue_gives_the_loop_back() -> None:
+    async def measure() -> None:
+        site = large_site(run_object(f"run-{n}", requests={"cpu": 1 + n % 10}) for n in range(12_000))
+        request = queue_page(site.host, site.clock)({"runs": "10000"})
+        assert iscoroutine(request)
+        page, slices = asyncio.create_task(request), []
+        with counted_lines() as lines:
+            while not page.done():
+                before = lines()
+                await asyncio.sleep(0)
+                slices.append(lines() - before)
+        assert page.result()[0].count('"name"') == 10_000
+        assert max(slices) < sum(slices) * 0.7
+
+    asyncio.run(measure())
