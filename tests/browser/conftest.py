@@ -11,7 +11,7 @@ from typing import TypeVar
 
 import pytest
 from playwright.sync_api import Browser, Page, expect, sync_playwright
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.observability.endpoints import Endpoints, ListenAddress
 from kruntimes_core.cluster.observability.http_server import RequestProblems
@@ -29,7 +29,7 @@ T = TypeVar("T")
 SECONDS = 20
 
 
-def populate(site: Site) -> None:
+def populate(site: SchedulerCluster) -> None:
     """Pods in each state, and Runs that wait for different reasons."""
 
     def runs(stem: str, count: int, minutes: int, **fields: object) -> None:
@@ -55,7 +55,7 @@ class Served:
 
     def __init__(self) -> None:
         self.loop, self.port = asyncio.get_running_loop(), 0
-        self.site = Site(build_profiles(Configuration(), PluginRegistry()))
+        self.site = SchedulerCluster(build_profiles(Configuration(), PluginRegistry()))
         self.site.clock.jump(-self.loop.time())
         self.live = live_page.LivePage(self.site.host, self.site.clock)
 
@@ -68,7 +68,7 @@ class Served:
         await self.endpoints.open(None, None, ListenAddress("127.0.0.1", self.port, ""))
         self.port = self.endpoints.listening["debug"][1]
 
-    def on_loop(self, action: Callable[[Site], T]) -> T:
+    def on_loop(self, action: Callable[[SchedulerCluster], T]) -> T:
         async def act() -> T:
             return action(self.site)
 

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from playwright.sync_api import Browser, Route, expect
 from virtual.busy_morning import busy_morning
 from virtual.live_page import view
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.framework.configuration import Configuration, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
@@ -18,7 +18,7 @@ from tests.browser.test_live_page import check_accessible
 def test_the_page_of_a_busy_cluster_is_accessible(browser: Browser) -> None:
     pages = []
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         await busy_morning(site)
         await site.host.missing_pods.refresh(await site.host.read_pending_groups())
         pages.append(await view(site, "/"))

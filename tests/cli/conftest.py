@@ -14,7 +14,7 @@ import yaml
 
 from kruntimes_core.cli.main import main
 from kruntimes_core.framework.configuration import Profiles
-from tests.cli.plugin_folder import Completed, Site
+from tests.cli.plugin_folder import Completed, PluginFolder
 from tests.lab.offline_plan.planning import Object, Plan, document_of, installed_profiles
 
 Planned = Callable[..., Plan]
@@ -40,13 +40,13 @@ def plan(profiles: Profiles) -> Planned:
 
 
 @pytest.fixture
-def site(tmp_path: Path) -> Site:
+def site(tmp_path: Path) -> PluginFolder:
     """A folder for fake distributions."""
-    return Site(tmp_path / "site")
+    return PluginFolder(tmp_path / "site")
 
 
 @pytest.fixture
-def here(site: Site, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
+def here(site: PluginFolder, monkeypatch: pytest.MonkeyPatch) -> Iterator[PluginFolder]:
     """The fake distributions, importable in this process."""
     monkeypatch.syspath_prepend(site.root)
     monkeypatch.setattr(sys, "dont_write_bytecode", True)

@@ -55,21 +55,21 @@ def run_command(
     )
 
 
-def run_together(sites: Mapping[str, Site], *arguments: str | Path) -> dict[str, Completed]:
+def run_together(sites: Mapping[str, PluginFolder], *arguments: str | Path) -> dict[str, Completed]:
     """The command in each of these environments, some at the same time: for what waits for seconds."""
     with ThreadPoolExecutor(_TOGETHER) as pool:
         running = {name: pool.submit(_run_in, site, arguments) for name, site in sites.items()}
     return {name: ended.result() for name, ended in running.items()}
 
 
-def _run_in(site: Site, arguments: tuple[str | Path, ...]) -> Completed:
+def _run_in(site: PluginFolder, arguments: tuple[str | Path, ...]) -> Completed:
     environment = {**os.environ, "NO_COLOR": "1", "PYTHONPATH": str(site.root), "HOME": str(site.root)}
     return subprocess.run(
         [COMMAND, *arguments], env=environment, capture_output=True, text=True, check=False, timeout=50
     )
 
 
-class Site:
+class PluginFolder:
     """A folder like site-packages, beside the real one."""
 
     def __init__(self, root: Path) -> None:

@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from embedded.api import Site, new_api
+from embedded.api import ResourceClient, new_api
 from embedded.bodies import lease_body, namespace_body, pod_body, run_body
 from embedded.place import serving
 from kruntimes_core.cli import port_forward
@@ -99,7 +99,7 @@ class Workstation:
     def runtime_pod(self, heartbeat_age: int = 0) -> None:
         self.create("pods", "team-a", pod_body())
         status = pod_object(probed_at=datetime.now(UTC) - timedelta(seconds=heartbeat_age))["status"]
-        Site(self.api, "pods").merge("py-0", {"status": status}, "status")
+        ResourceClient(self.api, "pods").merge("py-0", {"status": status}, "status")
 
 
 @pytest.fixture
@@ -244,7 +244,7 @@ def test_ui_forwards_the_same_port_to_the_next_leader(
     def meanwhile(_: float) -> None:
         if not holders:
             raise KeyboardInterrupt
-        Site(here.api, "leases").merge(LEASE, {"spec": {"holderIdentity": holders.pop(0)}})
+        ResourceClient(here.api, "leases").merge(LEASE, {"spec": {"holderIdentity": holders.pop(0)}})
 
     here.scheduler("team-a")
     monkeypatch.setattr("kruntimes_core.cli.ui.sleep", meanwhile)
@@ -320,7 +320,7 @@ def test_live_plans_list_what_plugins_watch_or_name_the_users_permission(
     here.create("runs", "team-a", run_body("ours"))
     here.create("configmaps", "team-a", {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "on"}})
     assert planned(capsys, f"--plugin={plugin}") == {"ours": "Off"}
-    Site(here.api, "configmaps").merge("on", {"metadata": {"labels": {"a": "b"}}})
+    ResourceClient(here.api, "configmaps").merge("on", {"metadata": {"labels": {"a": "b"}}})
     assert planned(capsys, f"--plugin={plugin}") == {"ours": "py-0"}
     here.allow("list", "runs pods", "team-a")
     for command in (["plan", "--live"], ["why", "ours"], ["queue", "-o", "json"]):

@@ -36,7 +36,7 @@ class Versions(BaseHTTPRequestHandler):
         """Say nothing."""
 
 
-class Site:
+class StubServers:
     """API servers that get no further than their version, and kubeconfigs that lead to them."""
 
     def __init__(self, folder: Path, stack: ExitStack) -> None:
@@ -70,9 +70,9 @@ class Site:
 
 
 @pytest.fixture
-def site(tmp_path: Path) -> Iterator[Site]:
+def site(tmp_path: Path) -> Iterator[StubServers]:
     with ExitStack() as stack:
-        yield Site(tmp_path, stack)
+        yield StubServers(tmp_path, stack)
 
 
 def refused(capsys: Capture, *arguments: str) -> str:
@@ -93,13 +93,15 @@ def taken() -> Iterator[str]:
 
 
 @pytest.mark.parametrize("flag", ["--metrics-bind-address", "--health-probe-bind-address"])
-def test_a_port_in_use_is_named_with_its_option(site: Site, capsys: Capture, taken: str, flag: str) -> None:
+def test_a_port_in_use_is_named_with_its_option(
+    site: StubServers, capsys: Capture, taken: str, flag: str
+) -> None:
     line = refused(capsys, site.kubeconfig(site.server()), *OFF, f"{flag}={taken}")
     assert f"cannot listen on {taken}: the port is in use: choose another {flag}" in line
 
 
 def test_a_port_of_both_on_two_interfaces_is_in_use_by_the_other(
-    site: Site, capsys: Capture, taken: str
+    site: StubServers, capsys: Capture, taken: str
 ) -> None:
     """One address for both is served; that one covers the other is seen when it is tried."""
     port = taken.rpartition(":")[2]
@@ -107,7 +109,7 @@ def test_a_port_of_both_on_two_interfaces_is_in_use_by_the_other(
     assert "the port is in use" in refused(capsys, site.kubeconfig(site.server()), *both)
 
 
-def test_an_address_of_another_machine_is_named(site: Site, capsys: Capture) -> None:
+def test_an_address_of_another_machine_is_named(site: StubServers, capsys: Capture) -> None:
     # TEST-NET-3: no machine has it.
     line = refused(capsys, site.kubeconfig(site.server()), *OFF, "--metrics-bind-address=203.0.113.9:80")
     assert "cannot listen on 203.0.113.9:80: this machine has no such address" in line
@@ -115,14 +117,14 @@ def test_an_address_of_another_machine_is_named(site: Site, capsys: Capture) -> 
 
 @pytest.mark.parametrize("user", [{"token": "expired"}, {}, {"username": "a", "password": "b"}])
 def test_credentials_that_are_not_accepted_are_named(
-    site: Site, capsys: Capture, user: Mapping[str, str]
+    site: StubServers, capsys: Capture, user: Mapping[str, str]
 ) -> None:
     line = refused(capsys, site.kubeconfig(site.server(), user), *OFF)
     assert "(context one of" in line
     assert "does not accept the credentials: log in again, or choose another context" in line
 
 
-def test_an_authority_that_did_not_sign_is_named(site: Site, capsys: Capture) -> None:
+def test_an_authority_that_did_not_sign_is_named(site: StubServers, capsys: Capture) -> None:
     other = site.folder / "ca.pem"
     trustme.CA().cert_pem.write_to_path(str(other))
     server = site.server(trustme.CA().issue_cert("127.0.0.1"))
@@ -141,18 +143,18 @@ def test_an_authority_that_did_not_sign_is_named(site: Site, capsys: Capture) ->
     ],
 )
 def test_credentials_that_are_not_there_are_named(
-    site: Site, capsys: Capture, user: Mapping[str, Any], named: str
+    site: StubServers, capsys: Capture, user: Mapping[str, Any], named: str
 ) -> None:
     server = site.server(trustme.CA().issue_cert("127.0.0.1"))
     assert named in refused(capsys, site.kubeconfig(server, user), *OFF)
 
 
-def test_a_context_that_is_not_there_is_named(site: Site, capsys: Capture) -> None:
+def test_a_context_that_is_not_there_is_named(site: StubServers, capsys: Capture) -> None:
     line = refused(capsys, site.kubeconfig(site.server()), *OFF, "--context=oen")
     assert "--context names the context 'oen', which is not there: did you mean one?" in line
 
 
-def test_a_kubeconfig_that_cannot_be_read_is_named_with_its_line(site: Site, capsys: Capture) -> None:
+def test_a_kubeconfig_that_cannot_be_read_is_named_with_its_line(site: StubServers, capsys: Capture) -> None:
     (site.folder / "config").write_text("clusters:\n\tname: c\n")
     assert "config:2: " in refused(capsys, f"--kubeconfig={site.folder / 'config'}", *OFF)
 
@@ -176,7 +178,7 @@ def test_a_kubeconfig_that_cannot_be_read_is_named_with_its_line(site: Site, cap
     ],
 )
 def test_an_election_needs_a_namespace_and_an_empty_variable_is_none(
-    site: Site,
+    site: StubServers,
     capsys: Capture,
     monkeypatch: pytest.MonkeyPatch,
     environment: Mapping[str, str],

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
-from embedded.api import Site, new_api
+from embedded.api import ResourceClient, new_api
 from embedded.bodies import run_body
 from embedded.place import serving
 from kruntimes_core.cli.main import main
@@ -203,7 +203,7 @@ def test_a_cluster_is_read_with_the_right_to_list_runs_alone(tmp_path, capsys):
     api = new_api()
     api.create(api.resources.named("runs"), "team-a", run_body("x"))
     status = {"phase": "Succeeded", "assignedPod": "py-0", "startTime": at(1), "completionTime": at(8)}
-    Site(api, "runs").merge("x", {"status": status}, "status")
+    ResourceClient(api, "runs").merge("x", {"status": status}, "status")
     rule = PolicyRule(*(frozenset(words.split()) for words in ("list", "*", "runs", "", "team-a empty")))
     with serving(api, authorizer=AccessRules({"token": "user"}, {"user": [rule]})) as server:
         (tmp_path / "config").write_text(

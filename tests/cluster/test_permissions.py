@@ -8,7 +8,7 @@ from collections.abc import AsyncGenerator, Mapping
 
 import pytest
 from virtual.calls import status, target
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 from virtual.time import run_virtual
 
 from kruntimes_core.cluster.client.resources import PODS, RUNS, WORKSPACES
@@ -199,7 +199,7 @@ def test_requests_and_streams_are_heard_and_passed_on(rights: MissingPermissions
 @pytest.mark.parametrize("verb", ["get", "patch"])
 @scheduler_scene()
 async def test_a_host_that_may_not_write_or_read_a_run_is_not_ready_and_mends_itself(
-    site: Site, verb: str
+    site: SchedulerCluster, verb: str
 ) -> None:
     lost = status(504, "Timeout")
 
@@ -234,7 +234,7 @@ def test_no_probe_tells_the_name_of_a_namespace(profiles: Profiles, code: int) -
     refusing = Answering(status(code, "No", "not in team-secret-1"))
 
     async def scene() -> None:
-        site = Site(profiles, transport=refusing, namespaces=SECRET)
+        site = SchedulerCluster(profiles, transport=refusing, namespaces=SECRET)
         site.start()
         await site.passes(2)
         checks = [*site.host.alive(), *site.host.ready()]

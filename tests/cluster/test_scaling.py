@@ -19,7 +19,7 @@ from kruntimes_core.lab.dev import workload
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.metadata import UNSCHEDULABLE
-from tests.lab.runtimes.scene import NAMESPACE, Site, passes, phases, play
+from tests.lab.runtimes.scene import NAMESPACE, RuntimeCluster, passes, phases, play
 
 WRITES = 7
 """From four Pods to two: the claim, two drains, two costs, `replicas`, and the end of the claim."""
@@ -29,7 +29,7 @@ LAG_SECONDS = 2.5
 class Command:
     """One call of `scale`, with a connection of its own."""
 
-    def __init__(self, site: Site, replicas: int, *pods: str, runtime: str = "py") -> None:
+    def __init__(self, site: RuntimeCluster, replicas: int, *pods: str, runtime: str = "py") -> None:
         self.lines: list[str] = []
         self.transport = FaultyTransport(site.api)
         api = RuntimeApi(self.transport, site.clock, NAMESPACE, runtime)
@@ -61,21 +61,21 @@ class Command:
             await self.start()
 
 
-def annotations(site: Site, pod: str) -> dict[str, str]:
+def annotations(site: RuntimeCluster, pod: str) -> dict[str, str]:
     found = site.get("pods", pod)["metadata"]["annotations"]
     return {key: found[key] for key in (UNSCHEDULABLE, DELETION_COST, MARK) if key in found}
 
 
-def annotate(site: Site, pod: str, changes: dict[str, str | None]) -> None:
+def annotate(site: RuntimeCluster, pod: str, changes: dict[str, str | None]) -> None:
     site.change("pods", pod, metadata={"annotations": changes})
 
 
-def place(site: Site, run: str, pod: str, **spec: Any) -> None:
+def place(site: RuntimeCluster, run: str, pod: str, **spec: Any) -> None:
     site.run(run, **spec)
     site.bind(run, pod)
 
 
-def assert_clean(site: Site, *sizes: int) -> None:
+def assert_clean(site: RuntimeCluster, *sizes: int) -> None:
     """The Runtime has one of these sizes, and no trace of a command."""
     runtime, pods = site.get("runtimes", "py"), site.names("pods")
     assert len(pods) == runtime["spec"]["replicas"]
@@ -84,8 +84,10 @@ def assert_clean(site: Site, *sizes: int) -> None:
     assert [annotations(site, pod) for pod in pods] == [{}] * len(pods)
 
 
-def on_four_pods(scene: Callable[[Site], Coroutine[Any, Any, None]], run_seconds: float = 10) -> None:
-    async def whole(site: Site) -> None:
+def on_four_pods(
+    scene: Callable[[RuntimeCluster], Coroutine[Any, Any, None]], run_seconds: float = 10
+) -> None:
+    async def whole(site: RuntimeCluster) -> None:
         site.runtime("py", 4)
         await passes(2)
         await scene(site)
@@ -93,10 +95,10 @@ def on_four_pods(scene: Callable[[Site], Coroutine[Any, Any, None]], run_seconds
     play(whole, Behaviour(run=(run_seconds, run_seconds)))
 
 
-def under_load(scene: Callable[[Site], Coroutine[Any, Any, Any]], *sizes: int) -> None:
+def under_load(scene: Callable[[RuntimeCluster], Coroutine[Any, Any, Any]], *sizes: int) -> None:
     """Every open Pod always has a Run, and the controller lags. So a wrong deletion always ends a Run."""
 
-    async def feed(site: Site) -> None:
+    async def feed(site: RuntimeCluster) -> None:
         for number in range(1000):
             for name in site.names("pods"):
                 pod = site.get("pods", name)
@@ -106,7 +108,7 @@ def under_load(scene: Callable[[Site], Coroutine[Any, Any, Any]], *sizes: int) -
                     place(site, f"run-{number}-{name}", name)
             await passes(2)
 
-    async def loaded(site: Site) -> None:
+    async def loaded(site: RuntimeCluster) -> None:
         site.transport.lag_seconds["runtimes"] = LAG_SECONDS
         feeding = asyncio.create_task(feed(site))
         await passes(0.3)
@@ -122,7 +124,7 @@ def under_load(scene: Callable[[Site], Coroutine[Any, Any, Any]], *sizes: int) -
 
 
 def test_lowering_replicas_without_the_command_ends_runs() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.change("runtimes", "py", spec={"replicas": 2})
 
     with pytest.raises(AssertionError, match="Succeeded"):
@@ -130,7 +132,7 @@ def test_lowering_replicas_without_the_command_ends_runs() -> None:
 
 
 def test_it_scales_down_and_up_and_every_run_succeeds() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         for replicas, writes in ((2, WRITES), (2, 0), (5, 1)):
             command = Command(site, replicas)
             await command.start()
@@ -142,7 +144,7 @@ def test_it_scales_down_and_up_and_every_run_succeeds() -> None:
 @pytest.mark.parametrize("then", [2, 3, 4])
 @pytest.mark.parametrize("write", range(1, WRITES + 1))
 def test_after_a_crash_before_any_write_the_next_command_gets_its_size(write: int, then: int) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         await Command(site, 2).crash_before_write(write)
         await Command(site, then).start()
 
@@ -151,7 +153,7 @@ def test_after_a_crash_before_any_write_the_next_command_gets_its_size(write: in
 
 @pytest.mark.parametrize("write", range(1, WRITES + 1))
 def test_ctrl_c_during_any_write_undoes_all_unless_replicas_is_lowered(write: int) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         async def interrupt(_: Call) -> None:
             task.cancel()
             await passes(0.5)
@@ -169,7 +171,7 @@ def test_ctrl_c_during_any_write_undoes_all_unless_replicas_is_lowered(write: in
 
 
 def test_a_lowering_that_arrives_after_the_undoing_is_refused() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         delayed: list[Call] = []
 
         async def delay(call: Call) -> None:
@@ -187,7 +189,7 @@ def test_a_lowering_that_arrives_after_the_undoing_is_refused() -> None:
 
 
 def test_a_late_reopening_cannot_open_a_pod_that_a_later_command_removes() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         async def meanwhile(call: Call) -> None:
             assert b'unschedulable": null' in (call.body or b"")
             later.start()
@@ -208,7 +210,7 @@ def test_a_late_reopening_cannot_open_a_pod_that_a_later_command_removes() -> No
 @pytest.mark.parametrize("pause", [0.1, 30], ids=["overlapping", "overtaken"])
 @pytest.mark.parametrize("write", range(2, WRITES + 1))
 def test_a_second_command_during_any_write_wins(write: int, pause: float, other: tuple[Any, ...]) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         later: list[asyncio.Task[None]] = []
 
         async def meanwhile(_: Call) -> None:
@@ -228,7 +230,7 @@ def test_a_second_command_during_any_write_wins(write: int, pause: float, other:
 
 
 def test_it_takes_the_emptiest_pod_and_says_what_it_waits_for() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         for number, pod in enumerate((0, 0, 1, 2, 2, 3, 3)):
             place(site, f"run-{number}", f"py-{pod}")
         trial, command = Command(site, 3), Command(site, 3)
@@ -256,7 +258,7 @@ def test_it_takes_the_emptiest_pod_and_says_what_it_waits_for() -> None:
 
 @pytest.mark.parametrize("seconds", [2.5, 5.5], ids=["before the cost", "after the cost"])
 def test_a_late_bind_is_waited_for_without_the_cost(seconds: float) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         task = Command(site, 3, "py-1").start()
         await passes(seconds)
         assert (DELETION_COST in annotations(site, "py-1")) == (seconds > 4)
@@ -271,7 +273,7 @@ def test_a_late_bind_is_waited_for_without_the_cost(seconds: float) -> None:
 
 @pytest.mark.parametrize("timeout", [2.5, 5.5], ids=["before the cost", "after the cost"])
 def test_the_timeout_restores_what_an_operator_had_set(timeout: float) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         annotate(site, "py-0", {UNSCHEDULABLE: "true"})
         annotate(site, "py-3", {DELETION_COST: "7"})
         await Command(site, 2).crash_before_write(WRITES - 1)
@@ -285,11 +287,11 @@ def test_the_timeout_restores_what_an_operator_had_set(timeout: float) -> None:
     on_four_pods(scene)
 
 
-def roll(site: Site) -> None:
+def roll(site: RuntimeCluster) -> None:
     site.change("pods", "py-0", metadata={"labels": {"pod-template-hash": "new"}})
 
 
-def turn_unready(site: Site) -> None:
+def turn_unready(site: RuntimeCluster) -> None:
     place(site, "busy", "py-0")
     site.change("pods", "py-0", "status", status={"conditions": [{"type": "Ready", "status": "False"}]})
 
@@ -305,9 +307,9 @@ def turn_unready(site: Site) -> None:
 )
 @pytest.mark.parametrize("seconds", [0, 6.9], ids=["at the start", "just before the lowering"])
 def test_it_stops_where_kubernetes_could_delete_another_pod(
-    seconds: float, trouble: Callable[[Site], None], message: str
+    seconds: float, trouble: Callable[[RuntimeCluster], None], message: str
 ) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.transport.lag_seconds["pods"] = 100  # so that nothing repairs the trouble
         command = Command(site, 3)
         task = command.start()
@@ -323,7 +325,7 @@ def test_it_stops_where_kubernetes_could_delete_another_pod(
 
 
 def test_an_idle_pod_that_is_not_ready_goes_first() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.change("pods", "py-1", "status", status={"phase": "Pending"})
         command = Command(site, 3)
         await command.scaler.describe()
@@ -333,7 +335,7 @@ def test_an_idle_pod_that_is_not_ready_goes_first() -> None:
 
 
 def test_it_stops_if_runs_keep_arriving_even_if_each_has_ended_by_the_next_list() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         task = Command(site, 3).start()
         for number in range(6):
             await passes(0.2)
@@ -347,7 +349,7 @@ def test_it_stops_if_runs_keep_arriving_even_if_each_has_ended_by_the_next_list(
 
 
 def test_a_pod_with_a_function_or_a_workspace_goes_only_if_it_is_named() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.create("persistentworkspaces", workload.workspace("data", "py"))
         place(site, "serve", "py-3", mode={"function": {"handler": "main.handle"}})
         await passes(1)
@@ -364,7 +366,7 @@ def test_a_pod_with_a_function_or_a_workspace_goes_only_if_it_is_named() -> None
 
 
 def test_pods_that_kubernetes_keeps_are_reopened() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.transport.stream_of("runtimes").silence()
         command = Command(site, 3)
         task = command.start()
@@ -395,7 +397,7 @@ def test_a_missing_permission_is_reported_and_nothing_stays(method: str, plural:
     async def forbid(call: Call) -> Response | None:
         return Response(403) if call.method == method and plural in call.path.split("/") else None
 
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         command = Command(site, 3)
         command.transport.faults.append(forbid)
         with pytest.raises(ApiFailure, match=message):
@@ -406,7 +408,7 @@ def test_a_missing_permission_is_reported_and_nothing_stays(method: str, plural:
 
 
 def test_bad_input_does_not_disturb_a_command_that_is_running() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         task = Command(site, 3, "py-1").start()
         await passes(1)
         for command, message in (

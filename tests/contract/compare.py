@@ -8,7 +8,7 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from tests.contract.normal import Normal
-from tests.contract.recording_client import Site
+from tests.contract.recording_client import RecordingClient
 
 ABSENT = "<absent>"
 Transcript = list[tuple[str, Any]]
@@ -66,7 +66,7 @@ def _between(request: str, place: str, real: Any, embedded: Any) -> Iterator[Dif
         yield Difference(request, place, real, embedded)
 
 
-def transcript(site: Site) -> Transcript:
+def transcript(site: RecordingClient) -> Transcript:
     """The record of a site in normal form."""
     normal = Normal(site.namespace, site.record)
     return [(normal.request(request), normal.of(said)) for request, said in site.record]

@@ -40,7 +40,7 @@ class Watching:
         return [_short(event) for event in events]
 
 
-class Site:
+class RecordingClient:
     """The verbs on one server, in one namespace; `record` is what the server said."""
 
     def __init__(self, client: Client, namespace: str) -> None:

@@ -1,6 +1,6 @@
 """Plays a script to every server that there is, and holds them to one answer.
 
-A script is a function of a `Site` that asserts what matters. The comparison of all answers finds the rest.
+A script is a function of a `RecordingClient` that asserts what matters. The comparison of all answers finds the rest.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ from realcluster.access import make_namespace
 from realcluster.client import Client, KeptClient
 from realcluster.servers import Cluster
 from tests.contract.compare import differences, transcript, unexpected
-from tests.contract.recording_client import Site
+from tests.contract.recording_client import RecordingClient
 
-Script = Callable[[Site], None]
+Script = Callable[[RecordingClient], None]
 REAL, EMBEDDED = "real", "embedded"
 _STATUSES = Path(__file__).with_name("statuses.json")
 
@@ -45,9 +45,9 @@ class Stage:
         if name is None:
             _check_statuses(script.__name__, sites[EMBEDDED])
 
-    def _played(self, server: str, script: Script) -> Site:
+    def _played(self, server: str, script: Script) -> RecordingClient:
         with closing(KeptClient(self.servers[server])) as client:
-            site = Site(client, make_namespace(client))
+            site = RecordingClient(client, make_namespace(client))
             try:
                 script(site)
             except AssertionError as error:
@@ -80,7 +80,7 @@ def contract(script: Script) -> Callable[[Stage], None]:
     return test
 
 
-def _check_statuses(script: str, site: Site) -> None:
+def _check_statuses(script: str, site: RecordingClient) -> None:
     """Compare with the statuses that a real server last agreed to: `201 404*3`.
 
     Without a real server beside it, most answers of a script would be held to nothing else.

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from embedded.bodies import lease_body, pod_body, run_body
 from realcluster.client import LEASES, PODS, RUNS, Object
-from tests.contract.recording_client import Site
+from tests.contract.recording_client import RecordingClient
 from tests.contract.stage import contract
 
 
-def outdated(site: Site) -> Object:
+def outdated(site: RecordingClient) -> Object:
     """A Run as it was before its last change."""
     old = site.made(RUNS, run_body())
     assert site.patch(RUNS, "r1", {"metadata": {"labels": {"a": "b"}}}).status == 200
@@ -16,20 +16,20 @@ def outdated(site: Site) -> Object:
 
 
 @contract
-def test_a_put_from_an_old_version(site: Site) -> None:
+def test_a_put_from_an_old_version(site: RecordingClient) -> None:
     refused = site.replace(RUNS, outdated(site))
     assert (refused.status, refused.reason) == (409, "Conflict")
     assert refused.body["details"] == {"name": "r1", "group": "kruntimes.io", "kind": "runs"}
 
 
 @contract
-def test_a_put_of_the_status_from_an_old_version(site: Site) -> None:
+def test_a_put_of_the_status_from_an_old_version(site: RecordingClient) -> None:
     refused = site.replace(RUNS, {**outdated(site), "status": {"phase": "Pending"}}, "status")
     assert (refused.status, refused.reason) == (409, "Conflict")
 
 
 @contract
-def test_a_put_without_a_version(site: Site) -> None:
+def test_a_put_without_a_version(site: RecordingClient) -> None:
     run = outdated(site)
     del run["metadata"]["resourceVersion"]
     refused = site.replace(RUNS, run)
@@ -38,7 +38,7 @@ def test_a_put_without_a_version(site: Site) -> None:
 
 
 @contract
-def test_a_put_with_a_version_that_is_none(site: Site) -> None:
+def test_a_put_with_a_version_that_is_none(site: RecordingClient) -> None:
     run = outdated(site)
     run["metadata"]["resourceVersion"] = "new"
     assert site.replace(RUNS, run).status == 500
@@ -47,7 +47,7 @@ def test_a_put_with_a_version_that_is_none(site: Site) -> None:
 
 
 @contract
-def test_a_merge_patch_with_an_old_version(site: Site) -> None:
+def test_a_merge_patch_with_an_old_version(site: RecordingClient) -> None:
     old = outdated(site)
     version = {"resourceVersion": old["metadata"]["resourceVersion"]}
     refused = site.patch(RUNS, "r1", {"metadata": {**version, "labels": {"c": "d"}}})
@@ -60,7 +60,7 @@ def test_a_merge_patch_with_an_old_version(site: Site) -> None:
 
 
 @contract
-def test_a_merge_patch_with_the_standing_version(site: Site) -> None:
+def test_a_merge_patch_with_the_standing_version(site: RecordingClient) -> None:
     run = site.made(RUNS, run_body())
     version = {"resourceVersion": run["metadata"]["resourceVersion"]}
     accepted = site.patch(RUNS, "r1", {"metadata": version, "status": {"phase": "Pending"}}, "status")
@@ -71,7 +71,7 @@ def test_a_merge_patch_with_the_standing_version(site: Site) -> None:
 
 
 @contract
-def test_json_patches_that_test(site: Site) -> None:
+def test_json_patches_that_test(site: RecordingClient) -> None:
     old = outdated(site)
     version = {"op": "test", "path": "/metadata/resourceVersion", "value": old["metadata"]["resourceVersion"]}
     label = {"op": "add", "path": "/metadata/labels/c", "value": "d"}
@@ -82,7 +82,7 @@ def test_json_patches_that_test(site: Site) -> None:
 
 
 @contract
-def test_writes_to_what_is_not_there(site: Site) -> None:
+def test_writes_to_what_is_not_there(site: RecordingClient) -> None:
     for reply in (
         site.replace(RUNS, run_body()),
         site.replace(RUNS, run_body(resourceVersion="5")),
@@ -97,7 +97,7 @@ def test_writes_to_what_is_not_there(site: Site) -> None:
 
 
 @contract
-def test_a_put_of_a_lease_that_is_gone(site: Site) -> None:
+def test_a_put_of_a_lease_that_is_gone(site: RecordingClient) -> None:
     """A PUT may create a Lease, but not in the place of the one that it was read from."""
     read = site.made(LEASES, lease_body(holderIdentity="a"))
     assert site.delete(LEASES, "l1").status == 200
@@ -107,7 +107,7 @@ def test_a_put_of_a_lease_that_is_gone(site: Site) -> None:
 
 
 @contract
-def test_a_lease_is_released_as_go_electors_do(site: Site) -> None:
+def test_a_lease_is_released_as_go_electors_do(site: RecordingClient) -> None:
     taken = site.made(LEASES, lease_body(holderIdentity="a", leaseDurationSeconds=15, leaseTransitions=3))
     freed = {**taken["spec"], "holderIdentity": "", "leaseDurationSeconds": 1}
     assert site.replace(LEASES, {**taken, "spec": freed}).body["spec"] == freed

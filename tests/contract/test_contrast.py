@@ -10,7 +10,7 @@ from contrast import CREATIONS, OTHER_CREATIONS, STATUS_WRITES, UPDATES, Create,
 from contrast.cases import at_path, named, run_spec
 from contrast.others import template
 from realcluster.client import RUNS, RUNTIMES, WORKSPACES, Answer, Object, Resource
-from tests.contract.recording_client import Site
+from tests.contract.recording_client import RecordingClient
 from tests.contract.stage import Stage
 
 SPECS = {
@@ -55,7 +55,7 @@ def titles(cases: Sequence[Create | Update | Write]) -> list[str]:
 
 @pytest.mark.parametrize("case", ALL_CREATIONS, ids=titles(ALL_CREATIONS))
 def test_creation(stage: Stage, case: Create) -> None:
-    def script(site: Site) -> None:
+    def script(site: RecordingClient) -> None:
         reply = site.create(case.resource, case_object(case.resource, case.spec))
         if case.at is not None:
             check_refusal(reply, case.at)
@@ -67,7 +67,7 @@ def test_creation(stage: Stage, case: Create) -> None:
 
 @pytest.mark.parametrize("case", UPDATES, ids=titles(UPDATES))
 def test_update(stage: Stage, case: Update) -> None:
-    def script(site: Site) -> None:
+    def script(site: RecordingClient) -> None:
         before = site.made(case.resource, case_object(case.resource, case.before))
         reply = site.patch(case.resource, "case", {"spec": case.change})
         after = site.get(case.resource, "case").body
@@ -82,7 +82,7 @@ def test_update(stage: Stage, case: Update) -> None:
 
 @pytest.mark.parametrize("case", STATUS_WRITES, ids=titles(STATUS_WRITES))
 def test_status_write(stage: Stage, case: Write) -> None:
-    def script(site: Site) -> None:
+    def script(site: RecordingClient) -> None:
         site.made(case.resource, case_object(case.resource, SPECS[case.resource]))
         reply = site.patch(case.resource, "case", {"status": case.status}, "status")
         if case.at is not None:

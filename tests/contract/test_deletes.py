@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from embedded.bodies import event_body, lease_body, pod_body, run_body
 from realcluster.client import EVENTS, LEASES, NAMESPACES, PODS, RUNS
-from tests.contract.recording_client import Site
+from tests.contract.recording_client import RecordingClient
 from tests.contract.stage import contract
 
 UID = "00000000-0000-4000-8000-000000000000"
 
 
 @contract
-def test_a_deletion_answers_with_a_status(site: Site) -> None:
+def test_a_deletion_answers_with_a_status(site: RecordingClient) -> None:
     run = site.made(RUNS, run_body())
     gone = site.delete(RUNS, "r1")
     assert (gone.status, gone.body["status"]) == (200, "Success")
@@ -23,7 +23,7 @@ def test_a_deletion_answers_with_a_status(site: Site) -> None:
 
 
 @contract
-def test_a_finalizer_holds_an_object(site: Site) -> None:
+def test_a_finalizer_holds_an_object(site: RecordingClient) -> None:
     site.made(RUNS, run_body(finalizers=["example.com/a", "example.com/b"]))
     marked = site.delete(RUNS, "r1")
     assert "deletionTimestamp" in marked.body["metadata"]
@@ -41,7 +41,7 @@ def test_a_finalizer_holds_an_object(site: Site) -> None:
 
 
 @contract
-def test_a_put_ends_what_a_finalizer_held(site: Site) -> None:
+def test_a_put_ends_what_a_finalizer_held(site: RecordingClient) -> None:
     site.made(RUNS, run_body(finalizers=["example.com/a"]))
     run = site.delete(RUNS, "r1").body
     del run["metadata"]["finalizers"]
@@ -50,7 +50,7 @@ def test_a_put_ends_what_a_finalizer_held(site: Site) -> None:
 
 
 @contract
-def test_preconditions(site: Site) -> None:
+def test_preconditions(site: RecordingClient) -> None:
     run = site.made(RUNS, run_body())
     for wrong in ({"uid": UID}, {"resourceVersion": "1"}, {"uid": UID, "resourceVersion": "1"}):
         refused = site.delete(RUNS, "r1", {"preconditions": wrong})
@@ -64,7 +64,7 @@ def test_preconditions(site: Site) -> None:
 
 
 @contract
-def test_a_pod_without_a_node_goes_at_once(site: Site) -> None:
+def test_a_pod_without_a_node_goes_at_once(site: RecordingClient) -> None:
     site.made(PODS, pod_body())
     gone = site.delete(PODS, "py-0")
     assert gone.body["kind"] == "Pod"
@@ -72,7 +72,7 @@ def test_a_pod_without_a_node_goes_at_once(site: Site) -> None:
 
 
 @contract
-def test_a_pod_on_a_node_waits_for_its_kubelet(site: Site) -> None:
+def test_a_pod_on_a_node_waits_for_its_kubelet(site: RecordingClient) -> None:
     site.made(PODS, pod_body(spec={"nodeName": "node-1"}))
     assert site.delete(PODS, "py-0").body["metadata"]["deletionGracePeriodSeconds"] == 30
     shorter = site.delete(PODS, "py-0", {"gracePeriodSeconds": 5})
@@ -83,7 +83,7 @@ def test_a_pod_on_a_node_waits_for_its_kubelet(site: Site) -> None:
 
 
 @contract
-def test_a_pod_with_a_finalizer_and_no_grace(site: Site) -> None:
+def test_a_pod_with_a_finalizer_and_no_grace(site: RecordingClient) -> None:
     site.made(PODS, pod_body(finalizers=["example.com/a"], spec={"nodeName": "node-1"}))
     held = site.delete(PODS, "py-0", {"gracePeriodSeconds": 0})
     assert held.body["metadata"]["finalizers"] == ["example.com/a"]
@@ -92,7 +92,7 @@ def test_a_pod_with_a_finalizer_and_no_grace(site: Site) -> None:
 
 
 @contract
-def test_options_of_a_deletion_in_the_query(site: Site) -> None:
+def test_options_of_a_deletion_in_the_query(site: RecordingClient) -> None:
     site.made(PODS, pod_body(spec={"nodeName": "node-1"}))
     path = site.path(PODS, "py-0")
     assert site.send("DELETE", path, gracePeriodSeconds=7).body["metadata"]["deletionGracePeriodSeconds"] == 7
@@ -105,7 +105,7 @@ def test_options_of_a_deletion_in_the_query(site: Site) -> None:
 
 
 @contract
-def test_propagation_policies(site: Site) -> None:
+def test_propagation_policies(site: RecordingClient) -> None:
     for number, policy in enumerate(("Background", "Foreground", "Orphan")):
         site.made(RUNS, run_body(f"r{number}"))
         site.delete(RUNS, f"r{number}", {"propagationPolicy": policy})
@@ -113,7 +113,7 @@ def test_propagation_policies(site: Site) -> None:
 
 
 @contract
-def test_a_collection_is_deleted(site: Site) -> None:
+def test_a_collection_is_deleted(site: RecordingClient) -> None:
     for name, cohort in (("a", "1"), ("b", "2"), ("c", "1"), ("d", "3")):
         site.made(RUNS, run_body(name, labels={"cohort": cohort}))
     gone = site.send("DELETE", site.path(RUNS), labelSelector="cohort=1")
@@ -128,7 +128,7 @@ def test_a_collection_is_deleted(site: Site) -> None:
 
 
 @contract
-def test_a_collection_of_pods_is_deleted(site: Site) -> None:
+def test_a_collection_of_pods_is_deleted(site: RecordingClient) -> None:
     site.made(PODS, pod_body("a"))
     site.made(PODS, pod_body("b", spec={"nodeName": "node-1"}))
     site.made(PODS, pod_body("c", finalizers=["example.com/a"]))
@@ -137,7 +137,7 @@ def test_a_collection_of_pods_is_deleted(site: Site) -> None:
 
 
 @contract
-def test_a_namespace_begins_to_end(site: Site) -> None:
+def test_a_namespace_begins_to_end(site: RecordingClient) -> None:
     path = NAMESPACES.path(None, site.namespace)
     site.made(RUNS, run_body())
     ending = site.send("DELETE", path)
@@ -151,7 +151,7 @@ def test_a_namespace_begins_to_end(site: Site) -> None:
 
 
 @contract
-def test_a_namespace_that_ends_takes_nothing_new(site: Site) -> None:
+def test_a_namespace_that_ends_takes_nothing_new(site: RecordingClient) -> None:
     site.made(LEASES, lease_body("old"))
     site.send("DELETE", NAMESPACES.path(None, site.namespace))
     for resource, body in (
@@ -171,7 +171,7 @@ def test_a_namespace_that_ends_takes_nothing_new(site: Site) -> None:
 
 
 @contract
-def test_a_namespace_is_held_by_its_own_finalizers(site: Site) -> None:
+def test_a_namespace_is_held_by_its_own_finalizers(site: RecordingClient) -> None:
     path, merge = NAMESPACES.path(None, site.namespace), "application/merge-patch+json"
     held = {"metadata": {"finalizers": ["example.com/a"]}}
     assert site.send("PATCH", path, held, content_type=merge).status == 200
@@ -191,7 +191,7 @@ def test_a_namespace_is_held_by_its_own_finalizers(site: Site) -> None:
 
 
 @contract
-def test_a_namespace_is_finalized(site: Site) -> None:
+def test_a_namespace_is_finalized(site: RecordingClient) -> None:
     path = NAMESPACES.path(None, site.namespace)
     merge = "application/merge-patch+json"
     final = {"kind": "Namespace", "apiVersion": "v1", "metadata": {"name": site.namespace}, "spec": {}}
@@ -213,7 +213,7 @@ def test_a_namespace_is_finalized(site: Site) -> None:
 
 
 @contract
-def test_a_namespace_that_is_finalized_is_gone_with_it(site: Site) -> None:
+def test_a_namespace_that_is_finalized_is_gone_with_it(site: RecordingClient) -> None:
     path = NAMESPACES.path(None, site.namespace)
     final = {"kind": "Namespace", "apiVersion": "v1", "metadata": {"name": site.namespace}, "spec": {}}
     site.send("DELETE", path)

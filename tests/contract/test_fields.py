@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from embedded.bodies import pod_body, run_body
 from realcluster.client import PODS, RUNS
-from tests.contract.recording_client import Site
+from tests.contract.recording_client import RecordingClient
 from tests.contract.stage import contract
 
 ODD_RUN = {**run_body(spec={"surprise": 1, "retryPolicy": {"odd": 2}}), "extra": True}
@@ -16,7 +16,7 @@ TWICE = (
 
 
 @contract
-def test_strict(site: Site) -> None:
+def test_strict(site: RecordingClient) -> None:
     refused = site.create(RUNS, ODD_RUN, fieldValidation="Strict")
     assert (refused.status, refused.reason) == (400, "BadRequest")
     assert 'unknown field "spec.retryPolicy.odd"' in refused.message
@@ -25,7 +25,7 @@ def test_strict(site: Site) -> None:
 
 
 @contract
-def test_warn(site: Site) -> None:
+def test_warn(site: RecordingClient) -> None:
     for query in ({"fieldValidation": "Warn"}, {}):
         site.create(RUNS, {**ODD_RUN, "metadata": {"name": f"r{len(query)}"}}, **query)
     warned = site.create(PODS, ODD_POD)
@@ -33,13 +33,13 @@ def test_warn(site: Site) -> None:
 
 
 @contract
-def test_ignore(site: Site) -> None:
+def test_ignore(site: RecordingClient) -> None:
     assert site.create(RUNS, ODD_RUN, fieldValidation="Ignore").warnings == ()
     assert site.create(PODS, ODD_POD, fieldValidation="Ignore").warnings == ()
 
 
 @contract
-def test_a_word_that_is_none(site: Site) -> None:
+def test_a_word_that_is_none(site: RecordingClient) -> None:
     refused = site.create(RUNS, run_body(), fieldValidation="Hope")
     assert (refused.status, refused.reason) == (422, "Invalid")
     site.made(RUNS, run_body("r2"))
@@ -48,7 +48,7 @@ def test_a_word_that_is_none(site: Site) -> None:
 
 
 @contract
-def test_patches(site: Site) -> None:
+def test_patches(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     site.made(PODS, pod_body())
     for word in ("Strict", "Warn", "Ignore"):
@@ -65,7 +65,7 @@ def test_patches(site: Site) -> None:
 
 
 @contract
-def test_puts(site: Site) -> None:
+def test_puts(site: RecordingClient) -> None:
     run = site.made(RUNS, run_body())
     odd = {**run, "surprise": 1}
     assert site.replace(RUNS, odd, fieldValidation="Strict").status == 400
@@ -73,14 +73,14 @@ def test_puts(site: Site) -> None:
 
 
 @contract
-def test_a_field_that_is_there_twice(site: Site) -> None:
+def test_a_field_that_is_there_twice(site: RecordingClient) -> None:
     for word in ("Strict", "Warn", "Ignore"):
         site.send("POST", site.path(RUNS), TWICE, fieldValidation=word)
         site.delete(RUNS, "r9")
 
 
 @contract
-def test_unknown_metadata(site: Site) -> None:
+def test_unknown_metadata(site: RecordingClient) -> None:
     odd = run_body(surprise=1)
     for word in ("Strict", "Warn", "Ignore"):
         site.create(RUNS, odd, fieldValidation=word)

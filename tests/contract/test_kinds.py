@@ -6,11 +6,11 @@ from typing import Any
 
 from embedded.bodies import event_body, lease_body
 from realcluster.client import CRDS, EVENTS, LEASES, NAMESPACES, OLD_EVENTS, Object
-from tests.contract.recording_client import Site
+from tests.contract.recording_client import RecordingClient
 from tests.contract.stage import contract
 
 
-def event(site: Site, name: str = "e1", **fields: Any) -> Object:
+def event(site: RecordingClient, name: str = "e1", **fields: Any) -> Object:
     regarding = {
         "kind": "Run",
         "namespace": site.namespace,
@@ -21,7 +21,7 @@ def event(site: Site, name: str = "e1", **fields: Any) -> Object:
     return event_body(name, **{"regarding": regarding, **times, **fields})
 
 
-def old_event(site: Site, name: str = "e1", **fields: Any) -> Object:
+def old_event(site: RecordingClient, name: str = "e1", **fields: Any) -> Object:
     return {
         "apiVersion": "v1",
         "kind": "Event",
@@ -39,7 +39,7 @@ def old_event(site: Site, name: str = "e1", **fields: Any) -> Object:
 
 
 @contract
-def test_an_event_is_seen_through_both_groups(site: Site) -> None:
+def test_an_event_is_seen_through_both_groups(site: RecordingClient) -> None:
     site.made(EVENTS, event(site))
     assert site.get(OLD_EVENTS, "e1").body["involvedObject"]["name"] == "r1"
     site.made(OLD_EVENTS, old_event(site, "e2"))
@@ -48,7 +48,7 @@ def test_an_event_is_seen_through_both_groups(site: Site) -> None:
 
 
 @contract
-def test_a_series_of_events(site: Site) -> None:
+def test_a_series_of_events(site: RecordingClient) -> None:
     site.made(EVENTS, event(site))
     series = {"count": 2, "lastObservedTime": "2001-02-03T04:05:07.000000Z"}
     for kind in ("merge", "strategic"):
@@ -60,7 +60,7 @@ def test_a_series_of_events(site: Site) -> None:
 
 
 @contract
-def test_an_event_of_the_scheduler_is_shown_to_those_who_look_at_its_run(site: Site) -> None:
+def test_an_event_of_the_scheduler_is_shown_to_those_who_look_at_its_run(site: RecordingClient) -> None:
     """As `kubectl describe` asks: core/v1, by fields of the involved object."""
     pod = {"kind": "Pod", "namespace": site.namespace, "name": "py-0", "apiVersion": "v1", "uid": "p"}
     run = {**event(site)["regarding"], "uid": "u"}
@@ -77,7 +77,7 @@ def test_an_event_of_the_scheduler_is_shown_to_those_who_look_at_its_run(site: S
 
 
 @contract
-def test_events_that_are_refused(site: Site) -> None:
+def test_events_that_are_refused(site: RecordingClient) -> None:
     for fields in (
         {"reason": ""},
         {"reason": "r" * 129},
@@ -105,7 +105,7 @@ def test_events_that_are_refused(site: Site) -> None:
 
 
 @contract
-def test_a_put_creates_an_event_or_a_lease(site: Site) -> None:
+def test_a_put_creates_an_event_or_a_lease(site: RecordingClient) -> None:
     assert site.replace(LEASES, lease_body()).status == 201
     assert site.replace(LEASES, lease_body("l2", holderIdentity="a")).status == 201
     site.replace(EVENTS, event(site))
@@ -113,7 +113,7 @@ def test_a_put_creates_an_event_or_a_lease(site: Site) -> None:
 
 
 @contract
-def test_a_lease_changes_hands(site: Site) -> None:
+def test_a_lease_changes_hands(site: RecordingClient) -> None:
     spec: dict[str, Any] = {
         "holderIdentity": "a",
         "leaseDurationSeconds": 15,
@@ -132,7 +132,7 @@ def test_a_lease_changes_hands(site: Site) -> None:
 
 
 @contract
-def test_leases_that_are_refused(site: Site) -> None:
+def test_leases_that_are_refused(site: RecordingClient) -> None:
     specs: tuple[Object, ...] = (
         {"leaseDurationSeconds": 0},
         {"leaseTransitions": -1},
@@ -150,7 +150,7 @@ def test_leases_that_are_refused(site: Site) -> None:
 
 
 @contract
-def test_namespaces(site: Site) -> None:
+def test_namespaces(site: RecordingClient) -> None:
     path = NAMESPACES.path(None, site.namespace)
     namespace = site.send("GET", path).body
     assert namespace["status"] == {"phase": "Active"}
@@ -170,7 +170,7 @@ def test_namespaces(site: Site) -> None:
     site.send("POST", NAMESPACES.path(None), body)
 
 
-def definition(site: Site, **spec: object) -> Object:
+def definition(site: RecordingClient, **spec: object) -> Object:
     """A CustomResourceDefinition of a group that is the namespace's own."""
     group = f"{site.namespace}.example.com"
     schema = {
@@ -188,7 +188,7 @@ def definition(site: Site, **spec: object) -> Object:
 
 
 @contract
-def test_our_definitions_are_established(site: Site) -> None:
+def test_our_definitions_are_established(site: RecordingClient) -> None:
     for plural in ("runs", "runtimes", "persistentworkspaces"):
         found = site.send("GET", CRDS.path(None, f"{plural}.kruntimes.io"))
         assert found.status == 200
@@ -197,14 +197,14 @@ def test_our_definitions_are_established(site: Site) -> None:
 
 
 @contract
-def test_a_new_definition_is_stored(site: Site) -> None:
+def test_a_new_definition_is_stored(site: RecordingClient) -> None:
     made = site.send("POST", CRDS.path(None), definition(site))
     assert made.status == 201
     assert site.send("POST", CRDS.path(None), definition(site)).status == 409
 
 
 @contract
-def test_definitions_that_are_refused(site: Site) -> None:
+def test_definitions_that_are_refused(site: RecordingClient) -> None:
     wrong_name = {**definition(site), "metadata": {"name": "other.example.com"}}
     site.send("POST", CRDS.path(None), wrong_name)
     specs: tuple[Object, ...] = ({"versions": []}, {"group": ""}, {"scope": "Somewhere"}, {"names": {}})

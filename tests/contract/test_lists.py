@@ -4,27 +4,27 @@ from __future__ import annotations
 
 from embedded.bodies import pod_body, run_body
 from realcluster.client import PODS, RUNS
-from tests.contract.recording_client import Site
+from tests.contract.recording_client import RecordingClient
 from tests.contract.stage import contract
 
 LETTERS = ("a", "b", "c", "d", "e")
 FAR = 10**12
 
 
-def filled(site: Site) -> list[str]:
+def filled(site: RecordingClient) -> list[str]:
     """Five Runs; returns the versions at which they came."""
     return [site.made(RUNS, run_body(name))["metadata"]["resourceVersion"] for name in LETTERS]
 
 
 @contract
-def test_an_empty_list(site: Site) -> None:
+def test_an_empty_list(site: RecordingClient) -> None:
     assert site.list(RUNS).body["items"] == []
     assert site.list(PODS).body["items"] == []
     assert site.send("GET", RUNS.path("no-such-namespace")).body["items"] == []
 
 
 @contract
-def test_a_list_goes_by_name_and_says_its_version(site: Site) -> None:
+def test_a_list_goes_by_name_and_says_its_version(site: RecordingClient) -> None:
     for name in ("b", "a-b", "a", "a.b", "ab"):
         site.made(RUNS, run_body(name))
     assert site.list(RUNS).names == ["a", "a-b", "a.b", "ab", "b"]
@@ -33,7 +33,7 @@ def test_a_list_goes_by_name_and_says_its_version(site: Site) -> None:
 
 
 @contract
-def test_pages(site: Site) -> None:
+def test_pages(site: RecordingClient) -> None:
     filled(site)
     first = site.list(RUNS, limit=2)
     assert first.names == ["a", "b"]
@@ -50,7 +50,7 @@ def test_pages(site: Site) -> None:
 
 
 @contract
-def test_a_page_that_holds_everything(site: Site) -> None:
+def test_a_page_that_holds_everything(site: RecordingClient) -> None:
     filled(site)
     for limit in (5, 6, 500):
         assert "remainingItemCount" not in site.list(RUNS, limit=limit).body["metadata"]
@@ -58,7 +58,7 @@ def test_a_page_that_holds_everything(site: Site) -> None:
 
 
 @contract
-def test_pages_of_a_selection_do_not_say_how_many_remain(site: Site) -> None:
+def test_pages_of_a_selection_do_not_say_how_many_remain(site: RecordingClient) -> None:
     for name in LETTERS:
         site.made(RUNS, run_body(name, labels={"odd": str(LETTERS.index(name) % 2)}))
     page = site.list(RUNS, limit=1, labelSelector="odd=0")
@@ -69,7 +69,7 @@ def test_pages_of_a_selection_do_not_say_how_many_remain(site: Site) -> None:
 
 
 @contract
-def test_pages_of_pods(site: Site) -> None:
+def test_pages_of_pods(site: RecordingClient) -> None:
     for name in LETTERS:
         site.made(PODS, pod_body(name))
     page = site.list(PODS, limit=3)
@@ -78,7 +78,7 @@ def test_pages_of_pods(site: Site) -> None:
 
 
 @contract
-def test_limits_and_tokens_that_are_none(site: Site) -> None:
+def test_limits_and_tokens_that_are_none(site: RecordingClient) -> None:
     filled(site)
     for query in (
         {"limit": "few"},
@@ -94,7 +94,7 @@ def test_limits_and_tokens_that_are_none(site: Site) -> None:
 
 
 @contract
-def test_versions_of_lists(site: Site) -> None:
+def test_versions_of_lists(site: RecordingClient) -> None:
     versions = filled(site)
     # A real server keeps its objects in memory too, and brings them up to date for this.
     assert site.list(RUNS).names == list(LETTERS)
@@ -110,7 +110,7 @@ def test_versions_of_lists(site: Site) -> None:
 
 
 @contract
-def test_versions_of_lists_that_are_none(site: Site) -> None:
+def test_versions_of_lists_that_are_none(site: RecordingClient) -> None:
     filled(site)
     for version in ("now", "-1"):
         assert site.list(RUNS, resourceVersion=version).status == 400
@@ -126,12 +126,12 @@ def test_versions_of_lists_that_are_none(site: Site) -> None:
 
 
 @contract
-def test_a_version_that_is_not_reached(site: Site) -> None:
+def test_a_version_that_is_not_reached(site: RecordingClient) -> None:
     reply = site.list(RUNS, resourceVersion=FAR, resourceVersionMatch="Exact")
     assert reply.status == 504
 
 
 @contract
-def test_a_list_of_everywhere(site: Site) -> None:
+def test_a_list_of_everywhere(site: RecordingClient) -> None:
     site.made(RUNS, run_body(labels={"of": site.namespace}))
     assert site.send("GET", RUNS.path(None), labelSelector=f"of={site.namespace}").names == ["r1"]

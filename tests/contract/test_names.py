@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from embedded.bodies import lease_body, pod_body, run_body
 from realcluster.client import NAMESPACES, PODS, RUNS
-from tests.contract.recording_client import Site
+from tests.contract.recording_client import RecordingClient
 from tests.contract.stage import contract
 
 BAD_NAMES = ("Upper", "under_score", "-first", "last-", "a..b", "x" * 254, "a/b", "a%b", "..")
@@ -13,7 +13,7 @@ BAD_VALUES = ("-a", "a b", "x" * 64, "a/b")
 
 
 @contract
-def test_names_are_made_from_a_base(site: Site) -> None:
+def test_names_are_made_from_a_base(site: RecordingClient) -> None:
     run = site.made(RUNS, run_body(name=None, generateName="gen-"))
     assert run["metadata"]["name"].startswith("gen-")
     assert len(run["metadata"]["name"]) == len("gen-") + 5
@@ -23,12 +23,12 @@ def test_names_are_made_from_a_base(site: Site) -> None:
 
 
 @contract
-def test_a_name_wins_over_a_base(site: Site) -> None:
+def test_a_name_wins_over_a_base(site: RecordingClient) -> None:
     assert site.made(RUNS, run_body("own", generateName="gen-"))["metadata"]["name"] == "own"
 
 
 @contract
-def test_bad_names_are_refused(site: Site) -> None:
+def test_bad_names_are_refused(site: RecordingClient) -> None:
     for name in BAD_NAMES:
         refused = site.create(RUNS, run_body(name))
         assert (refused.status, refused.reason, refused.fields) == (422, "Invalid", ["metadata.name"])
@@ -36,7 +36,7 @@ def test_bad_names_are_refused(site: Site) -> None:
 
 
 @contract
-def test_an_object_needs_a_name(site: Site) -> None:
+def test_an_object_needs_a_name(site: RecordingClient) -> None:
     for resource, body in ((RUNS, run_body(name=None)), (PODS, pod_body(name=None))):
         refused = site.create(resource, body)
         assert (refused.status, refused.fields[0]) == (422, "metadata.name")
@@ -44,13 +44,13 @@ def test_an_object_needs_a_name(site: Site) -> None:
 
 
 @contract
-def test_bad_bases_of_names_are_refused(site: Site) -> None:
+def test_bad_bases_of_names_are_refused(site: RecordingClient) -> None:
     assert site.create(RUNS, run_body(name=None, generateName="Gen_")).status == 422
     assert site.create(PODS, pod_body(name=None, generateName="Gen_")).status == 422
 
 
 @contract
-def test_names_of_namespaces_are_labels(site: Site) -> None:
+def test_names_of_namespaces_are_labels(site: RecordingClient) -> None:
     for name in ("a.b", "x" * 64, "Upper"):
         body = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
         refused = site.send("POST", NAMESPACES.path(None), body)
@@ -58,7 +58,7 @@ def test_names_of_namespaces_are_labels(site: Site) -> None:
 
 
 @contract
-def test_bad_labels_are_refused(site: Site) -> None:
+def test_bad_labels_are_refused(site: RecordingClient) -> None:
     for key in BAD_KEYS:
         refused = site.create(RUNS, run_body(labels={key: "x"}))
         assert set(refused.fields) == {"metadata.labels"}
@@ -68,7 +68,7 @@ def test_bad_labels_are_refused(site: Site) -> None:
 
 
 @contract
-def test_bad_annotations_are_refused(site: Site) -> None:
+def test_bad_annotations_are_refused(site: RecordingClient) -> None:
     for key in BAD_KEYS:
         assert set(site.create(RUNS, run_body(annotations={key: "x"})).fields) == {"metadata.annotations"}
     assert site.create(RUNS, run_body(annotations={"a": "x" * 262_145})).status == 422
@@ -76,7 +76,7 @@ def test_bad_annotations_are_refused(site: Site) -> None:
 
 
 @contract
-def test_bad_finalizers_and_owners_are_refused(site: Site) -> None:
+def test_bad_finalizers_and_owners_are_refused(site: RecordingClient) -> None:
     assert site.create(RUNS, run_body("r0", finalizers=["plain"])).status == 201
     assert site.create(RUNS, run_body(finalizers=["a b/c"])).status == 422
     owner = {"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": "00000000-0000-4000-8000-000000000000"}
@@ -88,14 +88,14 @@ def test_bad_finalizers_and_owners_are_refused(site: Site) -> None:
 
 
 @contract
-def test_metadata_of_wrong_types_is_refused(site: Site) -> None:
+def test_metadata_of_wrong_types_is_refused(site: RecordingClient) -> None:
     for wrong in ({"labels": {"a": 1}}, {"labels": ["a"]}, {"finalizers": "a"}, {"annotations": {"a": True}}):
         assert site.create(RUNS, run_body(**wrong)).status == 400
         assert site.create(PODS, pod_body(**wrong)).status == 400
 
 
 @contract
-def test_the_namespace_of_the_path_is_the_one(site: Site) -> None:
+def test_the_namespace_of_the_path_is_the_one(site: RecordingClient) -> None:
     assert site.create(RUNS, run_body(namespace="elsewhere")).status == 400
     assert site.create(PODS, pod_body(namespace="elsewhere")).status == 400
     missing = RUNS.path("no-such-namespace")
@@ -106,7 +106,7 @@ def test_the_namespace_of_the_path_is_the_one(site: Site) -> None:
 
 
 @contract
-def test_a_name_is_taken_once(site: Site) -> None:
+def test_a_name_is_taken_once(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     refused = site.create(RUNS, run_body())
     assert (refused.status, refused.reason) == (409, "AlreadyExists")

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from embedded.bodies import pod_body, run_body
 from realcluster.client import JSON, NAMESPACES, PODS, RUNS
-from tests.contract.recording_client import METADATA_LIST, TABLE, Site
+from tests.contract.recording_client import METADATA_LIST, TABLE, RecordingClient
 from tests.contract.stage import contract
 
 AGGREGATED = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
@@ -27,7 +27,9 @@ spec:
 """
 
 
-def heads(site: Site, path: str, accepts: Iterable[str], method: str = "GET") -> list[tuple[int, str]]:
+def heads(
+    site: RecordingClient, path: str, accepts: Iterable[str], method: str = "GET"
+) -> list[tuple[int, str]]:
     """(status, media type) of an answer for each `Accept`; of the documents no more is compared."""
     found = []
     for accept in accepts:
@@ -41,7 +43,7 @@ def heads(site: Site, path: str, accepts: Iterable[str], method: str = "GET") ->
 
 
 @contract
-def test_the_openapi_document_in_version_2(site: Site) -> None:
+def test_the_openapi_document_in_version_2(site: RecordingClient) -> None:
     accepts = ("", JSON, "*/*", V2, V2_OLD, f"{V2_OLD},{JSON}", f"{V2};q=0.5,{JSON}")
     found = heads(site, "/openapi/v2", accepts)
     assert [kind for _, kind in found] == [JSON, JSON, JSON, V2, V2, V2, JSON]
@@ -51,7 +53,7 @@ def test_the_openapi_document_in_version_2(site: Site) -> None:
 
 
 @contract
-def test_the_openapi_documents_in_version_3(site: Site) -> None:
+def test_the_openapi_documents_in_version_3(site: RecordingClient) -> None:
     assert {status for status, _ in heads(site, "/openapi/v3", ("", JSON, "*/*", "text/html"))} == {200}
     assert heads(site, GROUP, ("", JSON, "*/*", f"text/html,{JSON}")) == [(200, JSON)] * 4
     for accept in ("text/html", YAML, PROTOBUF):
@@ -65,7 +67,7 @@ def test_the_openapi_documents_in_version_3(site: Site) -> None:
 
 
 @contract
-def test_all_groups_in_one_answer(site: Site) -> None:
+def test_all_groups_in_one_answer(site: RecordingClient) -> None:
     accepts = (
         f"{OLDER},{AGGREGATED},{JSON}",
         f"{JSON},{AGGREGATED}",
@@ -79,7 +81,7 @@ def test_all_groups_in_one_answer(site: Site) -> None:
 
 
 @contract
-def test_documents_about_kinds_in_forms_that_are_not_served(site: Site) -> None:
+def test_documents_about_kinds_in_forms_that_are_not_served(site: RecordingClient) -> None:
     for path in ("/api", "/apis", "/api/v1", "/apis/kruntimes.io", "/apis/kruntimes.io/v1alpha1"):
         assert heads(site, path, ("", "*/*", f"image/*,{JSON}")) == [(200, JSON)] * 3
         assert heads(site, path, (YAML, f"{YAML},{JSON}", f"{JSON},{YAML}"))[0] == (200, YAML)
@@ -92,13 +94,13 @@ def test_documents_about_kinds_in_forms_that_are_not_served(site: Site) -> None:
 
 
 @contract
-def test_the_version_is_json(site: Site) -> None:
+def test_the_version_is_json(site: RecordingClient) -> None:
     assert heads(site, "/version", ("", "*/*", JSON, AGGREGATED)) == [(200, JSON)] * 4
     assert {status for status, _ in heads(site, "/version", ("text/html", "image/*"))} == {406}
 
 
 @contract
-def test_methods_of_documents(site: Site) -> None:
+def test_methods_of_documents(site: RecordingClient) -> None:
     for path in ("/api", "/api/v1", "/version"):
         for method in ("POST", "PUT", "DELETE", "HEAD"):
             assert site.send(method, path).status == 405
@@ -109,7 +111,7 @@ def test_methods_of_documents(site: Site) -> None:
 
 
 @contract
-def test_the_order_of_what_a_client_accepts(site: Site) -> None:
+def test_the_order_of_what_a_client_accepts(site: RecordingClient) -> None:
     site.made(PODS, pod_body())
     site.made(RUNS, run_body())
     for resource, whole in ((PODS, "PodList"), (RUNS, "RunList")):
@@ -126,7 +128,7 @@ def test_the_order_of_what_a_client_accepts(site: Site) -> None:
 
 
 @contract
-def test_objects_as_yaml(site: Site) -> None:
+def test_objects_as_yaml(site: RecordingClient) -> None:
     site.made(RUNS, run_body(annotations={"day": "2026-01-02", "yes": "no", "number": "1e3"}))
     for path in (site.path(RUNS), site.path(RUNS, "r1"), site.path(RUNS, "none"), "/api/v1/nothing"):
         assert heads(site, path, (YAML,))[0][1] == YAML
@@ -139,7 +141,7 @@ def test_objects_as_yaml(site: Site) -> None:
 
 
 @contract
-def test_a_watch_as_yaml_is_refused(site: Site) -> None:
+def test_a_watch_as_yaml_is_refused(site: RecordingClient) -> None:
     for resource in (RUNS, PODS):
         for accept in (YAML, "text/html", f"{YAML},{JSON};stream=watch"):
             refused = site.send("GET", site.path(resource), accept=accept, watch="true", timeoutSeconds=1)
@@ -150,7 +152,7 @@ def test_a_watch_as_yaml_is_refused(site: Site) -> None:
 
 
 @contract
-def test_bodies_in_yaml(site: Site) -> None:
+def test_bodies_in_yaml(site: RecordingClient) -> None:
     made = site.send("POST", site.path(RUNS), RUN_YAML, content_type=YAML)
     assert (made.status, made.body["metadata"]["annotations"]) == (201, {"day": "2026-01-02", "on": "yes"})
     changed = RUN_YAML.replace(b"name: r1", f"name: r1, resourceVersion: '{made.version}'".encode())
@@ -170,7 +172,7 @@ def test_bodies_in_yaml(site: Site) -> None:
 
 
 @contract
-def test_media_types_of_the_options_of_a_deletion(site: Site) -> None:
+def test_media_types_of_the_options_of_a_deletion(site: RecordingClient) -> None:
     options = {"kind": "DeleteOptions", "apiVersion": "v1"}
     for resource, body in ((RUNS, run_body("one")), (PODS, pod_body("one"))):
         site.made(resource, body)
@@ -183,14 +185,14 @@ def test_media_types_of_the_options_of_a_deletion(site: Site) -> None:
 
 
 @contract
-def test_a_body_without_a_media_type(site: Site) -> None:
+def test_a_body_without_a_media_type(site: RecordingClient) -> None:
     assert site.send("POST", site.path(RUNS), run_body(), content_type="").status == 201
     assert site.send("DELETE", site.path(RUNS, "r1"), {}, content_type="").status == 200
     assert site.send("PATCH", site.path(RUNS, "r1"), {}, content_type="").status == 415
 
 
 @contract
-def test_heads(site: Site) -> None:
+def test_heads(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     for path in (site.path(RUNS), site.path(RUNS, "r1"), site.path(PODS), site.path(RUNS, "none")):
         site.send("HEAD", path)

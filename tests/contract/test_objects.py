@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from embedded.bodies import pod_body, run_body, workspace_body
 from realcluster.client import PODS, RUNS, WORKSPACES
-from tests.contract.recording_client import Site
+from tests.contract.recording_client import RecordingClient
 from tests.contract.stage import contract
 
 
 @contract
-def test_a_new_run_is_filled_in(site: Site) -> None:
+def test_a_new_run_is_filled_in(site: RecordingClient) -> None:
     run = site.made(RUNS, run_body(labels={"cohort": "a"}, annotations={"note": "x"}))
     assert run["metadata"]["generation"] == 1
     assert run["metadata"]["namespace"] == site.namespace
@@ -18,7 +18,7 @@ def test_a_new_run_is_filled_in(site: Site) -> None:
 
 
 @contract
-def test_what_only_the_server_sets_is_taken_from_a_new_run(site: Site) -> None:
+def test_what_only_the_server_sets_is_taken_from_a_new_run(site: RecordingClient) -> None:
     sent = run_body(
         uid="00000000-0000-4000-8000-000000000000",
         generation=7,
@@ -34,14 +34,14 @@ def test_what_only_the_server_sets_is_taken_from_a_new_run(site: Site) -> None:
 
 
 @contract
-def test_a_new_workspace_gets_its_defaults(site: Site) -> None:
+def test_a_new_workspace_gets_its_defaults(site: RecordingClient) -> None:
     workspace = site.made(WORKSPACES, workspace_body())
     assert workspace["spec"]["cleanupPolicy"] == "DeleteAfterTTL"
     assert workspace["spec"]["mode"] == "RuntimePodLocal"
 
 
 @contract
-def test_defaults_go_into_what_is_there(site: Site) -> None:
+def test_defaults_go_into_what_is_there(site: RecordingClient) -> None:
     spec = {"workspace": {"name": "w1"}, "retryPolicy": {}}
     run = site.made(RUNS, run_body(spec=spec))
     assert run["spec"]["workspace"] == {
@@ -53,7 +53,7 @@ def test_defaults_go_into_what_is_there(site: Site) -> None:
 
 
 @contract
-def test_unknown_fields_and_nulls_are_dropped(site: Site) -> None:
+def test_unknown_fields_and_nulls_are_dropped(site: RecordingClient) -> None:
     spec = {
         "surprise": {"a": 1},
         "mode": {"task": {"entrypoint": "m.py"}, "also": True},
@@ -67,7 +67,7 @@ def test_unknown_fields_and_nulls_are_dropped(site: Site) -> None:
 
 
 @contract
-def test_a_new_pod_is_filled_in(site: Site) -> None:
+def test_a_new_pod_is_filled_in(site: RecordingClient) -> None:
     pod = site.made(PODS, pod_body())
     assert pod["status"] == {"phase": "Pending", "qosClass": "BestEffort"}
     assert pod["spec"]["restartPolicy"] == "Always"
@@ -75,7 +75,7 @@ def test_a_new_pod_is_filled_in(site: Site) -> None:
 
 
 @contract
-def test_pods_of_many_shapes(site: Site) -> None:
+def test_pods_of_many_shapes(site: RecordingClient) -> None:
     container = {
         "name": "runtime",
         "image": "runtime",
@@ -103,7 +103,7 @@ def test_pods_of_many_shapes(site: Site) -> None:
 
 
 @contract
-def test_generation_counts_changes_of_the_spec_only(site: Site) -> None:
+def test_generation_counts_changes_of_the_spec_only(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     labelled = site.patch(RUNS, "r1", {"metadata": {"labels": {"a": "b"}}})
     assert labelled.body["metadata"]["generation"] == 1
@@ -113,7 +113,7 @@ def test_generation_counts_changes_of_the_spec_only(site: Site) -> None:
 
 
 @contract
-def test_a_put_that_changes_nothing_makes_no_version(site: Site) -> None:
+def test_a_put_that_changes_nothing_makes_no_version(site: RecordingClient) -> None:
     run = site.made(RUNS, run_body())
     assert site.replace(RUNS, run).body == run
     pod = site.made(PODS, pod_body())
@@ -121,7 +121,7 @@ def test_a_put_that_changes_nothing_makes_no_version(site: Site) -> None:
 
 
 @contract
-def test_a_put_keeps_what_the_server_owns(site: Site) -> None:
+def test_a_put_keeps_what_the_server_owns(site: RecordingClient) -> None:
     run = site.made(RUNS, run_body(labels={"a": "b"}))
     run["metadata"] |= {
         "creationTimestamp": "2001-02-03T04:05:06Z",
@@ -138,7 +138,7 @@ def test_a_put_keeps_what_the_server_owns(site: Site) -> None:
 
 
 @contract
-def test_an_update_may_leave_out_the_uid_but_not_say_another(site: Site) -> None:
+def test_an_update_may_leave_out_the_uid_but_not_say_another(site: RecordingClient) -> None:
     run = site.made(RUNS, run_body())
     other = {**run["metadata"], "uid": "00000000-0000-4000-8000-000000000000"}
     assert site.replace(RUNS, {**run, "metadata": other}).status == 409
@@ -148,7 +148,7 @@ def test_an_update_may_leave_out_the_uid_but_not_say_another(site: Site) -> None
 
 
 @contract
-def test_pods_change_in_few_places(site: Site) -> None:
+def test_pods_change_in_few_places(site: RecordingClient) -> None:
     pod = site.made(PODS, pod_body())
     image = {"spec": {"containers": [{"name": "runtime", "image": "runtime:2"}]}}
     assert site.patch(PODS, "py-0", image, kind="strategic").body["metadata"]["generation"] == 2

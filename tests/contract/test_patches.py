@@ -6,7 +6,7 @@ from typing import Any
 
 from embedded.bodies import pod_body, run_body
 from realcluster.client import PODS, RUNS
-from tests.contract.recording_client import Site
+from tests.contract.recording_client import RecordingClient
 from tests.contract.stage import contract
 
 MERGES: tuple[dict[str, Any], ...] = (
@@ -45,7 +45,7 @@ NOT_APPLICABLE: tuple[list[dict[str, Any]], ...] = (
 
 
 @contract
-def test_merge_patches(site: Site) -> None:
+def test_merge_patches(site: RecordingClient) -> None:
     site.made(RUNS, run_body(labels={"a": "1"}))
     for patch in MERGES:
         assert site.patch(RUNS, "r1", patch).status == 200
@@ -53,7 +53,7 @@ def test_merge_patches(site: Site) -> None:
 
 
 @contract
-def test_json_patches(site: Site) -> None:
+def test_json_patches(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     for operations in OPERATIONS:
         site.patch(RUNS, "r1", operations, kind="json")
@@ -61,14 +61,14 @@ def test_json_patches(site: Site) -> None:
 
 
 @contract
-def test_json_patches_that_do_not_apply(site: Site) -> None:
+def test_json_patches_that_do_not_apply(site: RecordingClient) -> None:
     site.made(RUNS, run_body(labels={"a": "b"}))
     for operations in NOT_APPLICABLE:
         site.patch(RUNS, "r1", operations, kind="json")
 
 
 @contract
-def test_json_patches_of_lists(site: Site) -> None:
+def test_json_patches_of_lists(site: RecordingClient) -> None:
     site.made(PODS, pod_body(finalizers=["example.com/a", "example.com/c"]))
     at = "/metadata/finalizers"
     for operation in (
@@ -87,7 +87,7 @@ def test_json_patches_of_lists(site: Site) -> None:
 
 
 @contract
-def test_documents_that_are_no_patch(site: Site) -> None:
+def test_documents_that_are_no_patch(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     site.made(PODS, pod_body())
     for kind in ("merge", "json"):
@@ -99,7 +99,7 @@ def test_documents_that_are_no_patch(site: Site) -> None:
 
 
 @contract
-def test_patches_to_wrong_types(site: Site) -> None:
+def test_patches_to_wrong_types(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     site.made(PODS, pod_body())
     for patch in (
@@ -114,7 +114,7 @@ def test_patches_to_wrong_types(site: Site) -> None:
 
 
 @contract
-def test_what_names_an_object_cannot_be_patched(site: Site) -> None:
+def test_what_names_an_object_cannot_be_patched(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     for patch, status in (
         ({"metadata": {"name": "other"}}, 400),
@@ -127,7 +127,7 @@ def test_what_names_an_object_cannot_be_patched(site: Site) -> None:
 
 
 @contract
-def test_strategic_patches_of_pods(site: Site) -> None:
+def test_strategic_patches_of_pods(site: RecordingClient) -> None:
     container = {"name": "runtime", "image": "a:1"}
     tolerations = [{"key": "k", "operator": "Exists"}]
     site.made(PODS, pod_body(labels={"a": "b"}, spec={"containers": [container], "tolerations": tolerations}))
@@ -147,7 +147,7 @@ def test_strategic_patches_of_pods(site: Site) -> None:
 
 
 @contract
-def test_strategic_patches_of_a_pods_status(site: Site) -> None:
+def test_strategic_patches_of_a_pods_status(site: RecordingClient) -> None:
     site.made(PODS, pod_body())
     ready = {"type": "Ready", "status": "True", "lastTransitionTime": "2001-02-03T04:05:06Z"}
     probed = {"type": "kruntimes.io/RuntimedReady", "status": "True", "lastProbeTime": "2001-02-03T04:05:06Z"}
@@ -164,7 +164,7 @@ def test_strategic_patches_of_a_pods_status(site: Site) -> None:
 
 
 @contract
-def test_forms_of_patches_that_are_not_taken(site: Site) -> None:
+def test_forms_of_patches_that_are_not_taken(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     for kind in (
         "application/json",
@@ -179,5 +179,5 @@ def test_forms_of_patches_that_are_not_taken(site: Site) -> None:
 
 
 @contract
-def test_server_side_apply(site: Site) -> None:
+def test_server_side_apply(site: RecordingClient) -> None:
     site.patch(RUNS, "r1", run_body(), kind="apply", fieldManager="me")

@@ -10,7 +10,7 @@ import copy
 from typing import Any
 
 from realcluster.client import RUNS, RUNTIMES, WORKSPACES, Object, Resource
-from tests.contract.recording_client import Site
+from tests.contract.recording_client import RecordingClient
 from tests.contract.stage import contract
 
 NOW, LATER = "2026-01-02T03:04:05Z", "2026-01-02T03:05:06Z"
@@ -204,7 +204,7 @@ SERVING: Object = {
 }
 
 
-def stored(site: Site, resource: Resource, name: str, spec: Object) -> None:
+def stored(site: RecordingClient, resource: Resource, name: str, spec: Object) -> None:
     """Create it as a strict client does, and find it whole."""
     body = {
         "apiVersion": "kruntimes.io/v1alpha1",
@@ -217,7 +217,7 @@ def stored(site: Site, resource: Resource, name: str, spec: Object) -> None:
     assert site.get(resource, name).body["spec"] == spec
 
 
-def told(site: Site, resource: Resource, name: str, *statuses: Object) -> None:
+def told(site: RecordingClient, resource: Resource, name: str, *statuses: Object) -> None:
     """One status after the other, by a patch as a daemon sends it and by an update as a controller does."""
     for status in statuses:
         patched = site.patch(resource, name, {"status": status}, "status", fieldValidation="Strict")
@@ -228,7 +228,7 @@ def told(site: Site, resource: Resource, name: str, *statuses: Object) -> None:
         assert site.get(resource, name).body["status"] == status
 
 
-def changed(site: Site, resource: Resource, name: str, **fields: object) -> None:
+def changed(site: RecordingClient, resource: Resource, name: str, **fields: object) -> None:
     """A patch of the spec; all else stays."""
     spec = site.get(resource, name).body["spec"]
     reply = site.patch(resource, name, {"spec": fields}, fieldValidation="Strict")
@@ -237,7 +237,7 @@ def changed(site: Site, resource: Resource, name: str, **fields: object) -> None
 
 
 @contract
-def test_a_task_from_its_creation_to_its_end(site: Site) -> None:
+def test_a_task_from_its_creation_to_its_end(site: RecordingClient) -> None:
     stored(site, RUNS, "task", RUN_SPEC)
     told(site, RUNS, "task", {"phase": "Pending", "attempt": 1}, PLACED, STARTED)
     changed(site, RUNS, "task", cancelRequested=True)
@@ -246,20 +246,20 @@ def test_a_task_from_its_creation_to_its_end(site: Site) -> None:
 
 
 @contract
-def test_a_function_that_serves(site: Site) -> None:
+def test_a_function_that_serves(site: RecordingClient) -> None:
     stored(site, RUNS, "function", FUNCTION_SPEC)
     told(site, RUNS, "function", PLACED, {**SERVING, "endpoint": {}}, SERVING)
     changed(site, RUNS, "function", ttlSecondsAfterFinished=60)
 
 
 @contract
-def test_a_step_of_a_workflow(site: Site) -> None:
+def test_a_step_of_a_workflow(site: RecordingClient) -> None:
     stored(site, RUNS, "step", WORKFLOW_STEP_SPEC)
     told(site, RUNS, "step", PLACED, FINISHED)
 
 
 @contract
-def test_a_runtime(site: Site) -> None:
+def test_a_runtime(site: RecordingClient) -> None:
     stored(site, RUNTIMES, "python", RUNTIME_SPEC)
     told(
         site,
@@ -277,7 +277,7 @@ def test_a_runtime(site: Site) -> None:
 
 
 @contract
-def test_a_workspace(site: Site) -> None:
+def test_a_workspace(site: RecordingClient) -> None:
     stored(site, WORKSPACES, "notebooks", WORKSPACE_SPEC)
     bound = {
         "phase": "Bound",
@@ -309,7 +309,7 @@ def grown(value: Any) -> Any:
 
 
 @contract
-def test_fields_of_a_later_platform_are_kept_at_any_depth(site: Site) -> None:
+def test_fields_of_a_later_platform_are_kept_at_any_depth(site: RecordingClient) -> None:
     for resource, name, spec, status in (
         (RUNS, "task", RUN_SPEC, FINISHED),
         (RUNS, "function", FUNCTION_SPEC, SERVING),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from embedded.bodies import pod_body, run_body
 from realcluster.client import NAMESPACES, PODS, RUNS
-from tests.contract.recording_client import Site
+from tests.contract.recording_client import RecordingClient
 from tests.contract.stage import contract
 
 BODIES = (
@@ -28,14 +28,14 @@ WITHOUT_A_NAME = (BODIES[8], BODIES[9], BODIES[14])
 
 
 @contract
-def test_bodies_that_are_no_run(site: Site) -> None:
+def test_bodies_that_are_no_run(site: RecordingClient) -> None:
     for body in BODIES:
         refused = site.send("POST", site.path(RUNS), body)
         assert refused.status == (422 if body in WITHOUT_A_NAME else 400), body
 
 
 @contract
-def test_bodies_that_are_no_pod(site: Site) -> None:
+def test_bodies_that_are_no_pod(site: RecordingClient) -> None:
     for body in BODIES[:9]:
         refused = site.send("POST", site.path(PODS), body)
         assert refused.status == (422 if body in (b"null", b"{}") else 400), body
@@ -46,7 +46,7 @@ def test_bodies_that_are_no_pod(site: Site) -> None:
 
 
 @contract
-def test_an_object_of_another_name_than_the_path(site: Site) -> None:
+def test_an_object_of_another_name_than_the_path(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     site.made(RUNS, run_body("r2"))
     other = site.get(RUNS, "r2").body
@@ -59,7 +59,7 @@ def test_an_object_of_another_name_than_the_path(site: Site) -> None:
 
 
 @contract
-def test_media_types_of_bodies(site: Site) -> None:
+def test_media_types_of_bodies(site: RecordingClient) -> None:
     for kind in ("text/plain", "application/xml", "application/x-www-form-urlencoded"):
         refused = site.send("POST", site.path(RUNS), run_body(), content_type=kind)
         assert (refused.status, refused.reason) == (415, "UnsupportedMediaType")
@@ -69,7 +69,7 @@ def test_media_types_of_bodies(site: Site) -> None:
 
 
 @contract
-def test_media_types_of_answers(site: Site) -> None:
+def test_media_types_of_answers(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     for accept in ("text/html", "application/xml", "application/json;as=Table;v=v9;g=meta.k8s.io", "image/*"):
         for path in (site.path(RUNS), site.path(RUNS, "r1"), site.path(PODS)):
@@ -79,7 +79,7 @@ def test_media_types_of_answers(site: Site) -> None:
 
 
 @contract
-def test_methods_that_paths_do_not_have(site: Site) -> None:
+def test_methods_that_paths_do_not_have(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     for method, path in (
         ("PUT", site.path(RUNS)),
@@ -102,7 +102,7 @@ def test_methods_that_paths_do_not_have(site: Site) -> None:
 
 
 @contract
-def test_paths_that_lead_nowhere(site: Site) -> None:
+def test_paths_that_lead_nowhere(site: RecordingClient) -> None:
     for path in (
         "/nothing",
         "/api/v2",
@@ -126,7 +126,7 @@ def test_paths_that_lead_nowhere(site: Site) -> None:
 
 
 @contract
-def test_objects_that_are_not_there(site: Site) -> None:
+def test_objects_that_are_not_there(site: RecordingClient) -> None:
     for path in (
         site.path(RUNS, "none"),
         site.path(PODS, "none"),
@@ -141,14 +141,14 @@ def test_objects_that_are_not_there(site: Site) -> None:
 
 
 @contract
-def test_a_body_that_is_too_large(site: Site) -> None:
+def test_a_body_that_is_too_large(site: RecordingClient) -> None:
     padding = b" " * (3 * 1024 * 1024 + 1)
     reply = site.send("POST", site.path(RUNS), padding)
     assert reply.status == 413
 
 
 @contract
-def test_dry_runs(site: Site) -> None:
+def test_dry_runs(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     site.patch(RUNS, "r1", {"spec": {"cancelRequested": True}}, dryRun="All")
     site.send("DELETE", site.path(RUNS, "r1"), dryRun="All")
@@ -158,6 +158,6 @@ def test_dry_runs(site: Site) -> None:
 
 
 @contract
-def test_health(site: Site) -> None:
+def test_health(site: RecordingClient) -> None:
     for path in ("/healthz", "/livez", "/readyz"):
         assert site.send("GET", path, accept="*/*").body == "ok"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from embedded.bodies import event_body, pod_body, run_body
 from realcluster.client import EVENTS, OLD_EVENTS, PODS, RUNS
-from tests.contract.recording_client import Site
+from tests.contract.recording_client import RecordingClient
 from tests.contract.stage import contract
 
 BY_LABELS = {
@@ -64,28 +64,28 @@ BAD_FIELDS = (
 )
 
 
-def three(site: Site) -> None:
+def three(site: RecordingClient) -> None:
     site.made(RUNS, run_body("r1", labels={"cohort": "a", "team": "x"}))
     site.made(RUNS, run_body("r2", labels={"cohort": "b"}))
     site.made(RUNS, run_body("r3", labels={"size": "7"}))
 
 
 @contract
-def test_label_selectors(site: Site) -> None:
+def test_label_selectors(site: RecordingClient) -> None:
     three(site)
     for selector, names in BY_LABELS.items():
         assert site.list(RUNS, labelSelector=selector).names == names, selector
 
 
 @contract
-def test_bad_label_selectors(site: Site) -> None:
+def test_bad_label_selectors(site: RecordingClient) -> None:
     for selector in BAD_LABELS:
         site.list(RUNS, labelSelector=selector)
     site.list(PODS, labelSelector="a in b")
 
 
 @contract
-def test_field_selectors_of_runs(site: Site) -> None:
+def test_field_selectors_of_runs(site: RecordingClient) -> None:
     three(site)
     for selector, names in {
         "metadata.name=r2": ["r2"],
@@ -103,14 +103,14 @@ def test_field_selectors_of_runs(site: Site) -> None:
 
 
 @contract
-def test_bad_field_selectors(site: Site) -> None:
+def test_bad_field_selectors(site: RecordingClient) -> None:
     for selector in BAD_FIELDS:
         site.list(RUNS, fieldSelector=selector)
         site.list(PODS, fieldSelector=selector)
 
 
 @contract
-def test_field_selectors_of_pods(site: Site) -> None:
+def test_field_selectors_of_pods(site: RecordingClient) -> None:
     site.made(PODS, pod_body("a", spec={"nodeName": "node-1"}))
     site.made(PODS, pod_body("b", spec={"restartPolicy": "Never"}))
     site.patch(PODS, "a", {"status": {"phase": "Running"}}, "status")
@@ -127,7 +127,7 @@ def test_field_selectors_of_pods(site: Site) -> None:
 
 
 @contract
-def test_field_selectors_of_events(site: Site) -> None:
+def test_field_selectors_of_events(site: RecordingClient) -> None:
     regarding = {
         "kind": "Run",
         "namespace": site.namespace,

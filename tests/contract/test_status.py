@@ -5,12 +5,12 @@ from __future__ import annotations
 from embedded.bodies import pod_body, run_body
 from kruntimes_core.testing import condition_object
 from realcluster.client import PODS, RUNS, RUNTIMES, WORKSPACES
-from tests.contract.recording_client import Site
+from tests.contract.recording_client import RecordingClient
 from tests.contract.stage import contract
 
 
 @contract
-def test_a_put_of_the_status_changes_nothing_else(site: Site) -> None:
+def test_a_put_of_the_status_changes_nothing_else(site: RecordingClient) -> None:
     run = site.made(RUNS, run_body(labels={"a": "b"}))
     run["metadata"] |= {"labels": {"c": "d"}, "annotations": {"x": "y"}, "finalizers": ["example.com/f"]}
     spec = {**run["spec"], "runtime": "other", "cancelRequested": True}
@@ -22,7 +22,7 @@ def test_a_put_of_the_status_changes_nothing_else(site: Site) -> None:
 
 
 @contract
-def test_a_status_is_patched_in_every_form(site: Site) -> None:
+def test_a_status_is_patched_in_every_form(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     assert site.status_of("r1", {"phase": "Pending", "message": "waiting"}).status == 200
     site.status_of("r1", {"message": None, "conditions": [condition_object("Scheduled")]})
@@ -39,7 +39,7 @@ def test_a_status_is_patched_in_every_form(site: Site) -> None:
 
 
 @contract
-def test_defaults_and_pruning_of_a_status(site: Site) -> None:
+def test_defaults_and_pruning_of_a_status(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     assert site.status_of("r1", {"surprise": 1}).body["status"] == {"phase": "Pending", "surprise": 1}
     assert site.status_of("r1", {}).status == 200
@@ -52,7 +52,7 @@ NEEDED = [f"status.conditions[0].{name}" for name in ("status", "reason", "messa
 
 
 @contract
-def test_statuses_that_are_refused(site: Site) -> None:
+def test_statuses_that_are_refused(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     for status, fields in (
         ({"phase": "Gone"}, ["status.phase", "<nil>"]),
@@ -72,7 +72,7 @@ def test_statuses_that_are_refused(site: Site) -> None:
 
 
 @contract
-def test_a_metadata_change_beside_the_status_of_a_pod(site: Site) -> None:
+def test_a_metadata_change_beside_the_status_of_a_pod(site: RecordingClient) -> None:
     pod = site.made(PODS, pod_body())
     changed = site.patch(
         PODS, "py-0", {"metadata": {"labels": {"x": "y"}}, "status": {"phase": "Running"}}, "status"
@@ -85,7 +85,7 @@ def test_a_metadata_change_beside_the_status_of_a_pod(site: Site) -> None:
 
 
 @contract
-def test_a_pods_heartbeat(site: Site) -> None:
+def test_a_pods_heartbeat(site: RecordingClient) -> None:
     site.made(PODS, pod_body())
     beat = {"type": "kruntimes.io/RuntimedReady", "status": "True", "lastProbeTime": "2001-02-03T04:05:06Z"}
     for patch in (
@@ -96,7 +96,7 @@ def test_a_pods_heartbeat(site: Site) -> None:
 
 
 @contract
-def test_subresources_that_are_not_there(site: Site) -> None:
+def test_subresources_that_are_not_there(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     for path in (
         site.path(RUNS, "r1", "scale"),

@@ -13,7 +13,7 @@ from realcluster.client import (
     RUNTIMES,
     WORKSPACES,
 )
-from tests.contract.recording_client import METADATA, METADATA_LIST, TABLE, Site
+from tests.contract.recording_client import METADATA, METADATA_LIST, TABLE, RecordingClient
 from tests.contract.stage import contract
 
 
@@ -22,7 +22,7 @@ def columns(table: dict[str, list[dict[str, str]]]) -> list[str]:
 
 
 @contract
-def test_a_table_of_runs(site: Site) -> None:
+def test_a_table_of_runs(site: RecordingClient) -> None:
     assert site.send("GET", site.path(RUNS), accept=TABLE).body["rows"] == []
     site.made(RUNS, run_body("a", labels={"cohort": "x"}))
     site.made(RUNS, run_body("b"))
@@ -35,7 +35,7 @@ def test_a_table_of_runs(site: Site) -> None:
 
 
 @contract
-def test_tables_in_pages_and_with_whole_objects(site: Site) -> None:
+def test_tables_in_pages_and_with_whole_objects(site: RecordingClient) -> None:
     for name in ("a", "b", "c"):
         site.made(RUNS, run_body(name))
     page = site.send("GET", site.path(RUNS), accept=TABLE, limit=2).body
@@ -46,7 +46,7 @@ def test_tables_in_pages_and_with_whole_objects(site: Site) -> None:
 
 
 @contract
-def test_tables_of_other_custom_resources(site: Site) -> None:
+def test_tables_of_other_custom_resources(site: RecordingClient) -> None:
     site.made(WORKSPACES, workspace_body())
     template = {"metadata": {}, "spec": {"containers": [{"name": "runtime", "image": "a:1"}]}}
     runtime = {
@@ -61,7 +61,7 @@ def test_tables_of_other_custom_resources(site: Site) -> None:
 
 
 @contract
-def test_a_table_of_pods(site: Site) -> None:
+def test_a_table_of_pods(site: RecordingClient) -> None:
     site.made(PODS, pod_body("a"))
     site.made(PODS, pod_body("b", spec={"nodeName": "node-1"}))
     ready = {"type": "Ready", "status": "True"}
@@ -100,7 +100,7 @@ def test_a_table_of_pods(site: Site) -> None:
 
 
 @contract
-def test_tables_of_built_in_kinds(site: Site) -> None:
+def test_tables_of_built_in_kinds(site: RecordingClient) -> None:
     site.made(LEASES, lease_body(holderIdentity="a"))
     regarding = {
         "kind": "Run",
@@ -116,7 +116,7 @@ def test_tables_of_built_in_kinds(site: Site) -> None:
 
 
 @contract
-def test_metadata_alone(site: Site) -> None:
+def test_metadata_alone(site: RecordingClient) -> None:
     site.made(RUNS, run_body(labels={"a": "b"}))
     site.made(PODS, pod_body())
     for resource, name in ((RUNS, "r1"), (PODS, "py-0")):
@@ -131,7 +131,7 @@ def test_metadata_alone(site: Site) -> None:
 
 
 @contract
-def test_answers_to_writes_in_other_forms(site: Site) -> None:
+def test_answers_to_writes_in_other_forms(site: RecordingClient) -> None:
     for accept, name in ((TABLE, "a"), (METADATA, "b")):
         made = site.send("POST", site.path(RUNS), run_body(name), accept=accept)
         assert made.status == 201
@@ -148,7 +148,7 @@ def test_answers_to_writes_in_other_forms(site: Site) -> None:
 
 
 @contract
-def test_forms_that_fall_back(site: Site) -> None:
+def test_forms_that_fall_back(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     for accept in (
         f"{TABLE},application/json",

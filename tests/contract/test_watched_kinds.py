@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from realcluster.client import PATCHES, Object, Resource
-from tests.contract.recording_client import TABLE, Site
+from tests.contract.recording_client import TABLE, RecordingClient
 from tests.contract.stage import contract
 
 NODES, CONFIG_MAPS = Resource("", "v1", "nodes"), Resource("", "v1", "configmaps")
@@ -14,7 +14,7 @@ def config_map(**fields: object) -> Object:
 
 
 @contract
-def test_a_node_is_labelled_cordoned_and_deleted(site: Site) -> None:
+def test_a_node_is_labelled_cordoned_and_deleted(site: RecordingClient) -> None:
     name = site.namespace
     path = NODES.path(None, name)
     labels = {"node-role.kubernetes.io/worker": ""}
@@ -36,7 +36,7 @@ def test_a_node_is_labelled_cordoned_and_deleted(site: Site) -> None:
 
 
 @contract
-def test_a_config_map_is_changed_until_it_is_immutable(site: Site) -> None:
+def test_a_config_map_is_changed_until_it_is_immutable(site: RecordingClient) -> None:
     site.made(CONFIG_MAPS, config_map(data={"a": "1"}, binaryData={"b": "AAE="}))
     assert site.send("GET", site.path(CONFIG_MAPS), accept=TABLE).body["rows"][0]["cells"][1] == 2
     assert "data" not in site.patch(CONFIG_MAPS, "c", {"data": {"a": None}}, kind="strategic").body
@@ -47,7 +47,7 @@ def test_a_config_map_is_changed_until_it_is_immutable(site: Site) -> None:
 
 
 @contract
-def test_config_maps_that_are_refused(site: Site) -> None:
+def test_config_maps_that_are_refused(site: RecordingClient) -> None:
     for body in (
         config_map(data={"on": True}),
         config_map(binaryData={"a": "?"}),

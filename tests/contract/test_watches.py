@@ -7,12 +7,12 @@ from typing import Any
 
 from embedded.bodies import event_body, lease_body, pod_body, run_body
 from realcluster.client import EVENTS, JSON, LEASES, OLD_EVENTS, PODS, RUNS
-from tests.contract.recording_client import METADATA, TABLE, Site
+from tests.contract.recording_client import METADATA, TABLE, RecordingClient
 from tests.contract.stage import contract
 
 
 @contract
-def test_a_watch_goes_on_from_a_version(site: Site) -> None:
+def test_a_watch_goes_on_from_a_version(site: RecordingClient) -> None:
     version = site.made(RUNS, run_body("before"))["metadata"]["resourceVersion"]
     site.made(RUNS, run_body())
     site.status_of("r1", {"phase": "Running"})
@@ -23,7 +23,7 @@ def test_a_watch_goes_on_from_a_version(site: Site) -> None:
 
 
 @contract
-def test_a_watch_tells_what_happens(site: Site) -> None:
+def test_a_watch_tells_what_happens(site: RecordingClient) -> None:
     with site.watching(RUNS, resourceVersion=site.list(RUNS).version) as watch:
         site.made(RUNS, run_body())
         assert watch.take(1) == [("ADDED", "r1")]
@@ -35,7 +35,7 @@ def test_a_watch_tells_what_happens(site: Site) -> None:
 
 
 @contract
-def test_a_watch_without_a_version_begins_with_what_is_there(site: Site) -> None:
+def test_a_watch_without_a_version_begins_with_what_is_there(site: RecordingClient) -> None:
     site.made(RUNS, run_body("a"))
     site.made(RUNS, run_body("b"))
     assert sorted(site.watched(RUNS, 2)) == [("ADDED", "a"), ("ADDED", "b")]
@@ -43,7 +43,7 @@ def test_a_watch_without_a_version_begins_with_what_is_there(site: Site) -> None
 
 
 @contract
-def test_objects_come_into_a_selection_and_leave_it(site: Site) -> None:
+def test_objects_come_into_a_selection_and_leave_it(site: RecordingClient) -> None:
     version = site.made(RUNS, run_body())["metadata"]["resourceVersion"]
     for value in ("in", "in", "out", "in"):
         site.patch(RUNS, "r1", {"metadata": {"labels": {"is": value, "was": value}}})
@@ -55,7 +55,7 @@ def test_objects_come_into_a_selection_and_leave_it(site: Site) -> None:
 
 
 @contract
-def test_a_selection_by_fields_is_left_too(site: Site) -> None:
+def test_a_selection_by_fields_is_left_too(site: RecordingClient) -> None:
     version = site.made(PODS, pod_body())["metadata"]["resourceVersion"]
     for phase in ("Running", "Failed", "Running"):
         site.patch(PODS, "py-0", {"status": {"phase": phase}}, "status")
@@ -70,7 +70,7 @@ def test_a_selection_by_fields_is_left_too(site: Site) -> None:
 
 
 @contract
-def test_a_deletion_in_two_steps_is_told_in_two(site: Site) -> None:
+def test_a_deletion_in_two_steps_is_told_in_two(site: RecordingClient) -> None:
     version = site.made(RUNS, run_body(finalizers=["example.com/a"]))["metadata"]["resourceVersion"]
     site.delete(RUNS, "r1")
     site.patch(RUNS, "r1", {"metadata": {"finalizers": None}})
@@ -79,7 +79,7 @@ def test_a_deletion_in_two_steps_is_told_in_two(site: Site) -> None:
 
 
 @contract
-def test_deletions_of_pods_are_told(site: Site) -> None:
+def test_deletions_of_pods_are_told(site: RecordingClient) -> None:
     version = site.made(PODS, pod_body("a"))["metadata"]["resourceVersion"]
     site.delete(PODS, "a")
     site.made(PODS, pod_body("b", spec={"nodeName": "node-1"}))
@@ -92,7 +92,7 @@ def test_deletions_of_pods_are_told(site: Site) -> None:
 
 
 @contract
-def test_events_and_leases_are_watched(site: Site) -> None:
+def test_events_and_leases_are_watched(site: RecordingClient) -> None:
     regarding = {"kind": "Run", "namespace": site.namespace, "name": "r1"}
     before = site.made(LEASES, lease_body("l0"))["metadata"]["resourceVersion"]
     lease = site.made(LEASES, lease_body())
@@ -106,14 +106,14 @@ def test_events_and_leases_are_watched(site: Site) -> None:
 
 
 @contract
-def test_a_watch_ends_in_time(site: Site) -> None:
+def test_a_watch_ends_in_time(site: RecordingClient) -> None:
     version = site.made(RUNS, run_body())["metadata"]["resourceVersion"]
     with site.watching(RUNS, resourceVersion=version, timeoutSeconds=1) as watch:
         assert watch.rest() == []
 
 
 @contract
-def test_bookmarks_in_all_forms(site: Site) -> None:
+def test_bookmarks_in_all_forms(site: RecordingClient) -> None:
     run, pod = site.made(RUNS, run_body("r0")), site.made(PODS, pod_body("p0"))
     query = {"resourceVersion": pod["metadata"]["resourceVersion"], "allowWatchBookmarks": "true"}
     forms = [(RUNS, JSON), (RUNS, METADATA), (RUNS, TABLE), (PODS, JSON), (PODS, METADATA), (PODS, TABLE)]
@@ -130,7 +130,7 @@ def test_bookmarks_in_all_forms(site: Site) -> None:
 
 
 @contract
-def test_a_list_by_watch(site: Site) -> None:
+def test_a_list_by_watch(site: RecordingClient) -> None:
     site.made(RUNS, run_body("a"))
     site.made(RUNS, run_body("b"))
     query: dict[str, Any] = {
@@ -147,14 +147,14 @@ def test_a_list_by_watch(site: Site) -> None:
 
 
 @contract
-def test_a_version_that_is_too_old(site: Site) -> None:
+def test_a_version_that_is_too_old(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     with site.watching(RUNS, resourceVersion="1", timeoutSeconds=1) as watch:
         watch.rest()
 
 
 @contract
-def test_watches_in_other_forms(site: Site) -> None:
+def test_watches_in_other_forms(site: RecordingClient) -> None:
     version = site.made(RUNS, run_body("r0"))["metadata"]["resourceVersion"]
     site.made(RUNS, run_body())
     site.gone(RUNS, "r1")
@@ -164,7 +164,7 @@ def test_watches_in_other_forms(site: Site) -> None:
 
 
 @contract
-def test_watches_that_are_refused(site: Site) -> None:
+def test_watches_that_are_refused(site: RecordingClient) -> None:
     for status, query in (
         (500, {"resourceVersion": "now"}),
         (400, {"labelSelector": "a in b"}),
@@ -180,7 +180,7 @@ def test_watches_that_are_refused(site: Site) -> None:
 
 
 @contract
-def test_a_watch_of_one_object_by_its_old_path(site: Site) -> None:
+def test_a_watch_of_one_object_by_its_old_path(site: RecordingClient) -> None:
     site.made(RUNS, run_body("other"))
     site.made(RUNS, run_body())
     path = RUNS.path(None).replace("/runs", f"/watch/namespaces/{site.namespace}/runs/r1")

@@ -15,7 +15,7 @@ from realcluster.servers import Cluster
 _RESTRICTED = {f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn")}
 
 
-class Site:
+class AdminKubectl:
     """kubectl on a cluster, as its administrator."""
 
     def __init__(self, cluster: Cluster, kubectl: str) -> None:

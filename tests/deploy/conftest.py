@@ -13,7 +13,7 @@ from programs import HELM
 from realcluster.access import install_crds
 from realcluster.fixtures import cluster, kubectl, namespace
 from realcluster.servers import Cluster, running_cluster
-from tests.deploy.admin_kubectl import Site
+from tests.deploy.admin_kubectl import AdminKubectl
 from tests.deploy.image import Image
 from tests.deploy.scratch import Builder
 
@@ -43,9 +43,9 @@ def image(tmp_path_factory: pytest.TempPathFactory) -> Image:
 
 
 @pytest.fixture(scope="session")
-def site(cluster: Cluster, kubectl: str) -> Site:
+def site(cluster: Cluster, kubectl: str) -> AdminKubectl:
     """An API server with all that the sets of values ask for."""
-    site = Site(cluster, kubectl)
+    site = AdminKubectl(cluster, kubectl)
     operator = Path(__file__).with_name("data") / "monitor.yaml"
     for crd in yaml.safe_load_all(operator.read_text()):
         site.install_crd(crd)
@@ -56,7 +56,7 @@ def site(cluster: Cluster, kubectl: str) -> Site:
 
 
 @pytest.fixture
-def place(site: Site, namespace: str) -> str:
+def place(site: AdminKubectl, namespace: str) -> str:
     """A namespace of the test's own, for restricted Pods alone."""
     site.have_namespace(namespace, restricted=True)
     return namespace

@@ -17,7 +17,7 @@ import pytest
 
 from deployment.chart import Rendered, render
 from kruntimes_core.cluster.observability.metrics import PREFIX
-from tests.deploy.admin_kubectl import Site
+from tests.deploy.admin_kubectl import AdminKubectl
 
 RESOLVE = socket.getaddrinfo
 SERVICE = "kruntimes-scheduler.kruntimes-system.svc"
@@ -137,7 +137,7 @@ def test_it_gives_up_with_what_was_wrong(
 
 
 @pytest.mark.xdist_group("cluster")
-def test_a_scheduler_that_runs_passes(site: Site, place: str, tmp_path: Path) -> None:
+def test_a_scheduler_that_runs_passes(site: AdminKubectl, place: str, tmp_path: Path) -> None:
     rendered = render({"replicas": 1, "leaderElection": {"enabled": False}}, release=place, namespace=place)
     site.apply(rendered.objects)
     with site.started(rendered, tmp_path) as scheduler:

@@ -8,7 +8,7 @@ import pytest
 
 from deployment.chart import MANIFESTS, NAMESPACE, Object, Release, Rendered, render
 from realcluster.client import CRDS, PODS, Resource
-from tests.deploy.admin_kubectl import Site
+from tests.deploy.admin_kubectl import AdminKubectl
 
 pytestmark = pytest.mark.xdist_group("cluster")
 
@@ -21,14 +21,14 @@ def pod_of(rendered: Rendered) -> Object:
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": rendered.pod["spec"]}
 
 
-def test_it_takes_every_object(site: Site, place: str, values: dict[str, Any]) -> None:
+def test_it_takes_every_object(site: AdminKubectl, place: str, values: dict[str, Any]) -> None:
     rendered = render(values, release=place, namespace=place)
     site.apply(rendered.objects)
     name = rendered.one("Deployment")["metadata"]["name"]
     assert site.cluster.client().get(DEPLOYMENTS, name, place).status == 200
 
 
-def test_a_restricted_namespace_takes_the_pod(site: Site, place: str, values: dict[str, Any]) -> None:
+def test_a_restricted_namespace_takes_the_pod(site: AdminKubectl, place: str, values: dict[str, Any]) -> None:
     pod = pod_of(render(values, release=place, namespace=place))
     answer = site.cluster.client().create(PODS, pod, place)
     assert answer.status == 201, answer
@@ -39,7 +39,7 @@ def test_a_restricted_namespace_takes_the_pod(site: Site, place: str, values: di
     "setting", ["allowPrivilegeEscalation", "capabilities"], ids=["escalation", "capabilities"]
 )
 def test_a_restricted_namespace_refuses_a_pod_that_asks_for_more(
-    site: Site, place: str, container: str, setting: str
+    site: AdminKubectl, place: str, container: str, setting: str
 ) -> None:
     pod = pod_of(render({"plugins": {"requirements": "a==1"}}, release=place, namespace=place))
     del pod["spec"][container][0]["securityContext"][setting]
@@ -48,7 +48,7 @@ def test_a_restricted_namespace_refuses_a_pod_that_asks_for_more(
     assert 'violates PodSecurity "restricted' in answer.body["message"]
 
 
-def test_the_plain_manifests_are_applied_as_they_are(site: Site) -> None:
+def test_the_plain_manifests_are_applied_as_they_are(site: AdminKubectl) -> None:
     site.kubectl(
         "apply", "--server-side", "--validate=strict", "--force-conflicts", f"--kustomize={MANIFESTS}"
     )
@@ -56,7 +56,7 @@ def test_the_plain_manifests_are_applied_as_they_are(site: Site) -> None:
     assert there.body["spec"]["replicas"] == 2
 
 
-def test_helm_installs_upgrades_and_removes_it(site: Site, place: str) -> None:
+def test_helm_installs_upgrades_and_removes_it(site: AdminKubectl, place: str) -> None:
     client, release = site.cluster.client(), Release(site.cluster.kubeconfig, place, place)
     name = f"{place}-kruntimes-scheduler-host"
 

@@ -15,7 +15,7 @@ import pytest
 from deployment.chart import NAMESPACE, Object, render
 from realcluster.client import PODS, RUNS, Client
 from realcluster.workload import Workload, now_text, workload_in
-from tests.deploy.admin_kubectl import Site
+from tests.deploy.admin_kubectl import AdminKubectl
 from tests.docs.pages import Block, blocks_of, page
 
 pytestmark = pytest.mark.xdist_group("cluster")
@@ -53,7 +53,7 @@ def event(namespace: str, reason: str, run: str, note: str) -> Object:
 
 
 @pytest.fixture(scope="module")
-def wrong(site: Site) -> Iterator[None]:
+def wrong(site: AdminKubectl) -> Iterator[None]:
     """A cluster in which everything is wrong that a runbook is about."""
     client = site.cluster.client()
     site.apply(render().installed)
@@ -121,7 +121,7 @@ ANSWERS = {
 
 
 @pytest.fixture
-def shell(site: Site, kubectl: str, tmp_path: Path) -> Callable[[str], str]:
+def shell(site: AdminKubectl, kubectl: str, tmp_path: Path) -> Callable[[str], str]:
     """Type something into a shell that has kubectl and kruntimes."""
     (tmp_path / "kubectl").symlink_to(kubectl)
     path = f"{tmp_path}:{Path(sys.executable).parent}:{os.environ['PATH']}"

@@ -12,7 +12,7 @@ from deployment.chart import render
 from realcluster.client import LEASES
 from realcluster.scheduler import COMMAND
 from realcluster.workload import placed, workload_in
-from tests.deploy.admin_kubectl import Site
+from tests.deploy.admin_kubectl import AdminKubectl
 from tests.deploy.image import Image
 
 pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(600)]
@@ -23,7 +23,7 @@ Works = Callable[[dict[str, Any], Sequence[str]], None]
 
 
 @pytest.fixture
-def works(site: Site, place: str, tmp_path: Path) -> Works:
+def works(site: AdminKubectl, place: str, tmp_path: Path) -> Works:
     """Apply the chart with some values, start its host, and let it place a Run in each namespace."""
 
     def check(values: dict[str, Any], program: Sequence[str]) -> None:
@@ -55,7 +55,9 @@ def test_it_does_so_in_its_image_as_another_user_and_writes_no_file(works: Works
     works({}, image.process(*image.entry_point))
 
 
-def test_a_dry_run_reads_with_rights_to_read_and_reports(site: Site, place: str, tmp_path: Path) -> None:
+def test_a_dry_run_reads_with_rights_to_read_and_reports(
+    site: AdminKubectl, place: str, tmp_path: Path
+) -> None:
     rendered, client = render({"dryRun": True}, release=place, namespace=place), site.cluster.client()
     site.apply(rendered.objects)
     with site.started(rendered, tmp_path) as scheduler, workload_in(client, TEAMS[0]) as work:

@@ -22,7 +22,7 @@ from realcluster.scheduler import Scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed, workload_in
 from tests.contract import test_platform_objects as platform
-from tests.deploy.admin_kubectl import Site
+from tests.deploy.admin_kubectl import AdminKubectl
 from tests.deploy.image import Image
 from tests.deploy.reader import GUIDE, PLATFORM_CHART, follow
 
@@ -35,7 +35,7 @@ NEVER_BOUND = {"phase": "Pending", "conditions": [platform.condition("Bound", "F
 class Walk:
     """A cluster with the platform's release `kruntimes`, and a reader of the guide."""
 
-    def __init__(self, site: Site, environment: dict[str, str], folder: Path) -> None:
+    def __init__(self, site: AdminKubectl, environment: dict[str, str], folder: Path) -> None:
         self.site, self._environment, self._folder = site, environment, folder
         self.client = site.cluster.client()
         self.release = Release(site.cluster.kubeconfig, NAMESPACE, "kruntimes", PLATFORM_CHART)
@@ -74,7 +74,7 @@ class Walk:
 
 @pytest.fixture
 def walk(untouched: Cluster, kubectl: str, environment: dict[str, str], tmp_path: Path) -> Walk:
-    return Walk(Site(untouched, kubectl), environment, tmp_path)
+    return Walk(AdminKubectl(untouched, kubectl), environment, tmp_path)
 
 
 def create(work: Workload, resource: Resource, name: str, spec: Object) -> None:

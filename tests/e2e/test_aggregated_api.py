@@ -14,7 +14,7 @@ from realcluster.access import RULES
 from realcluster.client import Resource
 from realcluster.scheduler import COMMAND, STEADY
 from realcluster.workload import placed
-from tests.cli.plugin_folder import Site
+from tests.cli.plugin_folder import PluginFolder
 from tests.e2e.test_plugin_watches import mentioning
 
 API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")
@@ -92,7 +92,7 @@ def test_runs_wait_until_the_metrics_api_is_installed_and_available(
     cluster, work, start, service_account, tmp_path
 ):
     client, account, up = cluster.client(), service_account(RULES), Event()
-    site = Site(tmp_path / "site")
+    site = PluginFolder(tmp_path / "site")
     site.install("acme", {"Measured": PLUGIN.replace("NAMESPACE", work.namespace)})
     configuration = tmp_path / "measured.yaml"
     configuration.write_text(f"{STEADY}\nplugins: {{enabled: [Measured]}}\n")

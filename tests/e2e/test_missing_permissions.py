@@ -34,7 +34,7 @@ LONGEST_SECONDS = 30
 
 
 @dataclass
-class Site:
+class RestrictedScheduler:
     """One scheduler, which outlives all tests of a process: nothing here is mended by a restart."""
 
     cluster: Cluster
@@ -69,7 +69,7 @@ class Site:
 
 
 @pytest.fixture(scope="module")
-def site(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+def site(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[RestrictedScheduler]:
     namespace = make_namespace(cluster.client())
     account = make_service_account(cluster, namespace, [*RULES, *ELECTING_RULES])
     folder = tmp_path_factory.mktemp("scheduler")
@@ -82,26 +82,26 @@ def site(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator
         scheduler.says("deciding")
         work = running.enter_context(workload_in(cluster.client(), namespace))
         work.pod("py-0")
-        yield Site(cluster, account, proxy, scheduler, work)
+        yield RestrictedScheduler(cluster, account, proxy, scheduler, work)
 
 
 # What makes the scheduler use a right
 
 
-def watch_again(site: Site, right: Permission) -> None:
+def watch_again(site: RestrictedScheduler, right: Permission) -> None:
     site.proxy.streams(right.resource).cut()
 
 
-def list_again(site: Site, right: Permission) -> None:
+def list_again(site: RestrictedScheduler, right: Permission) -> None:
     site.proxy.disturb(Match("watch", right.resource), Fault(forwarded=False, answer=status(410, "Expired")))
     site.proxy.streams(right.resource).cut()
 
 
-def bind(site: Site, right: Permission) -> None:
+def bind(site: RestrictedScheduler, right: Permission) -> None:
     site.work.run("to-bind")
 
 
-def doubt(site: Site, right: Permission) -> None:
+def doubt(site: RestrictedScheduler, right: Permission) -> None:
     """A bind whose answer is lost, while no watch tells of it."""
     site.work.run("doubtful", runtime="js")
     site.work.wait_for("doubtful", lambda now: "message" in now)
@@ -110,27 +110,27 @@ def doubt(site: Site, right: Permission) -> None:
     site.work.pod("js-0", runtime="js")
 
 
-def announce(site: Site, right: Permission) -> None:
+def announce(site: RestrictedScheduler, right: Permission) -> None:
     """Another Run waits for long, and then for longer."""
     site.work.run(f"waits-{next(site.numbers)}", runtime="none")
 
 
-def renew(site: Site, right: Permission) -> None:
+def renew(site: RestrictedScheduler, right: Permission) -> None:
     """It is due at any time."""
 
 
-def look(site: Site, right: Permission) -> None:
+def look(site: RestrictedScheduler, right: Permission) -> None:
     """Somebody else wrote the Lease: the leader has to read it."""
     labels = {"metadata": {"labels": {"seen": "yes"}}}
     assert site.cluster.client().patch(LEASES, LEASE, labels, site.work.namespace).status == 200
 
 
-def create(site: Site, right: Permission) -> None:
+def create(site: RestrictedScheduler, right: Permission) -> None:
     """There is no Lease any more."""
     assert site.cluster.client().delete(LEASES, LEASE, site.work.namespace).status == 200
 
 
-USES: dict[str, Callable[[Site, Permission], None]] = {
+USES: dict[str, Callable[[RestrictedScheduler, Permission], None]] = {
     "get runs.kruntimes.io": doubt,
     "patch runs/status.kruntimes.io": bind,
     "create events.events.k8s.io": announce,
@@ -141,17 +141,19 @@ USES: dict[str, Callable[[Site, Permission], None]] = {
 }
 
 
-def use(site: Site, right: Permission) -> None:
+def use(site: RestrictedScheduler, right: Permission) -> None:
     named = USES.get(f"{right.verb} {right.title}")
     (named or {"list": list_again, "watch": watch_again}[right.verb])(site, right)
 
 
-def said_since(site: Site, count: int, text: str) -> bool:
+def said_since(site: RestrictedScheduler, count: int, text: str) -> bool:
     return any(text in line["message"] for line in site.scheduler.lines[count:])
 
 
 @pytest.mark.parametrize("right", REQUIRED, ids=[f"{right.verb} {right.title}" for right in REQUIRED])
-def test_a_right_that_is_taken_is_named_until_it_is_given_again(site: Site, right: Permission) -> None:
+def test_a_right_that_is_taken_is_named_until_it_is_given_again(
+    site: RestrictedScheduler, right: Permission
+) -> None:
     site.grant()
     site.scheduler.wait_until(lambda: site.checks().endswith("\nok\n"), LONGEST_SECONDS)
     said = len(site.scheduler.lines)

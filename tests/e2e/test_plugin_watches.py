@@ -9,7 +9,7 @@ from realcluster.access import RULES, install_crds
 from realcluster.client import Resource
 from realcluster.scheduler import COMMAND, STEADY
 from realcluster.workload import placed
-from tests.cli.plugin_folder import Site
+from tests.cli.plugin_folder import PluginFolder
 from timed import TIMED
 
 NODES = Resource("", "v1", "nodes")
@@ -64,7 +64,7 @@ def test_runs_wait_for_permission_resource_and_label_and_go_on_without_a_restart
     cluster, work, start, service_account, tmp_path
 ):
     client, account, node = cluster.client(), service_account(RULES), f"node-{work.namespace}"
-    site = Site(tmp_path / "site")
+    site = PluginFolder(tmp_path / "site")
     site.install("acme", {"Racks": PLUGIN.replace("NAMESPACE", work.namespace)})
     assert client.create(NODES, {"metadata": {"name": node}}).status == 201
     for runtime in ("py", "torch", "racked"):

@@ -30,7 +30,7 @@ from realcluster.access import CRDS, RULES, install_crds
 from realcluster.client import Resource
 from realcluster.scheduler import COMMAND, STEADY
 from realcluster.workload import placed
-from tests.cli.plugin_folder import Site
+from tests.cli.plugin_folder import PluginFolder
 
 EXAMPLES = Path(__file__).parents[2] / "docs/examples/watches"
 NOT_FIRST = '''
@@ -244,7 +244,7 @@ def in_scheduler(request):
     for name, one in zip(PODS, measured(PODS), strict=True):
         work.pod(name, SLOTS)
         assert work.client.create(METRICS, one, work.namespace).status == 201
-    site = Site(Path("site").absolute())
+    site = PluginFolder(Path("site").absolute())
     site.install("acme", SOURCES)
     rules = [*RULES, {"apiGroups": [METRICS.group], "resources": ["pods"], "verbs": ["list", "watch"]}]
     scheduler = start(

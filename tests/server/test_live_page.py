@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from virtual.live_page import text_of, view
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.framework.configuration import Configuration, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
@@ -25,8 +25,8 @@ def events(live: LivePage, name: str, **query: str) -> AsyncGenerator[str, None]
     return content[0]
 
 
-def in_cluster(scene: Callable[[Site], Awaitable[None]]) -> None:
-    async def populated(site: Site) -> None:
+def in_cluster(scene: Callable[[SchedulerCluster], Awaitable[None]]) -> None:
+    async def populated(site: SchedulerCluster) -> None:
         site.pod("py-10", capacity={"cpu": "1500m"})
         site.pod("py-2", runs=4, node="Rack-7")
         site.pod("sql-0", runtime="sql", namespace="other", ready=False)
@@ -64,7 +64,7 @@ def in_cluster(scene: Callable[[Site], Awaitable[None]]) -> None:
     ],
 )
 def test_the_address_filters_and_sorts(address: str, names: str) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         rows = (await view(site, address)).partition("<tbody>")[2].partition("</tbody>")[0]
         assert re.findall(r">([\w-]+)</a>", rows) == names.split()
 
@@ -86,14 +86,14 @@ def test_the_address_filters_and_sorts(address: str, names: str) -> None:
     ],
 )
 def test_what_a_view_says(address: str, text: str) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         assert text in text_of(await view(site, address))
 
     in_cluster(scene)
 
 
 def test_groups_of_one_reason_share_a_row_until_they_are_asked_for() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         for cpu in (10, 11):
             site.run(f"larger-{cpu}", requests={"cpu": cpu})
         await site.passes(1)
@@ -109,7 +109,7 @@ def test_groups_of_one_reason_share_a_row_until_they_are_asked_for() -> None:
 
 
 def test_a_drained_pod_shows_its_heartbeat_and_the_runs_that_are_left() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.stop_beating()
         site.pod("go-0", runtime="go", runs=4, annotations={"kruntimes.io/unschedulable": "true"})
         for name in ("b", "a"):
@@ -127,7 +127,7 @@ def test_a_drained_pod_shows_its_heartbeat_and_the_runs_that_are_left() -> None:
 
 
 def test_a_long_table_has_pages_that_keep_the_filters() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         for number in range(60):
             site.pod(f"go-{number}", runtime="go")
         await site.passes(1)
@@ -140,7 +140,7 @@ def test_a_long_table_has_pages_that_keep_the_filters() -> None:
 
 
 def test_an_outage_and_a_scheduler_that_does_not_decide_are_announced() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         assert "notice" not in await view(site, "/")
         site.stop_beating()
         await site.passes(60)
@@ -164,7 +164,7 @@ def test_every_kind_of_run_has_a_view() -> None:
         "no-workspace": {"workspace": "w"},
     }
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         for name, fields in kinds.items():
             site.run(name, **fields)
         await site.passes(1)
@@ -178,7 +178,7 @@ def test_every_kind_of_run_has_a_view() -> None:
 
 @pytest.mark.parametrize(("viewers", "seconds"), [(1, 1), (5, 1), (20, 4)])
 def test_one_update_a_second_unless_many_look(viewers: int, seconds: float) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         live, loop = LivePage(site.host, site.clock), asyncio.get_running_loop()
         streams = [events(live, "pods") for _ in range(viewers)]
         for stream in streams:
@@ -194,7 +194,7 @@ def test_one_update_a_second_unless_many_look(viewers: int, seconds: float) -> N
 
 
 def test_a_stream_asks_plugins_again_when_the_run_changes_or_after_a_while() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         stream = events(LivePage(site.host, site.clock), "run", run="next")
         _, *updates = [await anext(stream) for _ in range(9)]
         assert len(set(updates)) == 2
@@ -213,7 +213,7 @@ def test_a_stream_pauses_after_a_slow_answer(monkeypatch: pytest.MonkeyPatch) ->
         asked.append(question)
         await asyncio.sleep(6)
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         monkeypatch.setattr(site.host.answers, "answer", slow)
         stream = events(LivePage(site.host, site.clock), "run", run="next")
         for _ in range(4):

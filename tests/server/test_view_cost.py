@@ -11,7 +11,7 @@ from inspect import iscoroutine
 import pytest
 from counting.effort import counted_lines
 from virtual.live_page import view
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.engine.events import PodsListed, RunsListed, WorkspacesListed
 from kruntimes_core.engine.runners import Runners
@@ -41,8 +41,12 @@ def run_of(number: int) -> Object:
     )
 
 
-def large_site(runs: Iterable[Object]) -> Site:
-    site, decoder, runners = Site(build_profiles(Configuration(), PluginRegistry())), Decoder(), Runners()
+def large_site(runs: Iterable[Object]) -> SchedulerCluster:
+    site, decoder, runners = (
+        SchedulerCluster(build_profiles(Configuration(), PluginRegistry())),
+        Decoder(),
+        Runners(),
+    )
     engine, now = site.host.engine, site.clock.now()
     capacity = {"runs": "4", "cpu": "8500m", "memory": "16Gi"}
     pods = (
@@ -58,7 +62,7 @@ def large_site(runs: Iterable[Object]) -> Site:
     return site
 
 
-async def show(site: Site, address: str) -> None:
+async def show(site: SchedulerCluster, address: str) -> None:
     page = asyncio.create_task(view(site, address))
     while not page.done():
         if not site.host.answers.submit_next(site.clock.now()):
@@ -68,7 +72,7 @@ async def show(site: Site, address: str) -> None:
     ) in page.result()
 
 
-async def milliseconds(site: Site, address: str) -> tuple[float, float]:
+async def milliseconds(site: SchedulerCluster, address: str) -> tuple[float, float]:
     """Processor time of one view: of all threads, and of the loop alone."""
     total, loop = time.process_time(), time.thread_time()
     await show(site, address)

@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from kruntimes_core.testing import pod_object, run_object
-from tests.cli.plugin_folder import Site, run_command
+from tests.cli.plugin_folder import PluginFolder, run_command
 
 NAMED = b"Metadata-Version: 2.1\nName: oldtool\nVersion: 1\n"
 FOREIGN = b"[console_scripts]\nold = oldtool:main\n"
@@ -23,8 +23,8 @@ BROKEN = {
 
 
 @pytest.fixture
-def site(tmp_path: Path) -> Site:
-    return Site(tmp_path / "site")
+def site(tmp_path: Path) -> PluginFolder:
+    return PluginFolder(tmp_path / "site")
 
 
 @pytest.fixture
@@ -34,7 +34,7 @@ def cluster(tmp_path: Path) -> Path:
     return file
 
 
-def test_no_command_dies_of_it_and_lists_are_whole(site: Site, cluster: Path) -> None:
+def test_no_command_dies_of_it_and_lists_are_whole(site: PluginFolder, cluster: Path) -> None:
     for number, contents in enumerate(BROKEN.values()):
         info = site.root / f"oldtool{number}-1.dist-info"
         info.mkdir()
@@ -48,7 +48,7 @@ def test_no_command_dies_of_it_and_lists_are_whole(site: Site, cluster: Path) ->
     assert site.run("config", "show", "-o", "json").returncode == 0
 
 
-def test_what_may_be_a_plugin_is_a_broken_row_with_its_folder(site: Site, cluster: Path) -> None:
+def test_what_may_be_a_plugin_is_a_broken_row_with_its_folder(site: PluginFolder, cluster: Path) -> None:
     site.install("acme", {"Alpha": "class {name}:\n    @hookimpl\n    def filter(self, pod): ...\n"})
     info = site.root / "acme-1.0.dist-info"
     (info / "METADATA").write_bytes(b"Name: acme\nSummary: caf\xe9\n")

@@ -14,7 +14,7 @@ from devcluster import running
 from embedded.place import ADMINISTRATOR, embedded_place
 from kruntimes_core.testing import pod_object, run_object
 from realcluster.scheduler import Scheduler
-from tests.cli.plugin_folder import PLACES, Site, run_together
+from tests.cli.plugin_folder import PLACES, PluginFolder, run_together
 
 PLUGIN = """
 import asyncio, decimal, faulthandler, locale, os, resource, signal, sys, tempfile, time, warnings
@@ -85,8 +85,8 @@ OF_SCHEDULERS = (
 ALL = "; ".join(change for name, change in CHANGES.items() if name != "what a signal does")
 
 
-def install(folder: Path, place: str, change: str) -> Site:
-    site = Site(folder / "site")
+def install(folder: Path, place: str, change: str) -> PluginFolder:
+    site = PluginFolder(folder / "site")
     places = dict.fromkeys(PLACES, "pass") | {place: "change()"}
     site.install("acme", {"Changer": PLUGIN.format(change=change, **places)})
     return site

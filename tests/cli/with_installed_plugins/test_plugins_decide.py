@@ -18,7 +18,7 @@ from kruntimes_core.testing import (
     workspace_object,
 )
 from tests.cli.conftest import Command, Configure, Write
-from tests.cli.plugin_folder import Completed, Site, Without
+from tests.cli.plugin_folder import Completed, PluginFolder, Without
 from tests.lab.offline_plan.planning import Object
 
 ZONE = "topology.kubernetes.io/zone"
@@ -242,7 +242,7 @@ def test_a_stranger_may_bring_the_capacity(manifests: Write, tmp_path: Path) -> 
         def prefilter(self, request):
             return request
     """
-    Site(without.root).install("acme-room", {"Room": source})
+    PluginFolder(without.root).install("acme-room", {"Room": source})
     file = manifests(pod_object("py-0", capacity={"runs": "1"}), run_object("r1"), run_object("r2"))
     result = without.run("plan", "-f", file, "-o", "json")
     decided = json.loads(result.stdout)["decisions"]

@@ -13,7 +13,7 @@ from kruntimes_core.framework.configuration import build_profiles, configuration
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.testing import pod_object, run_object
 from tests.cli.conftest import Configure, Write
-from tests.cli.plugin_folder import Site
+from tests.cli.plugin_folder import PluginFolder
 from tests.lab.offline_plan.planning import Object, document_of
 
 REJECTING = """
@@ -47,7 +47,7 @@ OBJECTS: list[Object] = [
 ]
 
 
-def install_all(site: Site, order: Random) -> None:
+def install_all(site: PluginFolder, order: Random) -> None:
     names = list(NAMES)
     order.shuffle(names)
     for name in names:
@@ -55,7 +55,7 @@ def install_all(site: Site, order: Random) -> None:
         site.install(f"acme-{name.lower()}", {name: source})
 
 
-def test_the_order_of_installation_is_never_seen(here: Site) -> None:
+def test_the_order_of_installation_is_never_seen(here: PluginFolder) -> None:
     install_all(here, Random(1))
     installed: list[Distribution] = list(distributions())
     configuration = configuration_from(None)
@@ -78,7 +78,7 @@ def test_the_hash_seed_the_zone_and_the_folder_are_never_seen(tmp_path: Path, ma
     file = manifests(*OBJECTS)
     outputs = set()
     for seed in range(3):
-        other = Site(tmp_path / f"site-{seed}")
+        other = PluginFolder(tmp_path / f"site-{seed}")
         install_all(other, Random(seed))
         variables = {"PYTHONHASHSEED": str(seed), "TZ": ["UTC", "Asia/Kathmandu", "America/Lima"][seed]}
         result = other.run("plan", "-f", file, "--explain", "-o", "json", variables=variables)
@@ -87,7 +87,7 @@ def test_the_hash_seed_the_zone_and_the_folder_are_never_seen(tmp_path: Path, ma
     assert len(outputs) == 1
 
 
-def test_the_configuration_comes_before_the_alphabet(here: Site, configured: Configure) -> None:
+def test_the_configuration_comes_before_the_alphabet(here: PluginFolder, configured: Configure) -> None:
     install_all(here, Random(3))
     configuration = configuration_from(str(configured("plugins: {enabled: [ScoreTwo, Beta]}")))
     profiles = build_profiles(configuration, PluginRegistry())
@@ -105,7 +105,7 @@ def test_a_marker_that_would_change_the_order_is_refused(here, kruntimes, manife
     assert "acme-pushy 1.0" in line
 
 
-def test_a_plan_leaves_no_trace_in_its_folder(site: Site, manifests: Write, tmp_path: Path) -> None:
+def test_a_plan_leaves_no_trace_in_its_folder(site: PluginFolder, manifests: Write, tmp_path: Path) -> None:
     file = manifests(*OBJECTS)
     before = sorted(tmp_path.rglob("*"))
     assert site.run("plan", "-f", file, variables={"PYTHONDONTWRITEBYTECODE": "1"}).returncode == 0

@@ -13,7 +13,7 @@ import yaml
 from embedded.place import ADMINISTRATOR, embedded_place
 from kruntimes_core.testing import pod_object, run_object
 from realcluster.scheduler import Scheduler
-from tests.cli.plugin_folder import Completed, Site, run_together
+from tests.cli.plugin_folder import Completed, PluginFolder, run_together
 
 PRELUDE = """
 import asyncio, atexit, multiprocessing, os, queue, signal, threading
@@ -100,8 +100,8 @@ COMMANDS = {
 SAID = r"exiting without waiting any longer for (.+): plugins must stop what they start"
 
 
-def install(folder: Path, kind: Kind) -> Site:
-    site = Site(folder / "site")
+def install(folder: Path, kind: Kind) -> PluginFolder:
+    site = PluginFolder(folder / "site")
     site.install_acting("Leaver", kind.place, kind.statement, PRELUDE)
     return site
 
@@ -112,7 +112,7 @@ def cluster_file(folder: Path, *more: dict[str, object]) -> Path:
     return file
 
 
-def sites_of(folder: Path, kinds: Iterable[str], table: Mapping[str, Kind]) -> dict[str, Site]:
+def sites_of(folder: Path, kinds: Iterable[str], table: Mapping[str, Kind]) -> dict[str, PluginFolder]:
     return {name: install(_made(folder / name.replace(" ", "_")), table[name]) for name in kinds}
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from kruntimes_core.testing import pod_object, run_object
 from tests.cli.conftest import Command, Configure, Write
-from tests.cli.plugin_folder import Completed, Site
+from tests.cli.plugin_folder import Completed, PluginFolder
 
 BROKEN = {
     "Raising": (
@@ -57,7 +57,7 @@ def one_run(manifests: Write) -> Path:
 
 
 @pytest.fixture(params=BROKEN)
-def broken(request: pytest.FixtureRequest, site: Site) -> str:
+def broken(request: pytest.FixtureRequest, site: PluginFolder) -> str:
     name: str = request.param
     site.install(f"acme-{name.lower()}", {name: BROKEN[name][0]}, version="3.2")
     return name
@@ -76,7 +76,7 @@ def is_about(line: str, name: str) -> bool:
 
 
 def test_configured_it_stops_the_host(
-    broken: str, here: Site, kruntimes: Command, one_run: Path, configured: Configure
+    broken: str, here: PluginFolder, kruntimes: Command, one_run: Path, configured: Configure
 ) -> None:
     config = configured(f"plugins: {{enabled: [{broken}]}}")
     line = the_line(kruntimes("plan", "-f", one_run, "--config", config))
@@ -84,21 +84,21 @@ def test_configured_it_stops_the_host(
     assert "take it out of plugins.enabled" in line
 
 
-def test_without_a_configuration_it_is_meant_too(broken: str, site: Site, one_run: Path) -> None:
+def test_without_a_configuration_it_is_meant_too(broken: str, site: PluginFolder, one_run: Path) -> None:
     line = the_line(site.run("plan", "-f", one_run))
     assert is_about(line, broken)
     assert f"to start without it, configure plugins: {{disabled: [{broken}]}}" in line
 
 
 def test_the_advice_of_the_refusal_works(
-    broken: str, here: Site, kruntimes: Command, one_run: Path, configured: Configure
+    broken: str, here: PluginFolder, kruntimes: Command, one_run: Path, configured: Configure
 ) -> None:
     config = configured(f"plugins: {{disabled: [{broken}]}}")
     assert kruntimes("plan", "-f", one_run, "--config", config).returncode == 0
 
 
 def test_beside_a_configuration_that_names_its_plugins_it_is_only_shown(
-    broken: str, here: Site, kruntimes: Command, one_run: Path, configured: Configure
+    broken: str, here: PluginFolder, kruntimes: Command, one_run: Path, configured: Configure
 ) -> None:
     config = configured(SUPPLIED_ALONE)
     assert kruntimes("plan", "-f", one_run, "--config", config).returncode == 0
@@ -109,7 +109,7 @@ def test_beside_a_configuration_that_names_its_plugins_it_is_only_shown(
     assert listed.returncode == 0
 
 
-def test_what_has_nothing_to_do_with_plugins_works(site: Site) -> None:
+def test_what_has_nothing_to_do_with_plugins_works(site: PluginFolder) -> None:
     for name, (source, _) in BROKEN.items():
         site.install(f"acme-{name.lower()}", {name: source})
     for arguments in (["--version"], ["--help"], ["plan", "--help"]):
@@ -122,7 +122,7 @@ def test_what_has_nothing_to_do_with_plugins_works(site: Site) -> None:
 
 
 def test_one_that_is_disabled_is_not_imported(
-    site: Site, one_run: Path, configured: Configure, tmp_path: Path
+    site: PluginFolder, one_run: Path, configured: Configure, tmp_path: Path
 ) -> None:
     trace = tmp_path / "imported"
     site.install("acme-trap", {"Trap": f"open({str(trace)!r}, 'w')\nraise SystemExit(7)\n"})
@@ -136,7 +136,7 @@ def test_one_that_is_disabled_is_not_imported(
 
 
 def test_two_distributions_that_claim_one_name_are_both_named(
-    site: Site, one_run: Path, configured: Configure
+    site: PluginFolder, one_run: Path, configured: Configure
 ) -> None:
     site.install("acme-load", {"LeastLoaded": "class {name}:\n    pass\n"}, version="9.9")
     line = the_line(site.run("plan", "-f", one_run))

@@ -12,7 +12,7 @@ import pytest
 
 from kruntimes_core.testing import pod_object, run_object
 from tests.cli.conftest import Write
-from tests.cli.plugin_folder import COMMAND, Site
+from tests.cli.plugin_folder import COMMAND, PluginFolder
 from tests.lab.offline_plan.planning import Decision, Object
 
 # `act` is what each of them does in its filter.
@@ -78,7 +78,7 @@ def named(act: str) -> str:
 Outcome = tuple[int, dict[str, Decision], list[str]]
 
 
-def decide(site: Site, config: str, runtimes: Iterable[str]) -> Outcome:
+def decide(site: PluginFolder, config: str, runtimes: Iterable[str]) -> Outcome:
     """Exit code, decisions by Runtime, and lines of standard error, for a Run and two Pods of each."""
     objects: list[Object] = []
     for runtime in ["py", *runtimes]:
@@ -97,7 +97,7 @@ def decide(site: Site, config: str, runtimes: Iterable[str]) -> Outcome:
 @pytest.fixture(scope="module")
 def filtered(tmp_path_factory: pytest.TempPathFactory) -> Outcome:
     """A plan of Runtimes that each meet a filter which breaks in another way."""
-    site = Site(tmp_path_factory.mktemp("filters") / "site")
+    site = PluginFolder(tmp_path_factory.mktemp("filters") / "site")
     for act in ACTS:
         site.install(f"acme-{act}", {named(act): BAD_FILTER.replace("{act}", act)}, version="0.7")
     return decide(
@@ -124,7 +124,7 @@ def test_the_others_are_placed(filtered: Outcome) -> None:
     assert len(lines) == len(ACTS) == len(decisions) - 1
 
 
-def test_a_plugin_that_fails_for_many_runs_is_one_line(site: Site, manifests: Write) -> None:
+def test_a_plugin_that_fails_for_many_runs_is_one_line(site: PluginFolder, manifests: Write) -> None:
     source = BAD_FILTER.replace("{act}", "exits").replace("on_by_default = False", "")
     site.install("acme-bad", {"Bad": source})
     file = manifests(pod_object("py-0"), *[run_object(f"r{number}") for number in range(20)])
@@ -133,7 +133,7 @@ def test_a_plugin_that_fails_for_many_runs_is_one_line(site: Site, manifests: Wr
     assert len(result.stderr.splitlines()) == 1
 
 
-def test_ctrl_c_in_the_middle_of_a_plugin_is_obeyed(site: Site, manifests: Write) -> None:
+def test_ctrl_c_in_the_middle_of_a_plugin_is_obeyed(site: PluginFolder, manifests: Write) -> None:
     hanging = """
     import os, signal
     class {name}:
@@ -217,7 +217,7 @@ GOOD = ("0", "1", "100")
 @pytest.fixture(scope="module")
 def scored(tmp_path_factory: pytest.TempPathFactory) -> Outcome:
     """A plan of Runtimes that each meet a scorer with another answer."""
-    site = Site(tmp_path_factory.mktemp("scorers") / "site")
+    site = PluginFolder(tmp_path_factory.mktemp("scorers") / "site")
     entries = {}
     for number, written in enumerate((*SCORES, *GOOD)):
         site.install(f"acme-s{number}", {f"S{number}": BAD_SCORER})

@@ -16,7 +16,7 @@ import yaml
 from embedded.place import ADMINISTRATOR, embedded_place
 from kruntimes_core.testing import pod_object, run_object
 from realcluster.scheduler import Scheduler
-from tests.cli.plugin_folder import COMMAND, Completed, Site, run_together
+from tests.cli.plugin_folder import COMMAND, Completed, PluginFolder, run_together
 
 PRELUDE = """
 import ctypes, io, logging, os, subprocess, sys, threading, warnings
@@ -108,9 +108,9 @@ COMMANDS = {
 }
 
 
-def install(folder: Path, kind: Kind) -> tuple[Site, str]:
+def install(folder: Path, kind: Kind) -> tuple[PluginFolder, str]:
     folder.mkdir(exist_ok=True)
-    site = Site(folder / "site")
+    site = PluginFolder(folder / "site")
     module = site.install_acting("Speaker", kind.place, kind.statement, PRELUDE)
     return site, kind.line.replace("{module}", module)
 

@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from kruntimes_core.testing import pod_object, run_object
-from tests.cli.plugin_folder import Site
+from tests.cli.plugin_folder import PluginFolder
 
 PLUGIN = """
 import json
@@ -39,7 +39,7 @@ def cluster(tmp_path: Path) -> Path:
     return file
 
 
-def install(site: Site, kind: str) -> tuple[str, str]:
+def install(site: PluginFolder, kind: str) -> tuple[str, str]:
     """A plugin that raises: its module, and its line that raises with what it says."""
     hook, arguments, body, raised, line = KINDS[kind]
     source = PLUGIN.replace("HOOK", hook).replace("ARGUMENTS", arguments).replace("BODY", body)
@@ -50,7 +50,7 @@ def install(site: Site, kind: str) -> tuple[str, str]:
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_plan_names_the_line_of_the_plugins_own_code(tmp_path: Path, cluster: Path, kind: str) -> None:
-    site = Site(tmp_path / "site")
+    site = PluginFolder(tmp_path / "site")
     says, place = install(site, kind)
     shown = site.run("plan", "-f", cluster)
     error, _ = shown.stderr.splitlines()
@@ -61,7 +61,7 @@ def test_plan_names_the_line_of_the_plugins_own_code(tmp_path: Path, cluster: Pa
 
 @pytest.mark.parametrize("kind", list(KINDS)[:3])
 def test_who_debugs_sees_the_traceback(tmp_path: Path, cluster: Path, kind: str) -> None:
-    site = Site(tmp_path / "site")
+    site = PluginFolder(tmp_path / "site")
     says, place = install(site, kind)
     shown = site.run("plan", "-f", cluster, variables={"KRUNTIMES_DEBUG": "1"})
     first, *frames, error, _ = shown.stderr.splitlines()
@@ -72,7 +72,7 @@ def test_who_debugs_sees_the_traceback(tmp_path: Path, cluster: Path, kind: str)
 
 
 def test_dev_says_it_at_once_and_ends_though_no_run_can_be_placed(tmp_path: Path) -> None:
-    site = Site(tmp_path / "site")
+    site = PluginFolder(tmp_path / "site")
     says, place = install(site, "a filter")
     shown = site.run("dev", "--runs=2", "--exit-when-done")
     warning, last = shown.stderr.splitlines()
@@ -98,8 +98,8 @@ LOADING = {
 OF_SIGNALS = "it handles signals, which belong to the scheduler: remove that"
 
 
-def handler(folder: Path, place: str, kind: str) -> Site:
-    site = Site(folder / "site")
+def handler(folder: Path, place: str, kind: str) -> PluginFolder:
+    site = PluginFolder(folder / "site")
     site.install_acting("Handler", place, SIGNALS[kind])
     return site
 
@@ -141,7 +141,7 @@ def test_who_does_it_in_a_hook_is_told_then(tmp_path: Path, cluster: Path, kind:
 
 def test_a_plugin_may_open_a_database_in_its_constructor(tmp_path: Path, cluster: Path) -> None:
     """sqlite3 takes calls from the thread alone that opened it: hooks run where the instance was built."""
-    site = Site(tmp_path / "site")
+    site = PluginFolder(tmp_path / "site")
     source = """
     import sqlite3
 

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 from virtual.calls import always, cut, one_by_one, status, target
 from virtual.live_page import text_of, view
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.engine.decisions import Tier
@@ -24,7 +24,7 @@ PATCH, GET = ("patch", "runs"), ("get", "runs")
 Status = dict[str, object]
 
 
-def mutating(site: Site, change: Callable[[Status], Status], name: str = "r1") -> None:
+def mutating(site: SchedulerCluster, change: Callable[[Status], Status], name: str = "r1") -> None:
     """As a mutating webhook: `change` gives the part of a status patch that the server stores."""
 
     async def fault(call: Call) -> Response | None:
@@ -38,29 +38,29 @@ def mutating(site: Site, change: Callable[[Status], Status], name: str = "r1") -
     site.api.faults.append(fault)
 
 
-def why(site: Site, name: str = "r1") -> AnswerDocument:
+def why(site: SchedulerCluster, name: str = "r1") -> AnswerDocument:
     question = Questions(site.host.engine).about(NAMESPACE, name, site.clock.now(), BasisSource.HOST)
     assert question is not None
     return Answer(question, AnswerOptions()).advance(question.profile, lambda: False)
 
 
-def history(site: Site) -> list[tuple[str, str]]:
+def history(site: SchedulerCluster) -> list[tuple[str, str]]:
     return [(one["outcome"], one["reason"]) for one in why(site)["history"]]
 
 
-def tiers(site: Site) -> list[Tier | None]:
+def tiers(site: SchedulerCluster) -> list[Tier | None]:
     return [group.tier for group in site.host.engine.pending.groups(site.clock.now())]
 
 
-def warnings(site: Site) -> list[str]:
+def warnings(site: SchedulerCluster) -> list[str]:
     return [line for line in site.log.splitlines() if "cannot write the status" in line]
 
 
-def patches(site: Site, name: str = "r1") -> int:
+def patches(site: SchedulerCluster, name: str = "r1") -> int:
     return sum(what.kind == PATCH and what.name == name for _, what, _ in site.api.calls)
 
 
-def status_of(site: Site) -> Status:
+def status_of(site: SchedulerCluster) -> Status:
     return site.server.get(RUNS, NAMESPACE, "r1").get("status", {})
 
 
@@ -72,7 +72,9 @@ def moving(key: str) -> Callable[[Status], Status]:
 
 @pytest.mark.parametrize("leaves", [None, "message", "attempt"])
 @scheduler_scene()
-async def test_an_undone_bind_frees_the_room_and_backs_off(site: Site, leaves: str | None) -> None:
+async def test_an_undone_bind_frees_the_room_and_backs_off(
+    site: SchedulerCluster, leaves: str | None
+) -> None:
     site.pod("py-0", runs=1)
     mutating(site, moving(leaves) if leaves else lambda _: {})
     site.run("r1")
@@ -94,7 +96,9 @@ async def test_an_undone_bind_frees_the_room_and_backs_off(site: Site, leaves: s
 
 @pytest.mark.parametrize("deleted", [False, True])
 @scheduler_scene()
-async def test_the_page_shows_a_bind_as_scheduled_only_if_it_took_effect(site: Site, deleted: bool) -> None:
+async def test_the_page_shows_a_bind_as_scheduled_only_if_it_took_effect(
+    site: SchedulerCluster, deleted: bool
+) -> None:
     async def rows() -> str:
         return text_of((await view(site, "/ui/decisions")).partition("<tbody>")[2].partition("</tbody>")[0])
 
@@ -115,7 +119,9 @@ async def test_the_page_shows_a_bind_as_scheduled_only_if_it_took_effect(site: S
 
 
 @scheduler_scene()
-async def test_a_run_that_was_put_on_another_pod_counts_there_before_the_watch_tells(site: Site) -> None:
+async def test_a_run_that_was_put_on_another_pod_counts_there_before_the_watch_tells(
+    site: SchedulerCluster,
+) -> None:
     site.pod("py-0", runs=1, uid="uid-0")
     site.pod("py-1", runs=1, uid="uid-1")
     mutating(site, lambda written: written | {"assignedPod": "py-1", "assignedPodUID": "uid-1"})
@@ -129,7 +135,7 @@ async def test_a_run_that_was_put_on_another_pod_counts_there_before_the_watch_t
 
 
 @scheduler_scene()
-async def test_an_undone_cancellation_is_written_again(site: Site) -> None:
+async def test_an_undone_cancellation_is_written_again(site: SchedulerCluster) -> None:
     mutating(site, lambda _: {})
     site.run("r1")
     site.change("r1", spec={"cancelRequested": True})
@@ -142,7 +148,7 @@ async def test_an_undone_cancellation_is_written_again(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_an_undone_waiting_text_is_written_again(site: Site) -> None:
+async def test_an_undone_waiting_text_is_written_again(site: SchedulerCluster) -> None:
     mutating(site, lambda _: {})
     site.run("r1")
     site.start()
@@ -156,7 +162,9 @@ async def test_an_undone_waiting_text_is_written_again(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_an_undone_withdrawal_keeps_the_room_of_a_bind_that_may_still_land(site: Site) -> None:
+async def test_an_undone_withdrawal_keeps_the_room_of_a_bind_that_may_still_land(
+    site: SchedulerCluster,
+) -> None:
     site.pod("py-0", runs=1)
     site.api.faults.append(one_by_one(PATCH, cut()))
     mutating(site, lambda _: {})
@@ -172,7 +180,9 @@ async def test_an_undone_withdrawal_keeps_the_room_of_a_bind_that_may_still_land
 
 @pytest.mark.parametrize("read", [None, status(404, "NotFound"), Response(404, b"404 page not found")])
 @scheduler_scene()
-async def test_a_404_that_is_not_about_the_run_does_not_end_it(site: Site, read: Response | None) -> None:
+async def test_a_404_that_is_not_about_the_run_does_not_end_it(
+    site: SchedulerCluster, read: Response | None
+) -> None:
     site.pod("py-0", runs=1)
     site.api.faults += [always(PATCH, read or status(404, "NotFound")), always(GET, read)]
     site.run("r1")
@@ -189,7 +199,9 @@ async def test_a_404_that_is_not_about_the_run_does_not_end_it(site: Site, read:
 
 
 @scheduler_scene()
-async def test_a_run_that_was_deleted_meanwhile_is_forgotten_without_a_warning(site: Site) -> None:
+async def test_a_run_that_was_deleted_meanwhile_is_forgotten_without_a_warning(
+    site: SchedulerCluster,
+) -> None:
     site.api.lag_seconds["runs"] = 10
     site.run("r1")
     site.start()
@@ -203,7 +215,9 @@ async def test_a_run_that_was_deleted_meanwhile_is_forgotten_without_a_warning(s
 
 @pytest.mark.parametrize("code", [400, 403, 404, 409, 422, 500])
 @event_scene()
-async def test_the_servers_words_reach_log_event_and_why(site: Site, way: EventWay, code: int) -> None:
+async def test_the_servers_words_reach_log_event_and_why(
+    site: SchedulerCluster, way: EventWay, code: int
+) -> None:
     async def deny(call: Call) -> Response | None:
         what = target(call)
         return status(code, message=f"{what.name} is over budget") if what.kind == PATCH else None
@@ -225,7 +239,7 @@ async def test_the_servers_words_reach_log_event_and_why(site: Site, way: EventW
 
 
 @scheduler_scene()
-async def test_a_run_that_is_put_on_a_missing_pod_again_and_again_backs_off(site: Site) -> None:
+async def test_a_run_that_is_put_on_a_missing_pod_again_and_again_backs_off(site: SchedulerCluster) -> None:
     site.server.invariants = InvariantChecker(pods_may_go=True)
     site.pod("py-0")
     site.pod("gone", uid="uid-gone", beating=False)
@@ -244,7 +258,7 @@ async def test_a_run_that_is_put_on_a_missing_pod_again_and_again_backs_off(site
 
 @pytest.mark.parametrize("code", [403, 404])
 @scheduler_scene()
-async def test_a_refused_take_back_is_logged(site: Site, code: int) -> None:
+async def test_a_refused_take_back_is_logged(site: SchedulerCluster, code: int) -> None:
     site.run("r1")
     site.change("r1", status={"phase": "Scheduled", "assignedPod": "gone"})
     site.api.faults.append(always(PATCH, status(code, message="not today")))

@@ -8,15 +8,15 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 from virtual.calls import Fault, status, target
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Call, MaybeSentError, NotSentError, Response
 from tests.cluster.played import scheduler_scene
 
-Then = Callable[[Site, Call], Awaitable[Response | None]]
+Then = Callable[[SchedulerCluster, Call], Awaitable[Response | None]]
 
 
-def first(site: Site, verb: str, then: Then) -> Fault:
+def first(site: SchedulerCluster, verb: str, then: Then) -> Fault:
     """What happens to the first call of a kind."""
     left = [then]
 
@@ -28,44 +28,44 @@ def first(site: Site, verb: str, then: Then) -> Fault:
     return fault
 
 
-def _applied(site: Site, call: Call) -> None:
+def _applied(site: SchedulerCluster, call: Call) -> None:
     """The server takes it, and the watch does not tell before it was reopened."""
     for stream in site.api.streams:
         stream.silence(stream.plural == "runs")
     site.api.serve(call)
 
 
-async def applied_then_504(site: Site, call: Call) -> Response | None:
+async def applied_then_504(site: SchedulerCluster, call: Call) -> Response | None:
     _applied(site, call)
     return status(504, "Timeout")
 
 
-async def applied_then_cut(site: Site, call: Call) -> Response | None:
+async def applied_then_cut(site: SchedulerCluster, call: Call) -> Response | None:
     _applied(site, call)
     raise MaybeSentError("the connection broke")
 
 
-async def applied_then_unreadable(site: Site, call: Call) -> Response | None:
+async def applied_then_unreadable(site: SchedulerCluster, call: Call) -> Response | None:
     _applied(site, call)
     return Response(200, b"{}")
 
 
-async def applied_then_silence(site: Site, call: Call) -> Response | None:
+async def applied_then_silence(site: SchedulerCluster, call: Call) -> Response | None:
     _applied(site, call)
     await asyncio.sleep(3600)
     return None
 
 
-async def never_arrives(site: Site, call: Call) -> Response | None:
+async def never_arrives(site: SchedulerCluster, call: Call) -> Response | None:
     raise MaybeSentError("the connection broke")
 
 
-async def not_sent(site: Site, call: Call) -> Response | None:
+async def not_sent(site: SchedulerCluster, call: Call) -> Response | None:
     raise NotSentError("no connection")
 
 
 def refused(code: int, **headers: str) -> Then:
-    async def then(site: Site, call: Call) -> Response | None:
+    async def then(site: SchedulerCluster, call: Call) -> Response | None:
         return status(code, "Reason", "no", **headers)
 
     return then
@@ -76,7 +76,7 @@ LOST = [applied_then_504, applied_then_cut, applied_then_unreadable, applied_the
 
 @pytest.mark.parametrize("lost", LOST, ids=lambda one: one.__name__)
 @scheduler_scene()
-async def test_a_bind_whose_answer_is_lost_oversells_nothing(site: Site, lost: Then) -> None:
+async def test_a_bind_whose_answer_is_lost_oversells_nothing(site: SchedulerCluster, lost: Then) -> None:
     site.pod("py-0", runs=1)
     site.start()
     await site.passes(1)
@@ -93,7 +93,9 @@ async def test_a_bind_whose_answer_is_lost_oversells_nothing(site: Site, lost: T
 
 @pytest.mark.parametrize(("lost", "reads"), [(never_arrives, 1), (not_sent, 0)])
 @scheduler_scene()
-async def test_a_bind_that_never_arrived_is_sent_again(site: Site, lost: Then, reads: int) -> None:
+async def test_a_bind_that_never_arrived_is_sent_again(
+    site: SchedulerCluster, lost: Then, reads: int
+) -> None:
     """What was certainly not sent needs no read."""
     site.pod("py-0", runs=1)
     site.api.faults.append(first(site, "patch", lost))
@@ -105,7 +107,7 @@ async def test_a_bind_that_never_arrived_is_sent_again(site: Site, lost: Then, r
 
 
 @scheduler_scene()
-async def test_a_doubt_that_cannot_be_read_stays_a_doubt(site: Site) -> None:
+async def test_a_doubt_that_cannot_be_read_stays_a_doubt(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=1)
     site.start()
     await site.passes(1)
@@ -124,7 +126,7 @@ async def test_a_doubt_that_cannot_be_read_stays_a_doubt(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_an_overloaded_server_gets_the_bind_again_when_it_asked_for_it(site: Site) -> None:
+async def test_an_overloaded_server_gets_the_bind_again_when_it_asked_for_it(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=1)
     site.api.faults.append(first(site, "patch", refused(429, retry_after="5")))
     site.run("r1")
@@ -136,7 +138,7 @@ async def test_an_overloaded_server_gets_the_bind_again_when_it_asked_for_it(sit
 
 
 @scheduler_scene()
-async def test_a_refused_bind_hands_its_room_on(site: Site) -> None:
+async def test_a_refused_bind_hands_its_room_on(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=1)
     site.api.faults.append(first(site, "patch", refused(422)))
     site.run("r1")
@@ -147,7 +149,7 @@ async def test_a_refused_bind_hands_its_room_on(site: Site) -> None:
 
 
 @scheduler_scene(in_flight=3)
-async def test_no_more_requests_are_in_flight_than_allowed(site: Site) -> None:
+async def test_no_more_requests_are_in_flight_than_allowed(site: SchedulerCluster) -> None:
     waiting = most = 0
 
     async def slow(call: Call) -> Response | None:
@@ -170,7 +172,7 @@ async def test_no_more_requests_are_in_flight_than_allowed(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_every_write_is_small_and_limited_here_and_there(site: Site) -> None:
+async def test_every_write_is_small_and_limited_here_and_there(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=1)
     site.run("r1", spec={"source": {"inline": "x" * 200_000}})
     site.start()
@@ -186,7 +188,7 @@ async def test_every_write_is_small_and_limited_here_and_there(site: Site) -> No
 
 
 @scheduler_scene(in_flight=4)
-async def test_a_clean_stop_waits_for_answers_and_begins_nothing(site: Site) -> None:
+async def test_a_clean_stop_waits_for_answers_and_begins_nothing(site: SchedulerCluster) -> None:
     async def slow(call: Call) -> Response | None:
         if target(call).verb == "patch":
             await asyncio.sleep(1)

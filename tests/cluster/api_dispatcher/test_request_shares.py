@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 from virtual.calls import status, target
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.api_dispatcher import RequestShares
 from kruntimes_core.cluster.client.transport import Call, Response
@@ -23,7 +23,7 @@ CROWD = 100
 class Traffic:
     """Holds each request for a time, and counts what is in flight: calls about `fits` Runs, and others."""
 
-    def __init__(self, site: Site, seconds: float) -> None:
+    def __init__(self, site: SchedulerCluster, seconds: float) -> None:
         self.others = self.most_others = 0
         self.answered_others = 0
         self._seconds = seconds
@@ -43,25 +43,25 @@ class Traffic:
         return None
 
 
-def texts(site: Site) -> None:
+def texts(site: SchedulerCluster) -> None:
     """Many Runs that fit nowhere get their first text."""
     for number in range(CROWD):
         site.run(f"hopeless-{number:03}", requests={"gpu": 1})
 
 
-def endings(site: Site) -> None:
+def endings(site: SchedulerCluster) -> None:
     """Many Runs are cancelled at once."""
     for number in range(CROWD):
         site.run(f"cancelled-{number:03}", requests={"gpu": 1}, spec={"cancelRequested": True})
 
 
-def failures(site: Site) -> None:
+def failures(site: SchedulerCluster) -> None:
     """Many Runs are invalid."""
     for number in range(CROWD):
         site.run(f"invalid-{number:03}", requests={"gpu": "many"})
 
 
-def reads(site: Site) -> None:
+def reads(site: SchedulerCluster) -> None:
     """The texts of many Runs have an unknown outcome, so that each is read."""
 
     async def lost(call: Call) -> Response | None:
@@ -78,7 +78,7 @@ def reads(site: Site) -> None:
 
 @pytest.mark.parametrize("crowd", [texts, endings, failures, reads])
 @scheduler_scene(in_flight=16)
-async def test_a_bind_is_sent_at_once_beside_many_other_calls(site: Site, crowd: object) -> None:
+async def test_a_bind_is_sent_at_once_beside_many_other_calls(site: SchedulerCluster, crowd: object) -> None:
     site.pod("py-0", runs=200)
     traffic = Traffic(site, 0.5)
     crowd(site)  # type: ignore[operator]
@@ -153,7 +153,7 @@ def test_after_four_placements_the_next_turn_is_of_the_others() -> None:
 
 @pytest.mark.parametrize("in_flight", [1, 8])
 @scheduler_scene(in_flight=2)
-async def test_texts_are_written_beside_binds_without_end(site: Site, in_flight: int) -> None:
+async def test_texts_are_written_beside_binds_without_end(site: SchedulerCluster, in_flight: int) -> None:
     """More Runs fit than the server takes binds for, all the time."""
     site.pod("py-0", runs=1_000)
     traffic = Traffic(site, 0.1)
@@ -170,7 +170,7 @@ async def test_texts_are_written_beside_binds_without_end(site: Site, in_flight:
 
 
 @scheduler_scene()
-async def test_a_pace_that_gave_way_is_taken_up_without_any_event(site: Site) -> None:
+async def test_a_pace_that_gave_way_is_taken_up_without_any_event(site: SchedulerCluster) -> None:
     """The loop wakes for the next turn of the others by itself."""
     site.pod("py-0", runs=100)
     site.run("fits")

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from types import MappingProxyType
 from typing import Any
 
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 from virtual.scheduler_cluster import play as play_site
 
 from kruntimes_core.cluster.client.transport import ReadOnlyTransport
@@ -28,7 +28,7 @@ NOTHING_PLACED: Mapping[str, str] = MappingProxyType({})
 class Beside:
     """What the running scheduler does, and what the dry run makes of it."""
 
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: SchedulerCluster) -> None:
         self.site = site
 
     async def starts_with(
@@ -101,7 +101,7 @@ class Beside:
         return found
 
 
-Scene = Callable[[Site, Beside], Awaitable[None]]
+Scene = Callable[[SchedulerCluster, Beside], Awaitable[None]]
 
 
 def play(profiles: Profiles, scene: Scene, **host: Any) -> None:
@@ -109,7 +109,7 @@ def play(profiles: Profiles, scene: Scene, **host: Any) -> None:
     asked: list[tuple[str, bytes | None]] = []
     hosts: list[Scheduler] = []
 
-    async def whole(site: Site) -> None:
+    async def whole(site: SchedulerCluster) -> None:
         try:
             await scene(site, Beside(site))
         finally:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.dry_run.report import DifferenceKind
 from kruntimes_core.framework.hookspecs import InvalidRun
@@ -20,7 +20,7 @@ from tests.cluster.played import dry_run_scene
     [({"requests": {"runs": "-1"}}, "Failed"), ({"spec": {"cancelRequested": True}}, "Cancelled")],
 )
 @dry_run_scene()
-async def test_both_end_it(site: Site, other: Beside, fields: dict[str, Any], phase: str) -> None:
+async def test_both_end_it(site: SchedulerCluster, other: Beside, fields: dict[str, Any], phase: str) -> None:
     await other.starts_with("r1", **fields)
     assert other.comparer.held == 1
     other.ends("r1", phase)
@@ -30,7 +30,7 @@ async def test_both_end_it(site: Site, other: Beside, fields: dict[str, Any], ph
 
 
 @dry_run_scene()
-async def test_it_fails_what_would_be_placed_here(site: Site, other: Beside) -> None:
+async def test_it_fails_what_would_be_placed_here(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", "r2", pods={"py-0": 1})
     other.ends("r1", "Failed", "too\tlarge")
     found = await other.sees()
@@ -43,7 +43,7 @@ async def test_it_fails_what_would_be_placed_here(site: Site, other: Beside) -> 
 
 
 @dry_run_scene()
-async def test_it_fails_what_waits_here(site: Site, other: Beside) -> None:
+async def test_it_fails_what_waits_here(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1")
     other.ends("r1", "Failed")
     found = await other.sees()
@@ -51,7 +51,7 @@ async def test_it_fails_what_waits_here(site: Site, other: Beside) -> None:
 
 
 @dry_run_scene()
-async def test_it_cancels_what_is_invalid_here(site: Site, other: Beside) -> None:
+async def test_it_cancels_what_is_invalid_here(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", requests={"runs": "-1"})
     other.ends("r1", "Cancelled")
     found = await other.sees()
@@ -64,7 +64,7 @@ async def test_it_cancels_what_is_invalid_here(site: Site, other: Beside) -> Non
 
 @dry_run_scene()
 async def test_it_cancels_what_was_to_be_placed_until_somebody_asked_for_that(
-    site: Site, other: Beside
+    site: SchedulerCluster, other: Beside
 ) -> None:
     await other.starts_with("r1", pods={"py-0": 1})
     site.change("r1", spec={"cancelRequested": True})
@@ -76,7 +76,7 @@ async def test_it_cancels_what_was_to_be_placed_until_somebody_asked_for_that(
 
 @dry_run_scene()
 async def test_it_cancels_faster_than_this_scheduler_hears_that_somebody_asked_for_it(
-    site: Site, other: Beside
+    site: SchedulerCluster, other: Beside
 ) -> None:
     await other.starts_with("r1")
     site.change("r1", spec={"cancelRequested": True}, status={"phase": "Cancelled"})
@@ -85,7 +85,7 @@ async def test_it_cancels_faster_than_this_scheduler_hears_that_somebody_asked_f
 
 
 @dry_run_scene()
-async def test_it_cancels_before_this_scheduler_has_decided_to(site: Site, other: Beside) -> None:
+async def test_it_cancels_before_this_scheduler_has_decided_to(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1")
     site.change("r1", spec={"cancelRequested": True})
     other.ends("r1", "Cancelled")
@@ -94,7 +94,7 @@ async def test_it_cancels_before_this_scheduler_has_decided_to(site: Site, other
 
 
 @dry_run_scene()
-async def test_it_places_what_is_invalid_here(site: Site, other: Beside) -> None:
+async def test_it_places_what_is_invalid_here(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", pods={"py-0": 1}, requests={"cpu": "500m"})
     other.binds("r1", "py-0")
     found = await other.sees()
@@ -110,7 +110,7 @@ def test_it_places_what_a_plugin_says_is_invalid() -> None:
     def prefilter(run: Run) -> None:
         raise InvalidRun("TooOdd", "make it even")
 
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         await other.starts_with("r1", pods={"py-0": 1})
         other.binds("r1", "py-0")
         found = await other.sees()
@@ -121,7 +121,7 @@ def test_it_places_what_a_plugin_says_is_invalid() -> None:
 
 
 @dry_run_scene()
-async def test_it_places_what_should_be_cancelled(site: Site, other: Beside) -> None:
+async def test_it_places_what_should_be_cancelled(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", pods={"py-0": 1}, spec={"cancelRequested": True})
     other.binds("r1", "py-0")
     found = await other.sees()
@@ -133,7 +133,7 @@ async def test_it_places_what_should_be_cancelled(site: Site, other: Beside) -> 
 
 
 @dry_run_scene()
-async def test_it_leaves_what_should_be_ended(site: Site, other: Beside) -> None:
+async def test_it_leaves_what_should_be_ended(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", seconds=PATIENCE_SECONDS + 2, requests={"runs": "-1"})
     found = await other.sees()
     assert (found.kind, found.ours, found.theirs) == (DifferenceKind.LEFT_UNENDED, "failed", "pending")
@@ -145,7 +145,9 @@ async def test_it_leaves_what_should_be_ended(site: Site, other: Beside) -> None
 
 
 @dry_run_scene()
-async def test_a_run_that_is_seen_only_when_it_is_over_is_not_compared(site: Site, other: Beside) -> None:
+async def test_a_run_that_is_seen_only_when_it_is_over_is_not_compared(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", pods={"py-0": 1})
     other.ends("r1", "Succeeded")
     await site.passes(1)

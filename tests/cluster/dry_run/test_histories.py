@@ -6,7 +6,7 @@ from collections.abc import Callable
 from random import Random
 
 import pytest
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.testing.harness import PODS, RUNS
 from tests.cluster.dry_run.scene import PATIENCE_SECONDS, Beside
@@ -19,7 +19,7 @@ _TERMINAL = ("Succeeded", "Failed", "Cancelled")
 class Chaos:
     """Runs and Pods that come and go, a scheduler without rules, and watches that break."""
 
-    def __init__(self, site: Site, other: Beside, random: Random) -> None:
+    def __init__(self, site: SchedulerCluster, other: Beside, random: Random) -> None:
         self._site = site
         self._other = other
         self._random = random
@@ -106,13 +106,13 @@ class Chaos:
         }
 
 
-def held_room(site: Site) -> dict[str, int]:
+def held_room(site: SchedulerCluster) -> dict[str, int]:
     """What the dry run believes that each Pod has in use."""
     pods = site.host.engine.cache.snapshot("team-a", "py", site.clock.now().wall).pods
     return {name: pod.usage.get("runs", 0) for name, pod in pods.items()}
 
 
-def used_room(site: Site) -> dict[str, int]:
+def used_room(site: SchedulerCluster) -> dict[str, int]:
     """What each Pod has in use at the server."""
     used = {pod["metadata"]["uid"]: 0 for pod in site.server.all(PODS)}
     for run in site.server.all(RUNS):
@@ -124,7 +124,9 @@ def used_room(site: Site) -> dict[str, int]:
 
 @pytest.mark.parametrize("seed", range(3, 13))
 @dry_run_scene()
-async def test_nothing_is_written_and_nothing_is_held_for_ever(site: Site, other: Beside, seed: int) -> None:
+async def test_nothing_is_written_and_nothing_is_held_for_ever(
+    site: SchedulerCluster, other: Beside, seed: int
+) -> None:
     site.pod("py-0", runs=2)
     site.start()
     chaos = Chaos(site, other, Random(seed))

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 from virtual.calls import status, target
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.engine.events import RunObserved
@@ -17,7 +17,7 @@ from tests.cluster.dry_run.scene import PATIENCE_SECONDS, Beside, play
 from tests.cluster.played import dry_run_scene
 
 
-async def lists_anew(site: Site) -> None:
+async def lists_anew(site: SchedulerCluster) -> None:
     """All watches break, and are too old to go on from."""
     site.api.oldest = int(site.server.list("Run").version) + 1
     for stream in site.api.streams:
@@ -26,7 +26,7 @@ async def lists_anew(site: Site) -> None:
 
 
 @dry_run_scene()
-async def test_what_a_list_shows_was_not_seen_to_happen(site: Site, other: Beside) -> None:
+async def test_what_a_list_shows_was_not_seen_to_happen(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", "r2", pods={"py-0": 2})
     for stream in site.api.streams:
         stream.silence()
@@ -40,7 +40,9 @@ async def test_what_a_list_shows_was_not_seen_to_happen(site: Site, other: Besid
 
 
 @dry_run_scene()
-async def test_what_was_left_is_forgotten_once_a_list_does_not_show_it(site: Site, other: Beside) -> None:
+async def test_what_was_left_is_forgotten_once_a_list_does_not_show_it(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", pods={"py-0": 1}, seconds=PATIENCE_SECONDS + 2, uid="uid-1")
     assert other.counts() == (0, 1, {})
     for stream in site.api.streams:
@@ -61,7 +63,7 @@ def test_no_time_runs_out_while_nothing_is_decided(profiles: Profiles) -> None:
         forbidden = target(call).plural == "pods"
         return status(403, "Forbidden", "pods is forbidden") if forbidden else None
 
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         await other.starts_with("r1", pods={"py-0": 1})
         site.api.faults.append(no_pods)
         site.api.stream_of("pods").cut()
@@ -82,7 +84,7 @@ def test_what_is_placed_while_nothing_is_decided_is_not_compared(profiles: Profi
     async def no_pods(call: Call) -> Response | None:
         return status(500) if target(call).plural == "pods" else None
 
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         await other.starts_with("r1", pods={"py-0": 1})
         site.api.faults.append(no_pods)
         site.api.stream_of("pods").cut()
@@ -97,7 +99,9 @@ def test_what_is_placed_while_nothing_is_decided_is_not_compared(profiles: Profi
 
 @pytest.mark.parametrize("pod", ["py-0", "py-1"])
 @dry_run_scene()
-async def test_what_only_a_read_shows_was_not_seen_to_happen(site: Site, other: Beside, pod: str) -> None:
+async def test_what_only_a_read_shows_was_not_seen_to_happen(
+    site: SchedulerCluster, other: Beside, pod: str
+) -> None:
     await other.starts_with("r1", pods={"py-0": 1, "py-1": 1})
     for stream in site.api.streams:
         stream.silence()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.dry_run.report import DifferenceKind, Hint
 from kruntimes_core.framework.configuration import Profiles
@@ -15,7 +15,7 @@ from tests.cluster.played import dry_run_scene
 
 
 @dry_run_scene()
-async def test_the_same_pod(site: Site, other: Beside) -> None:
+async def test_the_same_pod(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", pods=TWO_PODS)
     assert other.comparer.held == 1
     other.binds("r1", "py-0")
@@ -25,7 +25,7 @@ async def test_the_same_pod(site: Site, other: Beside) -> None:
 
 
 @dry_run_scene()
-async def test_a_pod_of_the_same_name_that_is_another(site: Site, other: Beside) -> None:
+async def test_a_pod_of_the_same_name_that_is_another(site: SchedulerCluster, other: Beside) -> None:
     site.pod("py-0", uid="old")
     await other.starts_with("r1")
     # It sees the Pod that took its place, and the dry run's watch of Pods is behind.
@@ -37,7 +37,7 @@ async def test_a_pod_of_the_same_name_that_is_another(site: Site, other: Beside)
 
 
 @dry_run_scene()
-async def test_a_pod_with_a_lower_total(site: Site, other: Beside) -> None:
+async def test_a_pod_with_a_lower_total(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with(pods=TWO_PODS, placed={"before": "py-0"})
     site.run("r1")
     await site.passes(1)
@@ -59,7 +59,7 @@ def test_the_scorer_that_tells_most_is_to_blame() -> None:
         fake_plugin("Against", score=lambda pod: 10 - names[pod.name]),
     )
 
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         await other.starts_with("r1", pods=TWO_PODS)
         other.binds("r1", "py-1")
         found = await other.sees()
@@ -70,7 +70,7 @@ def test_the_scorer_that_tells_most_is_to_blame() -> None:
 
 
 @dry_run_scene()
-async def test_equal_totals_are_told_apart_by_name(site: Site, other: Beside) -> None:
+async def test_equal_totals_are_told_apart_by_name(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", pods=TWO_PODS)
     other.binds("r1", "py-1")
     found = await other.sees()
@@ -83,7 +83,7 @@ async def test_equal_totals_are_told_apart_by_name(site: Site, other: Beside) ->
 
 
 @dry_run_scene()
-async def test_a_pod_that_a_plugin_rejects(site: Site, other: Beside) -> None:
+async def test_a_pod_that_a_plugin_rejects(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", pods={"py-0": 1, "py-1": 1}, placed={"full": "py-1"})
     other.binds("r1", "py-1")
     found = await other.sees()
@@ -100,7 +100,7 @@ def test_a_pod_that_a_reservation_was_refused_on() -> None:
         reserve=lambda pod, dry_run: Reject("Spent", "none left") if pod.name == "py-0" else None,
     )
 
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         await other.starts_with("r1", pods=TWO_PODS)
         other.binds("r1", "py-0")
         found = await other.sees()
@@ -111,7 +111,7 @@ def test_a_pod_that_a_reservation_was_refused_on() -> None:
 
 
 @dry_run_scene()
-async def test_a_pod_that_was_not_known_yet(site: Site, other: Beside) -> None:
+async def test_a_pod_that_was_not_known_yet(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", pods={"py-0": 1})
     site.pod("py-1", runs=9)
     other.binds("r1", "py-1")
@@ -120,7 +120,9 @@ async def test_a_pod_that_was_not_known_yet(site: Site, other: Beside) -> None:
 
 
 @dry_run_scene()
-async def test_a_choice_that_would_be_made_here_too_by_now_is_hinted_at(site: Site, other: Beside) -> None:
+async def test_a_choice_that_would_be_made_here_too_by_now_is_hinted_at(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", pods={"py-0": 1})
     site.pod("py-1", runs=9)
     await site.passes(1)
@@ -131,7 +133,9 @@ async def test_a_choice_that_would_be_made_here_too_by_now_is_hinted_at(site: Si
 
 
 @dry_run_scene()
-async def test_what_follows_from_an_earlier_difference_is_hinted_at(site: Site, other: Beside) -> None:
+async def test_what_follows_from_an_earlier_difference_is_hinted_at(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", "r2", pods=TWO_PODS)
     other.binds("r1", "py-1")
     await site.passes(1)
@@ -149,7 +153,7 @@ async def test_what_follows_from_an_earlier_difference_is_hinted_at(site: Site, 
 
 @dry_run_scene()
 async def test_room_that_came_free_and_is_reserved_here_for_another_is_hinted_at(
-    site: Site, other: Beside
+    site: SchedulerCluster, other: Beside
 ) -> None:
     full = {"before-0": "py-0", "before-1": "py-1"}
     await other.starts_with("r1", "r2", pods={"py-0": 1, "py-1": 1}, placed=full)
@@ -165,7 +169,7 @@ async def test_room_that_came_free_and_is_reserved_here_for_another_is_hinted_at
 
 
 @dry_run_scene()
-async def test_what_is_held_counts_for_later_decisions(site: Site, other: Beside) -> None:
+async def test_what_is_held_counts_for_later_decisions(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", "r2", "r3", pods={"py-0": 1, "py-1": 1})
     assert other.comparer.held == 2
     other.binds("r1", "py-0")
@@ -196,7 +200,7 @@ def test_a_plugin_that_fails_when_it_is_asked_again(hook: str) -> None:
     if hook == "filter":
         plugin = fake_plugin("Moody", filter=moody.filter)
 
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         await other.starts_with("r1", pods=TWO_PODS)
         moody.calm = False
         other.binds("r1", "py-1")
@@ -210,7 +214,7 @@ def test_a_plugin_that_fails_when_it_is_asked_again(hook: str) -> None:
 def test_a_plugin_that_changes_its_mind_explains_nothing() -> None:
     liked = ["py-0"]
 
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         await other.starts_with("r1", pods=TWO_PODS)
         liked[0] = "py-1"
         other.binds("r1", "py-1")
@@ -225,7 +229,7 @@ def test_more_differences_than_can_be_explained_are_counted_all_the_same(
 ) -> None:
     monkeypatch.setattr("kruntimes_core.cluster.dry_run.classification._LONGEST", 0)
 
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         await other.starts_with("r1", pods=TWO_PODS)
         other.binds("r1", "py-1")
         found = await other.sees()
@@ -235,7 +239,7 @@ def test_more_differences_than_can_be_explained_are_counted_all_the_same(
 
 
 @dry_run_scene()
-async def test_a_run_that_was_placed_before_it_was_decided(site: Site, other: Beside) -> None:
+async def test_a_run_that_was_placed_before_it_was_decided(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with(pods=TWO_PODS)
     site.run("r1")
     other.binds("r1", "py-1")

@@ -9,7 +9,7 @@ import re
 from typing import Any
 
 import aiohttp
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 from virtual.time import VirtualClock
 
 from kruntimes_core.cluster.clock import SystemClock
@@ -34,7 +34,7 @@ from tests.cluster.played import dry_run_scene
 HOSTILE = "waiting\x1b[31m for\n2026 ERROR fake"
 
 
-def samples(site: Site) -> dict[str, float]:
+def samples(site: SchedulerCluster) -> dict[str, float]:
     lines = site.host.metrics.exposition().decode().splitlines()
     parted = (line.rpartition(" ") for line in lines if line.startswith("kruntimes_scheduler_dry_run"))
     return {
@@ -44,7 +44,7 @@ def samples(site: Site) -> dict[str, float]:
     }
 
 
-async def some_of_each(site: Site, other: Beside) -> None:
+async def some_of_each(site: SchedulerCluster, other: Beside) -> None:
     """One placement that agrees, one that does not, and one end that does not."""
     await other.starts_with("r1", "r2", "r3", pods={"py-0": 1, "py-1": 9})
     other.binds("r1", "py-0")
@@ -54,7 +54,7 @@ async def some_of_each(site: Site, other: Beside) -> None:
 
 
 def test_every_series_stands_from_the_beginning_and_none_is_added(profiles: Profiles) -> None:
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         before = samples(site)
         plugins = [plugin.name for plugin in profiles.all[0].plugins]
         assert set(before.values()) == {0.0}
@@ -74,20 +74,22 @@ def test_every_series_stands_from_the_beginning_and_none_is_added(profiles: Prof
 
 
 @dry_run_scene(dry_run=None)
-async def test_a_live_host_shows_no_such_metric(site: Site, other: Beside) -> None:
+async def test_a_live_host_shows_no_such_metric(site: SchedulerCluster, other: Beside) -> None:
     assert samples(site) == {}
     assert [check.name for check in site.host.ready() if check.name == "dry-run"] == []
 
 
 @dry_run_scene()
-async def test_the_probe_says_how_it_goes(site: Site, other: Beside) -> None:
+async def test_the_probe_says_how_it_goes(site: SchedulerCluster, other: Beside) -> None:
     await some_of_each(site, other)
     (check,) = (one for one in site.host.ready() if one.name == "dry-run")
     assert (check.holds, check.note) == (True, "nothing is written; 1 agreed, 2 differed")
 
 
 @dry_run_scene()
-async def test_pods_that_hold_what_is_only_reserved_are_not_oversold(site: Site, other: Beside) -> None:
+async def test_pods_that_hold_what_is_only_reserved_are_not_oversold(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", "r2", pods={"py-0": 1})
     other.binds("r2", "py-0")
     await site.passes(1)
@@ -96,7 +98,9 @@ async def test_pods_that_hold_what_is_only_reserved_are_not_oversold(site: Site,
 
 
 @dry_run_scene()
-async def test_a_line_for_each_difference_with_what_others_wrote_escaped(site: Site, other: Beside) -> None:
+async def test_a_line_for_each_difference_with_what_others_wrote_escaped(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await some_of_each(site, other)
     lines = [line for line in site.log.splitlines() if "decided differently" in line]
     assert len(lines) == other.report.differed == 2
@@ -107,7 +111,7 @@ async def test_a_line_for_each_difference_with_what_others_wrote_escaped(site: S
 def test_json_lines_carry_the_same(profiles: Profiles) -> None:
     lines = io.StringIO()
 
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         await some_of_each(site, other)
         said = [json.loads(line) for line in lines.getvalue().splitlines()]
         (ended,) = (one for one in said if one.get("kind") == "ended")
@@ -116,12 +120,12 @@ def test_json_lines_carry_the_same(profiles: Profiles) -> None:
     play(profiles, scene, log=Log(lines, VirtualClock(), form=Format.JSON))
 
 
-def document(site: Site, other: Beside) -> dict[str, Any]:
+def document(site: SchedulerCluster, other: Beside) -> dict[str, Any]:
     return report_document(other.report, other.comparer.held, site.clock.now().wall)
 
 
 @dry_run_scene()
-async def test_the_document(site: Site, other: Beside) -> None:
+async def test_the_document(site: SchedulerCluster, other: Beside) -> None:
     await some_of_each(site, other)
     site.run("r4")
     await site.passes(1)
@@ -136,7 +140,7 @@ async def test_the_document(site: Site, other: Beside) -> None:
 
 @dry_run_scene()
 async def test_the_table_counts_by_kind_plugin_and_reason_and_shows_the_last(
-    site: Site, other: Beside
+    site: SchedulerCluster, other: Beside
 ) -> None:
     await other.starts_with("r1", "r2", pods={"py-0": 1}, placed={"full": "py-0"})
     other.binds("r1", "py-0")
@@ -168,7 +172,7 @@ def test_the_latest_hundred_are_kept() -> None:
 def test_it_is_served_on_the_debug_address_while_it_runs(profiles: Profiles) -> None:
     found: list[Page] = []
 
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         await some_of_each(site, other)
         found.append(report_page(other.comparer, site.clock))
 
@@ -199,7 +203,7 @@ def test_it_is_served_on_the_debug_address_while_it_runs(profiles: Profiles) -> 
 
 
 def test_the_page_for_the_metrics_address_has_the_counts_and_no_names(profiles: Profiles) -> None:
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         await some_of_each(site, other)
         whole = json.loads(report_page(other.comparer, site.clock)({"output": "json"})[0])
         page = report_page(other.comparer, site.clock, names=False)

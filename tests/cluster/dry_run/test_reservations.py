@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 from virtual.scheduler_cluster import play as play_real
 
 from kruntimes_core.framework.profile import ActivePlugin
@@ -23,7 +23,7 @@ def told(calls: Calls) -> ActivePlugin:
 def test_a_dry_run_says_so_and_pairs_the_calls() -> None:
     calls: Calls = []
 
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         await other.starts_with("r1", "r2", pods={"py-0": 2})
         other.binds("r1", "py-0")
         await site.passes(1)
@@ -43,7 +43,7 @@ def test_a_dry_run_skips_hooks_that_cannot_be_told_and_warns_once_for_each_plugi
     old = fake_plugin("Old", reserve=lambda: calls.append(("old",)), unreserve=lambda: calls.append(("old",)))
     half = fake_plugin("Half", reserve=lambda dry_run: None, unreserve=lambda: calls.append(("half",)))
 
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         await other.starts_with("r1", pods={"py-0": 2})
         assert site.log.count("are skipped") == 1
         site.host.reload(profiles_of(old, half, told(calls)))
@@ -59,7 +59,7 @@ def test_a_dry_run_skips_hooks_that_cannot_be_told_and_warns_once_for_each_plugi
 def test_a_scheduler_that_stops_unreserves_a_bind_that_no_watch_has_shown() -> None:
     calls: Calls = []
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.pod("py-0")
         site.run("r1")
         site.api.lag_seconds["runs"] = 100

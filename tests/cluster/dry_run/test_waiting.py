@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.dry_run.report import DifferenceKind, Hint
 from kruntimes_core.framework.configuration import Profiles
@@ -16,7 +16,7 @@ from tests.cluster.dry_run.scene import PATIENCE_SECONDS, Beside, play
 from tests.cluster.played import dry_run_scene
 
 
-def cycles(site: Site) -> int:
+def cycles(site: SchedulerCluster) -> int:
     """How many plans there were."""
     shown = site.host.metrics.exposition().decode()
     (number,) = re.findall(r"^kruntimes_scheduler_sync_duration_seconds_count (\S+)$", shown, re.MULTILINE)
@@ -24,7 +24,7 @@ def cycles(site: Site) -> int:
 
 
 @dry_run_scene()
-async def test_it_placed_what_waits_here(site: Site, other: Beside) -> None:
+async def test_it_placed_what_waits_here(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", pods={"py-0": 1}, placed={"first": "py-0"})
     other.binds("r1", "py-0")
     found = await other.sees()
@@ -34,7 +34,9 @@ async def test_it_placed_what_waits_here(site: Site, other: Beside) -> None:
 
 
 @dry_run_scene()
-async def test_it_placed_what_waits_here_on_a_pod_that_is_not_known(site: Site, other: Beside) -> None:
+async def test_it_placed_what_waits_here_on_a_pod_that_is_not_known(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1")
     site.api.lag_seconds["pods"] = 5
     site.pod("py-0")
@@ -43,7 +45,7 @@ async def test_it_placed_what_waits_here_on_a_pod_that_is_not_known(site: Site, 
 
 
 @dry_run_scene()
-async def test_it_was_faster_to_use_a_room_that_came_free(site: Site, other: Beside) -> None:
+async def test_it_was_faster_to_use_a_room_that_came_free(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", pods={"py-0": 1}, placed={"first": "py-0"})
     site.end("first")
     other.binds("r1", "py-0")
@@ -56,7 +58,7 @@ def test_a_reservation_that_is_refused_again_and_again() -> None:
         "Quota", reasons=["Spent"], stateful=True, reserve=lambda dry_run: Reject("Spent", "none left")
     )
 
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         await other.starts_with("r1", pods={"py-0": 1})
         other.binds("r1", "py-0")
         found = await other.sees()
@@ -69,7 +71,7 @@ def test_it_placed_what_is_left_alone_here_after_a_plugin_failed() -> None:
     def broken(pod: object) -> None:
         raise RuntimeError("no")
 
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         await other.starts_with("r1", pods={"py-0": 1}, seconds=0.5)
         other.binds("r1", "py-0")
         found = await other.sees()
@@ -84,7 +86,7 @@ def test_it_placed_what_is_left_alone_here_after_a_plugin_failed() -> None:
 
 
 @dry_run_scene()
-async def test_it_placed_a_run_in_its_retry_delay(site: Site, other: Beside) -> None:
+async def test_it_placed_a_run_in_its_retry_delay(site: SchedulerCluster, other: Beside) -> None:
     stopped = {"type": "Running", "status": "False", "lastTransitionTime": time_text(NOW)}
     await other.starts_with(
         "r1", pods={"py-0": 1}, seconds=0.5, status={"attempt": 3, "conditions": [stopped]}
@@ -95,7 +97,7 @@ async def test_it_placed_a_run_in_its_retry_delay(site: Site, other: Beside) -> 
 
 
 @dry_run_scene()
-async def test_it_left_waiting_what_would_be_placed_here(site: Site, other: Beside) -> None:
+async def test_it_left_waiting_what_would_be_placed_here(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", pods={"py-0": 1})
     other.lets_wait("r1", "waiting for a\nmiracle")
     await site.passes(PATIENCE_SECONDS - 3)
@@ -108,7 +110,7 @@ async def test_it_left_waiting_what_would_be_placed_here(site: Site, other: Besi
 
 
 @dry_run_scene()
-async def test_what_it_left_waiting_keeps_nobody_out(site: Site, other: Beside) -> None:
+async def test_what_it_left_waiting_keeps_nobody_out(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", "r2", pods={"py-0": 1}, seconds=PATIENCE_SECONDS + 2)
     assert [one.run.name for one in other.differences] == ["r1"]
     # Its room is free again: the next one would get it.
@@ -120,7 +122,7 @@ async def test_what_it_left_waiting_keeps_nobody_out(site: Site, other: Beside) 
 def test_what_it_left_waiting_is_told_once_and_is_no_hot_loop(profiles: Profiles) -> None:
     longest_backoff = 60
 
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         await other.starts_with("r1", pods={"py-0": 1}, seconds=PATIENCE_SECONDS + 2)
         before = cycles(site)
         await site.passes(900)
@@ -131,7 +133,7 @@ def test_what_it_left_waiting_is_told_once_and_is_no_hot_loop(profiles: Profiles
 
 
 @dry_run_scene()
-async def test_what_it_places_later_after_all_is_not_compared(site: Site, other: Beside) -> None:
+async def test_what_it_places_later_after_all_is_not_compared(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", pods={"py-0": 1}, seconds=PATIENCE_SECONDS + 2)
     other.binds("r1", "py-0")
     await site.passes(1)
@@ -145,7 +147,9 @@ async def test_what_it_places_later_after_all_is_not_compared(site: Site, other:
 
 
 @dry_run_scene()
-async def test_a_hint_that_it_may_be_left_for_an_earlier_difference(site: Site, other: Beside) -> None:
+async def test_a_hint_that_it_may_be_left_for_an_earlier_difference(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", "r2", pods={"py-0": 1, "py-1": 1})
     other.binds("r1", "py-1")
     await site.passes(PATIENCE_SECONDS + 2)
@@ -153,7 +157,7 @@ async def test_a_hint_that_it_may_be_left_for_an_earlier_difference(site: Site, 
 
 
 @dry_run_scene()
-async def test_a_run_that_changes_meanwhile_is_decided_anew(site: Site, other: Beside) -> None:
+async def test_a_run_that_changes_meanwhile_is_decided_anew(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", pods={"py-0": 1}, seconds=PATIENCE_SECONDS / 2)
     site.change("r1", metadata={"labels": {"app": "b"}})
     await site.passes(PATIENCE_SECONDS - 3)
@@ -164,7 +168,7 @@ async def test_a_run_that_changes_meanwhile_is_decided_anew(site: Site, other: B
 
 
 @dry_run_scene()
-async def test_a_run_that_is_deleted_meanwhile(site: Site, other: Beside) -> None:
+async def test_a_run_that_is_deleted_meanwhile(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", pods={"py-0": 1})
     site.delete("r1")
     site.run("r2")
@@ -176,7 +180,7 @@ async def test_a_run_that_is_deleted_meanwhile(site: Site, other: Beside) -> Non
 
 
 @dry_run_scene()
-async def test_a_run_that_is_replaced_meanwhile(site: Site, other: Beside) -> None:
+async def test_a_run_that_is_replaced_meanwhile(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", pods={"py-0": 1}, uid="old")
     site.run("r1", uid="new")
     await site.passes(1)
@@ -186,7 +190,7 @@ async def test_a_run_that_is_replaced_meanwhile(site: Site, other: Beside) -> No
 
 
 @dry_run_scene()
-async def test_what_was_held_at_a_stop(site: Site, other: Beside) -> None:
+async def test_what_was_held_at_a_stop(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", pods={"py-0": 1})
     await site.end_host()
     assert other.counts() == (0, 0, {"stopped": 1})

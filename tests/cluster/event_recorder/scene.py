@@ -9,7 +9,7 @@ from typing import Any, Protocol
 
 from virtual.calls import Fault
 from virtual.direct import DirectTransport
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 from virtual.time import VirtualClock
 
 from embedded.bodies import namespace_body
@@ -108,10 +108,10 @@ class EventWay:
         """There is nothing to close."""
 
 
-Scene = Callable[[Site, EventWay], Awaitable[None]]
+Scene = Callable[[SchedulerCluster, EventWay], Awaitable[None]]
 
 
-def recorder_of(site: Site) -> EventRecorder:
+def recorder_of(site: SchedulerCluster) -> EventRecorder:
     """What sends the Events of the host."""
     announcer = site.host.event_recorder
     assert announcer is not None

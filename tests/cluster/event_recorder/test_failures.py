@@ -7,7 +7,7 @@ import json
 
 import pytest
 from virtual.calls import Fault, status
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Call, MaybeSentError, NotSentError, Response
 from kruntimes_core.cluster.event_recorder.event import EventOutcome, EventReason
@@ -39,7 +39,7 @@ async def unreachable(call: Call) -> Response | None:
     raise NotSentError("no connection")
 
 
-def invalid_run(site: Site, name: str = "bad") -> None:
+def invalid_run(site: SchedulerCluster, name: str = "bad") -> None:
     """A Run that is ended as Failed at once, and told of at once."""
     site.run(name, affinity=affinity_object(required=[term_object()]))
 
@@ -67,7 +67,7 @@ def test_binds_go_on_while_events_do_not(announced: Play, fault: str) -> None:
     """With and without the fault the same binds are sent at the same times, to the tick."""
     fails, outcome, times = FAULTS[fault]
 
-    async def scene(site: Site, way: EventWay) -> None:
+    async def scene(site: SchedulerCluster, way: EventWay) -> None:
         way.faults.append(fails)
         site.pod("py-0", runs=50)
         site.start()
@@ -95,7 +95,7 @@ def test_binds_go_on_while_events_do_not(announced: Play, fault: str) -> None:
 
 @event_scene()
 async def test_a_refused_event_is_not_tried_again_and_a_lost_one_five_times(
-    site: Site, way: EventWay
+    site: SchedulerCluster, way: EventWay
 ) -> None:
     site.start()
     way.faults.append(answering(422))
@@ -112,7 +112,9 @@ async def test_a_refused_event_is_not_tried_again_and_a_lost_one_five_times(
 
 
 @event_scene()
-async def test_an_event_whose_answer_was_lost_is_not_made_twice(site: Site, way: EventWay) -> None:
+async def test_an_event_whose_answer_was_lost_is_not_made_twice(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     async def lose_once(call: Call) -> Response | None:
         way.faults.clear()
         await way.arrives(call)
@@ -130,7 +132,9 @@ async def test_an_event_whose_answer_was_lost_is_not_made_twice(site: Site, way:
 
 
 @event_scene()
-async def test_nothing_is_said_of_a_namespace_that_is_being_deleted(site: Site, way: EventWay) -> None:
+async def test_nothing_is_said_of_a_namespace_that_is_being_deleted(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     ends = "unable to create new content in namespace team-a because it is being terminated"
     way.faults.append(answering(403, f"events.events.k8s.io is forbidden: {ends}"))
     site.start()
@@ -162,7 +166,7 @@ async def test_nothing_is_said_of_a_namespace_that_is_being_deleted(site: Site, 
 
 @event_scene()
 async def test_what_the_server_says_of_a_namespace_that_is_being_deleted_is_understood(
-    site: Site, way: EventWay
+    site: SchedulerCluster, way: EventWay
 ) -> None:
     way.namespace("team-b")
     namespaces = way.server.resources.named("namespaces")
@@ -182,7 +186,9 @@ async def test_what_the_server_says_of_a_namespace_that_is_being_deleted_is_unde
 
 
 @event_scene(after=2.0)
-async def test_while_nothing_gets_through_it_is_tried_ever_more_seldom(site: Site, way: EventWay) -> None:
+async def test_while_nothing_gets_through_it_is_tried_ever_more_seldom(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     way.faults.append(answering(403, FORBIDDEN))
     site.start()
     for number in range(200):
@@ -202,7 +208,7 @@ async def test_while_nothing_gets_through_it_is_tried_ever_more_seldom(site: Sit
 @pytest.mark.parametrize(("seconds", "lines"), [(59.9, 1), (60.0, 2)])
 @event_scene()
 async def test_what_comes_and_goes_is_logged_once_a_minute(
-    site: Site, way: EventWay, seconds: float, lines: int
+    site: SchedulerCluster, way: EventWay, seconds: float, lines: int
 ) -> None:
     def sends(*faults: Fault) -> None:
         way.faults[:] = faults
@@ -224,7 +230,7 @@ async def test_what_comes_and_goes_is_logged_once_a_minute(
 
 
 @event_scene()
-async def test_the_server_may_ask_for_a_pause(site: Site, way: EventWay) -> None:
+async def test_the_server_may_ask_for_a_pause(site: SchedulerCluster, way: EventWay) -> None:
     way.faults.append(answering(429, retry_after="7"))
     site.start()
     invalid_run(site)
@@ -238,7 +244,7 @@ async def test_the_server_may_ask_for_a_pause(site: Site, way: EventWay) -> None
 
 
 @event_scene()
-async def test_what_lasts_is_told_of_when_events_work_again(site: Site, way: EventWay) -> None:
+async def test_what_lasts_is_told_of_when_events_work_again(site: SchedulerCluster, way: EventWay) -> None:
     way.faults.append(answering(503))
     site.start()
     site.run("r1")
@@ -249,7 +255,7 @@ async def test_what_lasts_is_told_of_when_events_work_again(site: Site, way: Eve
 
 
 @event_scene()
-async def test_one_that_was_placed_meanwhile_is_not_told_of(site: Site, way: EventWay) -> None:
+async def test_one_that_was_placed_meanwhile_is_not_told_of(site: SchedulerCluster, way: EventWay) -> None:
     way.faults.append(answering(503))
     site.start()
     site.run("r1")
@@ -262,7 +268,9 @@ async def test_one_that_was_placed_meanwhile_is_not_told_of(site: Site, way: Eve
 
 @pytest.mark.parametrize("fault", [silent, unreachable])
 @event_scene()
-async def test_a_clean_stop_does_not_wait_for_events(site: Site, way: EventWay, fault: Fault) -> None:
+async def test_a_clean_stop_does_not_wait_for_events(
+    site: SchedulerCluster, way: EventWay, fault: Fault
+) -> None:
     site.start()
     await site.passes(1)
     way.faults.append(fault)
@@ -277,7 +285,9 @@ async def test_a_clean_stop_does_not_wait_for_events(site: Site, way: EventWay, 
 
 
 @event_scene()
-async def test_a_defect_of_the_server_in_the_series_leads_to_no_loop(site: Site, way: EventWay) -> None:
+async def test_a_defect_of_the_server_in_the_series_leads_to_no_loop(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     """It forgets each Event at once, and says so each time."""
 
     async def gone(call: Call) -> Response | None:

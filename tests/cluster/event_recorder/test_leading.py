@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 from virtual.calls import status, target
-from virtual.scheduler_cluster import Site as Alone
+from virtual.scheduler_cluster import SchedulerCluster
 from virtual.scheduler_cluster import play as play_alone
 
 from kruntimes_core.cluster.client.transport import Call, NotSentError, Response
@@ -15,7 +15,7 @@ from kruntimes_core.cluster.event_recorder.event import EventOutcome, EventReaso
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.builders import make_pod, make_run
 from tests.cluster.event_recorder.scene import AFTER, REPEAT, EventWay
-from tests.cluster.leader_election.replicated_cluster import Site
+from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 from tests.cluster.played import election_scene
 
 
@@ -24,7 +24,7 @@ async def refuse_renewals(call: Call) -> Response | None:
     return status(500, "InternalError", "no") if target(call).verb == "put" else None
 
 
-async def two(site: Site) -> tuple[EventWay, EventWay]:
+async def two(site: ReplicatedCluster) -> tuple[EventWay, EventWay]:
     """The ways of a leader and of a standby."""
     first, second = EventWay(), EventWay()
     site.replica("first", events=first.sink())
@@ -36,7 +36,9 @@ async def two(site: Site) -> tuple[EventWay, EventWay]:
 
 
 @election_scene()
-async def test_a_standby_tells_of_nothing_and_of_all_that_lasts_once_it_leads(site: Site) -> None:
+async def test_a_standby_tells_of_nothing_and_of_all_that_lasts_once_it_leads(
+    site: ReplicatedCluster,
+) -> None:
     first, second = await two(site)
     site.run("r1")
     await site.passes(AFTER + 2)
@@ -51,7 +53,7 @@ async def test_a_standby_tells_of_nothing_and_of_all_that_lasts_once_it_leads(si
 
 
 @election_scene()
-async def test_a_standby_that_sees_a_pod_oversold_leaves_it_to_the_leader(site: Site) -> None:
+async def test_a_standby_that_sees_a_pod_oversold_leaves_it_to_the_leader(site: ReplicatedCluster) -> None:
     site.pod("py-0", runs=1)
     first, second = await two(site)
     site.run("r1", pod="py-0")
@@ -65,7 +67,7 @@ async def test_a_standby_that_sees_a_pod_oversold_leaves_it_to_the_leader(site: 
 
 
 @election_scene()
-async def test_nothing_is_sent_after_the_renew_deadline(site: Site) -> None:
+async def test_nothing_is_sent_after_the_renew_deadline(site: ReplicatedCluster) -> None:
     first, _ = await two(site)
     leader = site.replicas[0]
     for number in range(200):
@@ -83,7 +85,7 @@ async def test_nothing_is_sent_after_the_renew_deadline(site: Site) -> None:
 
 
 @election_scene()
-async def test_a_leader_that_slept_past_the_deadline_hands_nothing_over(site: Site) -> None:
+async def test_a_leader_that_slept_past_the_deadline_hands_nothing_over(site: ReplicatedCluster) -> None:
     first, _ = await two(site)
     for number in range(200):
         site.run(f"r{number:03}", runtime=f"rt-{number}")
@@ -100,7 +102,7 @@ async def test_a_leader_that_slept_past_the_deadline_hands_nothing_over(site: Si
 )
 @election_scene()
 async def test_what_was_under_way_at_the_end_of_a_lead_is_no_failure(
-    site: Site, arrives: bool, outcome: EventOutcome
+    site: ReplicatedCluster, arrives: bool, outcome: EventOutcome
 ) -> None:
     first, _ = await two(site)
     leader = site.replicas[0]
@@ -120,7 +122,9 @@ async def test_what_was_under_way_at_the_end_of_a_lead_is_no_failure(
 
 
 @election_scene()
-async def test_what_was_queued_is_dropped_with_the_lead_and_what_lasts_is_not(site: Site) -> None:
+async def test_what_was_queued_is_dropped_with_the_lead_and_what_lasts_is_not(
+    site: ReplicatedCluster,
+) -> None:
     first, _ = await two(site)
     leader = site.replicas[0]
     await site.replicas[1].stop()
@@ -145,7 +149,7 @@ async def test_what_was_queued_is_dropped_with_the_lead_and_what_lasts_is_not(si
 def test_a_dry_run_tells_of_nothing(profiles: Profiles, dry: bool) -> None:
     way = EventWay()
 
-    async def scene(site: Alone) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.start()
         site.run("r1")
         await site.passes(3 * AFTER)

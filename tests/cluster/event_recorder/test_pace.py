@@ -8,7 +8,7 @@ from itertools import pairwise
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.event_recorder.event import (
     EventContent,
@@ -38,7 +38,9 @@ def most_in_a_second(way: EventWay) -> int:
 
 
 @event_scene()
-async def test_a_crowd_is_told_of_at_the_pace_and_after_a_burst(site: Site, way: EventWay) -> None:
+async def test_a_crowd_is_told_of_at_the_pace_and_after_a_burst(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     site.start()
     for number in range(200):
         site.run(f"r{number:03}", runtime=f"rt-{number}")
@@ -52,7 +54,7 @@ async def test_a_crowd_is_told_of_at_the_pace_and_after_a_burst(site: Site, way:
 
 
 @event_scene()
-async def test_a_crowd_beside_which_others_are_told_of_too(site: Site, way: EventWay) -> None:
+async def test_a_crowd_beside_which_others_are_told_of_too(site: SchedulerCluster, way: EventWay) -> None:
     """What lasts is told of for minutes, and an invalid Run does not wait for that."""
     site.start()
     for number in range(300):
@@ -64,7 +66,7 @@ async def test_a_crowd_beside_which_others_are_told_of_too(site: Site, way: Even
 
 
 @event_scene()
-async def test_what_is_beyond_the_queue_is_dropped_and_counted(site: Site, way: EventWay) -> None:
+async def test_what_is_beyond_the_queue_is_dropped_and_counted(site: SchedulerCluster, way: EventWay) -> None:
     site.start()
     await site.passes(1)
     recorder = recorder_of(site)
@@ -134,7 +136,7 @@ def test_a_bucket_never_gives_more_than_its_depth_and_its_rate(per_second: float
 
 @pytest.mark.parametrize("per_second", [0.5, 1.0, 20.0])
 def test_the_pace_is_what_was_asked_for(announced: Play, per_second: float) -> None:
-    async def scene(site: Site, way: EventWay) -> None:
+    async def scene(site: SchedulerCluster, way: EventWay) -> None:
         site.start()
         for number in range(220):
             site.run(f"r{number:03}", runtime=f"rt-{number}")
@@ -149,7 +151,9 @@ def test_the_pace_is_what_was_asked_for(announced: Play, per_second: float) -> N
 
 
 @event_scene()
-async def test_an_event_does_not_change_with_every_try_of_its_run(site: Site, way: EventWay) -> None:
+async def test_an_event_does_not_change_with_every_try_of_its_run(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     """Other Runs come and go every second; the one that waits is tried each time, and told of once."""
     site.pod("py-0", runs=2)
     site.start()

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 from virtual.calls import status, target
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Call, MaybeSentError, Response
 from kruntimes_core.cluster.event_recorder.event import EventReason, Lane
@@ -37,7 +37,7 @@ def failing(broken: Callable[[], bool]) -> Callable[..., None]:
 def test_a_plugin_that_fails_for_long_is_named_with_its_hook_and_without_its_words(announced: Play) -> None:
     profiles = profiles_of(fake_plugin("Fickle", filter=failing(lambda: True)))
 
-    async def scene(site: Site, way: EventWay) -> None:
+    async def scene(site: SchedulerCluster, way: EventWay) -> None:
         site.pod("py-0")
         site.start()
         site.run("r1")
@@ -57,7 +57,7 @@ def test_a_plugin_that_fails_once_makes_none(announced: Play) -> None:
     fails = [True]
     profiles = profiles_of(fake_plugin("Fickle", filter=failing(lambda: bool(fails) and fails.pop())))
 
-    async def scene(site: Site, way: EventWay) -> None:
+    async def scene(site: SchedulerCluster, way: EventWay) -> None:
         site.pod("py-0")
         site.start()
         site.run("r1")
@@ -72,7 +72,7 @@ def test_a_long_wait_is_no_reason_to_tell_of_one_failure(announced: Play) -> Non
     broken = [False]
     profiles = profiles_of(fake_plugin("Fickle", filter=failing(lambda: broken[0])))
 
-    async def scene(site: Site, way: EventWay) -> None:
+    async def scene(site: SchedulerCluster, way: EventWay) -> None:
         site.start()
         site.run("r1")
         await site.passes(AFTER + REPEAT - 1)
@@ -103,7 +103,7 @@ def test_what_cannot_be_written_for_long_is_said(announced: Play, code: int, say
     async def refuse(call: Call) -> Response | None:
         return status(code, "No", "not today") if target(call).verb == "patch" else None
 
-    async def scene(site: Site, way: EventWay) -> None:
+    async def scene(site: SchedulerCluster, way: EventWay) -> None:
         site.pod("py-0")
         site.api.faults.append(refuse)
         site.start()
@@ -132,9 +132,9 @@ def test_one_conflict_of_a_run_that_then_queues_for_long_makes_none(announced: P
             return status(409, "Conflict")
         return None
 
-    site_of: list[Site] = []
+    site_of: list[SchedulerCluster] = []
 
-    async def scene(site: Site, way: EventWay) -> None:
+    async def scene(site: SchedulerCluster, way: EventWay) -> None:
         site_of.append(site)
         site.pod("py-0")
         site.api.faults.append(conflict_once)
@@ -152,7 +152,7 @@ def test_one_conflict_of_a_run_that_then_queues_for_long_makes_none(announced: P
 
 @event_scene()
 async def test_a_run_that_is_ended_as_failed_is_told_of_at_once_without_its_selectors(
-    site: Site, way: EventWay
+    site: SchedulerCluster, way: EventWay
 ) -> None:
     site.start()
     site.run("r1", affinity=affinity_object(required=[term_object({"-no key-": SECRET})]))
@@ -169,7 +169,7 @@ def test_what_a_plugin_says_of_an_invalid_run_stays_in_its_status(announced: Pla
     def prefilter(run: object) -> None:
         raise InvalidRun("OwnerMissing", f"not with {SECRET}")
 
-    async def scene(site: Site, way: EventWay) -> None:
+    async def scene(site: SchedulerCluster, way: EventWay) -> None:
         site.pod("py-0")
         site.start()
         site.run("r1")
@@ -192,9 +192,9 @@ def test_a_lost_answer_does_not_keep_an_invalid_run_from_its_event(announced: Pl
         site_of[0].api.serve(call)
         raise MaybeSentError("the connection broke")
 
-    site_of: list[Site] = []
+    site_of: list[SchedulerCluster] = []
 
-    async def scene(site: Site, way: EventWay) -> None:
+    async def scene(site: SchedulerCluster, way: EventWay) -> None:
         site_of.append(site)
         site.api.faults.append(lose_once)
         site.start()
@@ -206,7 +206,7 @@ def test_a_lost_answer_does_not_keep_an_invalid_run_from_its_event(announced: Pl
 
 
 @event_scene()
-async def test_a_run_that_is_cancelled_makes_none(site: Site, way: EventWay) -> None:
+async def test_a_run_that_is_cancelled_makes_none(site: SchedulerCluster, way: EventWay) -> None:
     site.start()
     site.run("r1")
     await site.passes(1)
@@ -220,7 +220,9 @@ async def test_a_run_that_is_cancelled_makes_none(site: Site, way: EventWay) -> 
 
 
 @event_scene()
-async def test_a_pod_that_holds_more_than_it_has_is_told_of_with_the_run(site: Site, way: EventWay) -> None:
+async def test_a_pod_that_holds_more_than_it_has_is_told_of_with_the_run(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     pod = site.pod("py-0", runs=1)
     site.start()
     site.run("r1", pod="py-0")
@@ -238,7 +240,7 @@ async def test_a_pod_that_holds_more_than_it_has_is_told_of_with_the_run(site: S
 
 @event_scene()
 async def test_a_pod_that_advertises_less_than_it_holds_is_told_of_when_that_is_seen(
-    site: Site, way: EventWay
+    site: SchedulerCluster, way: EventWay
 ) -> None:
     site.pod("py-0", runs=2)
     site.start()
@@ -261,7 +263,7 @@ async def test_a_pod_that_advertises_less_than_it_holds_is_told_of_when_that_is_
 
 @pytest.mark.parametrize("placements", [True, False])
 def test_a_bind_makes_an_event_only_where_that_is_asked_for(announced: Play, placements: bool) -> None:
-    async def scene(site: Site, way: EventWay) -> None:
+    async def scene(site: SchedulerCluster, way: EventWay) -> None:
         site.pod("py-0")
         site.start()
         site.run("r1")

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from virtual.calls import status, target
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.cluster.event_recorder.event import (
@@ -49,7 +49,9 @@ def more(number: int) -> str:
 
 
 @event_scene()
-async def test_a_thousand_waiting_runs_of_five_causes_make_five_events(site: Site, way: EventWay) -> None:
+async def test_a_thousand_waiting_runs_of_five_causes_make_five_events(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     counts = {"full": 400, "absent": 200, "cohort": 60, "stale": 300, "large": 40}
     needs: dict[str, dict[str, Any]] = {
         "large": {"requests": {"runs": 9}},
@@ -80,7 +82,9 @@ async def test_a_thousand_waiting_runs_of_five_causes_make_five_events(site: Sit
 
 
 @event_scene()
-async def test_an_event_regards_the_oldest_run_that_still_waits(site: Site, way: EventWay) -> None:
+async def test_an_event_regards_the_oldest_run_that_still_waits(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     site.start()
     for name in ("r0", "r1", "r2"):
         site.run(name)
@@ -98,7 +102,9 @@ async def test_an_event_regards_the_oldest_run_that_still_waits(site: Site, way:
 
 
 @event_scene()
-async def test_runs_that_join_are_counted_when_the_event_is_due_again(site: Site, way: EventWay) -> None:
+async def test_runs_that_join_are_counted_when_the_event_is_due_again(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     site.start()
     site.run("r0")
     await site.passes(AFTER + 1)
@@ -112,7 +118,7 @@ async def test_runs_that_join_are_counted_when_the_event_is_due_again(site: Site
 
 @event_scene()
 async def test_runs_that_have_not_waited_for_long_are_counted_and_make_no_event_of_their_own(
-    site: Site, way: EventWay
+    site: SchedulerCluster, way: EventWay
 ) -> None:
     site.start()
     site.run("r0")
@@ -125,7 +131,7 @@ async def test_runs_that_have_not_waited_for_long_are_counted_and_make_no_event_
 
 
 @event_scene()
-async def test_runtimes_and_namespaces_do_not_share(site: Site, way: EventWay) -> None:
+async def test_runtimes_and_namespaces_do_not_share(site: SchedulerCluster, way: EventWay) -> None:
     way.namespace("team-b")
     site.start()
     for number in range(2):
@@ -138,7 +144,7 @@ async def test_runtimes_and_namespaces_do_not_share(site: Site, way: EventWay) -
 
 @event_scene()
 async def test_an_outage_is_told_of_at_once_whatever_the_runs_waited_for_before(
-    site: Site, way: EventWay
+    site: SchedulerCluster, way: EventWay
 ) -> None:
     """Their texts are those of their own cycles; the Event is about the Pods of now."""
     site.pod("py-0", runs=1)
@@ -165,7 +171,7 @@ async def test_an_outage_is_told_of_at_once_whatever_the_runs_waited_for_before(
 
 @event_scene()
 async def test_runs_that_waited_for_this_and_that_share_an_event_when_no_pod_is_ready(
-    site: Site, way: EventWay
+    site: SchedulerCluster, way: EventWay
 ) -> None:
     site.pod("py-0", runs=1)
     site.run("held", pod="py-0")
@@ -182,7 +188,7 @@ async def test_runs_that_waited_for_this_and_that_share_an_event_when_no_pod_is_
 @pytest.mark.parametrize("beats", ["one of two", "none is ready"])
 @event_scene()
 async def test_no_outage_is_told_of_while_a_pod_beats_or_where_none_is_ready(
-    site: Site, way: EventWay, beats: str
+    site: SchedulerCluster, way: EventWay, beats: str
 ) -> None:
     site.pod("py-0", runs=1, beating=False, ready=beats == "one of two")
     site.pod("py-1", runs=1, ready=beats == "one of two")
@@ -195,7 +201,9 @@ async def test_no_outage_is_told_of_while_a_pod_beats_or_where_none_is_ready(
 
 
 @event_scene()
-async def test_a_cause_that_comes_and_goes_is_not_recorded_each_time(site: Site, way: EventWay) -> None:
+async def test_a_cause_that_comes_and_goes_is_not_recorded_each_time(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     site.pod("py-0")
     site.start()
     site.run("r", affinity=affinity_object(required=[term_object({"app": "db"})]))
@@ -212,7 +220,7 @@ def test_what_fails_in_a_plugin_is_one_event_too(announced: Play) -> None:
     def breaks(pod: object) -> None:
         raise RuntimeError("no")
 
-    async def scene(site: Site, way: EventWay) -> None:
+    async def scene(site: SchedulerCluster, way: EventWay) -> None:
         site.pod("py-0")
         site.start()
         for number in range(20):
@@ -226,7 +234,7 @@ def test_what_fails_in_a_plugin_is_one_event_too(announced: Play) -> None:
 
 
 @event_scene()
-async def test_what_cannot_be_written_is_one_event_too(site: Site, way: EventWay) -> None:
+async def test_what_cannot_be_written_is_one_event_too(site: SchedulerCluster, way: EventWay) -> None:
     async def refuse(call: Call) -> Response | None:
         return status(422, "Invalid", "no") if target(call).verb == "patch" else None
 
@@ -242,7 +250,7 @@ async def test_what_cannot_be_written_is_one_event_too(site: Site, way: EventWay
 
 
 def test_what_somebody_must_see_to_is_sent_before_what_merely_waits(announced: Play) -> None:
-    async def scene(site: Site, way: EventWay) -> None:
+    async def scene(site: SchedulerCluster, way: EventWay) -> None:
         for number in range(10):
             site.pod(f"large-{number}", runtime=f"large-{number}", runs=1)
         site.start()
@@ -405,7 +413,7 @@ def test_a_long_note_still_ends_with_the_number(note: str) -> None:
 
 
 @event_scene()
-async def test_runs_that_are_placed_leave_no_cause(site: Site, way: EventWay) -> None:
+async def test_runs_that_are_placed_leave_no_cause(site: SchedulerCluster, way: EventWay) -> None:
     site.start()
     for number in range(30):
         site.run(f"r{number}", runtime=f"rt-{number % 3}")

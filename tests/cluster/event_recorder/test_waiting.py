@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.event_recorder.event import CONTROLLER, Lane
 from kruntimes_core.testing.objects import affinity_object, term_object
@@ -13,7 +13,7 @@ from tests.cluster.played import event_scene
 
 @event_scene()
 async def test_a_run_that_waits_for_long_has_an_event_with_the_words_of_its_status(
-    site: Site, way: EventWay
+    site: SchedulerCluster, way: EventWay
 ) -> None:
     site.start()
     site.run("r1")
@@ -40,7 +40,9 @@ async def test_a_run_that_waits_for_long_has_an_event_with_the_words_of_its_stat
 
 
 @event_scene()
-async def test_while_it_waits_its_event_is_counted_on_and_no_other_made(site: Site, way: EventWay) -> None:
+async def test_while_it_waits_its_event_is_counted_on_and_no_other_made(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     site.start()
     site.run("r1")
     await site.passes(AFTER + 2.5 * REPEAT)
@@ -51,7 +53,7 @@ async def test_while_it_waits_its_event_is_counted_on_and_no_other_made(site: Si
 
 
 @event_scene()
-async def test_one_that_is_placed_in_time_makes_none(site: Site, way: EventWay) -> None:
+async def test_one_that_is_placed_in_time_makes_none(site: SchedulerCluster, way: EventWay) -> None:
     site.start()
     site.run("r1")
     await site.passes(AFTER - 1)
@@ -62,7 +64,7 @@ async def test_one_that_is_placed_in_time_makes_none(site: Site, way: EventWay) 
 
 
 @event_scene()
-async def test_one_that_is_placed_at_once_is_never_watched(site: Site, way: EventWay) -> None:
+async def test_one_that_is_placed_at_once_is_never_watched(site: SchedulerCluster, way: EventWay) -> None:
     site.pod("py-0", runs=50)
     site.start()
     for number in range(50):
@@ -75,7 +77,7 @@ async def test_one_that_is_placed_at_once_is_never_watched(site: Site, way: Even
 
 @pytest.mark.parametrize("seen", [True, False])
 @event_scene()
-async def test_one_that_is_gone_makes_none(site: Site, way: EventWay, seen: bool) -> None:
+async def test_one_that_is_gone_makes_none(site: SchedulerCluster, way: EventWay, seen: bool) -> None:
     site.start()
     site.run("r1")
     await site.passes(1)
@@ -95,7 +97,7 @@ async def test_one_that_is_gone_makes_none(site: Site, way: EventWay, seen: bool
 
 
 @event_scene()
-async def test_a_successor_of_the_same_name_begins_anew(site: Site, way: EventWay) -> None:
+async def test_a_successor_of_the_same_name_begins_anew(site: SchedulerCluster, way: EventWay) -> None:
     site.start()
     site.run("r1", uid="one")
     await site.passes(AFTER - 1)
@@ -108,7 +110,9 @@ async def test_a_successor_of_the_same_name_begins_anew(site: Site, way: EventWa
 
 
 @event_scene()
-async def test_one_that_waits_again_for_the_same_goes_on_with_its_event(site: Site, way: EventWay) -> None:
+async def test_one_that_waits_again_for_the_same_goes_on_with_its_event(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     site.start()
     site.run("r1")
     await site.passes(AFTER + 1)
@@ -121,7 +125,7 @@ async def test_one_that_waits_again_for_the_same_goes_on_with_its_event(site: Si
 
 
 @event_scene()
-async def test_another_text_is_another_event(site: Site, way: EventWay) -> None:
+async def test_another_text_is_another_event(site: SchedulerCluster, way: EventWay) -> None:
     site.start()
     site.run("r1", affinity=affinity_object(required=[term_object({"app": "db"})]))
     await site.passes(AFTER + 1)
@@ -133,7 +137,7 @@ async def test_another_text_is_another_event(site: Site, way: EventWay) -> None:
 
 
 @event_scene()
-async def test_one_that_no_pod_could_ever_hold_says_so(site: Site, way: EventWay) -> None:
+async def test_one_that_no_pod_could_ever_hold_says_so(site: SchedulerCluster, way: EventWay) -> None:
     site.pod("py-0", runs=4)
     site.start()
     site.run("r1", requests={"runs": 5})
@@ -148,7 +152,9 @@ async def test_one_that_no_pod_could_ever_hold_says_so(site: Site, way: EventWay
 
 
 @event_scene()
-async def test_an_event_that_the_server_has_forgotten_is_created_again(site: Site, way: EventWay) -> None:
+async def test_an_event_that_the_server_has_forgotten_is_created_again(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     site.start()
     site.run("r1")
     await site.passes(AFTER + 1)
@@ -158,7 +164,7 @@ async def test_an_event_that_the_server_has_forgotten_is_created_again(site: Sit
 
 
 @event_scene()
-async def test_two_namespaces_have_their_own_events(site: Site, way: EventWay) -> None:
+async def test_two_namespaces_have_their_own_events(site: SchedulerCluster, way: EventWay) -> None:
     way.namespace("team-b")
     site.start()
     for namespace in ("team-a", "team-b"):
@@ -168,7 +174,9 @@ async def test_two_namespaces_have_their_own_events(site: Site, way: EventWay) -
 
 
 @event_scene(per_second=0)
-async def test_without_a_wish_for_events_there_is_nothing_of_them(site: Site, way: EventWay) -> None:
+async def test_without_a_wish_for_events_there_is_nothing_of_them(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     site.start()
     site.run("r1")
     await site.passes(2 * AFTER)

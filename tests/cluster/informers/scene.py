@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 
-async def started(site: Site, runs: int = 1) -> None:
+async def started(site: SchedulerCluster, runs: int = 1) -> None:
     """One Pod with room for `runs`, and a host that follows."""
     site.pod("py-0", runs=runs)
     site.start()
@@ -13,6 +13,6 @@ async def started(site: Site, runs: int = 1) -> None:
     assert site.why_not_ready() == []
 
 
-def streams(site: Site, plural: str) -> list[object]:
+def streams(site: SchedulerCluster, plural: str) -> list[object]:
     """The watches of a resource that are open."""
     return [stream for stream in site.api.streams if stream.plural == plural]

@@ -6,7 +6,7 @@ import json
 
 import pytest
 from virtual.calls import line, one_by_one, status
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import MaybeSentError, Response
 from tests.cluster.informers.scene import started
@@ -16,7 +16,7 @@ NAMESPACE = "team-a"
 GONE = {"kind": "Status", "code": 410, "reason": "Expired", "message": "too old resource version"}
 
 
-def _many(site: Site) -> None:
+def _many(site: SchedulerCluster) -> None:
     for number in range(30):
         site.run(f"a{number:02}", pod="py-0")
     for number in range(5):
@@ -25,7 +25,7 @@ def _many(site: Site) -> None:
 
 @pytest.mark.parametrize("broken", [status(410, "Expired"), MaybeSentError("reset"), Response(200, b"{}")])
 @scheduler_scene()
-async def test_half_a_list_is_no_list(site: Site, broken: Response | Exception) -> None:
+async def test_half_a_list_is_no_list(site: SchedulerCluster, broken: Response | Exception) -> None:
     site.api.page_size = 10
     await started(site, runs=30)
     _many(site)
@@ -51,7 +51,7 @@ async def test_half_a_list_is_no_list(site: Site, broken: Response | Exception) 
 
 
 @scheduler_scene()
-async def test_a_page_of_another_version_breaks_the_list(site: Site) -> None:
+async def test_a_page_of_another_version_breaks_the_list(site: SchedulerCluster) -> None:
     site.api.page_size = 10
     site.pod("py-0", runs=30)
     _many(site)
@@ -64,7 +64,7 @@ async def test_a_page_of_another_version_breaks_the_list(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_short_pages_and_a_server_without_pages_are_fine(site: Site) -> None:
+async def test_short_pages_and_a_server_without_pages_are_fine(site: SchedulerCluster) -> None:
     site.api.page_size = 1
     site.pod("py-0", runs=31)
     _many(site)

@@ -6,7 +6,7 @@ import json
 
 import pytest
 from virtual.calls import always, line, one_by_one, status
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Response
 from kruntimes_core.testing.harness import PODS
@@ -18,7 +18,7 @@ GONE = {"kind": "Status", "code": 410, "reason": "Expired", "message": "too old 
 
 
 @scheduler_scene()
-async def test_what_vanished_while_the_watch_was_down_is_noticed(site: Site) -> None:
+async def test_what_vanished_while_the_watch_was_down_is_noticed(site: SchedulerCluster) -> None:
     await started(site)
     site.run("x", pod="py-0")
     site.run("r1")
@@ -36,7 +36,7 @@ async def test_what_vanished_while_the_watch_was_down_is_noticed(site: Site) -> 
 
 
 @scheduler_scene()
-async def test_a_pod_that_vanished_unseen_is_never_chosen(site: Site) -> None:
+async def test_a_pod_that_vanished_unseen_is_never_chosen(site: SchedulerCluster) -> None:
     await started(site)
     site.pod("py-1", runs=5)
     await site.passes(1)
@@ -54,7 +54,7 @@ async def test_a_pod_that_vanished_unseen_is_never_chosen(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_a_list_from_the_past_is_not_believed(site: Site) -> None:
+async def test_a_list_from_the_past_is_not_believed(site: SchedulerCluster) -> None:
     await started(site)
     site.run("r1")
     await site.passes(1)
@@ -73,7 +73,7 @@ async def test_a_list_from_the_past_is_not_believed(site: Site) -> None:
 
 @scheduler_scene()
 async def test_a_server_that_was_restored_to_an_older_state_is_found_and_calls_for_a_restart(
-    site: Site,
+    site: SchedulerCluster,
 ) -> None:
     await started(site)
     stream = site.api.stream_of("runs")
@@ -94,7 +94,7 @@ async def test_a_server_that_was_restored_to_an_older_state_is_found_and_calls_f
 @pytest.mark.parametrize(("seconds", "dead"), [(3, []), (30, ["versions"])])
 @scheduler_scene()
 async def test_a_history_that_was_rewritten_stays_so_when_its_versions_have_caught_up(
-    site: Site, seconds: float, dead: list[str]
+    site: SchedulerCluster, seconds: float, dead: list[str]
 ) -> None:
     await started(site)
     site.run("r1")
@@ -112,7 +112,7 @@ async def test_a_history_that_was_rewritten_stays_so_when_its_versions_have_caug
 
 
 @scheduler_scene()
-async def test_a_watch_that_ends_without_a_bookmark_is_resumed_without_a_list(site: Site) -> None:
+async def test_a_watch_that_ends_without_a_bookmark_is_resumed_without_a_list(site: SchedulerCluster) -> None:
     await started(site)
     await site.passes(130)
     assert site.api.count("watch", "runs") == 4
@@ -122,7 +122,7 @@ async def test_a_watch_that_ends_without_a_bookmark_is_resumed_without_a_list(si
 
 
 @scheduler_scene()
-async def test_a_version_that_expired_in_an_outage_is_no_reason_to_wait_on(site: Site) -> None:
+async def test_a_version_that_expired_in_an_outage_is_no_reason_to_wait_on(site: SchedulerCluster) -> None:
     await started(site)
     for plural in ("runs", "pods", "persistentworkspaces"):
         site.api.faults.append(always(("watch", plural), status(503, retry_after="1")))
@@ -139,7 +139,7 @@ async def test_a_version_that_expired_in_an_outage_is_no_reason_to_wait_on(site:
 
 
 @scheduler_scene()
-async def test_no_list_is_asked_for_in_a_version_of_the_clients_choice(site: Site) -> None:
+async def test_no_list_is_asked_for_in_a_version_of_the_clients_choice(site: SchedulerCluster) -> None:
     await started(site)
     lists = [call for _, what, call in site.api.calls if what.verb == "list"]
     assert len(lists) == 3

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 from virtual.calls import always, line, one_by_one, status, target
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.testing.harness import RUNS
@@ -15,7 +15,7 @@ GONE = {"kind": "Status", "code": 410, "reason": "Expired", "message": "too old 
 
 
 @scheduler_scene()
-async def test_an_overloaded_server_is_asked_less_and_less_and_recovers(site: Site) -> None:
+async def test_an_overloaded_server_is_asked_less_and_less_and_recovers(site: SchedulerCluster) -> None:
     await started(site)
     site.api.faults.append(always(("watch", "runs"), status(500, "InternalError", "boom")))
     for stream in site.api.streams:
@@ -36,7 +36,7 @@ async def test_an_overloaded_server_is_asked_less_and_less_and_recovers(site: Si
     ("asked", "waited"), [("2", 2), ("3600", 30), ("nonsense", 0), ("Fri, 02 Jan 2026 03:04:25 GMT", 15)]
 )
 @scheduler_scene()
-async def test_retry_after_is_honoured_within_a_cap(site: Site, asked: str, waited: int) -> None:
+async def test_retry_after_is_honoured_within_a_cap(site: SchedulerCluster, asked: str, waited: int) -> None:
     site.api.faults.append(
         one_by_one(("list", "pods"), status(429, "TooManyRequests", "", retry_after=asked))
     )
@@ -51,7 +51,7 @@ async def test_retry_after_is_honoured_within_a_cap(site: Site, asked: str, wait
 @pytest.mark.parametrize("plural", ["pods", "runs"])
 @scheduler_scene()
 async def test_a_missing_right_is_named_and_recovers_when_it_is_granted(
-    site: Site, verb: str, plural: str
+    site: SchedulerCluster, verb: str, plural: str
 ) -> None:
     site.pod("py-0")
     site.run("r1")
@@ -69,7 +69,7 @@ async def test_a_missing_right_is_named_and_recovers_when_it_is_granted(
 
 
 @scheduler_scene()
-async def test_credentials_that_are_refused_keep_the_host_from_deciding(site: Site) -> None:
+async def test_credentials_that_are_refused_keep_the_host_from_deciding(site: SchedulerCluster) -> None:
     site.api.faults.append(always(("list", "runs"), status(401, "Unauthorized")))
     site.start()
     await site.passes(5)
@@ -77,7 +77,7 @@ async def test_credentials_that_are_refused_keep_the_host_from_deciding(site: Si
 
 
 @scheduler_scene()
-async def test_workspaces_that_are_not_served_are_none_until_they_are(site: Site) -> None:
+async def test_workspaces_that_are_not_served_are_none_until_they_are(site: SchedulerCluster) -> None:
     site.api.missing.add("persistentworkspaces")
     await started(site, runs=2)
     site.run("r1")
@@ -94,7 +94,9 @@ async def test_workspaces_that_are_not_served_are_none_until_they_are(site: Site
 
 @pytest.mark.parametrize("verb", ["list", "watch"])
 @scheduler_scene()
-async def test_without_the_right_to_workspaces_only_runs_that_name_one_wait(site: Site, verb: str) -> None:
+async def test_without_the_right_to_workspaces_only_runs_that_name_one_wait(
+    site: SchedulerCluster, verb: str
+) -> None:
     site.api.faults.append(always((verb, "persistentworkspaces"), status(403, "Forbidden")))
     site.workspace("ws", bound_pod="py-0")
     await started(site, runs=3)
@@ -118,7 +120,7 @@ async def test_without_the_right_to_workspaces_only_runs_that_name_one_wait(site
 
 @scheduler_scene(namespaces=["team-a", "team-b"])
 async def test_a_right_to_workspaces_that_is_taken_in_one_namespace_leaves_the_other_alone(
-    site: Site,
+    site: SchedulerCluster,
 ) -> None:
     denied = always(("watch", "persistentworkspaces"), status(403, "Forbidden"))
 
@@ -141,7 +143,7 @@ async def test_a_right_to_workspaces_that_is_taken_in_one_namespace_leaves_the_o
 
 
 @scheduler_scene()
-async def test_runs_that_are_not_served_are_no_empty_cluster(site: Site) -> None:
+async def test_runs_that_are_not_served_are_no_empty_cluster(site: SchedulerCluster) -> None:
     site.api.missing.add("runs")
     site.start()
     await site.passes(5)
@@ -150,7 +152,7 @@ async def test_runs_that_are_not_served_are_no_empty_cluster(site: Site) -> None
 
 
 @scheduler_scene(namespaces=["team-a", "team-b"])
-async def test_namespaces_are_followed_one_by_one(site: Site) -> None:
+async def test_namespaces_are_followed_one_by_one(site: SchedulerCluster) -> None:
     for namespace in ("team-a", "team-b", "team-c"):
         site.pod("py-0", namespace=namespace, uid=f"uid-of-pod-in-{namespace}")
         site.run("r1", namespace=namespace, uid=f"uid-in-{namespace}")
@@ -171,7 +173,7 @@ async def test_namespaces_are_followed_one_by_one(site: Site) -> None:
 
 
 @scheduler_scene(namespaces=["team-a", "team-b"])
-async def test_a_list_of_one_namespace_leaves_the_others_alone(site: Site) -> None:
+async def test_a_list_of_one_namespace_leaves_the_others_alone(site: SchedulerCluster) -> None:
     for namespace in ("team-a", "team-b"):
         site.pod("py-0", namespace=namespace)
         site.run("x", namespace=namespace, pod="py-0")

@@ -6,7 +6,7 @@ import re
 
 import pytest
 from virtual.calls import always, cut, line, one_by_one, status
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from tests.cluster.informers.scene import started
 from tests.cluster.played import scheduler_scene
@@ -16,7 +16,7 @@ NAMESPACE = "team-a"
 
 @pytest.mark.parametrize("plural", ["runs", "pods"])
 @scheduler_scene()
-async def test_a_half_open_watch_is_found_within_a_minute(site: Site, plural: str) -> None:
+async def test_a_half_open_watch_is_found_within_a_minute(site: SchedulerCluster, plural: str) -> None:
     await started(site, runs=2)
     silent = next(stream for stream in site.api.streams if stream.plural == plural)
     silent.silence()
@@ -30,7 +30,7 @@ async def test_a_half_open_watch_is_found_within_a_minute(site: Site, plural: st
 
 
 @scheduler_scene()
-async def test_the_age_of_the_last_watch_event_is_visible(site: Site) -> None:
+async def test_the_age_of_the_last_watch_event_is_visible(site: SchedulerCluster) -> None:
     await started(site)
     for stream in site.api.streams:
         stream.silence()
@@ -46,7 +46,9 @@ GONE = {"kind": "Status", "code": 410, "reason": "Expired", "message": "too old 
 
 @pytest.mark.parametrize("form", ["event", "answer"])
 @scheduler_scene()
-async def test_an_expired_version_leads_to_a_new_list_and_to_no_storm(site: Site, form: str) -> None:
+async def test_an_expired_version_leads_to_a_new_list_and_to_no_storm(
+    site: SchedulerCluster, form: str
+) -> None:
     await started(site)
     lists = site.api.count("list", "runs")
     if form == "event":
@@ -66,7 +68,7 @@ async def test_an_expired_version_leads_to_a_new_list_and_to_no_storm(site: Site
 
 
 @scheduler_scene()
-async def test_an_error_event_is_no_object_and_the_watch_resumes(site: Site) -> None:
+async def test_an_error_event_is_no_object_and_the_watch_resumes(site: SchedulerCluster) -> None:
     await started(site)
     lists, watches = site.api.count("list", "runs"), site.api.count("watch", "runs")
     stream = site.api.stream_of("runs")
@@ -80,7 +82,7 @@ async def test_an_error_event_is_no_object_and_the_watch_resumes(site: Site) -> 
 
 
 @scheduler_scene()
-async def test_a_bookmark_moves_the_version_and_is_no_run(site: Site) -> None:
+async def test_a_bookmark_moves_the_version_and_is_no_run(site: SchedulerCluster) -> None:
     await started(site)
     stream = site.api.stream_of("runs")
     site.server.api.store.version = 5000
@@ -94,7 +96,7 @@ async def test_a_bookmark_moves_the_version_and_is_no_run(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_unknown_event_types_are_ignored_and_logged_once(site: Site) -> None:
+async def test_unknown_event_types_are_ignored_and_logged_once(site: SchedulerCluster) -> None:
     await started(site)
     stream = site.api.stream_of("runs")
     strange = {"metadata": {"name": "x", "namespace": NAMESPACE, "uid": "u", "resourceVersion": "9000"}}
@@ -109,7 +111,7 @@ async def test_unknown_event_types_are_ignored_and_logged_once(site: Site) -> No
     "nonsense", [b"no json\n", b'{"type": "ADDED"}\n', b"[]\n", b'{"type": 1, "object": {}}\n', b"\xff\n"]
 )
 @scheduler_scene()
-async def test_nonsense_in_a_stream_is_a_broken_connection(site: Site, nonsense: bytes) -> None:
+async def test_nonsense_in_a_stream_is_a_broken_connection(site: SchedulerCluster, nonsense: bytes) -> None:
     await started(site)
     stream = site.api.stream_of("runs")
     stream.inject(nonsense)
@@ -120,7 +122,7 @@ async def test_nonsense_in_a_stream_is_a_broken_connection(site: Site, nonsense:
 
 
 @scheduler_scene()
-async def test_objects_of_wrong_types_stop_nobody(site: Site) -> None:
+async def test_objects_of_wrong_types_stop_nobody(site: SchedulerCluster) -> None:
     await started(site)
     for stream in site.api.streams:
         for strange in (
@@ -135,7 +137,7 @@ async def test_objects_of_wrong_types_stop_nobody(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_clean_ends_in_a_row_do_not_become_a_storm(site: Site) -> None:
+async def test_clean_ends_in_a_row_do_not_become_a_storm(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=1)
     site.api.ended_at_once.add("runs")
     site.start()

@@ -51,7 +51,7 @@ class Leases:
         self.server.delete(self.resource, LEASE_NAMESPACE, LEASE)
 
 
-class Site(VirtualCluster):
+class ReplicatedCluster(VirtualCluster):
     """The cluster that they share."""
 
     def __init__(self, profiles: Profiles, durations: LeaseDurations | None = None) -> None:
@@ -137,12 +137,14 @@ class Site(VirtualCluster):
 
 
 def play(
-    profiles: Profiles, scene: Callable[[Site], Awaitable[None]], durations: LeaseDurations | None = None
+    profiles: Profiles,
+    scene: Callable[[ReplicatedCluster], Awaitable[None]],
+    durations: LeaseDurations | None = None,
 ) -> None:
     """Play a scene in virtual time, and check what holds in every history."""
 
     async def main() -> None:
-        site = Site(profiles, durations)
+        site = ReplicatedCluster(profiles, durations)
         try:
             await scene(site)
         finally:

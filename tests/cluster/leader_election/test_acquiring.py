@@ -10,7 +10,7 @@ import pytest
 from virtual.calls import status, target
 
 from kruntimes_core.cluster.client.transport import Call, Response
-from tests.cluster.leader_election.replicated_cluster import Site
+from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 from tests.cluster.leader_election.wire import LEASE_NAMESPACE
 from tests.cluster.played import election_scene
 
@@ -24,7 +24,7 @@ GO = {
 """What a Go elector writes."""
 
 
-async def renewed(site: Site, seconds: float) -> None:
+async def renewed(site: ReplicatedCluster, seconds: float) -> None:
     """Let a Go elector renew for some time."""
     end = asyncio.get_running_loop().time() + seconds
     number = 0
@@ -35,7 +35,7 @@ async def renewed(site: Site, seconds: float) -> None:
 
 
 @election_scene()
-async def test_a_record_is_written_as_go_electors_write_it(site: Site) -> None:
+async def test_a_record_is_written_as_go_electors_write_it(site: ReplicatedCluster) -> None:
     await site.pair()
     await site.passes(4)
     spec = site.leases.spec
@@ -49,7 +49,7 @@ async def test_a_record_is_written_as_go_electors_write_it(site: Site) -> None:
 
 
 @election_scene()
-async def test_a_go_programs_lease_is_honoured_and_then_taken_over(site: Site) -> None:
+async def test_a_go_programs_lease_is_honoured_and_then_taken_over(site: ReplicatedCluster) -> None:
     site.leases.write(**GO)
     ours = site.replica("ours")
     await renewed(site, 60)
@@ -63,7 +63,7 @@ async def test_a_go_programs_lease_is_honoured_and_then_taken_over(site: Site) -
 
 
 @election_scene()
-async def test_a_lease_that_a_go_program_released_is_taken_at_once(site: Site) -> None:
+async def test_a_lease_that_a_go_program_released_is_taken_at_once(site: ReplicatedCluster) -> None:
     site.leases.write(**GO)
     ours = site.replica("ours")
     await renewed(site, 10)
@@ -76,7 +76,7 @@ async def test_a_lease_that_a_go_program_released_is_taken_at_once(site: Site) -
 @pytest.mark.parametrize(("seconds", "least"), [(3, 3), (40, 40), (None, 15)])
 @election_scene()
 async def test_a_record_stands_for_the_time_that_it_names(
-    site: Site, seconds: int | None, least: float
+    site: ReplicatedCluster, seconds: int | None, least: float
 ) -> None:
     site.leases.write(**{**GO, "leaseDurationSeconds": seconds})
     ours = site.replica("ours")
@@ -86,7 +86,7 @@ async def test_a_record_stands_for_the_time_that_it_names(
 
 @pytest.mark.parametrize("renew_time", [None, "1999-01-01T00:00:00.000000Z", "2099-01-01T00:00:00.000000Z"])
 @election_scene()
-async def test_the_times_in_a_record_say_nothing(site: Site, renew_time: str | None) -> None:
+async def test_the_times_in_a_record_say_nothing(site: ReplicatedCluster, renew_time: str | None) -> None:
     site.leases.write(**{**GO, "renewTime": renew_time})
     ours = site.replica("ours")
     waited = await site.until(lambda: ours.leading, 17)
@@ -96,7 +96,7 @@ async def test_the_times_in_a_record_say_nothing(site: Site, renew_time: str | N
 @pytest.mark.parametrize("skew", [600, -600])
 @election_scene()
 async def test_a_standby_with_a_wrong_clock_takes_no_living_lease_and_takes_a_dead_one(
-    site: Site, skew: float
+    site: ReplicatedCluster, skew: float
 ) -> None:
     first = site.replica("first")
     await site.passes(5)
@@ -111,7 +111,7 @@ async def test_a_standby_with_a_wrong_clock_takes_no_living_lease_and_takes_a_de
 
 @pytest.mark.parametrize("seconds", [3600, -3600])
 @election_scene()
-async def test_a_leader_whose_wall_clock_jumps_goes_on(site: Site, seconds: float) -> None:
+async def test_a_leader_whose_wall_clock_jumps_goes_on(site: ReplicatedCluster, seconds: float) -> None:
     first, second = await site.pair()
     first.clock.jump(seconds)
     await site.passes(60)
@@ -120,7 +120,7 @@ async def test_a_leader_whose_wall_clock_jumps_goes_on(site: Site, seconds: floa
 
 
 @election_scene()
-async def test_identities_are_compared_as_a_whole(site: Site) -> None:
+async def test_identities_are_compared_as_a_whole(site: ReplicatedCluster) -> None:
     ten = site.replica("host-10")
     await site.passes(5)
     one = site.replica("host-1")
@@ -129,7 +129,7 @@ async def test_identities_are_compared_as_a_whole(site: Site) -> None:
 
 
 @election_scene()
-async def test_a_restarted_process_waits_for_the_record_of_its_former_self(site: Site) -> None:
+async def test_a_restarted_process_waits_for_the_record_of_its_former_self(site: ReplicatedCluster) -> None:
     before = site.replica("pod-a_1")
     await site.until(lambda: before.leading, 5)
     await before.crash()
@@ -141,7 +141,7 @@ async def test_a_restarted_process_waits_for_the_record_of_its_former_self(site:
 
 
 @election_scene()
-async def test_three_that_start_at_once_have_one_leader(site: Site) -> None:
+async def test_three_that_start_at_once_have_one_leader(site: ReplicatedCluster) -> None:
     replicas = [site.replica(f"host_{number}") for number in range(3)]
     await site.passes(60)
     assert len(site.leaders()) == 1
@@ -150,7 +150,7 @@ async def test_three_that_start_at_once_have_one_leader(site: Site) -> None:
 
 
 @election_scene()
-async def test_of_two_that_find_it_free_the_version_lets_one_have_it(site: Site) -> None:
+async def test_of_two_that_find_it_free_the_version_lets_one_have_it(site: ReplicatedCluster) -> None:
     site.leases.write(**{**GO, "holderIdentity": ""})
     both = [site.replica(name) for name in ("one", "two")]
 
@@ -167,7 +167,7 @@ async def test_of_two_that_find_it_free_the_version_lets_one_have_it(site: Site)
 
 
 @election_scene()
-async def test_an_answer_that_was_lost_is_found_out_by_reading(site: Site) -> None:
+async def test_an_answer_that_was_lost_is_found_out_by_reading(site: ReplicatedCluster) -> None:
     """The Lease was taken, and the answer was lost: the replica holds it, and knows when it reads."""
     site.leases.write(**{**GO, "holderIdentity": ""})
     lost: list[Any] = []
@@ -186,7 +186,7 @@ async def test_an_answer_that_was_lost_is_found_out_by_reading(site: Site) -> No
 
 
 @election_scene()
-async def test_a_standby_reads_twice_a_second_and_writes_nothing(site: Site) -> None:
+async def test_a_standby_reads_twice_a_second_and_writes_nothing(site: ReplicatedCluster) -> None:
     site.pod("py-0", runs=1)
     _, second = await site.pair()
     before = second.elector.lock.outcomes["get", "done"]
@@ -199,7 +199,7 @@ async def test_a_standby_reads_twice_a_second_and_writes_nothing(site: Site) -> 
 
 
 @election_scene()
-async def test_probes_say_who_leads(site: Site) -> None:
+async def test_probes_say_who_leads(site: ReplicatedCluster) -> None:
     first, second = await site.pair()
 
     def note(replica: Any) -> list[str]:
@@ -213,7 +213,9 @@ async def test_probes_say_who_leads(site: Site) -> None:
 
 @pytest.mark.parametrize(("verb", "why"), [("get", "cannot get"), ("post", "cannot create")])
 @election_scene()
-async def test_a_missing_right_is_named_and_mended_without_a_restart(site: Site, verb: str, why: str) -> None:
+async def test_a_missing_right_is_named_and_mended_without_a_restart(
+    site: ReplicatedCluster, verb: str, why: str
+) -> None:
     ours = site.replica("ours")
 
     async def forbidden(call: Call) -> Response | None:
@@ -232,7 +234,7 @@ async def test_a_missing_right_is_named_and_mended_without_a_restart(site: Site,
 
 
 @election_scene()
-async def test_a_namespace_that_is_not_there_is_named(site: Site) -> None:
+async def test_a_namespace_that_is_not_there_is_named(site: ReplicatedCluster) -> None:
     ours = site.replica("ours")
 
     async def missing(call: Call) -> Response | None:

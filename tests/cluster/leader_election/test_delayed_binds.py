@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from tests.cluster.leader_election.replica import Replica
-from tests.cluster.leader_election.replicated_cluster import Site
+from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 from tests.cluster.played import election_scene
 
 
-async def _bind_is_held_back(site: Site, first: Replica) -> None:
+async def _bind_is_held_back(site: ReplicatedCluster, first: Replica) -> None:
     """The leader binds `late` to the last slot, the network keeps that for 25 s, and the leader dies."""
     site.run("late")
     await site.passes(1)
@@ -20,7 +20,7 @@ async def _bind_is_held_back(site: Site, first: Replica) -> None:
 
 
 @election_scene()
-async def test_a_late_bind_of_a_run_that_went_on_fails(site: Site) -> None:
+async def test_a_late_bind_of_a_run_that_went_on_fails(site: ReplicatedCluster) -> None:
     site.pod("py-0", runs=1)
     first, second = await site.pair()
     site.more_runs(1)
@@ -33,7 +33,7 @@ async def test_a_late_bind_of_a_run_that_went_on_fails(site: Site) -> None:
 
 
 @election_scene()
-async def test_a_late_bind_beside_another_run_is_counted_and_told(site: Site) -> None:
+async def test_a_late_bind_beside_another_run_is_counted_and_told(site: ReplicatedCluster) -> None:
     site.pod("py-0", runs=1)
     first, second = await site.pair()
     site.more_runs(1)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from tests.cluster.leader_election.replica import Replica
-from tests.cluster.leader_election.replicated_cluster import Site
+from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 from tests.cluster.leader_election.wire import LEASE_NAMESPACE
 from tests.cluster.played import election_scene
 
@@ -17,7 +17,7 @@ def said(replica: Replica) -> list[str]:
 
 
 @election_scene()
-async def test_a_standby_says_once_who_leads_and_since_when(site: Site) -> None:
+async def test_a_standby_says_once_who_leads_and_since_when(site: ReplicatedCluster) -> None:
     _, second = await site.pair()
     acquired = site.leases.spec["acquireTime"]
     await site.passes(60)
@@ -25,7 +25,7 @@ async def test_a_standby_says_once_who_leads_and_since_when(site: Site) -> None:
 
 
 @election_scene()
-async def test_it_says_when_another_leads_and_when_it_does_itself(site: Site) -> None:
+async def test_it_says_when_another_leads_and_when_it_does_itself(site: ReplicatedCluster) -> None:
     first, second = await site.pair()
     third = site.replica("third")
     await site.passes(2)
@@ -41,7 +41,7 @@ async def test_it_says_when_another_leads_and_when_it_does_itself(site: Site) ->
 
 
 @election_scene()
-async def test_a_leader_that_lost_the_lease_says_to_whom(site: Site) -> None:
+async def test_a_leader_that_lost_the_lease_says_to_whom(site: ReplicatedCluster) -> None:
     first = site.replica("first")
     await site.passes(5)
     assert first.leading
@@ -52,7 +52,7 @@ async def test_a_leader_that_lost_the_lease_says_to_whom(site: Site) -> None:
 
 
 @election_scene()
-async def test_a_record_without_a_time_leaves_it_out(site: Site) -> None:
+async def test_a_record_without_a_time_leaves_it_out(site: ReplicatedCluster) -> None:
     site.leases.write(holderIdentity="odd", leaseDurationSeconds=15, acquireTime=None)
     ours = site.replica("ours")
     await site.passes(2)
@@ -60,7 +60,7 @@ async def test_a_record_without_a_time_leaves_it_out(site: Site) -> None:
 
 
 @election_scene()
-async def test_nobody_is_stood_by_for_where_the_lease_is_free(site: Site) -> None:
+async def test_nobody_is_stood_by_for_where_the_lease_is_free(site: ReplicatedCluster) -> None:
     ours = site.replica("ours")
     await site.until(lambda: ours.leading, 17)
     assert [line.split()[0] for line in said(ours)] == ["leading"]

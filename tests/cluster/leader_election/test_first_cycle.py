@@ -10,11 +10,11 @@ from virtual.calls import status, target
 
 from kruntimes_core.cluster.client.transport import Call, Response
 from tests.cluster.leader_election.replica import Replica
-from tests.cluster.leader_election.replicated_cluster import Site
+from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 from tests.cluster.played import election_scene
 
 
-def late(site: Site, replica: Replica, plural: str, seconds: float) -> None:
+def late(site: ReplicatedCluster, replica: Replica, plural: str, seconds: float) -> None:
     """Let a replica's lists of a resource take time."""
 
     async def fault(call: Call) -> Response | None:
@@ -28,7 +28,7 @@ def late(site: Site, replica: Replica, plural: str, seconds: float) -> None:
 
 @pytest.mark.parametrize("plural", ["runs", "pods", "persistentworkspaces"])
 @election_scene()
-async def test_nothing_is_bound_before_everything_is_listed(site: Site, plural: str) -> None:
+async def test_nothing_is_bound_before_everything_is_listed(site: ReplicatedCluster, plural: str) -> None:
     site.pod("py-0", runs=1)
     site.run("full", pod="py-0", phase="Running")
     site.run("waits")
@@ -45,7 +45,7 @@ async def test_nothing_is_bound_before_everything_is_listed(site: Site, plural: 
 @pytest.mark.parametrize("end", [Replica.stop, Replica.crash], ids=["stops", "dies"])
 @election_scene()
 async def test_what_the_former_leader_bound_last_counts(
-    site: Site, end: Callable[[Replica], Awaitable[None]]
+    site: ReplicatedCluster, end: Callable[[Replica], Awaitable[None]]
 ) -> None:
     """The new leader's watch is late: it lists anew before it binds."""
     first, second = await site.pair()
@@ -71,7 +71,7 @@ async def test_what_the_former_leader_bound_last_counts(
 
 
 @election_scene()
-async def test_decisions_wait_for_lists_that_began_after_the_lease_was_taken(site: Site) -> None:
+async def test_decisions_wait_for_lists_that_began_after_the_lease_was_taken(site: ReplicatedCluster) -> None:
     site.pod("py-0", runs=5)
     first, second = await site.pair()
     late(site, second, "runs", 5)
@@ -91,7 +91,9 @@ async def test_decisions_wait_for_lists_that_began_after_the_lease_was_taken(sit
 
 @pytest.mark.parametrize("plural", ["runs", "pods"])  # a scheduler leads without workspaces
 @election_scene()
-async def test_who_cannot_list_is_not_ready_and_leaves_the_lease_to_others(site: Site, plural: str) -> None:
+async def test_who_cannot_list_is_not_ready_and_leaves_the_lease_to_others(
+    site: ReplicatedCluster, plural: str
+) -> None:
     site.pod("py-0", runs=5)
     site.run("r1")
     blind = site.replica("blind")
@@ -114,7 +116,7 @@ async def test_who_cannot_list_is_not_ready_and_leaves_the_lease_to_others(site:
 
 
 @election_scene()
-async def test_a_leader_that_can_follow_no_more_lets_another_lead(site: Site) -> None:
+async def test_a_leader_that_can_follow_no_more_lets_another_lead(site: ReplicatedCluster) -> None:
     site.pod("py-0", runs=5)
     first, second = await site.pair()
 

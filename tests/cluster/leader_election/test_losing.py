@@ -10,7 +10,7 @@ from virtual.calls import status, target
 
 from kruntimes_core.cluster.client.transport import Call, Response
 from tests.cluster.leader_election.replica import Replica
-from tests.cluster.leader_election.replicated_cluster import Site
+from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 from tests.cluster.played import election_scene
 
 Answer = Callable[[Call], Awaitable[Response | None]]
@@ -37,7 +37,7 @@ TROUBLES = {
 }
 
 
-async def busy(site: Site, replica: Replica) -> None:
+async def busy(site: ReplicatedCluster, replica: Replica) -> None:
     """Let a bind of the leader be in flight that takes 5 s, more than its limit."""
     replica.wire.slow_seconds = lambda what: 5.0 if what.verb == "patch" else 0.0
     site.more_runs(1)
@@ -47,7 +47,9 @@ async def busy(site: Site, replica: Replica) -> None:
 
 @pytest.mark.parametrize("trouble", TROUBLES)
 @election_scene()
-async def test_nothing_is_written_once_the_lease_cannot_be_renewed(site: Site, trouble: str) -> None:
+async def test_nothing_is_written_once_the_lease_cannot_be_renewed(
+    site: ReplicatedCluster, trouble: str
+) -> None:
     site.pod("py-0", runs=200)
     first, second = await site.pair()
     site.more_runs(5)
@@ -83,7 +85,7 @@ async def test_nothing_is_written_once_the_lease_cannot_be_renewed(site: Site, t
 
 
 @election_scene()
-async def test_a_renewal_that_works_in_time_ends_the_trouble(site: Site) -> None:
+async def test_a_renewal_that_works_in_time_ends_the_trouble(site: ReplicatedCluster) -> None:
     first, second = await site.pair()
     first.lease_wire.after.append(TROUBLES["500"])
     await site.passes(7)
@@ -96,7 +98,7 @@ async def test_a_renewal_that_works_in_time_ends_the_trouble(site: Site) -> None
 
 
 @election_scene()
-async def test_a_renewal_counts_from_when_it_was_sent(site: Site) -> None:
+async def test_a_renewal_counts_from_when_it_was_sent(site: ReplicatedCluster) -> None:
     """Others may have seen the record since: a slow answer makes no term longer."""
     first, _ = await site.pair()
     first.lease_wire.late_seconds = lambda what: 3.5 if what.verb == "put" else 0.0
@@ -115,7 +117,7 @@ async def test_a_renewal_counts_from_when_it_was_sent(site: Site) -> None:
 
 
 @election_scene()
-async def test_an_own_record_is_taken_up_again_without_a_transition(site: Site) -> None:
+async def test_an_own_record_is_taken_up_again_without_a_transition(site: ReplicatedCluster) -> None:
     """Its renewals fail just long enough: nobody else can have led since."""
     first, _ = await site.pair()
     first.lease_wire.after.append(TROUBLES["500"])
@@ -127,7 +129,7 @@ async def test_an_own_record_is_taken_up_again_without_a_transition(site: Site) 
 
 
 @election_scene()
-async def test_a_lease_in_other_hands_ends_leading_at_once(site: Site) -> None:
+async def test_a_lease_in_other_hands_ends_leading_at_once(site: ReplicatedCluster) -> None:
     first, _ = await site.pair()
     site.leases.write(holderIdentity="a-go-program_1", leaseDurationSeconds=15)
     await site.until(lambda: not first.leading, 2.6)
@@ -139,7 +141,7 @@ async def test_a_lease_in_other_hands_ends_leading_at_once(site: Site) -> None:
 
 
 @election_scene()
-async def test_a_lease_that_is_changed_by_others_stays_ours(site: Site) -> None:
+async def test_a_lease_that_is_changed_by_others_stays_ours(site: ReplicatedCluster) -> None:
     first, _ = await site.pair()
     site.leases.write(preferredHolder=None, leaseDurationSeconds=7)
     await site.passes(20)
@@ -148,7 +150,7 @@ async def test_a_lease_that_is_changed_by_others_stays_ours(site: Site) -> None:
 
 
 @election_scene()
-async def test_a_deleted_lease_is_no_licence_for_who_saw_it(site: Site) -> None:
+async def test_a_deleted_lease_is_no_licence_for_who_saw_it(site: ReplicatedCluster) -> None:
     first, second = await site.pair()
     first.lease_wire.dead = True  # it cannot even see that
     site.leases.delete()
@@ -159,7 +161,9 @@ async def test_a_deleted_lease_is_no_licence_for_who_saw_it(site: Site) -> None:
 
 
 @election_scene()
-async def test_a_leader_whose_lease_was_deleted_steps_down_and_creates_it_anew(site: Site) -> None:
+async def test_a_leader_whose_lease_was_deleted_steps_down_and_creates_it_anew(
+    site: ReplicatedCluster,
+) -> None:
     first, second = await site.pair()
     site.leases.delete()
     third = site.replica("third")
@@ -171,7 +175,7 @@ async def test_a_leader_whose_lease_was_deleted_steps_down_and_creates_it_anew(s
 
 
 @election_scene()
-async def test_a_suspended_leader_writes_nothing_when_it_wakes(site: Site) -> None:
+async def test_a_suspended_leader_writes_nothing_when_it_wakes(site: ReplicatedCluster) -> None:
     """The clock goes on while timers stand still: the step that sends looks at the clock."""
     site.pod("py-0", runs=10)
     first, _ = await site.pair()
@@ -195,7 +199,7 @@ async def test_a_suspended_leader_writes_nothing_when_it_wakes(site: Site) -> No
 
 
 @election_scene()
-async def test_the_gate_of_a_renewal_is_closed_too(site: Site) -> None:
+async def test_the_gate_of_a_renewal_is_closed_too(site: ReplicatedCluster) -> None:
     first, _ = await site.pair()
 
     async def sleeps(call: Call) -> Response | None:
@@ -212,7 +216,7 @@ async def test_the_gate_of_a_renewal_is_closed_too(site: Site) -> None:
 
 
 @election_scene()
-async def test_a_write_that_waits_for_its_connection_is_closed_with_the_term(site: Site) -> None:
+async def test_a_write_that_waits_for_its_connection_is_closed_with_the_term(site: ReplicatedCluster) -> None:
     site.pod("py-0", runs=10)
     first, _ = await site.pair()
     entered = asyncio.Event()

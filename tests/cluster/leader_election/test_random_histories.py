@@ -13,7 +13,7 @@ from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.harness import RUNS
 from tests.cluster.leader_election.replica import Replica
-from tests.cluster.leader_election.replicated_cluster import Site, play
+from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster, play
 
 _SECONDS = 40
 _CODES = (403, 409, 429, 500, 503)
@@ -56,14 +56,14 @@ class Trouble:
         return self._slowness if what.verb in ("patch", "put", "post", "list") else 0.0
 
 
-def _ends(site: Site, random: Random) -> None:
+def _ends(site: ReplicatedCluster, random: Random) -> None:
     """Some Runs end, so that others can be placed; some come back as another attempt would."""
     for run in site.server.all(RUNS):
         if run["status"].get("phase") == "Scheduled" and random.random() < 0.3:
             site.end(run["metadata"]["name"])
 
 
-async def _history(site: Site, seed: int) -> None:
+async def _history(site: ReplicatedCluster, seed: int) -> None:
     random = Random(seed)
     for number in range(3):
         site.pod(f"py-{number}", runs=2)
@@ -101,7 +101,7 @@ async def _history(site: Site, seed: int) -> None:
     await _comes_to_rest(site)
 
 
-async def _comes_to_rest(site: Site) -> None:
+async def _comes_to_rest(site: ReplicatedCluster) -> None:
     """After all trouble a fresh pair places whatever there is room for."""
     site.replica("late_1")
     site.replica("late_2")

@@ -11,12 +11,12 @@ from kruntimes_core.cluster.client.transport import Call, MaybeSentError, Respon
 from kruntimes_core.cluster.leader_election.elector import LeaseDurations
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from tests.cluster.leader_election.replica import Replica
-from tests.cluster.leader_election.replicated_cluster import Site
+from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 from tests.cluster.played import election_scene
 
 
 @election_scene()
-async def test_another_leads_within_a_second_of_a_clean_stop(site: Site) -> None:
+async def test_another_leads_within_a_second_of_a_clean_stop(site: ReplicatedCluster) -> None:
     site.pod("py-0", runs=50)
     first, second = await site.pair()
     site.more_runs(20)
@@ -34,7 +34,7 @@ async def test_another_leads_within_a_second_of_a_clean_stop(site: Site) -> None
 @pytest.mark.parametrize("moment", [0.1, 0.7, 1.3, 1.9])
 @election_scene()
 async def test_another_leads_two_seconds_after_the_lease_of_one_that_crashed(
-    site: Site, moment: float
+    site: ReplicatedCluster, moment: float
 ) -> None:
     site.pod("py-0", runs=50)
     first, second = await site.pair()
@@ -50,7 +50,7 @@ async def test_another_leads_two_seconds_after_the_lease_of_one_that_crashed(
 
 
 @election_scene()
-async def test_the_lease_is_kept_until_every_write_is_answered(site: Site) -> None:
+async def test_the_lease_is_kept_until_every_write_is_answered(site: ReplicatedCluster) -> None:
     site.pod("py-0", runs=1)
     first, second = await site.pair()
     first.wire.slow_seconds = lambda what: 3.0 if what.verb == "patch" else 0.0
@@ -78,7 +78,7 @@ async def _unavailable(call: Call) -> Response | None:
 
 @pytest.mark.parametrize("doubt", [_lost, _unavailable])
 @election_scene()
-async def test_a_write_in_doubt_lets_the_lease_expire(site: Site, doubt: object) -> None:
+async def test_a_write_in_doubt_lets_the_lease_expire(site: ReplicatedCluster, doubt: object) -> None:
     site.pod("py-0", runs=1)
     first, second = await site.pair()
     first.wire.before.append(doubt)  # type: ignore[arg-type]
@@ -92,7 +92,7 @@ async def test_a_write_in_doubt_lets_the_lease_expire(site: Site, doubt: object)
 
 
 @election_scene()
-async def test_a_doubt_that_is_settled_keeps_no_lease(site: Site) -> None:
+async def test_a_doubt_that_is_settled_keeps_no_lease(site: ReplicatedCluster) -> None:
     site.pod("py-0", runs=1)
     first, _ = await site.pair()
     first.wire.before.append(_lost)
@@ -108,7 +108,7 @@ async def test_a_doubt_that_is_settled_keeps_no_lease(site: Site) -> None:
 
 
 @election_scene()
-async def test_a_doubt_as_old_as_a_lease_keeps_no_lease(site: Site) -> None:
+async def test_a_doubt_as_old_as_a_lease_keeps_no_lease(site: ReplicatedCluster) -> None:
     """Waiting for the Lease to expire would give it no more time than it has had."""
     site.pod("py-0", runs=1)
     first, _ = await site.pair()
@@ -126,7 +126,7 @@ async def test_a_doubt_as_old_as_a_lease_keeps_no_lease(site: Site) -> None:
 
 
 @election_scene()
-async def test_a_standby_that_is_stopped_touches_nothing(site: Site) -> None:
+async def test_a_standby_that_is_stopped_touches_nothing(site: ReplicatedCluster) -> None:
     first, second = await site.pair()
     await second.stop()
     await site.passes(5)
@@ -134,7 +134,7 @@ async def test_a_standby_that_is_stopped_touches_nothing(site: Site) -> None:
 
 
 @election_scene()
-async def test_who_is_stopping_takes_no_lease(site: Site) -> None:
+async def test_who_is_stopping_takes_no_lease(site: ReplicatedCluster) -> None:
     first, second = await site.pair()
     site.pod("py-0", runs=9)
     first.wire.slow_seconds = lambda what: 3.5 if what.verb == "patch" else 0.0
@@ -147,7 +147,7 @@ async def test_who_is_stopping_takes_no_lease(site: Site) -> None:
 
 
 @election_scene()
-async def test_a_release_that_fails_is_left_to_expire(site: Site) -> None:
+async def test_a_release_that_fails_is_left_to_expire(site: ReplicatedCluster) -> None:
     first, second = await site.pair()
 
     async def refused(call: Call) -> Response | None:
@@ -160,7 +160,7 @@ async def test_a_release_that_fails_is_left_to_expire(site: Site) -> None:
 
 
 @election_scene()
-async def test_a_release_meets_a_change_by_others(site: Site) -> None:
+async def test_a_release_meets_a_change_by_others(site: ReplicatedCluster) -> None:
     first, _ = await site.pair()
     site.leases.write(leaseDurationSeconds=14)
     await first.stop()
@@ -168,7 +168,7 @@ async def test_a_release_meets_a_change_by_others(site: Site) -> None:
 
 
 @election_scene()
-async def test_a_lease_of_another_is_not_released(site: Site) -> None:
+async def test_a_lease_of_another_is_not_released(site: ReplicatedCluster) -> None:
     first, _ = await site.pair()
     site.leases.write(holderIdentity="a-go-program_1", leaseDurationSeconds=15)
     await first.stop()
@@ -189,7 +189,7 @@ def dead(replica: Replica, monkeypatch: pytest.MonkeyPatch) -> None:
 
 @election_scene()
 async def test_a_host_that_is_not_alive_lets_the_lease_go(
-    site: Site, monkeypatch: pytest.MonkeyPatch
+    site: ReplicatedCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     first, second = await site.pair()
     dead(first, monkeypatch)
@@ -204,7 +204,7 @@ async def test_a_host_that_is_not_alive_lets_the_lease_go(
 
 
 @election_scene(durations=LeaseDurations(lease=6.5, deadline=4, retry=1))
-async def test_every_write_is_limited_by_the_durations(site: Site) -> None:
+async def test_every_write_is_limited_by_the_durations(site: ReplicatedCluster) -> None:
     site.pod("py-0", runs=1)
     first, _ = await site.pair()
     site.more_runs(1)

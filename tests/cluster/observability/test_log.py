@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 from virtual.time import VirtualClock
 
 from kruntimes_core.cluster.observability.log import Format, Level, Log, PluginErrorLog
@@ -157,7 +157,7 @@ def test_a_decision_is_one_line_whatever_a_plugin_says(text: str, form: Format) 
     out = io.StringIO()
     log = Log(out, VirtualClock(NOW), Level.DEBUG, form)
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.pod("py-0", runs=3)
         site.run("r1")
         site.start()
@@ -180,7 +180,7 @@ def test_each_decision_is_a_line_at_debug(profiles: Profiles, level: Level, deci
     out = io.StringIO()
     log = Log(out, VirtualClock(NOW), level, Format.JSON)
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.run("r1")
         site.run("r2", runtime="js")
         site.start()

@@ -12,7 +12,7 @@ from urllib.error import HTTPError
 import pytest
 from prometheus_client.openmetrics.parser import text_string_to_metric_families as openmetrics
 from prometheus_client.parser import text_string_to_metric_families as text_format
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 from virtual.time import InlinePlanner
 
 from kruntimes_core.cluster.clock import SystemClock
@@ -70,7 +70,7 @@ def test_every_name_of_the_contract_is_there_from_the_beginning(profiles: Profil
     assert name in Metrics(Counters(), profiles).exposition().decode()
 
 
-def elector_of(site: Site) -> LeaderElector:
+def elector_of(site: SchedulerCluster) -> LeaderElector:
     """One that is never asked to lead."""
     return LeaderElector(
         transport=site.api,
@@ -82,7 +82,7 @@ def elector_of(site: Site) -> LeaderElector:
     )
 
 
-def comparer_of(site: Site) -> DryRunComparer:
+def comparer_of(site: SchedulerCluster) -> DryRunComparer:
     """A dry run's, that never hears of anything."""
     return DryRunComparer(
         settings=DryRunSettings(),
@@ -98,7 +98,7 @@ def test_the_reference_names_all_metrics_of_a_host(profiles: Profiles) -> None:
     """The page calls each function that registers metrics, so it must learn of a new one."""
     text = page("docs/reference/metrics-and-events.md").text
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.start()
         await site.passes(1)
         register_election_metrics(site.host.metrics, elector_of(site))
@@ -209,7 +209,7 @@ def test_a_scrape_while_others_count_loses_nothing(profiles: Profiles) -> None:
 
 
 @scheduler_scene()
-async def test_the_number_of_series_does_not_follow_the_users(site: Site) -> None:
+async def test_the_number_of_series_does_not_follow_the_users(site: SchedulerCluster) -> None:
     site.start()
     await site.passes(1)
     counts = []
@@ -231,7 +231,7 @@ def test_what_a_plugin_raises_is_no_label() -> None:
 
     profiles = profiles_of(fake_plugin("Fickle", score=score, normalize=lambda scores: scores))
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.pod("py-0", runs=50)
         site.start()
         await site.passes(1)
@@ -248,7 +248,7 @@ def test_what_a_plugin_raises_is_no_label() -> None:
 
 
 @scheduler_scene()
-async def test_durations_are_never_negative(site: Site) -> None:
+async def test_durations_are_never_negative(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=2)
     site.start()
     await site.passes(1)

@@ -10,7 +10,7 @@ from itertools import groupby
 from typing import Any
 
 import pytest
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core import Run
 from kruntimes_core.cluster.clock import SystemClock
@@ -31,7 +31,7 @@ def with_filter(profiles: Profiles, rule: Callable[[Run], None]) -> Profiles:
     return profiles_of(*profiles.all[0].plugins, fake_plugin("Rule", filter=rule))
 
 
-async def too_large(site: Site) -> None:
+async def too_large(site: SchedulerCluster) -> None:
     """No plan of the Run `r` gets as far as the last filter; only its answer does."""
     for number in range(3):
         site.pod(f"py-{number}", runs=100)
@@ -42,13 +42,13 @@ async def too_large(site: Site) -> None:
 
 def test_an_answer_and_a_long_queue_take_turns(profiles: Profiles) -> None:
     for_answer: list[bool] = []
-    sites: list[Site] = []
+    sites: list[SchedulerCluster] = []
 
     def slow(run: Run) -> None:
         sites[0].clock.sleep_through(0.002)
         for_answer.append(run.name == "r")
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         sites.append(site)
         for number in range(3):
             site.pod(f"other-{number}", runs=100, runtime="other")
@@ -69,7 +69,7 @@ def test_an_answer_and_a_long_queue_take_turns(profiles: Profiles) -> None:
 def test_an_answer_begins_again_after_a_reload_and_ends_with_its_request(profiles: Profiles) -> None:
     calls: list[Run] = []
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         await too_large(site)
         for disturb in (asyncio.Task.cancel, lambda _: site.host.reload(profiles)):
             asking = asyncio.create_task(site.host.answers.answer(NAMESPACE, "r", AnswerOptions()))
@@ -85,7 +85,7 @@ def test_an_answer_begins_again_after_a_reload_and_ends_with_its_request(profile
 
 
 def test_an_answer_that_takes_too_long_says_what_the_engine_knows(profiles: Profiles) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         await too_large(site)
         await site.end_host()
         answer = await site.host.answers.answer(NAMESPACE, "r", AnswerOptions())
@@ -134,7 +134,7 @@ def test_a_call_that_hangs_is_named_and_not_repeated(profiles: Profiles, interru
 
 
 def test_the_page_has_a_status_for_each_refusal(profiles: Profiles) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         page: Any = answer_page(site.host)
 
         async def status(**query: str) -> int:
@@ -150,7 +150,7 @@ def test_the_page_has_a_status_for_each_refusal(profiles: Profiles) -> None:
 
 
 def test_a_dry_run_says_that_it_binds_nothing(profiles: Profiles) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         await too_large(site)
         page: Any = answer_page(site.host)
         assert "is a dry run" in (await page({"namespace": NAMESPACE, "run": "r"}))[0]
@@ -163,7 +163,7 @@ def test_a_defect_in_an_answer_ends_only_its_request(
 ) -> None:
     monkeypatch.setattr(Answer, "advance", lambda *_: 1 / 0)
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         await too_large(site)
         with pytest.raises(ZeroDivisionError):
             await site.host.answers.answer(NAMESPACE, "r", AnswerOptions())

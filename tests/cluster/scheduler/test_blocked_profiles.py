@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection
 
 import pytest
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 from virtual.time import InlinePlanner
 
 from kruntimes_core.cluster.observability.endpoints import probe_text
@@ -15,7 +15,7 @@ from kruntimes_core.framework.profile import PluginError, Profile, Profiles
 from kruntimes_core.plugin_execution.worker_and_watchdog import Block, Done, not_begun
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.plugins import fake_plugin
-from tests.cluster.leader_election.replicated_cluster import Site as Replicas
+from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 from tests.cluster.played import election_scene
 
 ERROR = PluginError("Hanger", "acme-hanger 1.0", "filter", "did not return")
@@ -66,12 +66,14 @@ def two_profiles(profiles: Profiles) -> Profiles:
     )
 
 
-def dead(site: Site) -> list[str]:
+def dead(site: SchedulerCluster) -> list[str]:
     return [check.name for check in site.host.alive() if not check.holds]
 
 
-def scene_of(profiles: Profiles, worker: HangingWorker, scene: Callable[[Site], Awaitable[None]]) -> None:
-    async def started(site: Site) -> None:
+def scene_of(
+    profiles: Profiles, worker: HangingWorker, scene: Callable[[SchedulerCluster], Awaitable[None]]
+) -> None:
+    async def started(site: SchedulerCluster) -> None:
         site.pod("py-0", runs=50)
         site.pod("go-0", runtime="go", runs=500)
         site.start()
@@ -82,7 +84,7 @@ def scene_of(profiles: Profiles, worker: HangingWorker, scene: Callable[[Site], 
 
 
 def test_while_one_profile_can_place_the_host_is_alive_and_names_the_plugin(profiles: Profiles) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.run("held")
         site.run("waits", runtime="go", requests={"gpu": 1})
         site.run("g1", runtime="go")
@@ -100,7 +102,7 @@ def test_while_one_profile_can_place_the_host_is_alive_and_names_the_plugin(prof
 def test_a_profile_that_places_its_runs_at_once_keeps_the_host_alive(profiles: Profiles) -> None:
     """It has no pending Run whenever somebody looks."""
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.run("held")
         for number in range(4):
             site.run(f"g{number}", runtime="go")
@@ -115,7 +117,7 @@ def test_a_profile_that_places_its_runs_at_once_keeps_the_host_alive(profiles: P
 def test_after_a_minute_without_a_profile_that_can_place_it_is_not_alive(profiles: Profiles) -> None:
     worker = HangingWorker("default", "go")
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.run("held")
         site.run("g1", runtime="go")
         await site.passes(59)
@@ -134,7 +136,7 @@ def test_after_a_minute_without_a_profile_that_can_place_it_is_not_alive(profile
 
 
 def test_a_blocked_profile_without_pending_runs_harms_nothing(profiles: Profiles) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.run("held")
         await site.passes(1)
         site.delete("held")
@@ -147,7 +149,7 @@ def test_a_blocked_profile_without_pending_runs_harms_nothing(profiles: Profiles
 def test_what_another_leader_places_makes_it_no_fitter(profiles: Profiles) -> None:
     worker = HangingWorker("default")
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.run("held")
         await site.passes(62)
         assert dead(site) == ["plugin-worker"]
@@ -164,7 +166,7 @@ def test_what_another_leader_places_makes_it_no_fitter(profiles: Profiles) -> No
 def test_a_reload_that_replaces_the_profile_ends_it(profiles: Profiles) -> None:
     worker = HangingWorker("default")
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.run("held")
         await site.passes(62)
         assert dead(site) == ["plugin-worker"]
@@ -184,7 +186,7 @@ def test_a_queue_key_that_hangs_blocks_the_profile_of_its_run(profiles: Profiles
     both = two_profiles(profiles)
     ordered = Profiles((Profile(plugins=(*both.all[0].plugins, plugin)), both.all[1]))
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.pod("go-0", runtime="go")
         site.start()
         site.run("g1", runtime="go")
@@ -199,7 +201,7 @@ def test_a_queue_key_that_hangs_blocks_the_profile_of_its_run(profiles: Profiles
 @pytest.mark.parametrize("returns", [True, False])
 @election_scene()
 async def test_another_leads_and_this_one_does_not_stand_until_the_call_returns(
-    site: Replicas, returns: bool
+    site: ReplicatedCluster, returns: bool
 ) -> None:
     site.pod("py-0", runs=50)
     worker = HangingWorker("default")

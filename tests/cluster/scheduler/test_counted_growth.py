@@ -7,20 +7,20 @@ from collections.abc import Callable
 import pytest
 from counting.actions import LINES
 from counting.effort import counted_lines
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.framework.configuration import Profiles
 
 SIZE = 150
 _SERVER = ("kruntimes_core.testing", "kruntimes_core.lab", "virtual.direct", "virtual.transport")
-Act = Callable[[Site], None]
+Act = Callable[[SchedulerCluster], None]
 
 
 def lines(profiles: Profiles, act: Act, *, pods: int, ended: int, waiting: int) -> int:
     """Lines of the host that run in the three seconds after something happened, between two heartbeats."""
     counted: list[int] = []
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.pod("free", runs=5)
         for number in range(pods):
             site.pod(f"py-{number}", runs=1)
@@ -43,16 +43,16 @@ def lines(profiles: Profiles, act: Act, *, pods: int, ended: int, waiting: int) 
     return counted[0]
 
 
-def nothing(site: Site) -> None:
+def nothing(site: SchedulerCluster) -> None:
     """Nothing happens."""
 
 
-def place(site: Site) -> None:
+def place(site: SchedulerCluster) -> None:
     """A Run comes that has room."""
     site.run("new")
 
 
-def end(site: Site) -> None:
+def end(site: SchedulerCluster) -> None:
     """A Run ends for whose room nobody waits."""
     site.end("first")
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 from pydantic_core import from_json
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client import json_body
 from kruntimes_core.cluster.client.transport import Call
@@ -44,7 +44,7 @@ def _counted(counts: Counter[str], name: str, function: Callable[..., object]) -
     return counted
 
 
-async def started(site: Site, counts: Counter[str]) -> None:
+async def started(site: SchedulerCluster, counts: Counter[str]) -> None:
     """Start, and count what comes from now on."""
     site.start()
     await site.passes(1)
@@ -52,7 +52,7 @@ async def started(site: Site, counts: Counter[str]) -> None:
 
 
 @scheduler_scene()
-async def test_a_start_reads_each_object_once(site: Site, read: Counter[str]) -> None:
+async def test_a_start_reads_each_object_once(site: SchedulerCluster, read: Counter[str]) -> None:
     for number in range(PODS):
         site.pod(f"py-{number}")
     for number in range(RUNS):
@@ -64,7 +64,9 @@ async def test_a_start_reads_each_object_once(site: Site, read: Counter[str]) ->
 
 
 @scheduler_scene()
-async def test_a_placement_is_read_as_it_comes_and_as_it_is_bound(site: Site, read: Counter[str]) -> None:
+async def test_a_placement_is_read_as_it_comes_and_as_it_is_bound(
+    site: SchedulerCluster, read: Counter[str]
+) -> None:
     site.pod("py-0", runs=RUNS)
     await started(site, read)
     for number in range(RUNS):
@@ -76,7 +78,7 @@ async def test_a_placement_is_read_as_it_comes_and_as_it_is_bound(site: Site, re
 
 
 @scheduler_scene()
-async def test_a_heartbeat_is_read_once(site: Site, read: Counter[str]) -> None:
+async def test_a_heartbeat_is_read_once(site: SchedulerCluster, read: Counter[str]) -> None:
     for number in range(PODS):
         site.pod(f"py-{number}")
     await started(site, read)
@@ -85,7 +87,7 @@ async def test_a_heartbeat_is_read_once(site: Site, read: Counter[str]) -> None:
 
 
 @scheduler_scene()
-async def test_a_watch_that_breaks_brings_nothing_again(site: Site, read: Counter[str]) -> None:
+async def test_a_watch_that_breaks_brings_nothing_again(site: SchedulerCluster, read: Counter[str]) -> None:
     for number in range(PODS):
         site.pod(f"py-{number}")
         site.run(f"r{number}", pod=f"py-{number}")
@@ -102,7 +104,7 @@ async def test_a_watch_that_breaks_brings_nothing_again(site: Site, read: Counte
 
 
 @scheduler_scene()
-async def test_no_pod_of_somebody_else_and_no_silence_is_asked_for(site: Site) -> None:
+async def test_no_pod_of_somebody_else_and_no_silence_is_asked_for(site: SchedulerCluster) -> None:
     """A cluster has many Pods without Runtime; and bookmarks save the list after a quiet time."""
     site.start()
     await site.passes(1)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 import pytest
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Call
 from kruntimes_core.engine.engine import Settings
@@ -20,7 +20,7 @@ BIND_BYTES, TEXT_BYTES = 330, 160
 class Meter:
     """What was asked since the last look; watches are opened again now and then, and do not count."""
 
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: SchedulerCluster) -> None:
         self._site = site
         self._seen = 0
 
@@ -36,7 +36,7 @@ class Meter:
         return Counter((verb, plural) for verb, plural, _ in self.calls())
 
 
-async def started(site: Site) -> Meter:
+async def started(site: SchedulerCluster) -> Meter:
     """A host that has listed everything."""
     site.start()
     await site.passes(1)
@@ -46,7 +46,7 @@ async def started(site: Site) -> Meter:
 
 
 @scheduler_scene()
-async def test_a_start_lists_each_resource_once(site: Site) -> None:
+async def test_a_start_lists_each_resource_once(site: SchedulerCluster) -> None:
     meter = Meter(site)
     site.pod("py-0")
     for number in range(50):
@@ -60,7 +60,7 @@ async def test_a_start_lists_each_resource_once(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_a_placement_is_one_small_patch(site: Site) -> None:
+async def test_a_placement_is_one_small_patch(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=2)
     meter = await started(site)
     site.run("r", spec={"source": {"inline": "x" * 100_000}})
@@ -73,7 +73,7 @@ async def test_a_placement_is_one_small_patch(site: Site) -> None:
 
 @pytest.mark.parametrize("runs", [1, 40])
 @scheduler_scene()
-async def test_a_burst_is_a_patch_for_each_run(site: Site, runs: int) -> None:
+async def test_a_burst_is_a_patch_for_each_run(site: SchedulerCluster, runs: int) -> None:
     for number in range(10):
         site.pod(f"py-{number}", runs=4)
     meter = await started(site)
@@ -85,7 +85,7 @@ async def test_a_burst_is_a_patch_for_each_run(site: Site, runs: int) -> None:
 
 
 @scheduler_scene()
-async def test_a_run_that_waits_is_told_so_in_one_small_patch(site: Site) -> None:
+async def test_a_run_that_waits_is_told_so_in_one_small_patch(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=1)
     site.run("x", pod="py-0")
     meter = await started(site)
@@ -99,7 +99,9 @@ async def test_a_run_that_waits_is_told_so_in_one_small_patch(site: Site) -> Non
 
 
 @scheduler_scene(settings=Settings.of(Configuration()))
-async def test_a_crowd_that_is_placed_within_a_moment_costs_a_patch_for_each_run(site: Site) -> None:
+async def test_a_crowd_that_is_placed_within_a_moment_costs_a_patch_for_each_run(
+    site: SchedulerCluster,
+) -> None:
     """A text for a Run that waits for half a second is a write too many where writes are short."""
     site.pod("py-0", runs=10)
     meter = await started(site)
@@ -115,7 +117,7 @@ async def test_a_crowd_that_is_placed_within_a_moment_costs_a_patch_for_each_run
 
 
 @scheduler_scene()
-async def test_heartbeats_cost_no_request(site: Site) -> None:
+async def test_heartbeats_cost_no_request(site: SchedulerCluster) -> None:
     for number in range(100):
         site.pod(f"py-{number}", runs=1)
         site.run(f"x{number}", pod=f"py-{number}")
@@ -128,7 +130,7 @@ async def test_heartbeats_cost_no_request(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_what_others_do_costs_no_request(site: Site) -> None:
+async def test_what_others_do_costs_no_request(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=2)
     site.run("x", pod="py-0")
     meter = await started(site)
@@ -142,7 +144,7 @@ async def test_what_others_do_costs_no_request(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_a_take_over_writes_nothing_that_is_said_already(site: Site) -> None:
+async def test_a_take_over_writes_nothing_that_is_said_already(site: SchedulerCluster) -> None:
     """The first host says why Runs wait and stops; the second one has nothing to add."""
     site.pod("py-0", runs=1)
     site.run("x", pod="py-0")

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 from counting.effort import counted_timers
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 from virtual.time import VirtualClock
 
 from kruntimes_core.cluster.clock import Clock
@@ -29,12 +29,12 @@ class CountedClock:
         return self._clock.now()
 
 
-def counted(profiles: Profiles, runs: int, act: Callable[[Site, int], None]) -> tuple[int, int]:
+def counted(profiles: Profiles, runs: int, act: Callable[[SchedulerCluster, int], None]) -> tuple[int, int]:
     """Readings of the clock, and timers of the pump, in 20 s in which `runs` Runs come, one at a time."""
     counts: list[int] = []
     clock = CountedClock(VirtualClock(NOW))
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.pod("py-0", runs=RUNS)
         site.start()
         await site.passes(1)
@@ -51,11 +51,11 @@ def counted(profiles: Profiles, runs: int, act: Callable[[Site, int], None]) -> 
     return readings, timers
 
 
-def place(site: Site, number: int) -> None:
+def place(site: SchedulerCluster, number: int) -> None:
     site.run(f"r{number}")
 
 
-def occupy(site: Site, number: int) -> None:
+def occupy(site: SchedulerCluster, number: int) -> None:
     site.run(f"r{number}", pod="py-9")
 
 
@@ -67,7 +67,7 @@ def occupy(site: Site, number: int) -> None:
     ],
 )
 def test_the_clock_is_read_a_few_times_for_a_run(
-    profiles: Profiles, act: Callable[[Site, int], None], at_most: int
+    profiles: Profiles, act: Callable[[SchedulerCluster, int], None], at_most: int
 ) -> None:
     """The clock is read for what an event or a decision needs, and not by every part for itself."""
     idle, _ = counted(profiles, 0, act)

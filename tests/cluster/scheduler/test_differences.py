@@ -9,7 +9,7 @@ import pytest
 from engine_scenes import BASE_TEXT
 from prometheus_client.parser import text_string_to_metric_families
 from virtual.calls import always, status
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.observability.metrics import PREFIX
 from kruntimes_core.cluster.permissions import REQUIRED
@@ -26,12 +26,12 @@ SAID = {row[0]: row[-1] for row in rows(TABLES)}
 BESIDE_A = affinity_object(required=[term_object({"app": "a"})])
 
 
-async def start(site: Site, seconds: float = 1) -> None:
+async def start(site: SchedulerCluster, seconds: float = 1) -> None:
     site.start()
     await site.passes(seconds)
 
 
-def series(site: Site) -> list[tuple[str, dict[str, str], float]]:
+def series(site: SchedulerCluster) -> list[tuple[str, dict[str, str], float]]:
     families = text_string_to_metric_families(site.host.metrics.exposition().decode())
     return [
         (one.name.removeprefix(PREFIX), one.labels, one.value)
@@ -40,11 +40,11 @@ def series(site: Site) -> list[tuple[str, dict[str, str], float]]:
     ]
 
 
-def total(site: Site, name: str, **labels: str) -> float:
+def total(site: SchedulerCluster, name: str, **labels: str) -> float:
     return sum(value for found, its, value in series(site) if found == name and its.items() >= labels.items())
 
 
-def conditions(site: Site, name: str) -> list[tuple[str, ...]]:
+def conditions(site: SchedulerCluster, name: str) -> list[tuple[str, ...]]:
     return [(one["type"], one["status"], one["reason"]) for one in site.status(name).get("conditions", [])]
 
 
@@ -53,7 +53,7 @@ def test_each_row_has_a_test() -> None:
 
 
 @scheduler_scene()
-async def test_workspaces(site: Site) -> None:
+async def test_workspaces(site: SchedulerCluster) -> None:
     site.pod("py-0")
     site.pod("py-1")
     site.workspace("ws", phase="Pending", bound_pod=None)
@@ -66,7 +66,9 @@ async def test_workspaces(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_a_run_is_placed_when_the_platform_reports_that_it_binds_no_workspace(site: Site) -> None:
+async def test_a_run_is_placed_when_the_platform_reports_that_it_binds_no_workspace(
+    site: SchedulerCluster,
+) -> None:
     site.pod("py-0")
     site.workspace("ws", phase="Pending", bound_pod=None)
     site.run("r", workspace="ws")
@@ -79,7 +81,7 @@ async def test_a_run_is_placed_when_the_platform_reports_that_it_binds_no_worksp
 
 
 @scheduler_scene()
-async def test_cancelled_pending_runs(site: Site) -> None:
+async def test_cancelled_pending_runs(site: SchedulerCluster) -> None:
     site.run("r")
     await start(site)
     site.change("r", spec={"cancelRequested": True})
@@ -89,7 +91,7 @@ async def test_cancelled_pending_runs(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_future_heartbeats(site: Site) -> None:
+async def test_future_heartbeats(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=2, beating=False, probed_at=NOW + timedelta(hours=1))
     await start(site, 14)
     for name in ("early", "late"):
@@ -99,7 +101,7 @@ async def test_future_heartbeats(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_quantities(site: Site) -> None:
+async def test_quantities(site: SchedulerCluster) -> None:
     site.pod("py-0", capacity={"gpu": 1})
     site.run("r", requests={"runs": "1000m", "gpu": "1.0"})
     await start(site)
@@ -107,7 +109,7 @@ async def test_quantities(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_wakeups(site: Site) -> None:
+async def test_wakeups(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=2)
     site.run("r", affinity=BESIDE_A)
     await start(site, 22)
@@ -119,7 +121,7 @@ async def test_wakeups(site: Site) -> None:
 
 @pytest.mark.parametrize(("code", "held"), [(504, 1), (422, 0)])
 @scheduler_scene()
-async def test_failed_binds(site: Site, code: int, held: int) -> None:
+async def test_failed_binds(site: SchedulerCluster, code: int, held: int) -> None:
     site.api.faults.append(always(("patch", "runs"), status(code)))
     site.pod("py-0")
     site.run("r")
@@ -128,7 +130,7 @@ async def test_failed_binds(site: Site, code: int, held: int) -> None:
 
 
 @scheduler_scene()
-async def test_pending_again(site: Site) -> None:
+async def test_pending_again(site: SchedulerCluster) -> None:
     site.run("r")
     await start(site)
     (watch,) = (one for one in site.api.streams if one.plural == "runs")
@@ -146,7 +148,7 @@ async def test_pending_again(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_waiting_messages(site: Site) -> None:
+async def test_waiting_messages(site: SchedulerCluster) -> None:
     site.pod("full", namespace="full")
     site.run("busy", namespace="full", pod="full")
     site.pod("unready", namespace="unready", ready=False)
@@ -161,14 +163,14 @@ async def test_waiting_messages(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_invalid_selectors(site: Site) -> None:
+async def test_invalid_selectors(site: SchedulerCluster) -> None:
     site.run("r", affinity=affinity_object(required=[term_object({"not a key": "a"})]))
     await start(site)
     assert (site.status("r")["phase"], site.status("r")["completionTime"]) == ("Failed", time_text(NOW))
 
 
 @scheduler_scene()
-async def test_conditions(site: Site) -> None:
+async def test_conditions(site: SchedulerCluster) -> None:
     site.pod("py-0")
     site.run("bound")
     site.run("waiting")
@@ -183,7 +185,7 @@ async def test_conditions(site: Site) -> None:
 
 
 @scheduler_scene(runtime_label=True)
-async def test_runtime_label(site: Site) -> None:
+async def test_runtime_label(site: SchedulerCluster) -> None:
     site.pod("py-0")
     site.run("r")
     await start(site)
@@ -204,13 +206,13 @@ async def test_runtime_label(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_filter_reasons(site: Site) -> None:
+async def test_filter_reasons(site: SchedulerCluster) -> None:
     exposed = {labels["reason"] for name, labels, _ in series(site) if name == "filter_rejections_total"}
     assert exposed == {reason for row in rows(PAGE.section("Reasons")) for reason in row[1].split(", ")}
 
 
 @scheduler_scene()
-async def test_queue_time(site: Site) -> None:
+async def test_queue_time(site: SchedulerCluster) -> None:
     for name, age, attempt in (("first", 100, 1), ("again", 1000, 2), ("future", -50, 1)):
         created = {"creationTimestamp": time_text(NOW - timedelta(seconds=age))}
         site.run(name, metadata=created, status={"attempt": attempt})
@@ -222,7 +224,7 @@ async def test_queue_time(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_other_metrics(site: Site) -> None:
+async def test_other_metrics(site: SchedulerCluster) -> None:
     site.run("r")
     await start(site)
     names = {name for name, _, _ in series(site)}
@@ -237,7 +239,7 @@ def test_permissions() -> None:
 
 
 @scheduler_scene()
-async def test_same_named_pods(site: Site) -> None:
+async def test_same_named_pods(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=1)
     site.run("old", pod="py-0", labels={"app": "a"})
     site.run("beside-old", affinity=BESIDE_A)
@@ -250,7 +252,7 @@ async def test_same_named_pods(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_deleting_runs(site: Site) -> None:
+async def test_deleting_runs(site: SchedulerCluster) -> None:
     deleting = {"deletionTimestamp": time_text(NOW), "finalizers": ["example.com/keep"]}
     site.pod("py-0", runs=1)
     site.run("active", pod="py-0", metadata=deleting)
@@ -261,7 +263,7 @@ async def test_deleting_runs(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_stranded_runs(site: Site) -> None:
+async def test_stranded_runs(site: SchedulerCluster) -> None:
     site.pod("py-1")
     site.run("r", phase="Scheduled", pod="py-0")
     await start(site)

@@ -7,7 +7,7 @@ from random import Random
 from typing import Any
 
 import pytest
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
@@ -26,7 +26,7 @@ def profiles_with(**arguments: dict[str, Any]) -> Profiles:
     return build_profiles(Configuration.model_validate({"plugins": {"enabled": enabled}}), PluginRegistry())
 
 
-def dump_of(site: Site, without: str = "") -> Dump:
+def dump_of(site: SchedulerCluster, without: str = "") -> Dump:
     dump = json.loads("".join(site.host.engine.dump(site.clock.now()).json_pieces({})))
     return dump | {"items": [one for one in dump["items"] if one["metadata"]["name"] != without]}
 
@@ -56,7 +56,7 @@ def test_a_plan_on_a_dump_agrees_with_the_scheduler_on_who_gets_a_freed_slot(mor
     plugins = {"FairShare": {"weights": {"a": 3}}, "Backfill": {"afterSeconds": 0}} | more
     profiles = profiles_with(**plugins)
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         random, names, wrong_without = Random(1), [], 0
         site.pod("py-0", runs=3)
         site.pod("py-1", runs=3)
@@ -83,7 +83,7 @@ def test_a_plan_on_a_dump_agrees_with_the_scheduler_on_who_gets_a_freed_slot(mor
 
 
 def test_charges_count_only_for_the_same_label_and_begin_at_zero_in_an_older_dump() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.pod("py-0", runs=1)
         site.start()
         for name in ("a1", "a2", "b1"):
@@ -100,7 +100,7 @@ def test_charges_count_only_for_the_same_label_and_begin_at_zero_in_an_older_dum
 def test_the_durations_of_deleted_runs_let_a_plan_hold_a_pod_beside_a_long_run() -> None:
     plugins = {"Backfill": {"afterSeconds": 0, "giveUpSeconds": 10}}
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.pod("py-0", runs=11)
         site.start()
         for number in range(11):
@@ -122,7 +122,7 @@ def test_the_durations_of_deleted_runs_let_a_plan_hold_a_pod_beside_a_long_run()
 def test_a_hold_is_left_out_without_its_run_its_pod_or_its_plugin() -> None:
     plugins = {"Backfill": {"afterSeconds": 0}}
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.pod("py-0", runs=2)
         site.start()
         for name, slots in (("old", 1), ("large", 2), ("small", 1)):

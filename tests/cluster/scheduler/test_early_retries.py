@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core import Reject, RuntimePod, Snapshot
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
@@ -26,14 +26,14 @@ PROFILES = profiles_of(
 )
 
 
-def retries(site: Site, plugin: str) -> float:
+def retries(site: SchedulerCluster, plugin: str) -> float:
     series = f'kruntimes_scheduler_plugin_early_retries_total{{plugin="{plugin}"}} '
     lines = site.host.metrics.exposition().decode().splitlines()
     return float(next(line for line in lines if line.startswith(series)).removeprefix(series))
 
 
 def test_it_is_named_at_once_and_then_once_a_minute() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.start()
         assert retries(site, "Hasty") == 0
         site.pod("py-0")

@@ -6,18 +6,18 @@ import asyncio
 
 import pytest
 from virtual.calls import status, target
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Call, Response
 from tests.cluster.played import scheduler_scene
 
 
-def dead(site: Site) -> list[str]:
+def dead(site: SchedulerCluster) -> list[str]:
     return [check.name for check in site.host.alive() if not check.holds]
 
 
 @scheduler_scene()
-async def test_an_outage_is_no_reason_for_a_restart(site: Site) -> None:
+async def test_an_outage_is_no_reason_for_a_restart(site: SchedulerCluster) -> None:
     site.start()
     await site.passes(1)
 
@@ -36,7 +36,7 @@ async def test_an_outage_is_no_reason_for_a_restart(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_a_watch_that_neither_works_nor_fails_is_one(site: Site) -> None:
+async def test_a_watch_that_neither_works_nor_fails_is_one(site: SchedulerCluster) -> None:
     async def hangs(call: Call) -> Response | None:
         if target(call).verb == "watch" and target(call).plural == "pods":
             # Below the time limit that the transport should have kept.
@@ -54,7 +54,7 @@ async def test_a_watch_that_neither_works_nor_fails_is_one(site: Site) -> None:
 
 @scheduler_scene()
 async def test_a_request_that_does_not_end_at_its_limit_is_one(
-    site: Site, monkeypatch: pytest.MonkeyPatch
+    site: SchedulerCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     served = site.api.request
 

@@ -9,14 +9,14 @@ import asyncio
 
 import pytest
 from virtual.calls import target
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.testing.harness import PODS, RUNS
 from tests.cluster.played import scheduler_scene
 
 
-def slow(site: Site, seconds: float) -> None:
+def slow(site: SchedulerCluster, seconds: float) -> None:
     """Every write arrives after some time."""
 
     async def fault(call: Call) -> Response | None:
@@ -27,7 +27,7 @@ def slow(site: Site, seconds: float) -> None:
     site.api.faults.append(fault)
 
 
-async def ends_its_runs(site: Site, after_seconds: float) -> None:
+async def ends_its_runs(site: SchedulerCluster, after_seconds: float) -> None:
     """The Runtime Pods: each Run ends some time after it was bound."""
     ending: set[str] = set()
 
@@ -45,12 +45,12 @@ async def ends_its_runs(site: Site, after_seconds: float) -> None:
             await asyncio.sleep(0.1)
 
 
-def ended(site: Site) -> int:
+def ended(site: SchedulerCluster) -> int:
     return sum(run["status"]["phase"] == "Succeeded" for run in site.server.all(RUNS))
 
 
 @scheduler_scene()
-async def test_slots_of_a_lagging_server_do_not_stay_empty(site: Site) -> None:
+async def test_slots_of_a_lagging_server_do_not_stay_empty(site: SchedulerCluster) -> None:
     site.api.lag_seconds = {"runs": 3.0}
     slow(site, 0.2)
     site.pod("py-0", runs=4)
@@ -66,7 +66,7 @@ async def test_slots_of_a_lagging_server_do_not_stay_empty(site: Site) -> None:
 
 @pytest.mark.parametrize("order", ["deleted first", "added first"])
 @scheduler_scene()
-async def test_a_run_that_was_created_again_is_another_run(site: Site, order: str) -> None:
+async def test_a_run_that_was_created_again_is_another_run(site: SchedulerCluster, order: str) -> None:
     slow(site, 3)
     site.pod("py-0", runs=1, capacity={"gpu": "1"})
     site.start()
@@ -85,7 +85,7 @@ async def test_a_run_that_was_created_again_is_another_run(site: Site, order: st
 
 
 @scheduler_scene(in_flight=1)
-async def test_a_pod_that_was_replaced_while_a_bind_waited_gets_nothing(site: Site) -> None:
+async def test_a_pod_that_was_replaced_while_a_bind_waited_gets_nothing(site: SchedulerCluster) -> None:
     slow(site, 2)
     site.pod("py-0", runs=5)
     site.start()
@@ -105,7 +105,7 @@ async def test_a_pod_that_was_replaced_while_a_bind_waited_gets_nothing(site: Si
 
 
 @scheduler_scene()
-async def test_a_cancelled_run_hands_its_room_on(site: Site) -> None:
+async def test_a_cancelled_run_hands_its_room_on(site: SchedulerCluster) -> None:
     slow(site, 0.5)
     site.pod("py-0", runs=1)
     site.run("r1")
@@ -119,7 +119,7 @@ async def test_a_cancelled_run_hands_its_room_on(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_nothing_remains_of_runs_that_are_gone(site: Site) -> None:
+async def test_nothing_remains_of_runs_that_are_gone(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=30)
     site.start()
     await site.passes(1)
@@ -136,7 +136,7 @@ async def test_nothing_remains_of_runs_that_are_gone(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_heartbeats_that_change_nothing_cost_no_cycle(site: Site) -> None:
+async def test_heartbeats_that_change_nothing_cost_no_cycle(site: SchedulerCluster) -> None:
     for number in range(50):
         site.pod(f"py-{number:02}", runs=1)
     for number in range(200):
@@ -152,7 +152,7 @@ async def test_heartbeats_that_change_nothing_cost_no_cycle(site: Site) -> None:
     assert site.pod_of("fits") is not None
 
 
-def _count(site: Site) -> int:
+def _count(site: SchedulerCluster) -> int:
     text = site.host.metrics.exposition().decode()
     (line,) = (
         one for one in text.splitlines() if one.startswith("kruntimes_scheduler_sync_duration_seconds_count")
@@ -161,7 +161,7 @@ def _count(site: Site) -> int:
 
 
 @scheduler_scene()
-async def test_a_pod_whose_heartbeat_runs_out_gets_nothing_without_any_event(site: Site) -> None:
+async def test_a_pod_whose_heartbeat_runs_out_gets_nothing_without_any_event(site: SchedulerCluster) -> None:
     site.pod("py-0", beating=False)
     site.start()
     await site.passes(20)
@@ -174,7 +174,7 @@ async def test_a_pod_whose_heartbeat_runs_out_gets_nothing_without_any_event(sit
 
 
 @scheduler_scene()
-async def test_a_host_that_was_suspended_trusts_no_old_heartbeat(site: Site) -> None:
+async def test_a_host_that_was_suspended_trusts_no_old_heartbeat(site: SchedulerCluster) -> None:
     """The clock goes on while timers stand still: the host looks at it once a second."""
     site.pod("py-0", beating=False)
     site.start()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 from virtual.calls import applied_first, cut, one_by_one, status
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Response
 from tests.cluster.played import scheduler_scene
@@ -13,7 +13,7 @@ READ = ("get", "runs")
 LATE_SECONDS = 10.0
 
 
-async def contested(site: Site) -> None:
+async def contested(site: SchedulerCluster) -> None:
     """A Pod for one, a watch of Runs that is late, and a host that is ready."""
     site.pod("py-0", runs=1)
     site.api.lag_seconds["runs"] = LATE_SECONDS
@@ -21,7 +21,7 @@ async def contested(site: Site) -> None:
     await site.passes(1)
 
 
-def binds(site: Site, name: str) -> int:
+def binds(site: SchedulerCluster, name: str) -> int:
     """How many writes for a Run were accepted that assigned it."""
     return site.server.invariants.binds[f"uid-{name}", 1]
 
@@ -30,7 +30,7 @@ def binds(site: Site, name: str) -> int:
 @pytest.mark.parametrize("fate", [cut(), status(504, "Timeout")], ids=["cut", "504"])
 @scheduler_scene()
 async def test_unknown_is_not_failed(
-    site: Site, fate: Response | Exception, reads: tuple[Response | Exception, ...]
+    site: SchedulerCluster, fate: Response | Exception, reads: tuple[Response | Exception, ...]
 ) -> None:
     await contested(site)
     site.api.faults += [applied_first(site.api.serve, "r1", fate), one_by_one(READ, *reads)]
@@ -51,7 +51,7 @@ async def test_unknown_is_not_failed(
 
 @pytest.mark.parametrize("code", [400, 404, 409, 422, 499])
 @scheduler_scene()
-async def test_a_definite_refusal_frees_the_room_at_once(site: Site, code: int) -> None:
+async def test_a_definite_refusal_frees_the_room_at_once(site: SchedulerCluster, code: int) -> None:
     await contested(site)
     refusal = status(code, {404: "NotFound", 409: "Conflict", 422: "Invalid"}.get(code, "BadRequest"))
     site.api.faults.append(one_by_one(("patch", "runs"), refusal, name="r1"))

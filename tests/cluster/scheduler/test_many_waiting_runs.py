@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 from virtual.calls import target
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.framework.configuration import Profiles
@@ -17,7 +17,7 @@ from tests.cluster.played import scheduler_scene
 WATCH_LAG_SECONDS, LATENCY_SECONDS = 3.0, 0.2
 
 
-async def _pods_work(site: Site) -> None:
+async def _pods_work(site: SchedulerCluster) -> None:
     """Each Run ends 1 s after its bind."""
     begun: dict[str, float] = {}
     while True:
@@ -36,7 +36,7 @@ def test_forty_runs_for_four_slots_are_each_placed_once_and_no_slot_stays_free_f
     """The seed decides how the latency of each write varies around 200 ms, and in which order Runs come."""
     random = Random(seed)
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         async def slow(call: Call) -> Response | None:
             if target(call).verb == "patch":
                 await asyncio.sleep(LATENCY_SECONDS * random.uniform(0.5, 1.5))
@@ -60,7 +60,7 @@ def test_forty_runs_for_four_slots_are_each_placed_once_and_no_slot_stays_free_f
     play(profiles, scene, in_flight=4)
 
 
-async def _longest_free(site: Site) -> float:
+async def _longest_free(site: SchedulerCluster) -> float:
     """Until all have ended: for how long a slot was free at a time while somebody waited."""
     free_since: float | None = None
     longest = 0.0
@@ -78,7 +78,9 @@ async def _longest_free(site: Site) -> float:
 
 
 @scheduler_scene()
-async def test_five_hundred_hopeless_runs_and_fifty_beating_pods_keep_nobody_waiting(site: Site) -> None:
+async def test_five_hundred_hopeless_runs_and_fifty_beating_pods_keep_nobody_waiting(
+    site: SchedulerCluster,
+) -> None:
     for number in range(50):
         site.pod(f"py-{number:02}", runs=1)
     for number in range(500):

@@ -11,7 +11,7 @@ from collections.abc import AsyncGenerator
 from random import Random
 
 from virtual.calls import target
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 from virtual.time import InlinePlanner, VirtualClock, run_virtual
 
 from kruntimes_core.cluster.client.transport import Call, Response
@@ -145,7 +145,7 @@ def _traced() -> int:
 
 
 @scheduler_scene()
-async def test_a_thousand_runs_that_come_and_go_leave_no_entry_anywhere(site: Site) -> None:
+async def test_a_thousand_runs_that_come_and_go_leave_no_entry_anywhere(site: SchedulerCluster) -> None:
     """They are deleted while they wait, while they are bound, and in their delay or backoff."""
     site.pod("py-0", runs=2)
     site.start()

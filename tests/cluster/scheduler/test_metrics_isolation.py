@@ -13,7 +13,7 @@ from typing import Any
 
 import prometheus_client
 import pytest
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 from virtual.time import run_virtual
 
 from kruntimes_core import Reject, Run, RuntimePod
@@ -33,7 +33,7 @@ EXAMPLE = Path(__file__).parents[3] / "docs" / "examples" / "first-plan.yaml"
 SCHEDULED = 'kruntimes_scheduler_sync_total{result="scheduled"}'
 
 
-def shown(site: Site) -> dict[str, float]:
+def shown(site: SchedulerCluster) -> dict[str, float]:
     """Every series of a host with its value."""
     lines = site.host.metrics.exposition().decode().splitlines()
     pairs = (line.rsplit(" ", 1) for line in lines if not line.startswith("#"))
@@ -42,7 +42,7 @@ def shown(site: Site) -> dict[str, float]:
 
 def test_two_hosts_in_one_process_count_for_themselves(profiles: Profiles) -> None:
     async def scene() -> None:
-        sites = [Site(profiles), Site(profiles)]
+        sites = [SchedulerCluster(profiles), SchedulerCluster(profiles)]
         for site, runs in zip(sites, (3, 5), strict=True):
             site.pod("py-0", runs=9)
             for number in range(runs):
@@ -61,7 +61,7 @@ def test_two_hosts_in_one_process_count_for_themselves(profiles: Profiles) -> No
 
 
 @scheduler_scene()
-async def test_plans_beside_a_host_leave_its_numbers_alone(site: Site) -> None:
+async def test_plans_beside_a_host_leave_its_numbers_alone(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=2)
     site.run("r1")
     site.start()
@@ -79,7 +79,7 @@ def test_a_round_of_offers_is_a_plan_as_any_other(profiles: Profiles) -> None:
     """A Run that waited is placed without a plan of its own, and its time must not be missing."""
     plans = "kruntimes_scheduler_sync_duration_seconds_count"
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.pod("py-0", runs=1)
         site.run("x", pod="py-0")
         site.run("waits")
@@ -96,7 +96,7 @@ def test_a_round_of_offers_is_a_plan_as_any_other(profiles: Profiles) -> None:
 
 
 @scheduler_scene()
-async def test_bound_runs_are_shown_by_how_often_they_were_tried(site: Site) -> None:
+async def test_bound_runs_are_shown_by_how_often_they_were_tried(site: SchedulerCluster) -> None:
     attempts = "kruntimes_scheduler_run_scheduling_attempts"
     site.pod("py-0", runs=1)
     site.run("at-once")
@@ -114,7 +114,7 @@ async def test_bound_runs_are_shown_by_how_often_they_were_tried(site: Site) -> 
 
 
 @scheduler_scene()
-async def test_failed_runs_are_shown_by_their_reason(site: Site) -> None:
+async def test_failed_runs_are_shown_by_their_reason(site: SchedulerCluster) -> None:
     failed = 'kruntimes_scheduler_failed_runs_total{reason="%s"}'
     site.start()
     await site.passes(1)
@@ -137,7 +137,7 @@ def test_a_scrape_answers_200_with_what_can_be_read(profiles: Profiles) -> None:
             return answer.status, answer.read().decode()
 
     async def scene() -> tuple[int, str]:
-        site = Site(profiles)
+        site = SchedulerCluster(profiles)
         site.host.metrics.counter("unreadable", "Raises.", (), raising)
         endpoints = Endpoints(
             alive=list,
@@ -209,7 +209,7 @@ def test_as_many_series_after_400_runs_as_after_20(profiles: Profiles, host: dic
     """Each with a Runtime, labels and a team of its own, in three namespaces; half of them meet Pods."""
     met = Profiles((Profile(plugins=(*profiles.all[0].plugins, *HOSTILE)),))
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         for place in range(3):
             site.pod(f"py-{place}", namespace=f"ns-{place}", runs=5_000, uid=f"P{place}")
         site.start()
@@ -230,7 +230,7 @@ def test_as_many_series_after_400_runs_as_after_20(profiles: Profiles, host: dic
     play(met, scene, **host)
 
 
-async def _arrive(site: Site, numbers: range) -> None:
+async def _arrive(site: SchedulerCluster, numbers: range) -> None:
     for number in numbers:
         site.run(
             f"r-{number}",

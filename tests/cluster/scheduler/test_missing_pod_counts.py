@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any, cast
 
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.engine.events import ObjectsListed
 from kruntimes_core.framework.configuration import Profiles
@@ -16,12 +16,12 @@ from kruntimes_core.testing.plugins import active_plugin, fake_plugin, profiles_
 GAUGE = "kruntimes_scheduler_missing_pods{"
 
 
-def scraped(site: Site) -> list[str]:
+def scraped(site: SchedulerCluster) -> list[str]:
     lines = site.host.metrics.exposition().decode().splitlines()
     return [line.removeprefix(GAUGE) for line in lines if line.startswith(GAUGE)]
 
 
-async def in_queue(site: Site) -> list[dict[str, Any]]:
+async def in_queue(site: SchedulerCluster) -> list[dict[str, Any]]:
     text, _ = await cast("Any", queue_page(site.host, site.clock)({}))
     return list(json.loads(text)["missingPods"])
 
@@ -35,7 +35,7 @@ def test_pods_are_counted_while_somebody_reads_and_something_changes(profiles: P
     def counts() -> int:
         return invented.count("py-new-1")
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.pod(runs=2)
         for number in range(7):
             site.run(f"r{number}")
@@ -69,11 +69,11 @@ def test_pods_are_counted_while_somebody_reads_and_something_changes(profiles: P
 def test_a_changed_node_label_leads_to_a_new_count(profiles: Profiles) -> None:
     gpus = active_plugin("LabelFilter", {"rules": [{"nodes": "gpu"}]})
 
-    def show(site: Site, labels: dict[str, str]) -> None:
+    def show(site: SchedulerCluster, labels: dict[str, str]) -> None:
         node = {"metadata": {"name": "n", "labels": labels}}
         site.host.engine.handle(ObjectsListed(Source("nodes"), {"n": node}), site.clock.now())
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.pod(runs=1, node="n")
         site.run("on", pod="py-0")
         site.run("r")
@@ -90,7 +90,7 @@ def test_a_changed_node_label_leads_to_a_new_count(profiles: Profiles) -> None:
 
 
 def test_there_is_no_gauge_without_the_label(profiles: Profiles) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.run("r")
         site.start()
         await site.passes(1)

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from virtual.calls import status, target
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.resources import PODS, RUNS, ApiResource
 from kruntimes_core.cluster.client.transport import Call, Response
@@ -31,14 +31,14 @@ SCOPES = pytest.mark.parametrize("scope", [None, NAMESPACE], ids=["all namespace
 # Scenes
 
 
-def _bound_by_another(site: Site, name: str, pod: str = "py-0", **fields: str) -> None:
+def _bound_by_another(site: SchedulerCluster, name: str, pod: str = "py-0", **fields: str) -> None:
     """Another client places a Run."""
     uid = site.server.get("Pod", NAMESPACE, pod)["metadata"]["uid"]
     bound = {"phase": "Scheduled", "assignedPod": pod, "assignedPodUID": uid, **fields}
     site.change(name, status=bound)
 
 
-def _refuses_late(site: Site, name: str) -> None:
+def _refuses_late(site: SchedulerCluster, name: str) -> None:
     """Each write for a Run is refused after 3 s, so that the scheduler reads the Run."""
 
     async def fault(call: Call) -> Response | None:
@@ -51,7 +51,7 @@ def _refuses_late(site: Site, name: str) -> None:
     site.api.faults.append(fault)
 
 
-async def _full_pod(site: Site) -> None:
+async def _full_pod(site: SchedulerCluster) -> None:
     """A Pod with room for one Run, which it has, and a Run that waits."""
     site.pod("py-0", runs=1)
     site.run("first", pod="py-0")
@@ -61,7 +61,7 @@ async def _full_pod(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_a_run_that_was_read_ahead_of_the_end_of_another(site: Site) -> None:
+async def test_a_run_that_was_read_ahead_of_the_end_of_another(site: SchedulerCluster) -> None:
     _refuses_late(site, "next")
     site.pod("py-0", runs=1)
     site.run("first", pod="py-0")
@@ -81,7 +81,7 @@ async def test_a_run_that_was_read_ahead_of_the_end_of_another(site: Site) -> No
 
 
 @scheduler_scene()
-async def test_a_run_that_came_ahead_of_the_growth_of_its_pod(site: Site) -> None:
+async def test_a_run_that_came_ahead_of_the_growth_of_its_pod(site: SchedulerCluster) -> None:
     await _full_pod(site)
     site.api.lag_seconds = {"pods": 12.0}
     site.server.change("Pod", NAMESPACE, "py-0", _capacity(2))
@@ -92,7 +92,7 @@ async def test_a_run_that_came_ahead_of_the_growth_of_its_pod(site: Site) -> Non
 
 
 @scheduler_scene(namespaces=[NAMESPACE])
-async def test_a_pod_that_shrank_ahead_of_the_end_of_its_run(site: Site) -> None:
+async def test_a_pod_that_shrank_ahead_of_the_end_of_its_run(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=2)
     for name in ("first", "next"):
         site.run(name, pod="py-0")
@@ -106,7 +106,7 @@ async def test_a_pod_that_shrank_ahead_of_the_end_of_its_run(site: Site) -> None
 
 
 @scheduler_scene()
-async def test_a_list_of_one_resource_while_the_other_is_behind(site: Site) -> None:
+async def test_a_list_of_one_resource_while_the_other_is_behind(site: SchedulerCluster) -> None:
     await _full_pod(site)
     site.api.lag_seconds = {"pods": 12.0}
     site.server.change("Pod", NAMESPACE, "py-0", _capacity(2))
@@ -119,7 +119,7 @@ async def test_a_list_of_one_resource_while_the_other_is_behind(site: Site) -> N
     assert site.host.oversold_pods.count == 0
 
 
-async def _is_told_within_a_minute(site: Site) -> None:
+async def _is_told_within_a_minute(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=1, beating=False)
     site.run("first", pod="py-0")
     site.run("next")
@@ -132,12 +132,12 @@ async def _is_told_within_a_minute(site: Site) -> None:
 
 
 @scheduler_scene()
-async def test_what_is_oversold_in_a_silent_cluster_is_told_within_a_minute(site: Site) -> None:
+async def test_what_is_oversold_in_a_silent_cluster_is_told_within_a_minute(site: SchedulerCluster) -> None:
     await _is_told_within_a_minute(site)
 
 
 @scheduler_scene(namespaces=[NAMESPACE])
-async def test_what_is_oversold_in_a_silent_namespace_is_told_within_a_minute(site: Site) -> None:
+async def test_what_is_oversold_in_a_silent_namespace_is_told_within_a_minute(site: SchedulerCluster) -> None:
     await _is_told_within_a_minute(site)
 
 
@@ -373,7 +373,7 @@ def test_one_list_of_what_is_behind_settles_a_suspicion(
 
 @pytest.mark.parametrize("shrinks", [True, False])
 @scheduler_scene()
-async def test_a_server_whose_bookmarks_stay_behind_is_listed(site: Site, shrinks: bool) -> None:
+async def test_a_server_whose_bookmarks_stay_behind_is_listed(site: SchedulerCluster, shrinks: bool) -> None:
     site.pod("py-0", runs=2 if shrinks else 1, beating=False)
     for name in ("first", "next"):
         site.run(name, pod="py-0" if shrinks or name == "first" else None)

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 from virtual.calls import target
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 from virtual.time import InlinePlanner
 
 from kruntimes_core.cluster.client.transport import Call, Response
@@ -22,7 +22,9 @@ HELD_SECONDS = 2.0
 
 @pytest.mark.parametrize("order", ["deleted, added", "added, deleted"])
 @scheduler_scene()
-async def test_a_write_for_a_run_that_is_gone_never_changes_its_successor(site: Site, order: str) -> None:
+async def test_a_write_for_a_run_that_is_gone_never_changes_its_successor(
+    site: SchedulerCluster, order: str
+) -> None:
     """The write takes 3 s; the second Run asks for less, so that the room shows whose it is."""
     await _with_a_bind_under_way(site)
     stream = site.api.stream_of("runs")
@@ -40,7 +42,7 @@ async def test_a_write_for_a_run_that_is_gone_never_changes_its_successor(site: 
     assert site.host.engine.sizes["runs"] == 1
 
 
-async def _with_a_bind_under_way(site: Site) -> None:
+async def _with_a_bind_under_way(site: SchedulerCluster) -> None:
     """The bind of `r1` with the UID U1, which takes the whole Pod, is on its way for 3 s."""
     delays = [3.0]
 
@@ -81,16 +83,16 @@ class Slow(InlinePlanner):
         asyncio.get_running_loop().call_later(HELD_SECONDS, tell)
 
 
-def _replaced(site: Site) -> None:
+def _replaced(site: SchedulerCluster) -> None:
     site.delete("py-0", kind=PODS)
     site.pod("py-0", uid="P0b", runs=1, ready=False)
 
 
-def _not_ready(site: Site) -> None:
+def _not_ready(site: SchedulerCluster) -> None:
     site.ready("py-0", False)
 
 
-def _nothing(site: Site) -> None:
+def _nothing(site: SchedulerCluster) -> None:
     """Its heartbeat runs out by itself."""
 
 
@@ -100,11 +102,11 @@ def _nothing(site: Site) -> None:
     ids=["replaced", "not ready", "no heartbeat"],
 )
 def test_a_pod_that_changed_while_a_plugin_held_the_cycle_gets_nothing(
-    profiles: Profiles, change: Callable[[Site], None], began_at: float
+    profiles: Profiles, change: Callable[[SchedulerCluster], None], began_at: float
 ) -> None:
     planner = Slow()
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.pod("py-0", uid="P0", runs=1, beating=change is not _nothing)
         site.start()
         await site.passes(began_at)
@@ -121,7 +123,7 @@ def test_a_pod_that_changed_while_a_plugin_held_the_cycle_gets_nothing(
 
 @scheduler_scene(plugin_worker=Slow())
 async def test_a_run_that_was_to_go_to_the_former_pod_goes_to_its_successor_once_that_is_ready(
-    site: Site,
+    site: SchedulerCluster,
 ) -> None:
     site.pod("py-0", uid="P0", runs=1)
     site.start()

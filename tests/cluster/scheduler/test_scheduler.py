@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Collection
 
 from virtual.calls import target
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 from virtual.time import InlinePlanner
 
 from kruntimes_core import Reject
@@ -17,7 +17,7 @@ from tests.cluster.played import scheduler_scene
 
 
 @scheduler_scene()
-async def test_runs_are_bound_wait_and_are_woken(site: Site) -> None:
+async def test_runs_are_bound_wait_and_are_woken(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=1)
     site.run("r1")
     site.run("r2")
@@ -34,7 +34,7 @@ async def test_runs_are_bound_wait_and_are_woken(site: Site) -> None:
 def test_what_waits_is_tried_again_by_profiles_that_are_loaded_meanwhile() -> None:
     closed = fake_plugin("Shut", filter=lambda pod: Reject("Closed"), reasons=["Closed"])
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.pod("py-0", runs=1)
         site.run("r")
         site.start()
@@ -73,7 +73,7 @@ def test_plugins_of_a_former_profile_stay_while_it_holds_a_reservation() -> None
             await asyncio.sleep(3)
         return None
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.api.faults.append(slow)
         site.pod("py-0", runs=1)
         site.run("r")
@@ -93,7 +93,7 @@ def test_plugins_of_a_former_profile_stay_while_it_holds_a_reservation() -> None
 def test_a_former_profile_with_a_call_under_way_is_ended_later() -> None:
     worker, later = Keeping(), profiles_of(fake_plugin("Later", filter=lambda pod: None))
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         site.start()
         await site.passes(1)
         worker.others_at_work = True

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 from virtual.time import InlinePlanner
 
 from kruntimes_core.cluster.observability.log import Log
@@ -31,7 +31,7 @@ def test_others_have_their_turns_while_the_last_work_is_finished(profiles: Profi
             turns += 1
             await asyncio.sleep(0)
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         beside = asyncio.create_task(others())
         pump = SchedulingLoop(
             engine=site.host.engine,

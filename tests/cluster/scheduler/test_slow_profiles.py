@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 import pytest
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 from virtual.time import InlinePlanner
 
 from kruntimes_core import Run
@@ -56,13 +56,13 @@ def with_bad(profiles: Profiles, *bad: ActivePlugin, default: tuple[ActivePlugin
     return Profiles((Profile(plugins=(*plugins, *default)), own))
 
 
-def add_pods(site: Site) -> None:
+def add_pods(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=1_000)
     site.pod("bad-0", runtime="bad", runs=1_000)
     site.pod("bad-10", runtime="bad", runs=1_000)
 
 
-def add_bad_runs(site: Site, count: int = 8) -> list[str]:
+def add_bad_runs(site: SchedulerCluster, count: int = 8) -> list[str]:
     names = [f"b{number}" for number in range(count)]
     for name in names:
         site.run(name, runtime="bad")
@@ -102,7 +102,7 @@ class SlowWorker(InlinePlanner):
 def test_a_slow_hook_delays_no_run_of_another_profile(profiles: Profiles, hook: str) -> None:
     worker = SlowWorker()
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         add_pods(site)
         bad = add_bad_runs(site)
         site.start()
@@ -136,7 +136,7 @@ def test_runs_wait_for_one_slow_call_on_the_thread_of_queue_key(
     if hook != "queue_key":
         plugins.append(fake_plugin("Order", queue_key=lambda run: 0))
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         add_pods(site)
         bad = add_bad_runs(site)
         site.start()
@@ -155,7 +155,7 @@ def test_runs_wait_for_one_slow_call_on_the_thread_of_queue_key(
 def test_slow_retries_in_a_batch_delay_no_run_of_another_profile(profiles: Profiles) -> None:
     worker = SlowWorker()
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         add_pods(site)
         for number in range(8):
             site.run(f"b{number}", runtime="bad", requests={"gpu": number + 1})
@@ -174,7 +174,7 @@ def test_slow_retries_in_a_batch_delay_no_run_of_another_profile(profiles: Profi
 def test_slow_answers_delay_no_run_and_no_answer_of_another_profile(profiles: Profiles) -> None:
     worker = SlowWorker()
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         add_pods(site)
         site.run("b", runtime="bad", requests={"gpu": 1})
         site.start()
@@ -197,7 +197,7 @@ def test_a_slow_profile_leaves_the_interpreter_to_a_busy_one_but_is_not_starved(
     """It gives way for 9 s after each call of 1 s, while the other profile has work for 13.5 s."""
     worker = SlowWorker(1.0, usual=0.09)
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         add_pods(site)
         bad = add_bad_runs(site)
         for number in range(150):
@@ -216,13 +216,13 @@ def test_a_slow_profile_leaves_the_interpreter_to_a_busy_one_but_is_not_starved(
 # On real threads
 
 
-def on_threads(profiles: Profiles, scene: Callable[[Site], Awaitable[None]], limit: float) -> str:
+def on_threads(profiles: Profiles, scene: Callable[[SchedulerCluster], Awaitable[None]], limit: float) -> str:
     """Play a scene with a real plugin worker; gives what the worker logged."""
     lines = io.StringIO()
 
     async def main() -> None:
         worker = ThreadPluginWorker(Log(lines, SystemClock()), limit_seconds=limit, grace_seconds=0.2)
-        site = Site(profiles, plugin_worker=worker)
+        site = SchedulerCluster(profiles, plugin_worker=worker)
         await site.passes(0)  # so that the first heartbeats have the time of this loop
         add_pods(site)
         site.start()
@@ -262,7 +262,7 @@ def test_another_profile_places_its_run_during_the_first_call(
 ) -> None:
     trouble = Trouble(spins)
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         try:
             bad = add_bad_runs(site)
             await until(lambda: trouble.calls)
@@ -279,7 +279,7 @@ def test_another_profile_places_its_run_during_the_first_call(
 def test_a_queue_key_that_hangs_for_one_profile_is_still_called_for_the_others(profiles: Profiles) -> None:
     trouble = Trouble(spins=False)
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         try:
             add_bad_runs(site)
             await until(lambda: trouble.calls)
@@ -298,7 +298,7 @@ def test_a_slow_call_is_named_in_the_probe_the_metrics_and_the_log(profiles: Pro
     trouble = Trouble(spins=False)
     series = 'kruntimes_scheduler_plugin_slow_calls_total{hook="score",plugin="Trouble"}'
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         assert f"{series} 0.0" in site.host.metrics.exposition().decode()
         add_bad_runs(site, 1)
         await until(lambda: "score of Trouble in profile bad" in probe_text(site.host.ready(), verbose=True))

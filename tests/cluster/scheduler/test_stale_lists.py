@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 import pytest
 from virtual.calls import Fault, cut, line, one_by_one, status, target
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.testing.harness import PODS, RUNS
@@ -18,17 +18,17 @@ GONE = {"kind": "Status", "code": 410, "reason": "Expired", "message": "too old 
 LIST, WATCH = ("list", "runs"), ("watch", "runs")
 
 
-def listed_at(site: Site) -> float:
+def listed_at(site: SchedulerCluster) -> float:
     """When the last list was asked for, of whatever resource."""
     return max(at for at, what, _ in site.api.calls if what.verb == "list")
 
 
-def bound_at(site: Site, name: str) -> float:
+def bound_at(site: SchedulerCluster, name: str) -> float:
     """When a Run was bound."""
     return max(at for at, what, _ in site.api.calls if (what.verb, what.name) == ("patch", name))
 
 
-async def missed(site: Site, what_happens: Callable[[], None]) -> None:
+async def missed(site: SchedulerCluster, what_happens: Callable[[], None]) -> None:
     """All watches are down while something happens, and their versions have expired when they are back."""
     site.api.oldest = 10**9
     for stream in site.api.streams:
@@ -40,7 +40,9 @@ async def missed(site: Site, what_happens: Callable[[], None]) -> None:
 
 
 @scheduler_scene()
-async def test_an_active_run_that_vanished_unseen_frees_its_room_with_the_list(site: Site) -> None:
+async def test_an_active_run_that_vanished_unseen_frees_its_room_with_the_list(
+    site: SchedulerCluster,
+) -> None:
     site.pod("py-0", runs=1)
     site.run("x", pod="py-0")
     site.run("r")
@@ -52,7 +54,9 @@ async def test_an_active_run_that_vanished_unseen_frees_its_room_with_the_list(s
 
 
 @scheduler_scene()
-async def test_a_reserved_run_that_vanished_unseen_frees_its_room_with_the_list(site: Site) -> None:
+async def test_a_reserved_run_that_vanished_unseen_frees_its_room_with_the_list(
+    site: SchedulerCluster,
+) -> None:
     """Its bind is on its way, and is never answered."""
 
     async def silent(call: Call) -> Response | None:
@@ -75,7 +79,7 @@ async def test_a_reserved_run_that_vanished_unseen_frees_its_room_with_the_list(
 
 
 @scheduler_scene()
-async def test_a_pod_that_vanished_unseen_is_never_bound_to(site: Site) -> None:
+async def test_a_pod_that_vanished_unseen_is_never_bound_to(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=1, ready=False)
     site.pod("py-1", runs=9)
     site.start()
@@ -93,7 +97,9 @@ async def test_a_pod_that_vanished_unseen_is_never_bound_to(site: Site) -> None:
 
 @pytest.mark.parametrize("times", [1, 3])
 @scheduler_scene()
-async def test_a_list_from_a_minute_ago_neither_frees_room_nor_binds_again(site: Site, times: int) -> None:
+async def test_a_list_from_a_minute_ago_neither_frees_room_nor_binds_again(
+    site: SchedulerCluster, times: int
+) -> None:
     """In it `r1` is still Pending and its Pod is empty; the server answers so once, or three times."""
     site.pod("py-0", runs=1)
     site.run("r1", uid="U1")
@@ -119,7 +125,7 @@ async def test_a_list_from_a_minute_ago_neither_frees_room_nor_binds_again(site:
 
 
 @scheduler_scene()
-async def test_an_overloaded_server_is_asked_again_when_it_wants_to_be(site: Site) -> None:
+async def test_an_overloaded_server_is_asked_again_when_it_wants_to_be(site: SchedulerCluster) -> None:
     """The list is refused with 429 and Retry-After 2, then with 503, and then works."""
     site.pod("py-0", runs=1)
     site.start()
@@ -139,7 +145,9 @@ async def test_an_overloaded_server_is_asked_again_when_it_wants_to_be(site: Sit
 
 
 @scheduler_scene()
-async def test_a_watch_that_ends_at_once_fifty_times_is_opened_again_without_a_storm(site: Site) -> None:
+async def test_a_watch_that_ends_at_once_fifty_times_is_opened_again_without_a_storm(
+    site: SchedulerCluster,
+) -> None:
     site.pod("py-0", runs=1)
     ends = [50]
 
@@ -166,7 +174,7 @@ async def test_a_watch_that_ends_at_once_fifty_times_is_opened_again_without_a_s
 # 1,200 Runs: 300 active on 30 full Pods, 10 that wait, the others ended long ago.
 
 
-def crowd(site: Site) -> None:
+def crowd(site: SchedulerCluster) -> None:
     """Everything is there before the host is."""
     for number in range(30):
         site.pod(f"py-{number:02}", runs=10)
@@ -178,7 +186,7 @@ def crowd(site: Site) -> None:
         site.run(f"waits-{number}")
 
 
-def in_use(site: Site) -> int:
+def in_use(site: SchedulerCluster) -> int:
     """How many Runs the host counts on its Pods."""
     pods = site.host.engine.cache.snapshot("team-a", "py", site.clock.now().wall).pods
     return sum(pod.usage.get("runs", 0) for pod in pods.values())
@@ -213,7 +221,7 @@ def _continued(code: int) -> Response:
 
 @pytest.mark.parametrize("second_page", SECOND_PAGES)
 @scheduler_scene()
-async def test_no_part_of_a_list_is_ever_believed(site: Site, second_page: str) -> None:
+async def test_no_part_of_a_list_is_ever_believed(site: SchedulerCluster, second_page: str) -> None:
     site.api.page_size = 500
     crowd(site)
     site.start()
@@ -237,7 +245,7 @@ async def test_no_part_of_a_list_is_ever_believed(site: Site, second_page: str) 
 
 
 @scheduler_scene()
-async def test_a_watch_that_ran_its_time_is_renewed_without_a_gap(site: Site) -> None:
+async def test_a_watch_that_ran_its_time_is_renewed_without_a_gap(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=40)
     site.start()
     await site.passes(39)

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from virtual.calls import always, status
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.engine import events
@@ -79,7 +79,9 @@ def test_a_dump_from_before_the_lists_is_refused(profiles: Profiles) -> None:
 
 
 @scheduler_scene()
-async def test_a_dump_has_what_only_the_scheduler_knows_and_stays_as_it_was_taken(site: Site) -> None:
+async def test_a_dump_has_what_only_the_scheduler_knows_and_stays_as_it_was_taken(
+    site: SchedulerCluster,
+) -> None:
     site.pod("py-0", runs=1)
     site.pod("js-0", runtime="js", beating=False, probed_at=NOW + timedelta(hours=1))
     site.pod("go-0", runtime="go")
@@ -114,7 +116,7 @@ async def test_a_dump_has_what_only_the_scheduler_knows_and_stays_as_it_was_take
 
 
 @scheduler_scene()
-async def test_the_comparison_names_what_silent_watches_missed(site: Site) -> None:
+async def test_the_comparison_names_what_silent_watches_missed(site: SchedulerCluster) -> None:
     site.pod("py-0", beating=False)
     for name in ("gone", "same", "reborn"):
         site.run(name, phase="Succeeded")
@@ -139,7 +141,9 @@ async def test_the_comparison_names_what_silent_watches_missed(site: Site) -> No
 
 
 @scheduler_scene(namespaces=["team-a", "team-b"])
-async def test_a_late_watch_and_changes_during_the_comparison_are_no_differences(site: Site) -> None:
+async def test_a_late_watch_and_changes_during_the_comparison_are_no_differences(
+    site: SchedulerCluster,
+) -> None:
     site.pod("py-0", runs=9)
     for name in ("gone-before", "gone-after", "ends"):
         site.run(name)
@@ -163,7 +167,9 @@ async def test_a_late_watch_and_changes_during_the_comparison_are_no_differences
 
 @pytest.mark.parametrize("code", [403, 404])
 @scheduler_scene()
-async def test_the_comparison_does_without_workspaces_but_not_without_runs(site: Site, code: int) -> None:
+async def test_the_comparison_does_without_workspaces_but_not_without_runs(
+    site: SchedulerCluster, code: int
+) -> None:
     site.api.faults.append(always(("list", "persistentworkspaces"), status(code)))
     site.start()
     await site.passes(1)

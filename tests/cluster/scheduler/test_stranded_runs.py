@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from virtual.calls import always, cut, one_by_one, status
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.framework.configuration import Profiles
@@ -18,7 +18,7 @@ from tests.cluster.dry_run.scene import play as play_dry
 from tests.cluster.event_recorder.scene import EventWay, play_announced
 
 
-async def bound(site: Site) -> None:
+async def bound(site: SchedulerCluster) -> None:
     """The scheduler has bound `r` to `py-0`, and there is room on `py-1`."""
     site.pod("py-0")
     site.run("r")
@@ -29,18 +29,18 @@ async def bound(site: Site) -> None:
     assert site.pod_of("r") == "py-0"
 
 
-def lookups(site: Site) -> list[Call]:
+def lookups(site: SchedulerCluster) -> list[Call]:
     return [call for _, _, call in site.api.calls if "fieldSelector" in dict(call.query)]
 
 
-def counted(site: Site) -> float:
+def counted(site: SchedulerCluster) -> float:
     lines = site.host.metrics.exposition().decode().splitlines()
     (line,) = [one for one in lines if one.startswith("kruntimes_scheduler_stranded_runs_total ")]
     return float(line.split()[1])
 
 
 def test_a_take_back_is_one_list_one_read_and_one_patch_and_is_told(profiles: Profiles) -> None:
-    async def scene(site: Site, way: EventWay) -> None:
+    async def scene(site: SchedulerCluster, way: EventWay) -> None:
         await bound(site)
         assert counted(site) == 0
         before = len(site.api.calls)
@@ -62,7 +62,7 @@ def test_a_take_back_is_one_list_one_read_and_one_patch_and_is_told(profiles: Pr
 
 
 def test_a_removed_label_arrives_as_a_deletion_and_takes_nothing_back(profiles: Profiles) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         await bound(site)
         site.server.change(PODS, NAMESPACE, "py-0", {"metadata": {"labels": {"runtime": None}}})
         await site.passes(5)
@@ -75,7 +75,7 @@ def test_a_removed_label_arrives_as_a_deletion_and_takes_nothing_back(profiles: 
 
 
 def test_a_successor_takes_back_what_was_stranded_while_nobody_led(profiles: Profiles) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         await bound(site)
         await site.end_host()
         site.delete("py-0", kind=PODS)
@@ -106,7 +106,7 @@ NO_EVIDENCE = {
 
 @pytest.mark.parametrize("answer", NO_EVIDENCE)
 def test_only_a_complete_list_is_evidence(profiles: Profiles, answer: str) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         await bound(site)
         site.api.faults.append(one_by_one(("list", "pods"), *[NO_EVIDENCE[answer]] * 2))
         site.delete("py-0", kind=PODS)
@@ -120,7 +120,7 @@ def test_only_a_complete_list_is_evidence(profiles: Profiles, answer: str) -> No
 
 
 def test_a_take_back_that_a_webhook_denies_is_not_counted_and_the_log_says_why(profiles: Profiles) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         await bound(site)
         site.api.faults.append(always(("patch", "runs"), status(400, "BadRequest", "no way back")))
         site.delete("py-0", kind=PODS)
@@ -133,7 +133,7 @@ def test_a_take_back_that_a_webhook_denies_is_not_counted_and_the_log_says_why(p
 
 @pytest.mark.parametrize("name", ["py-0,status.phase=Running", "a\\", "../runs", "x=y&watch=1"])
 def test_a_pod_name_stays_text_in_the_selector(profiles: Profiles, name: str) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         await bound(site)
         site.run("odd", pod=name, phase="Scheduled")
         await site.passes(2)
@@ -147,7 +147,7 @@ def test_a_pod_name_stays_text_in_the_selector(profiles: Profiles, name: str) ->
 
 
 def test_a_dry_run_reports_a_run_that_stays_stranded_once(profiles: Profiles) -> None:
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         site.run("r", pod="py-0", phase="Scheduled")
         await other.starts_with(pods={"py-1": 1}, seconds=PATIENCE_SECONDS - 2)
         assert other.counts() == (0, 0, {})
@@ -162,7 +162,7 @@ def test_a_dry_run_reports_a_run_that_stays_stranded_once(profiles: Profiles) ->
 
 
 def test_a_dry_run_agrees_with_a_scheduler_that_takes_the_run_back(profiles: Profiles) -> None:
-    async def scene(site: Site, other: Beside) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
         site.run("r", pod="py-0", phase="Scheduled")
         await other.starts_with(pods={"py-1": 1})
         site.change("r", status={"phase": "Pending", "assignedPod": None, "assignedPodUID": None})

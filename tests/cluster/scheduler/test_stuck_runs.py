@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 from virtual.time import InlinePlanner, run_virtual
 
 from kruntimes_core.engine.plugin_work import PluginWork
@@ -23,7 +23,7 @@ class Forgetful(InlinePlanner):
 
 def test_a_stuck_run_is_named_in_the_log_and_counted(profiles: Profiles) -> None:
     async def main() -> None:
-        site = Site(profiles, plugin_worker=Forgetful())
+        site = SchedulerCluster(profiles, plugin_worker=Forgetful())
         site.pod("py-0")
         site.run("r1")
         site.start()

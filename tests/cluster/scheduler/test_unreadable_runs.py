@@ -6,7 +6,7 @@ import io
 from dataclasses import replace
 
 import pytest
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.log import Log
@@ -96,7 +96,7 @@ def test_many_are_not_all_named() -> None:
 
 
 @scheduler_scene()
-async def test_a_scheduler_names_them(site: Site) -> None:
+async def test_a_scheduler_names_them(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=3)
     site.start()
     site.run("r1", pod="py-0", requests={"cpu": "1Q"})

@@ -7,7 +7,7 @@ import json
 from typing import Any
 
 from virtual.calls import status, target
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.testing import affinity_object, condition_object, term_object
@@ -19,7 +19,7 @@ ANTI = "waiting for a runtime pod without the runs that required run anti-affini
 AWAY_FROM_A = affinity_object(required_anti=[term_object({"app": "a"})])
 
 
-def writes(site: Site, name: str) -> list[dict[str, Any]]:
+def writes(site: SchedulerCluster, name: str) -> list[dict[str, Any]]:
     """What was asked of the server about a Run, accepted or not."""
     return [
         json.loads(call.body or b"{}")["status"]
@@ -29,7 +29,7 @@ def writes(site: Site, name: str) -> list[dict[str, Any]]:
 
 
 @scheduler_scene()
-async def test_each_reason_is_written_once_when_it_becomes_another(site: Site) -> None:
+async def test_each_reason_is_written_once_when_it_becomes_another(site: SchedulerCluster) -> None:
     site.run("r", affinity=AWAY_FROM_A)
     site.start()
     await site.passes(100)
@@ -45,7 +45,9 @@ async def test_each_reason_is_written_once_when_it_becomes_another(site: Site) -
 
 
 @scheduler_scene()
-async def test_a_text_that_meets_an_edit_is_read_again_and_written_if_it_is_still_true(site: Site) -> None:
+async def test_a_text_that_meets_an_edit_is_read_again_and_written_if_it_is_still_true(
+    site: SchedulerCluster,
+) -> None:
     async def edited_before_it_arrives(call: Call) -> Response | None:
         if target(call).verb == "patch" and len(writes(site, "r")) == 1:
             site.change("r", metadata={"labels": {"team": "b"}})
@@ -62,7 +64,9 @@ async def test_a_text_that_meets_an_edit_is_read_again_and_written_if_it_is_stil
 
 
 @scheduler_scene()
-async def test_a_text_that_is_no_longer_true_when_its_conflict_is_known_is_not_written(site: Site) -> None:
+async def test_a_text_that_is_no_longer_true_when_its_conflict_is_known_is_not_written(
+    site: SchedulerCluster,
+) -> None:
     async def room_comes_first(call: Call) -> Response | None:
         if target(call).verb != "patch" or len(writes(site, "r")) > 1:
             return None
@@ -79,7 +83,9 @@ async def test_a_text_that_is_no_longer_true_when_its_conflict_is_known_is_not_w
 
 
 @scheduler_scene()
-async def test_a_bind_takes_the_schedulers_own_text_away_and_leaves_that_of_somebody_else(site: Site) -> None:
+async def test_a_bind_takes_the_schedulers_own_text_away_and_leaves_that_of_somebody_else(
+    site: SchedulerCluster,
+) -> None:
     stopped = condition_object("Running", False, since=NOW)
     theirs = {"attempt": 2, "conditions": [stopped], "message": "the runtime pod was lost"}
     site.pod("py-0", runs=9)
@@ -95,7 +101,9 @@ async def test_a_bind_takes_the_schedulers_own_text_away_and_leaves_that_of_some
 
 
 @scheduler_scene()
-async def test_a_text_of_somebody_else_makes_way_for_a_waiting_text_and_for_nothing_else(site: Site) -> None:
+async def test_a_text_of_somebody_else_makes_way_for_a_waiting_text_and_for_nothing_else(
+    site: SchedulerCluster,
+) -> None:
     stopped = condition_object("Running", False, since=site.clock.now().wall)
     theirs = {"attempt": 2, "conditions": [stopped], "message": "the runtime pod was lost"}
     site.run("r", status=theirs)

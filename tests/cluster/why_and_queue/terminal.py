@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 from urllib.request import urlopen
 
 import pytest
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cli.main import main
 from kruntimes_core.cluster.observability.endpoints import ListenAddress
@@ -30,7 +30,7 @@ _registry = cache(PluginRegistry)
 class Terminal:
     """Virtual time stands still while a command runs, so all commands see the same moment."""
 
-    site: Site
+    site: SchedulerCluster
     capsys: pytest.CaptureFixture[str]
 
     async def kruntimes(self, line: str) -> tuple[int, str, str]:

@@ -13,7 +13,7 @@ import pytest
 from engine_scenes import BASE_TEXT, NO_PODS_TEXT, NOT_READY_TEXT, STALE_TEXT, TOO_LARGE_TEXT
 from virtual.calls import status
 from virtual.live_page import text_of
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.engine.decisions import WRITE_FAILED
@@ -25,7 +25,7 @@ from tests.cluster.event_recorder.scene import AFTER, EventWay
 from tests.cluster.played import event_scene
 from tests.cluster.why_and_queue.terminal import Terminal
 
-Change = Callable[[Site], object]
+Change = Callable[[SchedulerCluster], object]
 BADGES = {"now": "not now", "never": "never fits", "error": "error", None: "backoff"}
 FITS = {"now": "not now", "never": "never", "error": "error", None: "<none>"}
 DB = term_object({"app": "db"})
@@ -61,12 +61,12 @@ def placed(**row: Any) -> Row:
     return Row("Assigned", tier=None, event="Scheduled", outcome="Scheduled", **row)
 
 
-def database(site: Site) -> None:
+def database(site: SchedulerCluster) -> None:
     site.run("db", labels={"app": "db"}, pod="py-0")
 
 
 def refusing(code: int, path: str, times: int = 1_000) -> Change:
-    def arrange(site: Site) -> None:
+    def arrange(site: SchedulerCluster) -> None:
         answers = iter([status(code, "Refused", "no")] * times)
 
         async def refuse(call: Call) -> Response | None:
@@ -77,7 +77,7 @@ def refusing(code: int, path: str, times: int = 1_000) -> Change:
     return arrange
 
 
-def broken_plugin(site: Site) -> None:
+def broken_plugin(site: SchedulerCluster) -> None:
     (profile,) = site.host.engine.profiles.all
     plugins = (*profile.plugins, fake_plugin("Fickle", filter=lambda pod: 1 // 0))
     site.host.reload(Profiles((replace(profile, plugins=plugins),)))
@@ -175,7 +175,7 @@ def test_the_table_has_each_reason_of_the_supplied_plugins(profiles: Profiles) -
 @pytest.mark.parametrize("row", TABLE, ids=lambda row: row.reason)
 @event_scene(placements=True)
 async def test_all_say_the_same(
-    site: Site, way: EventWay, row: Row, capsys: pytest.CaptureFixture[str]
+    site: SchedulerCluster, way: EventWay, row: Row, capsys: pytest.CaptureFixture[str]
 ) -> None:
     site.pod(**row.pod)
     row.before(site)

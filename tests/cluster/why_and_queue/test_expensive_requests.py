@@ -6,7 +6,7 @@ import asyncio
 from urllib.error import HTTPError
 
 import pytest
-from virtual.scheduler_cluster import Site, play
+from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.cluster import clock
 from kruntimes_core.cluster.scheduler import answer_requests
@@ -18,7 +18,7 @@ from tests.cluster.why_and_queue.terminal import Terminal
 ANSWER = f"/answer?namespace={NAMESPACE}&run=r"
 
 
-async def started(site: Site, capsys: pytest.CaptureFixture[str]) -> Terminal:
+async def started(site: SchedulerCluster, capsys: pytest.CaptureFixture[str]) -> Terminal:
     site.pod("py-0")
     site.run("r", requests={"gpu": 1})
     site.run("invalid", requests={"gpu": -1})
@@ -32,7 +32,7 @@ def test_readers_share_the_groups_of_many_classes(
 ) -> None:
     monkeypatch.setattr(pending_runs, "MANY_CLASSES", 1)
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         terminal = await started(site, capsys)
         (first,), (second,) = (site.host.pending_groups(namespace=one) or [] for one in (None, NAMESPACE))
         assert first is second
@@ -47,7 +47,7 @@ def test_readers_share_the_groups_of_many_classes(
 def test_no_change_of_a_what_if_is_ignored(
     profiles: Profiles, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         terminal = await started(site, capsys)
         assert "a=b and it requests no gpu" in await terminal.page(f"{ANSWER}&if=label.a=b&if=request.gpu=0")
         for question, problem in {
@@ -72,7 +72,7 @@ def test_readers_let_the_loop_go_on_while_they_visit_runs_and_classes(
     monkeypatch.setattr(pending_runs, "MANY_CLASSES", 1)
     monkeypatch.setattr(clock, "_SHORT_SLICE_TICKS", 0)
 
-    async def scene(site: Site) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         await started(site, capsys)
         await site.passes(1)
         scrape = asyncio.create_task(site.host.scrape(""))

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 from engine_scenes import BASE_TEXT
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cli.main import main
 from kruntimes_core.explanation.waiting_words import FITS
@@ -43,7 +43,7 @@ CAUSE_AND_REMEDY = [
 OUTAGE = [("RuntimePodAvailability", "HeartbeatStale", "now", 760), FIVE_CAUSES[1], FIVE_CAUSES[3]]
 
 
-async def crowded(site: Site) -> None:
+async def crowded(site: SchedulerCluster) -> None:
     """The Pod of `node` is full when its Runs get their texts, and falls silent later."""
     site.pod("py-0", capacity={"runs": 4, "cpu": 4})
     site.pod("node-0", runtime="node", beating=False)
@@ -56,7 +56,7 @@ async def crowded(site: Site) -> None:
     await site.passes(62)
 
 
-def log_lines(site: Site) -> list[str]:
+def log_lines(site: SchedulerCluster) -> list[str]:
     return [line.split(maxsplit=1)[1] for line in site.log.splitlines() if "runs wait" in line]
 
 
@@ -92,7 +92,7 @@ def counted_alike(terminal: Terminal, causes: list[tuple[str, str, str, int]], d
 
 @event_scene(after=60, repeat=1800)
 async def test_metrics_log_events_and_plan_count_by_cause_and_name_an_outage_first(
-    site: Site, way: EventWay, capsys: pytest.CaptureFixture[str], tmp_path: Path
+    site: SchedulerCluster, way: EventWay, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     terminal = Terminal(site, capsys)
     await crowded(site)
@@ -122,7 +122,7 @@ async def test_metrics_log_events_and_plan_count_by_cause_and_name_an_outage_fir
 
 @scheduler_scene()
 async def test_one_queue_and_one_why_lead_to_cause_and_remedy(
-    site: Site, capsys: pytest.CaptureFixture[str]
+    site: SchedulerCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
     terminal = Terminal(site, capsys)
     await crowded(site)
@@ -141,7 +141,7 @@ async def test_one_queue_and_one_why_lead_to_cause_and_remedy(
 
 
 @scheduler_scene()
-async def test_the_log_has_a_line_each_minute_only_while_runs_wait(site: Site) -> None:
+async def test_the_log_has_a_line_each_minute_only_while_runs_wait(site: SchedulerCluster) -> None:
     site.start()
     await site.passes(61)
     site.run("r")

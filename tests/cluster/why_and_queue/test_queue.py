@@ -9,7 +9,7 @@ from urllib.error import HTTPError
 import pytest
 import yaml
 from engine_scenes import NO_PODS_TEXT
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from embedded.bodies import run_body
 from kruntimes_core.cli.main import main
@@ -26,7 +26,7 @@ Capture = pytest.CaptureFixture[str]
 
 
 @scheduler_scene()
-async def test_the_forms_of_a_namespace(site: Site, capsys: Capture) -> None:
+async def test_the_forms_of_a_namespace(site: SchedulerCluster, capsys: Capture) -> None:
     terminal = Terminal(site, capsys)
     site.start()
     site.run("elsewhere", namespace="team-b")
@@ -67,7 +67,9 @@ async def test_the_forms_of_a_namespace(site: Site, capsys: Capture) -> None:
 
 
 @scheduler_scene()
-async def test_a_row_for_each_runtime_and_reason_and_the_outage_in_sight(site: Site, capsys: Capture) -> None:
+async def test_a_row_for_each_runtime_and_reason_and_the_outage_in_sight(
+    site: SchedulerCluster, capsys: Capture
+) -> None:
     terminal = Terminal(site, capsys)
     site.pod("sql-0", runtime="sql", phase="Failed")
     site.start()
@@ -98,7 +100,9 @@ async def status_of(terminal: Terminal, path: str) -> int:
 
 
 @scheduler_scene(namespaces=["team-a"])
-async def test_a_scheduler_does_not_call_empty_what_it_does_not_know(site: Site, capsys: Capture) -> None:
+async def test_a_scheduler_does_not_call_empty_what_it_does_not_know(
+    site: SchedulerCluster, capsys: Capture
+) -> None:
     terminal = Terminal(site, capsys)
     site.run("r")
     site.start()

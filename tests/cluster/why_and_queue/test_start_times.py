@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 import pytest
 from virtual.busy_morning import busy_morning
 from virtual.live_page import text_of, view
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cli.queue import cluster_queue
 from kruntimes_core.cli.queue.output import queue_lines
@@ -37,7 +37,9 @@ def cells(text: str, heading: str) -> list[dict[str, str]]:
 
 
 @scheduler_scene()
-async def test_queue_and_the_page_show_the_estimates_that_there_are(site: Site, capsys: Capture) -> None:
+async def test_queue_and_the_page_show_the_estimates_that_there_are(
+    site: SchedulerCluster, capsys: Capture
+) -> None:
     await busy_morning(site)
     document = await Terminal(site, capsys).document("queue -A")
     [builds] = [one for one in document["groups"] if one["oldest"].startswith("build-")]
@@ -59,7 +61,7 @@ async def test_queue_and_the_page_show_the_estimates_that_there_are(site: Site, 
 
 
 @scheduler_scene()
-async def test_a_count_of_missing_pods_says_how_old_it_is(site: Site, capsys: Capture) -> None:
+async def test_a_count_of_missing_pods_says_how_old_it_is(site: SchedulerCluster, capsys: Capture) -> None:
     site.start()
     site.run("a")
     await site.passes(1)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from embedded.api import Site, causes, new_api, refusal
+from embedded.api import ResourceClient, causes, new_api, refusal
 from embedded.bodies import Object, run_body
 from kruntimes_core.lab.apiserver.kinds.strategy import APPLY, JSON_PATCH, MERGE, STRATEGIC
 from kruntimes_core.lab.apiserver.requests import Patch, WriteOptions
@@ -12,8 +12,8 @@ from kruntimes_core.testing import condition_object
 
 
 @pytest.fixture
-def runs() -> Site:
-    site = Site(new_api(), "runs")
+def runs() -> ResourceClient:
+    site = ResourceClient(new_api(), "runs")
     site.create(run_body())
     return site
 
@@ -30,7 +30,7 @@ def version(obj: Object) -> int:
     return int(obj["metadata"]["resourceVersion"])
 
 
-def test_a_replacement_from_an_old_version_conflicts(runs: Site) -> None:
+def test_a_replacement_from_an_old_version_conflicts(runs: ResourceClient) -> None:
     before = runs.get("r1")
     runs.merge("r1", {"metadata": {"labels": {"a": "b"}}})
     error = refusal(lambda: runs.update(before))
@@ -41,25 +41,25 @@ def test_a_replacement_from_an_old_version_conflicts(runs: Site) -> None:
     )
 
 
-def test_a_replacement_of_another_uid_conflicts(runs: Site) -> None:
+def test_a_replacement_of_another_uid_conflicts(runs: ResourceClient) -> None:
     error = refusal(lambda: runs.update(with_metadata(runs.get("r1"), uid="u-other")))
     assert error.code == 409
     assert "metadata.uid is u-other" in error.message
 
 
-def test_a_version_that_is_no_number_is_an_error(runs: Site) -> None:
+def test_a_version_that_is_no_number_is_an_error(runs: ResourceClient) -> None:
     error = refusal(lambda: runs.update(with_metadata(runs.get("r1"), resourceVersion="abc")))
     assert (error.code, error.message) == (500, "metadata.resourceVersion must be a number, not 'abc'")
 
 
-def test_the_name_must_be_that_of_the_path(runs: Site) -> None:
+def test_the_name_must_be_that_of_the_path(runs: ResourceClient) -> None:
     body = with_metadata(runs.get("r1"), name="r2")
     error = refusal(lambda: runs.api.update(runs.resource, "team-a", "r1", body))
     assert error.code == 400
     assert error.message == "metadata.name (r2) must be the name in the path (r1)"
 
 
-def test_what_changes_nothing_moves_no_version(runs: Site) -> None:
+def test_what_changes_nothing_moves_no_version(runs: ResourceClient) -> None:
     before = runs.get("r1")
     watch = runs.watch(resource_version=before["metadata"]["resourceVersion"])
     assert runs.update(before) == before
@@ -68,7 +68,7 @@ def test_what_changes_nothing_moves_no_version(runs: Site) -> None:
     assert watch.pending() == []
 
 
-def test_a_changed_spec_is_a_new_generation_and_changed_metadata_is_none(runs: Site) -> None:
+def test_a_changed_spec_is_a_new_generation_and_changed_metadata_is_none(runs: ResourceClient) -> None:
     first = runs.get("r1")
     second = runs.merge("r1", {"spec": {"ttlSecondsAfterFinished": 5}})
     third = runs.merge("r1", {"metadata": {"labels": {"a": "b"}}})
@@ -78,7 +78,7 @@ def test_a_changed_spec_is_a_new_generation_and_changed_metadata_is_none(runs: S
     assert version(fourth) > version(third) > version(second) > version(first)
 
 
-def test_the_object_itself_leaves_the_status_alone(runs: Site) -> None:
+def test_the_object_itself_leaves_the_status_alone(runs: ResourceClient) -> None:
     runs.merge("r1", {"status": {"phase": "Running"}}, "status")
     assert runs.merge("r1", {"status": {"phase": "Failed"}})["status"] == {"phase": "Running"}
     replaced = runs.update(
@@ -88,7 +88,7 @@ def test_the_object_itself_leaves_the_status_alone(runs: Site) -> None:
     assert replaced["spec"]["ttlSecondsAfterFinished"] == 1
 
 
-def test_the_status_leaves_everything_else_alone(runs: Site) -> None:
+def test_the_status_leaves_everything_else_alone(runs: ResourceClient) -> None:
     before = runs.get("r1")
     patch = {
         "metadata": {"labels": {"a": "b"}, "annotations": {"c": "d"}, "finalizers": ["x.io/y"]},
@@ -105,7 +105,7 @@ def test_the_status_leaves_everything_else_alone(runs: Site) -> None:
     assert replaced["status"] == {"phase": "Failed"}
 
 
-def test_a_status_gets_its_default_phase_and_can_be_taken_away(runs: Site) -> None:
+def test_a_status_gets_its_default_phase_and_can_be_taken_away(runs: ResourceClient) -> None:
     assert runs.merge("r1", {"status": {"message": "x"}}, "status")["status"] == {
         "message": "x",
         "phase": "Pending",
@@ -114,19 +114,19 @@ def test_a_status_gets_its_default_phase_and_can_be_taken_away(runs: Site) -> No
     assert "status" not in runs.merge("r1", {"status": None}, "status")
 
 
-def test_a_merge_patch_replaces_a_list_whole(runs: Site) -> None:
+def test_a_merge_patch_replaces_a_list_whole(runs: ResourceClient) -> None:
     both = [condition_object("Scheduled"), condition_object("Running")]
     runs.merge("r1", {"status": {"conditions": both}}, "status")
     after = runs.merge("r1", {"status": {"conditions": both[:1]}}, "status")
     assert after["status"]["conditions"] == both[:1]
 
 
-def test_a_patched_object_that_cannot_be_read_is_invalid(runs: Site) -> None:
+def test_a_patched_object_that_cannot_be_read_is_invalid(runs: ResourceClient) -> None:
     error = refusal(lambda: runs.merge("r1", {"metadata": {"labels": "x"}}))
     assert (error.code, causes(error)) == (422, {("patch", "FieldValueInvalid")})
 
 
-def test_a_strict_patch_with_an_unknown_field_is_invalid(runs: Site) -> None:
+def test_a_strict_patch_with_an_unknown_field_is_invalid(runs: ResourceClient) -> None:
     patch = Patch(MERGE, {"status": {}, "future": 1})
     strict = WriteOptions("Strict")
     error = refusal(lambda: runs.api.patch(runs.resource, "team-a", "r1", patch, "status", strict))
@@ -135,14 +135,14 @@ def test_a_strict_patch_with_an_unknown_field_is_invalid(runs: Site) -> None:
     assert error.message.endswith('unknown field "future"')
 
 
-def test_an_unknown_field_in_a_patch_is_dropped_with_a_warning(runs: Site) -> None:
+def test_an_unknown_field_in_a_patch_is_dropped_with_a_warning(runs: ResourceClient) -> None:
     patch = Patch(MERGE, {"status": {}, "future": 1})
     answer = runs.api.patch(runs.resource, "team-a", "r1", patch, "status")
     assert answer.warnings == ('unknown field "future"',)
     assert answer.object["status"] == {"phase": "Pending"}
 
 
-def test_a_json_patch_is_applied_in_order(runs: Site) -> None:
+def test_a_json_patch_is_applied_in_order(runs: ResourceClient) -> None:
     runs.merge("r1", {"status": {"phase": "Running", "conditions": [condition_object("A")]}}, "status")
     operations = [
         {"op": "test", "path": "/status/phase", "value": "Running"},
@@ -164,7 +164,7 @@ def test_a_json_patch_is_applied_in_order(runs: Site) -> None:
         {"op": "jump", "path": "/spec"},
     ],
 )
-def test_a_json_patch_that_does_not_fit_changes_nothing(runs: Site, operation: Object) -> None:
+def test_a_json_patch_that_does_not_fit_changes_nothing(runs: ResourceClient, operation: Object) -> None:
     before = runs.get("r1")
     first = {"op": "add", "path": "/spec/ttlSecondsAfterFinished", "value": 5}
     error = refusal(lambda: runs.patch("r1", JSON_PATCH, [first, operation]))
@@ -186,17 +186,17 @@ def test_a_json_patch_that_does_not_fit_changes_nothing(runs: Site, operation: O
     ],
 )
 def test_a_patch_must_have_a_form_that_the_kind_takes(
-    runs: Site, media_type: str, document: object, code: int
+    runs: ResourceClient, media_type: str, document: object, code: int
 ) -> None:
     assert refusal(lambda: runs.patch("r1", media_type, document)).code == code
 
 
-def test_what_is_not_touched_stays_the_same_object(runs: Site) -> None:
+def test_what_is_not_touched_stays_the_same_object(runs: ResourceClient) -> None:
     before = runs.get("r1")
     assert runs.merge("r1", {"status": {"phase": "Running"}}, "status")["spec"] is before["spec"]
 
 
-def test_observers_are_told_of_accepted_writes_only(runs: Site) -> None:
+def test_observers_are_told_of_accepted_writes_only(runs: ResourceClient) -> None:
     seen: list[tuple[str, str]] = []
     runs.api.observers.append(lambda write: seen.append((write.plural, write.subresource)))
     runs.merge("r1", {"status": {"phase": "Running"}}, "status")

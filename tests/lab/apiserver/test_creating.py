@@ -6,19 +6,19 @@ from typing import Any
 
 import pytest
 
-from embedded.api import Clock, Site, causes, new_api, refusal
+from embedded.api import Clock, ResourceClient, causes, new_api, refusal
 from embedded.bodies import run_body
 from kruntimes_core.lab.apiserver.requests import WriteOptions
 
 
 @pytest.fixture
-def runs() -> Site:
-    return Site(new_api(), "runs")
+def runs() -> ResourceClient:
+    return ResourceClient(new_api(), "runs")
 
 
 def test_the_server_adds_what_it_owns() -> None:
     clock = Clock()
-    created = Site(new_api(clock), "runs").create(run_body(labels={"app": "web"}))
+    created = ResourceClient(new_api(clock), "runs").create(run_body(labels={"app": "web"}))
     metadata = created["metadata"]
     assert metadata == {
         "name": "r1",
@@ -33,15 +33,15 @@ def test_the_server_adds_what_it_owns() -> None:
     assert int(metadata["resourceVersion"]) > 0
 
 
-def test_versions_grow_by_one_over_all_kinds(runs: Site) -> None:
+def test_versions_grow_by_one_over_all_kinds(runs: ResourceClient) -> None:
     first = int(runs.create(run_body("a"))["metadata"]["resourceVersion"])
-    workspaces = Site(runs.api, "persistentworkspaces")
+    workspaces = ResourceClient(runs.api, "persistentworkspaces")
     body = {"apiVersion": "kruntimes.io/v1alpha1", "kind": "PersistentWorkspace", "spec": {"runtime": "py"}}
     second = int(workspaces.create({**body, "metadata": {"name": "w"}})["metadata"]["resourceVersion"])
     assert second == first + 1
 
 
-def test_what_only_the_server_may_say_is_not_taken_from_the_client(runs: Site) -> None:
+def test_what_only_the_server_may_say_is_not_taken_from_the_client(runs: ResourceClient) -> None:
     created = runs.create(
         run_body(
             uid="mine",
@@ -58,11 +58,11 @@ def test_what_only_the_server_may_say_is_not_taken_from_the_client(runs: Site) -
     assert not {"deletionTimestamp", "managedFields"} & set(metadata)
 
 
-def test_a_status_that_is_sent_with_it_is_dropped(runs: Site) -> None:
+def test_a_status_that_is_sent_with_it_is_dropped(runs: ResourceClient) -> None:
     assert "status" not in runs.create({**run_body(), "status": {"phase": "Running"}})
 
 
-def test_defaults_are_filled_in_where_their_parent_is_there(runs: Site) -> None:
+def test_defaults_are_filled_in_where_their_parent_is_there(runs: ResourceClient) -> None:
     bare = runs.create(run_body("bare"))
     assert set(bare["spec"]) == {"runtime", "mode"}
     full = runs.create(run_body("full", spec={"retryPolicy": {}, "workspace": {"name": "w"}}))
@@ -74,13 +74,13 @@ def test_defaults_are_filled_in_where_their_parent_is_there(runs: Site) -> None:
     }
 
 
-def test_a_null_counts_as_absent(runs: Site) -> None:
+def test_a_null_counts_as_absent(runs: ResourceClient) -> None:
     body = run_body()
     body["spec"].update(timeout=None, env=None)
     assert set(runs.create(body)["spec"]) == {"runtime", "mode"}
 
 
-def test_unknown_fields_are_dropped_with_a_warning(runs: Site) -> None:
+def test_unknown_fields_are_dropped_with_a_warning(runs: ResourceClient) -> None:
     body = {**run_body(), "more": 1}
     body["spec"]["resources"] = {"zone": {"a": 1}}
     body["spec"]["future"] = {"kept": [1, None]}
@@ -92,7 +92,7 @@ def test_unknown_fields_are_dropped_with_a_warning(runs: Site) -> None:
     assert answer.object["spec"]["future"] == {"kept": [1, None]}
 
 
-def test_unknown_fields_are_refused_when_the_client_is_strict(runs: Site) -> None:
+def test_unknown_fields_are_refused_when_the_client_is_strict(runs: ResourceClient) -> None:
     body = run_body()
     body["spec"]["resources"] = {"zone": 1}
     error = refusal(lambda: runs.api.create(runs.resource, "team-a", body, WriteOptions("Strict")))
@@ -101,7 +101,7 @@ def test_unknown_fields_are_refused_when_the_client_is_strict(runs: Site) -> Non
     assert runs.names() == []
 
 
-def test_a_namespace_must_be_there(runs: Site) -> None:
+def test_a_namespace_must_be_there(runs: ResourceClient) -> None:
     error = refusal(lambda: runs.api.create(runs.resource, "nowhere", run_body()))
     assert (error.code, error.message) == (404, 'namespaces "nowhere" not found')
     assert error.details == {"name": "nowhere", "kind": "namespaces"}
@@ -113,13 +113,13 @@ def test_default_and_kube_system_are_there_from_the_start() -> None:
     assert names == ["default", "kube-system", "team-a"]
 
 
-def test_the_namespace_of_the_object_must_be_that_of_the_path(runs: Site) -> None:
+def test_the_namespace_of_the_object_must_be_that_of_the_path(runs: ResourceClient) -> None:
     error = refusal(lambda: runs.create(run_body(namespace="other")))
     assert error.code == 400
     assert error.message == "metadata.namespace (other) must be the namespace in the path (team-a)"
 
 
-def test_a_version_cannot_be_set(runs: Site) -> None:
+def test_a_version_cannot_be_set(runs: ResourceClient) -> None:
     error = refusal(lambda: runs.create(run_body(resourceVersion="5")))
     assert error.code == 500
     assert error.message == "resourceVersion should not be set on objects to be created"
@@ -135,7 +135,7 @@ def test_a_version_cannot_be_set(runs: Site) -> None:
     ],
 )
 def test_an_object_of_another_type_is_refused(
-    runs: Site, change: dict[str, object], code: int, said: str
+    runs: ResourceClient, change: dict[str, object], code: int, said: str
 ) -> None:
     error = refusal(lambda: runs.create({**run_body(), **change}))
     assert error.code == code
@@ -143,7 +143,7 @@ def test_an_object_of_another_type_is_refused(
 
 
 @pytest.mark.parametrize("name", ["r", "r.1", "1", "a-b.c-d", "a" * 253])
-def test_these_are_subdomains(runs: Site, name: str) -> None:
+def test_these_are_subdomains(runs: ResourceClient, name: str) -> None:
     assert runs.create(run_body(name))["metadata"]["name"] == name
 
 
@@ -162,7 +162,7 @@ def test_these_are_subdomains(runs: Site, name: str) -> None:
         ({"ownerReferences": [{"kind": "Pod"}]}, "metadata.ownerReferences[0].name"),
     ],
 )
-def test_metadata_is_judged(runs: Site, metadata: dict[str, Any], field: str) -> None:
+def test_metadata_is_judged(runs: ResourceClient, metadata: dict[str, Any], field: str) -> None:
     error = refusal(lambda: runs.create(run_body(**metadata)))
     assert (error.code, error.reason) == (422, "Invalid")
     assert field in {at for at, _ in causes(error)}
@@ -176,19 +176,21 @@ def test_metadata_is_judged(runs: Site, metadata: dict[str, Any], field: str) ->
         ({"finalizers": {}, "uid": 3}, "metadata.uid must be a string, not 3"),
     ],
 )
-def test_metadata_of_a_wrong_type_cannot_be_read(runs: Site, metadata: dict[str, Any], said: str) -> None:
+def test_metadata_of_a_wrong_type_cannot_be_read(
+    runs: ResourceClient, metadata: dict[str, Any], said: str
+) -> None:
     error = refusal(lambda: runs.create(run_body(**metadata)))
     assert error.code == 400
     assert error.message.endswith(said)
 
 
-def test_nothing_is_judged_where_validation_is_off(runs: Site) -> None:
+def test_nothing_is_judged_where_validation_is_off(runs: ResourceClient) -> None:
     runs.api.validating = False
     assert runs.create(run_body(spec={"mode": None}))["spec"] == {"runtime": "py"}
 
 
 def test_a_generated_name_that_is_taken_is_generated_again(
-    runs: Site, monkeypatch: pytest.MonkeyPatch
+    runs: ResourceClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     drawn = iter(["r-b", "r-b", "r-c"])
     monkeypatch.setattr("kruntimes_core.lab.apiserver.server.generated", lambda *_: next(drawn))

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from embedded.api import Clock, Site, new_api, refusal, told
+from embedded.api import Clock, ResourceClient, new_api, refusal, told
 from embedded.bodies import Object, lease_body, namespace_body, pod_body, run_body, workspace_body
 from kruntimes_core.lab.apiserver.objects import with_metadata
 from kruntimes_core.lab.apiserver.requests import DeleteOptions, ListOptions
@@ -18,16 +18,16 @@ def clock() -> Clock:
 
 
 @pytest.fixture
-def runs(clock: Clock) -> Site:
-    return Site(new_api(clock), "runs")
+def runs(clock: Clock) -> ResourceClient:
+    return ResourceClient(new_api(clock), "runs")
 
 
 @pytest.fixture
-def pods(runs: Site) -> Site:
-    return Site(runs.api, "pods")
+def pods(runs: ResourceClient) -> ResourceClient:
+    return ResourceClient(runs.api, "pods")
 
 
-def test_a_run_goes_at_once_and_is_answered_with_a_status(runs: Site) -> None:
+def test_a_run_goes_at_once_and_is_answered_with_a_status(runs: ResourceClient) -> None:
     uid = runs.create(run_body())["metadata"]["uid"]
     watch = runs.watch(resource_version=str(runs.api.store.version))
     answer = runs.delete("r1")
@@ -38,7 +38,7 @@ def test_a_run_goes_at_once_and_is_answered_with_a_status(runs: Site) -> None:
     assert refusal(lambda: runs.delete("r1")).code == 404
 
 
-def test_a_deletion_is_told_with_a_version_of_its_own(runs: Site) -> None:
+def test_a_deletion_is_told_with_a_version_of_its_own(runs: ResourceClient) -> None:
     created = runs.create(run_body())
     watch = runs.watch(resource_version=created["metadata"]["resourceVersion"])
     runs.delete("r1")
@@ -49,7 +49,7 @@ def test_a_deletion_is_told_with_a_version_of_its_own(runs: Site) -> None:
     )
 
 
-def test_a_finalizer_holds_an_object_until_it_is_taken_away(runs: Site) -> None:
+def test_a_finalizer_holds_an_object_until_it_is_taken_away(runs: ResourceClient) -> None:
     runs.create(run_body(finalizers=["x.io/y"]))
     watch = runs.watch(resource_version=str(runs.api.store.version))
     marked = runs.delete("r1").object
@@ -64,7 +64,7 @@ def test_a_finalizer_holds_an_object_until_it_is_taken_away(runs: Site) -> None:
     assert told(watch) == [("MODIFIED", "r1"), ("MODIFIED", "r1"), ("DELETED", "r1")]
 
 
-def test_no_finalizer_is_added_to_what_is_being_deleted(runs: Site) -> None:
+def test_no_finalizer_is_added_to_what_is_being_deleted(runs: ResourceClient) -> None:
     runs.create(run_body(finalizers=["x.io/y"]))
     runs.delete("r1")
     error = refusal(lambda: runs.merge("r1", {"metadata": {"finalizers": ["x.io/y", "x.io/z"]}}))
@@ -72,7 +72,7 @@ def test_no_finalizer_is_added_to_what_is_being_deleted(runs: Site) -> None:
     assert "if the object is being deleted: x.io/z" in error.message
 
 
-def test_a_deletion_timestamp_cannot_be_taken_back(runs: Site) -> None:
+def test_a_deletion_timestamp_cannot_be_taken_back(runs: ResourceClient) -> None:
     runs.create(run_body(finalizers=["x.io/y"]))
     runs.delete("r1")
     after = runs.merge("r1", {"metadata": {"deletionTimestamp": None, "labels": {"a": "b"}}})
@@ -86,7 +86,7 @@ def test_a_deletion_timestamp_cannot_be_taken_back(runs: Site) -> None:
         ({"resource_version": "1"}, "the precondition resourceVersion is 1"),
     ],
 )
-def test_preconditions_hold_a_deletion_back(runs: Site, options: dict[str, str], said: str) -> None:
+def test_preconditions_hold_a_deletion_back(runs: ResourceClient, options: dict[str, str], said: str) -> None:
     runs.create(run_body())
     error = refusal(lambda: runs.delete("r1", **options))
     assert (error.code, error.reason) == (409, "Conflict")
@@ -94,7 +94,7 @@ def test_preconditions_hold_a_deletion_back(runs: Site, options: dict[str, str],
     assert runs.names() == ["r1"]
 
 
-def test_a_pod_on_a_node_waits_for_its_kubelet(pods: Site, clock: Clock) -> None:
+def test_a_pod_on_a_node_waits_for_its_kubelet(pods: ResourceClient, clock: Clock) -> None:
     pods.create(pod_body(spec={"nodeName": "n1"}))
     marked = pods.delete("py-0").object["metadata"]
     assert (marked["deletionTimestamp"], marked["deletionGracePeriodSeconds"]) == ("2026-01-02T03:04:35Z", 30)
@@ -106,7 +106,7 @@ def test_a_pod_on_a_node_waits_for_its_kubelet(pods: Site, clock: Clock) -> None
     assert refusal(lambda: pods.get("py-0")).code == 404
 
 
-def test_a_pod_that_has_ended_needs_no_grace(pods: Site) -> None:
+def test_a_pod_that_has_ended_needs_no_grace(pods: ResourceClient) -> None:
     pods.create(pod_body(spec={"nodeName": "n1"}))
     pods.merge("py-0", {"status": {"phase": "Succeeded"}}, "status")
     pods.delete("py-0")
@@ -115,7 +115,11 @@ def test_a_pod_that_has_ended_needs_no_grace(pods: Site) -> None:
 
 def test_with_controllers_nothing_waits_for_them() -> None:
     api = new_api(controllers=True)
-    runs, pods, namespaces = Site(api, "runs"), Site(api, "pods"), Site(api, "namespaces")
+    runs, pods, namespaces = (
+        ResourceClient(api, "runs"),
+        ResourceClient(api, "pods"),
+        ResourceClient(api, "namespaces"),
+    )
     runs.create(run_body())
     runs.delete("r1", propagation_policy="Foreground")
     assert runs.names() == []
@@ -139,7 +143,11 @@ BODIES: dict[str, Callable[..., Object]] = {
 @pytest.mark.parametrize("plural", BODIES)
 def test_a_namespace_waits_for_the_finalizers_of_what_is_in_it(plural: str, clock: Clock) -> None:
     api = new_api(clock, controllers=True)
-    held, runs, namespaces = Site(api, plural), Site(api, "runs"), Site(api, "namespaces")
+    held, runs, namespaces = (
+        ResourceClient(api, plural),
+        ResourceClient(api, "runs"),
+        ResourceClient(api, "namespaces"),
+    )
     held.create({**BODIES[plural](), "metadata": {"name": "held", "finalizers": ["x.io/y", "x.io/z"]}})
     runs.create(run_body("free"))
     watch = held.watch(resource_version=str(api.store.version))
@@ -174,7 +182,11 @@ def test_a_namespace_waits_for_the_finalizers_of_what_is_in_it(plural: str, cloc
 
 def test_a_namespace_waits_for_all_that_was_marked_before() -> None:
     api = new_api(controllers=True)
-    runs, pods, namespaces = Site(api, "runs"), Site(api, "pods"), Site(api, "namespaces")
+    runs, pods, namespaces = (
+        ResourceClient(api, "runs"),
+        ResourceClient(api, "pods"),
+        ResourceClient(api, "namespaces"),
+    )
     for name in ("a", "b"):
         runs.create(run_body(name, finalizers=["x.io/y"]))
     runs.delete("a")
@@ -190,7 +202,7 @@ def test_a_namespace_waits_for_all_that_was_marked_before() -> None:
 
 def test_a_namespace_that_is_empty_waits_for_its_own_finalizers() -> None:
     api = new_api(controllers=True)
-    namespaces, runs = Site(api, "namespaces"), Site(api, "runs")
+    namespaces, runs = ResourceClient(api, "namespaces"), ResourceClient(api, "runs")
     namespaces.merge("team-a", {"metadata": {"finalizers": ["x.io/y"]}})
     namespaces.delete("team-a")
     assert namespaces.get("team-a")["spec"]["finalizers"] == []
@@ -202,7 +214,7 @@ def test_a_namespace_that_is_empty_waits_for_its_own_finalizers() -> None:
 
 def test_what_a_namespace_waits_for_can_be_finalized() -> None:
     api = new_api(controllers=True)
-    namespaces, runs = Site(api, "namespaces"), Site(api, "runs")
+    namespaces, runs = ResourceClient(api, "namespaces"), ResourceClient(api, "runs")
     runs.create(run_body(finalizers=["x.io/y"]))
     namespaces.delete("team-a")
     namespaces.update({**namespaces.get("team-a"), "spec": {}}, "finalize")
@@ -212,7 +224,7 @@ def test_what_a_namespace_waits_for_can_be_finalized() -> None:
 
 def test_a_namespace_without_its_controller_stays_terminating() -> None:
     api = new_api()
-    namespaces, runs = Site(api, "namespaces"), Site(api, "runs")
+    namespaces, runs = ResourceClient(api, "namespaces"), ResourceClient(api, "runs")
     marked = namespaces.delete("team-a").object
     assert marked["status"] == {"phase": "Terminating"}
     assert marked["spec"] == {"finalizers": ["kubernetes"]}
@@ -227,25 +239,25 @@ def test_a_namespace_without_its_controller_stays_terminating() -> None:
 
 @pytest.mark.parametrize("name", ["default", "kube-system"])
 def test_some_namespaces_cannot_be_deleted(name: str) -> None:
-    error = refusal(lambda: Site(new_api(), "namespaces").delete(name))
+    error = refusal(lambda: ResourceClient(new_api(), "namespaces").delete(name))
     assert (error.code, error.message) == (
         403,
         f'namespaces "{name}" is forbidden: this namespace may not be deleted',
     )
 
 
-def test_a_collection_is_deleted_in_its_namespace_only(runs: Site) -> None:
-    Site(runs.api, "namespaces").create(namespace_body("other"))
+def test_a_collection_is_deleted_in_its_namespace_only(runs: ResourceClient) -> None:
+    ResourceClient(runs.api, "namespaces").create(namespace_body("other"))
     runs.create(run_body("a"))
     runs.api.create(runs.resource, "other", run_body("a"))
     runs.api.delete_collection(runs.resource, "other", ListOptions())
     assert runs.names() == ["a"]
 
 
-def test_what_has_no_such_verb_refuses_it(runs: Site) -> None:
-    definitions = Site(runs.api, "customresourcedefinitions")
+def test_what_has_no_such_verb_refuses_it(runs: ResourceClient) -> None:
+    definitions = ResourceClient(runs.api, "customresourcedefinitions")
     assert refusal(lambda: definitions.delete("runs.kruntimes.io")).code == 405
-    namespaces = Site(runs.api, "namespaces")
+    namespaces = ResourceClient(runs.api, "namespaces")
     collect = runs.api.delete_collection
     assert refusal(lambda: collect(namespaces.resource, None, ListOptions())).code == 405
 

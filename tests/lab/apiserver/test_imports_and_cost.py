@@ -9,7 +9,7 @@ from time import process_time
 
 import pytest
 
-from embedded.api import Site, new_api
+from embedded.api import ResourceClient, new_api
 from embedded.bodies import run_body
 from kruntimes_core.testing import condition_object
 from timed import TIMED
@@ -28,7 +28,7 @@ def test_the_pure_server_needs_no_aiohttp_and_no_loop() -> None:
 
 @pytest.mark.benchmark
 def test_a_status_patch_does_not_copy_the_spec_and_costs_well_under_a_millisecond() -> None:
-    runs = Site(new_api(), "runs")
+    runs = ResourceClient(new_api(), "runs")
     runs.create(run_body(spec={"source": {"inline": "x" * 200_000}}))
 
     def patch(number: int) -> None:

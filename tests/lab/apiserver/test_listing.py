@@ -6,21 +6,21 @@ from typing import Any
 
 import pytest
 
-from embedded.api import Site, new_api, refusal
+from embedded.api import ResourceClient, new_api, refusal
 from embedded.bodies import namespace_body, run_body
 from kruntimes_core.lab.apiserver.requests import ListOptions
 from kruntimes_core.lab.apiserver.watch_cache import Page, read_token, write_token
 
 
 @pytest.fixture
-def runs() -> Site:
-    site = Site(new_api(), "runs")
+def runs() -> ResourceClient:
+    site = ResourceClient(new_api(), "runs")
     for number in (3, 1, 4, 0, 2):
         site.create(run_body(f"r{number}", labels={"app": "odd" if number % 2 else "even"}))
     return site
 
 
-def page(runs: Site, namespace: str | None = "team-a", **options: Any) -> Page:
+def page(runs: ResourceClient, namespace: str | None = "team-a", **options: Any) -> Page:
     return runs.api.page(runs.resource, namespace, ListOptions(**options))
 
 
@@ -28,19 +28,19 @@ def names(found: Page) -> list[str]:
     return [str(stored.object["metadata"]["name"]) for stored in found.items]
 
 
-def test_a_list_of_all_namespaces_is_in_the_order_of_the_paths(runs: Site) -> None:
+def test_a_list_of_all_namespaces_is_in_the_order_of_the_paths(runs: ResourceClient) -> None:
     for namespace in ("team", "team-b"):
-        Site(runs.api, "namespaces").create(namespace_body(namespace))
+        ResourceClient(runs.api, "namespaces").create(namespace_body(namespace))
         runs.api.create(runs.resource, namespace, run_body("x"))
     keys = [stored.object["metadata"]["namespace"] for stored in page(runs, None).items]
     assert keys == ["team-a"] * 5 + ["team-b", "team"]
 
 
-def test_a_list_of_a_namespace_that_is_not_there_is_empty(runs: Site) -> None:
+def test_a_list_of_a_namespace_that_is_not_there_is_empty(runs: ResourceClient) -> None:
     assert names(page(runs, "nowhere")) == []
 
 
-def test_pages_show_one_version_whatever_happens_meanwhile(runs: Site) -> None:
+def test_pages_show_one_version_whatever_happens_meanwhile(runs: ResourceClient) -> None:
     first = page(runs, limit=2)
     assert (names(first), first.remaining) == (["r0", "r1"], 3)
     runs.delete("r2")
@@ -54,7 +54,7 @@ def test_pages_show_one_version_whatever_happens_meanwhile(runs: Site) -> None:
     assert names(page(runs)) == ["r0", "r1", "r25", "r3", "r4"]
 
 
-def test_a_token_whose_version_is_forgotten_offers_an_inconsistent_one(runs: Site) -> None:
+def test_a_token_whose_version_is_forgotten_offers_an_inconsistent_one(runs: ResourceClient) -> None:
     first = page(runs, limit=2)
     runs.delete("r3")
     runs.api.store.forget()
@@ -65,7 +65,7 @@ def test_a_token_whose_version_is_forgotten_offers_an_inconsistent_one(runs: Sit
     assert (names(rest), rest.version) == (["r2", "r4"], runs.api.store.version)
 
 
-def test_an_exact_version_shows_the_past(runs: Site) -> None:
+def test_an_exact_version_shows_the_past(runs: ResourceClient) -> None:
     version = str(runs.api.store.version)
     runs.delete("r0")
     assert names(page(runs, resource_version=version, resource_version_match="Exact"))[0] == "r0"
@@ -81,7 +81,7 @@ def test_a_token_says_where_to_go_on() -> None:
 
 
 def test_the_history_is_bounded() -> None:
-    runs = Site(new_api(history_limit=10), "runs")
+    runs = ResourceClient(new_api(history_limit=10), "runs")
     versions = [runs.create(run_body(f"r{number:02}"))["metadata"]["resourceVersion"] for number in range(40)]
     assert len(page(runs, resource_version=versions[29], resource_version_match="Exact").items) == 30
     error = refusal(lambda: page(runs, resource_version=versions[28], resource_version_match="Exact"))
@@ -101,6 +101,8 @@ def test_the_history_is_bounded() -> None:
         ({"field_selector": "a"}, "invalid field selector 'a': cannot read 'a'"),
     ],
 )
-def test_a_selector_that_cannot_be_read_says_where(runs: Site, options: dict[str, str], problem: str) -> None:
+def test_a_selector_that_cannot_be_read_says_where(
+    runs: ResourceClient, options: dict[str, str], problem: str
+) -> None:
     error = refusal(lambda: page(runs, **options))
     assert (error.code, error.message) == (400, problem)

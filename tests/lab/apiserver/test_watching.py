@@ -4,21 +4,21 @@ from __future__ import annotations
 
 import pytest
 
-from embedded.api import Site, new_api, refusal, told
+from embedded.api import ResourceClient, new_api, refusal, told
 from embedded.bodies import namespace_body, pod_body, run_body
 from kruntimes_core.lab.apiserver.requests import ListOptions
 
 
 @pytest.fixture
-def runs() -> Site:
-    return Site(new_api(), "runs")
+def runs() -> ResourceClient:
+    return ResourceClient(new_api(), "runs")
 
 
-def version(runs: Site) -> str:
+def version(runs: ResourceClient) -> str:
     return str(runs.api.store.version)
 
 
-def test_a_watch_from_a_version_tells_what_is_later(runs: Site) -> None:
+def test_a_watch_from_a_version_tells_what_is_later(runs: ResourceClient) -> None:
     runs.create(run_body("old"))
     watch = runs.watch(resource_version=version(runs))
     assert told(watch) == []
@@ -29,19 +29,19 @@ def test_a_watch_from_a_version_tells_what_is_later(runs: Site) -> None:
     assert told(watch) == []
 
 
-def test_a_watch_tells_nothing_of_other_kinds_and_namespaces(runs: Site) -> None:
-    Site(runs.api, "namespaces").create(namespace_body("other"))
+def test_a_watch_tells_nothing_of_other_kinds_and_namespaces(runs: ResourceClient) -> None:
+    ResourceClient(runs.api, "namespaces").create(namespace_body("other"))
     watch = runs.watch(resource_version=version(runs))
     everywhere = runs.api.watch(
         runs.resource, None, ListOptions(resource_version=version(runs)), lambda: None
     )
-    Site(runs.api, "pods").create(pod_body())
+    ResourceClient(runs.api, "pods").create(pod_body())
     runs.api.create(runs.resource, "other", run_body("x"))
     assert told(watch) == []
     assert told(everywhere) == [("ADDED", "x")]
 
 
-def test_a_watch_from_a_forgotten_version_is_lost(runs: Site) -> None:
+def test_a_watch_from_a_forgotten_version_is_lost(runs: ResourceClient) -> None:
     start = version(runs)
     runs.create(run_body())
     runs.api.store.forget()
@@ -50,30 +50,32 @@ def test_a_watch_from_a_forgotten_version_is_lost(runs: Site) -> None:
     assert error.message == f"too old resource version: {start} ({version(runs)})"
 
 
-def test_a_watch_that_has_seen_everything_is_not_lost_when_the_past_is_forgotten(runs: Site) -> None:
+def test_a_watch_that_has_seen_everything_is_not_lost_when_the_past_is_forgotten(
+    runs: ResourceClient,
+) -> None:
     watch = runs.watch(resource_version=version(runs))
-    Site(runs.api, "pods").create(pod_body())
+    ResourceClient(runs.api, "pods").create(pod_body())
     runs.api.store.forget()
     assert told(watch) == []
     runs.create(run_body())
     assert told(watch) == [("ADDED", "r1")]
 
 
-def test_a_watch_follows_the_versions_of_other_kinds(runs: Site) -> None:
+def test_a_watch_follows_the_versions_of_other_kinds(runs: ResourceClient) -> None:
     watch = runs.watch(resource_version=version(runs))
-    Site(runs.api, "pods").create(pod_body())
+    ResourceClient(runs.api, "pods").create(pod_body())
     assert (watch.pending(), watch.version) == ([], runs.api.store.version)
 
 
 def test_a_watch_that_is_not_read_is_lost_when_the_history_moves_on() -> None:
-    runs = Site(new_api(history_limit=3), "runs")
+    runs = ResourceClient(new_api(history_limit=3), "runs")
     watch = runs.watch(resource_version=version(runs))
     for number in range(4):
         runs.create(run_body(f"r{number}"))
     assert refusal(watch.pending).code == 410
 
 
-def test_a_watch_from_the_future_waits(runs: Site) -> None:
+def test_a_watch_from_the_future_waits(runs: ResourceClient) -> None:
     watch = runs.watch(resource_version=str(runs.api.store.version + 1))
     runs.create(run_body("a"))
     assert told(watch) == []
@@ -81,19 +83,19 @@ def test_a_watch_from_the_future_waits(runs: Site) -> None:
     assert told(watch) == [("ADDED", "b")]
 
 
-def test_the_listener_is_called_for_its_kind_until_the_watch_is_closed(runs: Site) -> None:
+def test_the_listener_is_called_for_its_kind_until_the_watch_is_closed(runs: ResourceClient) -> None:
     called: list[int] = []
     options = ListOptions(resource_version=version(runs))
     watch = runs.api.watch(runs.resource, "team-a", options, lambda: called.append(1))
     runs.create(run_body("a"))
-    Site(runs.api, "pods").create(pod_body())
+    ResourceClient(runs.api, "pods").create(pod_body())
     assert called == [1]
     watch.close()
     runs.create(run_body("b"))
     assert called == [1]
 
 
-def test_a_deleted_and_recreated_object_is_told_in_order(runs: Site) -> None:
+def test_a_deleted_and_recreated_object_is_told_in_order(runs: ResourceClient) -> None:
     first = runs.create(run_body())
     watch = runs.watch(resource_version=version(runs))
     runs.delete("r1")

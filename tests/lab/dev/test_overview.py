@@ -8,13 +8,13 @@ from virtual.calls import always, status
 from kruntimes_core.lab.dev.overview import ClusterObserver, RunCounts
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.testing.plugins import installed_profiles
-from tests.lab.runtimes.scene import TASK_SECONDS, Site, passes, play
+from tests.lab.runtimes.scene import TASK_SECONDS, RuntimeCluster, passes, play
 
 BEHAVIOUR = Behaviour(run=(TASK_SECONDS, TASK_SECONDS))
 
 
 def test_a_run_is_counted_from_its_creation_to_its_end() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         counts = RunCounts(site.clock)
         site.api.observers.append(counts.note)
         site.runtime()
@@ -38,7 +38,7 @@ def test_a_run_is_counted_from_its_creation_to_its_end() -> None:
 
 
 def test_a_retry_is_another_placement_of_the_same_run() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         counts = RunCounts(site.clock)
         site.api.observers.append(counts.note)
         site.runtime()
@@ -54,7 +54,7 @@ def test_a_retry_is_another_placement_of_the_same_run() -> None:
 
 
 def test_a_run_deleted_before_its_end_did_not_end_well() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         counts = RunCounts(site.clock)
         site.api.observers.append(counts.note)
         site.run("r")
@@ -65,7 +65,7 @@ def test_a_run_deleted_before_its_end_did_not_end_well() -> None:
 
 
 def test_the_rate_is_that_of_the_last_ten_seconds() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         counts = RunCounts(site.clock)
         site.api.observers.append(counts.note)
         site.runtime()
@@ -81,7 +81,7 @@ def test_the_rate_is_that_of_the_last_ten_seconds() -> None:
 
 
 def test_a_bind_is_shown_as_placed_only_if_it_took_effect() -> None:
-    async def scene(site: virtual.Site) -> None:
+    async def scene(site: virtual.RuntimeCluster) -> None:
         observer = ClusterObserver(site.host.engine, RunCounts(site.clock), site.clock)
         site.pod("py-0")
         site.api.faults.append(

@@ -19,7 +19,7 @@ from kruntimes_core.lab.dev.workload import DEMO_RUNTIMES, Submission, demo, fee
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.model.run import ACTIVE_PHASES
 from kruntimes_core.testing.plugins import installed_profiles
-from tests.lab.runtimes.scene import NAMESPACE, Object, Site, passes
+from tests.lab.runtimes.scene import NAMESPACE, Object, RuntimeCluster, passes
 
 CAPACITY = {"runs": 4, "cpu": 8}
 BEHAVIOUR = Behaviour(run=(3.0, 8.0), failure_rate=0.1, seed=3)
@@ -77,7 +77,7 @@ def seen() -> tuple[Witness, RunCounts]:
     """A demo of 150 Runs, played to its end."""
 
     async def main() -> tuple[Witness, RunCounts]:
-        site, witness = Site(BEHAVIOUR), Witness()
+        site, witness = RuntimeCluster(BEHAVIOUR), Witness()
         counts = RunCounts(site.clock)
         site.api.observers += [witness.note, counts.note]
         host = site.host(installed_profiles())
@@ -143,7 +143,7 @@ def test_runs_are_in_the_namespace_that_they_say(seen: tuple[Witness, RunCounts]
 
 def test_with_both_plugins_the_demo_shows_a_hold_and_two_tenants() -> None:
     async def main() -> tuple[set[str], set[str], RunCounts]:
-        site, held, tenants = Site(BEHAVIOUR), set(), set()
+        site, held, tenants = RuntimeCluster(BEHAVIOUR), set(), set()
         counts = RunCounts(site.clock)
         site.api.observers.append(counts.note)
         both = Configuration.model_validate({"plugins": {"enabled": ["Backfill", "FairShare"]}})
@@ -201,7 +201,7 @@ def test_names_are_never_used_twice() -> None:
 
 def test_what_is_there_already_is_used_again() -> None:
     async def main() -> list[str]:
-        site = Site()
+        site = RuntimeCluster()
         arrival = Submission(1.0, (workload.workspace("data", "py"),))
         await feed(site.api, [arrival, arrival])
         return site.names("persistentworkspaces")
@@ -211,7 +211,7 @@ def test_what_is_there_already_is_used_again() -> None:
 
 def test_what_the_server_refuses_is_an_error() -> None:
     async def main() -> None:
-        await feed(Site().api, [Submission(0.0, (workload.run("no_such_name", "py"),))])
+        await feed(RuntimeCluster().api, [Submission(0.0, (workload.run("no_such_name", "py"),))])
 
     with pytest.raises(ApiError):
         run_virtual(main())

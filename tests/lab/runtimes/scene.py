@@ -29,7 +29,7 @@ NAMESPACE = workload.NAMESPACE
 TASK_SECONDS = 10.0
 
 
-class Site:
+class RuntimeCluster:
     """An API server whose Runtimes are simulated."""
 
     def __init__(self, behaviour: Behaviour | None = None) -> None:
@@ -123,11 +123,13 @@ async def passes(seconds: float) -> None:
     await asyncio.sleep(seconds)
 
 
-def play(scene: Callable[[Site], Coroutine[Any, Any, None]], behaviour: Behaviour | None = None) -> Site:
+def play(
+    scene: Callable[[RuntimeCluster], Coroutine[Any, Any, None]], behaviour: Behaviour | None = None
+) -> RuntimeCluster:
     """Play a scene on a site of its own; gives the site as it was at the end."""
 
-    async def main() -> Site:
-        site = Site(behaviour)
+    async def main() -> RuntimeCluster:
+        site = RuntimeCluster(behaviour)
         async with site.alive():
             await scene(site)
         return site
@@ -135,7 +137,7 @@ def play(scene: Callable[[Site], Coroutine[Any, Any, None]], behaviour: Behaviou
     return run_virtual(main())
 
 
-def phases(site: Site) -> Iterator[str]:
+def phases(site: RuntimeCluster) -> Iterator[str]:
     """The phases of all Runs."""
     for name in site.names("runs"):
         yield site.status(name)["phase"]

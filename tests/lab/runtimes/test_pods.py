@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.model.times import parse_time
-from tests.lab.runtimes.scene import Site, passes, play
+from tests.lab.runtimes.scene import RuntimeCluster, passes, play
 
 
-def probed(site: Site, pod: str) -> float:
+def probed(site: RuntimeCluster, pod: str) -> float:
     """Seconds since the Pod was heard."""
     told = parse_time(site.conditions("pods", pod)["kruntimes.io/RuntimedReady"]["lastProbeTime"])
     assert told is not None
@@ -15,7 +15,7 @@ def probed(site: Site, pod: str) -> float:
 
 
 def test_a_runtime_gets_its_pods_with_its_capacity() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.runtime("py", 3, runs="4", cpu="500m")
         await passes(2)
         assert site.names("pods") == ["py-0", "py-1", "py-2"]
@@ -32,7 +32,7 @@ def test_a_runtime_gets_its_pods_with_its_capacity() -> None:
 
 
 def test_a_pod_is_ready_after_its_start_delay_and_not_before() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.runtime()
         await passes(2.9)
         assert site.get("pods", "py-0")["status"]["phase"] == "Pending"
@@ -47,7 +47,7 @@ def test_a_pod_is_ready_after_its_start_delay_and_not_before() -> None:
 
 
 def test_heartbeats_keep_a_pod_fresh_and_change_nothing_else() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.runtime()
         await passes(1)
         before = site.conditions("pods", "py-0")
@@ -63,7 +63,7 @@ def test_heartbeats_keep_a_pod_fresh_and_change_nothing_else() -> None:
 
 
 def test_more_replicas_are_made_and_surplus_ones_go() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.runtime("py", 2)
         await passes(2)
         site.change("runtimes", "py", spec={"replicas": 4})
@@ -78,7 +78,7 @@ def test_more_replicas_are_made_and_surplus_ones_go() -> None:
 
 
 def test_a_deleted_pod_comes_back_as_another_one() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.runtime()
         await passes(2)
         before = site.get("pods", "py-0")["metadata"]["uid"]
@@ -92,7 +92,7 @@ def test_a_deleted_pod_comes_back_as_another_one() -> None:
 
 
 def test_a_pod_takes_its_time_to_end() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.runtime()
         await passes(2)
         site.delete("pods", "py-0")
@@ -105,7 +105,7 @@ def test_a_pod_takes_its_time_to_end() -> None:
 
 
 def test_the_pods_of_a_deleted_runtime_go_with_it() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.runtime("py", 2)
         site.runtime("sql", 1)
         await passes(2)
@@ -117,7 +117,7 @@ def test_the_pods_of_a_deleted_runtime_go_with_it() -> None:
 
 
 def test_a_pod_that_belongs_to_nobody_lives_too() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         body = {
             "apiVersion": "v1",
             "kind": "Pod",
@@ -133,7 +133,7 @@ def test_a_pod_that_belongs_to_nobody_lives_too() -> None:
 
 
 def test_what_others_say_of_a_pod_stays() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.runtime()
         await passes(2)
         theirs = {"type": "example.com/Checked", "status": "True", "reason": "Seen"}

@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
-from tests.lab.runtimes.scene import TASK_SECONDS, Site, passes, play
+from tests.lab.runtimes.scene import TASK_SECONDS, RuntimeCluster, passes, play
 
 FAILING = Behaviour(run=(TASK_SECONDS, TASK_SECONDS), failure_rate=1.0)
 
 
-async def bound(site: Site, **spec: Any) -> None:
+async def bound(site: RuntimeCluster, **spec: Any) -> None:
     """A Run `r` on a Pod that is ready."""
     site.runtime()
     await passes(2)
@@ -21,12 +21,12 @@ async def bound(site: Site, **spec: Any) -> None:
     await passes(1)
 
 
-def truths(site: Site) -> dict[str, str]:
+def truths(site: RuntimeCluster) -> dict[str, str]:
     return {kind: one["status"] for kind, one in site.conditions("runs", "r").items()}
 
 
 def test_a_task_runs_for_its_time_and_succeeds() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         await bound(site)
         assert site.status("r")["phase"] == "Running"
         assert site.status("r")["startTime"] == "2026-01-02T03:04:07Z"
@@ -43,7 +43,7 @@ def test_a_task_runs_for_its_time_and_succeeds() -> None:
 
 
 def test_a_run_that_nobody_bound_is_left_alone() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.runtime()
         site.run("r")
         await passes(60)
@@ -53,7 +53,7 @@ def test_a_run_that_nobody_bound_is_left_alone() -> None:
 
 
 def test_a_task_fails_and_is_over_without_a_retry_policy() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         await bound(site)
         await passes(TASK_SECONDS)
         assert site.status("r")["phase"] == "Failed"
@@ -64,7 +64,7 @@ def test_a_task_fails_and_is_over_without_a_retry_policy() -> None:
 
 
 def test_a_failed_attempt_is_queued_again_until_the_last() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         await bound(site, retryPolicy={"maxAttempts": 2})
         await passes(TASK_SECONDS)
         status = site.status("r")
@@ -85,7 +85,7 @@ def test_a_failed_attempt_is_queued_again_until_the_last() -> None:
 
 
 def test_a_reason_that_is_not_to_be_retried_ends_the_run() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         await bound(site, retryPolicy={"maxAttempts": 5, "retryableReasons": ["OutOfMemory"]})
         await passes(TASK_SECONDS)
         assert site.status("r")["phase"] == "Failed"
@@ -94,7 +94,7 @@ def test_a_reason_that_is_not_to_be_retried_ends_the_run() -> None:
 
 
 def test_a_timeout_shorter_than_the_task_ends_it() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         await bound(site, timeout="3s")
         await passes(3)
         assert site.status("r")["phase"] == "Timeout"
@@ -104,7 +104,7 @@ def test_a_timeout_shorter_than_the_task_ends_it() -> None:
 
 
 def test_a_timeout_is_retried_as_a_failure_is() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         await bound(site, timeout="3s", retryPolicy={"maxAttempts": 2})
         await passes(3)
         assert (site.status("r")["phase"], site.status("r")["attempt"]) == ("Pending", 2)
@@ -113,7 +113,7 @@ def test_a_timeout_is_retried_as_a_failure_is() -> None:
 
 
 def test_a_timeout_that_is_not_reached_changes_nothing() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         await bound(site, timeout="1h")
         await passes(TASK_SECONDS)
         assert site.status("r")["phase"] == "Succeeded"
@@ -122,7 +122,7 @@ def test_a_timeout_that_is_not_reached_changes_nothing() -> None:
 
 
 def test_a_running_task_is_cancelled_on_request() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         await bound(site)
         site.change("runs", "r", spec={"cancelRequested": True})
         await passes(1)
@@ -139,7 +139,7 @@ FUNCTION: dict[str, Any] = {
 
 
 def test_a_function_is_ready_until_it_was_idle_for_long_enough() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         await bound(site, **FUNCTION)
         assert site.status("r")["phase"] == "Ready"
         assert truths(site) == {"Ready": "True"}
@@ -153,7 +153,7 @@ def test_a_function_is_ready_until_it_was_idle_for_long_enough() -> None:
 
 
 def test_a_function_without_a_limit_stays_until_it_is_cancelled() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         mode = {"function": {"handler": "api.handle"}}
         await bound(site, **{**FUNCTION, "mode": mode})
         await passes(3600)
@@ -166,7 +166,7 @@ def test_a_function_without_a_limit_stays_until_it_is_cancelled() -> None:
 
 
 def test_a_run_whose_pod_is_gone_fails() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         await bound(site)
         site.delete("pods", "py-0")
         await passes(2)
@@ -177,7 +177,7 @@ def test_a_run_whose_pod_is_gone_fails() -> None:
 
 
 def test_a_running_run_is_not_taken_over_by_a_pod_of_the_same_name() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.runtime()
         await passes(2)
         site.run("r", retryPolicy={"maxAttempts": 2})
@@ -192,7 +192,7 @@ def test_a_running_run_is_not_taken_over_by_a_pod_of_the_same_name() -> None:
 @pytest.mark.parametrize("cancelled", [False, True])
 @pytest.mark.parametrize("pod", ["gone", "replaced", "ended"])
 def test_a_scheduled_run_without_a_living_pod_is_left_alone(pod: str, cancelled: bool) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.runtime()
         await passes(2)
         if pod == "ended":
@@ -210,7 +210,7 @@ def test_a_scheduled_run_without_a_living_pod_is_left_alone(pod: str, cancelled:
 
 
 def test_an_ended_run_is_removed_after_its_time() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         await bound(site, ttlSecondsAfterFinished=30)
         await passes(TASK_SECONDS + 25)
         assert site.names("runs") == ["r"]
@@ -221,7 +221,7 @@ def test_an_ended_run_is_removed_after_its_time() -> None:
 
 
 def test_what_others_wrote_into_the_status_survives() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         await bound(site)
         site.change("runs", "r", "status", status={"outputs": {"rows": "7"}})
         await passes(TASK_SECONDS)

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from kruntimes_core.cluster.client.transport import Call, MaybeSentError, Response
-from tests.lab.runtimes.scene import TASK_SECONDS, Site, passes, play
+from tests.lab.runtimes.scene import TASK_SECONDS, RuntimeCluster, passes, play
 
 
 class Trouble:
@@ -44,7 +44,7 @@ ANSWERS = [
 @pytest.mark.parametrize("answer", ANSWERS, ids=["broken", "conflict", "error", "busy", "forbidden"])
 @pytest.mark.parametrize("plural", ["pods", "runs"])
 def test_a_write_that_does_not_work_is_tried_again(plural: str, answer: Response | None) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         trouble = Trouble(plural, 3, answer)
         site.transport.faults.append(trouble.strike)
         site.runtime()
@@ -59,7 +59,7 @@ def test_a_write_that_does_not_work_is_tried_again(plural: str, answer: Response
 
 
 def test_a_write_that_is_refused_for_ever_is_not_repeated_without_a_pause() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.transport.faults.append(Trouble("pods", 10_000, Response(422, b"{}")).strike)
         site.runtime()
         await passes(30)
@@ -69,7 +69,7 @@ def test_a_write_that_is_refused_for_ever_is_not_repeated_without_a_pause() -> N
 
 
 def test_a_conflict_is_decided_anew_from_the_newer_version() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.runtime()
         await passes(2)
         site.run("r")
@@ -89,7 +89,7 @@ def test_a_conflict_is_decided_anew_from_the_newer_version() -> None:
 
 
 def test_every_patch_is_guarded_by_a_version() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.runtime()
         await passes(2)
         site.run("r")
@@ -103,7 +103,7 @@ def test_every_patch_is_guarded_by_a_version() -> None:
 
 
 def test_a_run_that_is_deleted_while_it_runs_is_forgotten() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.runtime()
         await passes(2)
         site.run("r")

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from kruntimes_core.lab.dev import workload
-from tests.lab.runtimes.scene import Site, passes, play
+from tests.lab.runtimes.scene import RuntimeCluster, passes, play
 
 
 def test_a_workspace_is_bound_once_a_pod_is_ready() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.create("persistentworkspaces", workload.workspace("data", "py"))
         await passes(5)
         assert "status" not in site.get("persistentworkspaces", "data")
@@ -23,7 +23,7 @@ def test_a_workspace_is_bound_once_a_pod_is_ready() -> None:
 
 
 def test_workspaces_spread_over_the_pods() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.runtime("py", 2)
         await passes(2)
         for name in "abcd":
@@ -36,7 +36,7 @@ def test_workspaces_spread_over_the_pods() -> None:
 
 
 def test_a_workspace_is_lost_with_its_pod() -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: RuntimeCluster) -> None:
         site.runtime()
         site.create("persistentworkspaces", workload.workspace("data", "py"))
         await passes(2)

@@ -43,7 +43,7 @@ def new_api(clock: Clock | None = None, **arguments: Any) -> ApiServer:
     return api
 
 
-class Site:
+class ResourceClient:
     """The verbs on one resource in one namespace, for short."""
 
     def __init__(self, api: ApiServer, plural: str, group: str | None = None) -> None:

@@ -11,61 +11,61 @@ from random import Random
 from virtual.calls import status
 
 from faultproxy.faults import Fault, Match
-from soak.installation import LEASE_SECONDS, PODS, Member, Site
+from soak.installation import LEASE_SECONDS, PODS, Member, SoakInstallation
 
-FaultFunction = Callable[[Site, Member, Random], None]
+FaultFunction = Callable[[SoakInstallation, Member, Random], None]
 _HOPELESS = 20
 _SOCKETS = 80
 """More than the scheduler keeps open."""
 
 
-def kill(site: Site, member: Member, random: Random) -> None:
+def kill(site: SoakInstallation, member: Member, random: Random) -> None:
     """SIGKILL, and another process a moment later."""
     member.scheduler.kill()
     site.pause(random.uniform(0, 2))
     member.restart()
 
 
-def stop(site: Site, member: Member, random: Random) -> None:
+def stop(site: SoakInstallation, member: Member, random: Random) -> None:
     """SIGTERM, and another process at once."""
     member.stop()
     member.restart()
 
 
-def suspend(site: Site, member: Member, random: Random) -> None:
+def suspend(site: SoakInstallation, member: Member, random: Random) -> None:
     """SIGSTOP for less than the Lease, or for more."""
     member.scheduler.send(signal.SIGSTOP)
     site.pause(random.uniform(0.2, 2 * LEASE_SECONDS))
     member.scheduler.send(signal.SIGCONT)
 
 
-def reload(site: Site, member: Member, random: Random) -> None:
+def reload(site: SoakInstallation, member: Member, random: Random) -> None:
     """SIGHUP, once the scheduler has started: before that, the signal ends it as it ends any program."""
     if member.scheduler.said("started"):
         member.scheduler.send(signal.SIGHUP)
 
 
-def kill_server(site: Site, member: Member, random: Random) -> None:
+def kill_server(site: SoakInstallation, member: Member, random: Random) -> None:
     """The API server is gone for a while, with all that it had in memory."""
     with site.cluster.server.killed():
         site.pause(random.uniform(0, LEASE_SECONDS))
     site.cluster.wait_until_ready()
 
 
-def freeze_store(site: Site, member: Member, random: Random) -> None:
+def freeze_store(site: SoakInstallation, member: Member, random: Random) -> None:
     """Etcd answers nothing for a while."""
     with site.cluster.etcd.frozen():
         site.pause(random.uniform(0.2, LEASE_SECONDS))
     site.cluster.wait_until_ready()
 
 
-def cut_watches(site: Site, member: Member, random: Random) -> None:
+def cut_watches(site: SoakInstallation, member: Member, random: Random) -> None:
     """Watches break, in the middle of an event too."""
     for plural in ("runs", "pods"):
         member.proxy.streams(plural).cut(after_bytes=random.randrange(4_000))
 
 
-def hold_watch(site: Site, member: Member, random: Random) -> None:
+def hold_watch(site: SoakInstallation, member: Member, random: Random) -> None:
     """The scheduler sees what happens to Runs, or to Pods, much later."""
     streams = member.proxy.streams(random.choice(["runs", "pods"]))
     streams.hold()
@@ -73,23 +73,23 @@ def hold_watch(site: Site, member: Member, random: Random) -> None:
     streams.release()
 
 
-def lose_answers(site: Site, member: Member, random: Random) -> None:
+def lose_answers(site: SoakInstallation, member: Member, random: Random) -> None:
     """Writes arrive, and nothing says so."""
     member.proxy.disturb(Match("patch", "runs"), Fault(dropped=True), random.randint(1, 5))
 
 
-def lose_requests(site: Site, member: Member, random: Random) -> None:
+def lose_requests(site: SoakInstallation, member: Member, random: Random) -> None:
     """Writes do not arrive, and nothing says so."""
     member.proxy.disturb(Match("patch", "runs"), Fault(forwarded=False, dropped=True), random.randint(1, 5))
 
 
-def delay_requests(site: Site, member: Member, random: Random) -> None:
+def delay_requests(site: SoakInstallation, member: Member, random: Random) -> None:
     """Writes arrive late, perhaps when somebody else leads."""
     fault = Fault(holds_request=True, seconds=random.uniform(0.5, 2 * LEASE_SECONDS))
     member.proxy.disturb(Match("patch", "runs"), fault, random.randint(1, 3))
 
 
-def refuse(site: Site, member: Member, random: Random) -> None:
+def refuse(site: SoakInstallation, member: Member, random: Random) -> None:
     """The server says no, or fails."""
     code = random.choice([409, 429, 500, 503])
     kinds = [("patch", "runs"), ("list", "runs"), ("watch", "pods"), ("update", "leases")]
@@ -98,22 +98,22 @@ def refuse(site: Site, member: Member, random: Random) -> None:
     member.proxy.disturb(match, Fault(forwarded=False, answer=answer), random.randint(1, 4))
 
 
-def fall_silent(site: Site, member: Member, random: Random) -> None:
+def fall_silent(site: SoakInstallation, member: Member, random: Random) -> None:
     """Nothing passes any more on the connections that are open, and nothing says so."""
     member.proxy.black_hole()
 
 
-def miss_heartbeats(site: Site, member: Member, random: Random) -> None:
+def miss_heartbeats(site: SoakInstallation, member: Member, random: Random) -> None:
     """A Pod is there, and does not beat until the next calm."""
     site.silent_pod = random.choice(PODS)
 
 
-def delete_pod(site: Site, member: Member, random: Random) -> None:
+def delete_pod(site: SoakInstallation, member: Member, random: Random) -> None:
     """A Pod goes, and another one of its name comes."""
     site.delete_pod(random.choice(PODS))
 
 
-def hold_ports(site: Site, member: Member, random: Random) -> None:
+def hold_ports(site: SoakInstallation, member: Member, random: Random) -> None:
     """Many connections to probes and metrics say nothing until the next calm."""
     for line in [one for one in list(member.scheduler.lines) if one["message"] == "listening"]:
         host, _, port = line["address"].rpartition(":")
@@ -122,7 +122,7 @@ def hold_ports(site: Site, member: Member, random: Random) -> None:
                 site.sockets.append(socket.create_connection((host, int(port)), timeout=1))
 
 
-def crowd(site: Site, member: Member, random: Random) -> None:
+def crowd(site: SoakInstallation, member: Member, random: Random) -> None:
     """Runs that fit nowhere come, and others of them go."""
     site.replace_hopeless([f"{random.getrandbits(40):010x}" for _ in range(_HOPELESS)])
 

@@ -147,7 +147,7 @@ def _run(number: int) -> Object:
     return run_body(name)
 
 
-class Site:
+class SoakInstallation:
     """All of it, and what outlasts a single fault."""
 
     def __init__(
@@ -209,7 +209,7 @@ def hopeless_have_texts(now: Statuses) -> bool:
 @contextmanager
 def site_on(
     cluster: Cluster, namespace: str, ledger: Ledger, folder: Path, random: Random, slower: float = 1.0
-) -> Iterator[tuple[Site, Load]]:
+) -> Iterator[tuple[SoakInstallation, Load]]:
     """Three schedulers, and the threads that beat and load, until the block ends."""
     client = cluster.client()
     with ExitStack() as running:
@@ -220,7 +220,7 @@ def site_on(
             place.mkdir()
             proxy = running.enter_context(fault_proxy(cluster, place))
             members.append(running.enter_context(closing(Member(name, proxy, place, namespace))))
-        site = Site(cluster, own, namespace, ledger, members)
+        site = SoakInstallation(cluster, own, namespace, ledger, members)
         load = Load(loading, namespace, ledger, Random(random.random()))
         work = Workload(beating, namespace, ledger)
         running.enter_context(_repeated(lambda: site.beat(work), _BEAT_SECONDS, beating))

@@ -19,7 +19,7 @@ from realcluster.client import RUNS
 from realcluster.ledger import Ledger, Statuses
 from realcluster.servers import running_cluster
 from soak.faults import ENDING, FAULTS
-from soak.installation import HOPELESS, Load, Site, SoakError, hopeless_have_texts, site_on
+from soak.installation import HOPELESS, Load, SoakError, SoakInstallation, hopeless_have_texts, site_on
 
 _FAULTS_SECONDS = 40.0
 """From one calm to the next."""
@@ -100,7 +100,7 @@ class Soak:
     """One run of it."""
 
     def __init__(
-        self, site: Site, load: Load, figures: Figures, random: Random, say: Callable[[str], None]
+        self, site: SoakInstallation, load: Load, figures: Figures, random: Random, say: Callable[[str], None]
     ) -> None:
         self._site = site
         self._load = load

@@ -6,7 +6,7 @@ from random import Random
 
 from kruntimes_core.testing import affinity_object, term_object
 from kruntimes_core.testing.objects import time_text
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 _BUILD = {"namespace": "ci", "runtime": "py", "requests": {"cpu": 2, "memory": "4Gi"}}
 _AGENT = {"namespace": "agents", "runtime": "sandbox", "requests": {"cpu": 1}}
@@ -19,7 +19,7 @@ _ODD_RUNS = {
 """By the second in which they arrive."""
 
 
-async def busy_morning(site: Site) -> None:
+async def busy_morning(site: SchedulerCluster) -> None:
     """Start the scheduler, and play 200 seconds in which more Runs arrive than two Runtimes can take."""
     for number in range(4):
         site.pod(f"py-{number}", namespace="ci", runs=4, capacity={"cpu": 8, "memory": "16Gi"})

@@ -7,10 +7,10 @@ import re
 from urllib.parse import parse_qsl
 
 from kruntimes_core.server.web.live_page import LivePage
-from virtual.scheduler_cluster import Site
+from virtual.scheduler_cluster import SchedulerCluster
 
 
-async def view(site: Site, address: str) -> str:
+async def view(site: SchedulerCluster, address: str) -> str:
     """The HTML of an address such as `/ui/run?run=a`."""
     path, _, query = address.partition("?")
     content = LivePage(site.host, site.clock).pages()[path](dict(parse_qsl(query)))

@@ -81,7 +81,7 @@ def virtual_scheduler(**arguments: Any) -> Scheduler:
     return Scheduler(**usual | arguments)
 
 
-class Site(VirtualCluster):
+class SchedulerCluster(VirtualCluster):
     """One server, one host."""
 
     def __init__(self, profiles: Profiles, **host: Any) -> None:
@@ -126,11 +126,11 @@ class Site(VirtualCluster):
         return self.lines.getvalue()
 
 
-def play(profiles: Profiles, scene: Callable[[Site], Awaitable[None]], **host: Any) -> None:
+def play(profiles: Profiles, scene: Callable[[SchedulerCluster], Awaitable[None]], **host: Any) -> None:
     """Play a scene with a host that runs from its `start` to the end. host: arguments of `Scheduler`."""
 
     async def main() -> None:
-        site = Site(profiles, **host)
+        site = SchedulerCluster(profiles, **host)
         try:
             await scene(site)
             assert not site.host.engine.counters.recoveries, "a Run was stuck"

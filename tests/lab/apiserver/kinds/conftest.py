@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from embedded.api import Site, new_api
+from embedded.api import ResourceClient, new_api
 from kruntimes_core.lab.apiserver.server import ApiServer
 
 
@@ -15,6 +15,6 @@ def api() -> ApiServer:
 
 
 @pytest.fixture
-def pods(api: ApiServer) -> Site:
+def pods(api: ApiServer) -> ResourceClient:
     """Its Pods."""
-    return Site(api, "pods")
+    return ResourceClient(api, "pods")

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from embedded.api import Site, causes, refusal
+from embedded.api import ResourceClient, causes, refusal
 from embedded.bodies import pod_body
 from kruntimes_core.lab.apiserver.kinds.strategy import STRATEGIC
 from kruntimes_core.lab.apiserver.objects import version_of
 from kruntimes_core.lab.apiserver.requests import Patch
 
 
-def test_a_pods_conditions_carry_both_times(pods: Site) -> None:
+def test_a_pods_conditions_carry_both_times(pods: ResourceClient) -> None:
     pods.create(pod_body())
     ready = {"type": "Ready", "status": "True", "lastProbeTime": "2026-01-02T05:04:05.678+02:00"}
     status = pods.merge("py-0", {"status": {"phase": "Running", "conditions": [ready]}}, "status")["status"]
@@ -20,7 +20,7 @@ def test_a_pods_conditions_carry_both_times(pods: Site) -> None:
     }
 
 
-def test_a_strategic_patch_merges_the_conditions_of_a_pod(pods: Site) -> None:
+def test_a_strategic_patch_merges_the_conditions_of_a_pod(pods: ResourceClient) -> None:
     pods.create(pod_body())
     for kind, status in (("Ready", "False"), ("kruntimes.io/RuntimedReady", "True"), ("Ready", "True")):
         patch = {"status": {"conditions": [{"type": kind, "status": status}]}}
@@ -32,7 +32,7 @@ def test_a_strategic_patch_merges_the_conditions_of_a_pod(pods: Site) -> None:
     ]
 
 
-def test_a_pods_status_may_carry_labels_and_annotations_but_no_spec_and_owners(pods: Site) -> None:
+def test_a_pods_status_may_carry_labels_and_annotations_but_no_spec_and_owners(pods: ResourceClient) -> None:
     before = pods.create(pod_body())
     owner = {"apiVersion": "v1", "kind": "Pod", "name": "x", "uid": "u"}
     patch = {
@@ -48,7 +48,7 @@ def test_a_pods_status_may_carry_labels_and_annotations_but_no_spec_and_owners(p
     assert after["metadata"]["generation"] == 1
 
 
-def test_of_a_running_pod_the_image_may_change_and_little_else(pods: Site) -> None:
+def test_of_a_running_pod_the_image_may_change_and_little_else(pods: ResourceClient) -> None:
     pods.create(pod_body())
     image = {"spec": {"containers": [{"name": "runtime", "image": "runtime:2"}]}}
     assert pods.patch("py-0", STRATEGIC, image)["metadata"]["generation"] == 2
@@ -57,14 +57,14 @@ def test_of_a_running_pod_the_image_may_change_and_little_else(pods: Site) -> No
     assert "only spec.containers[*].image" in error.message
 
 
-def test_a_pod_may_be_replaced_without_a_version(pods: Site) -> None:
+def test_a_pod_may_be_replaced_without_a_version(pods: ResourceClient) -> None:
     pods.create(pod_body())
     current = pods.get("py-0")
     body = {**current, "metadata": {"name": "py-0", "labels": {"runtime": "js"}}}
     assert pods.update(body)["metadata"]["labels"] == {"runtime": "js"}
 
 
-def test_what_is_given_out_is_shared_and_written_once(pods: Site) -> None:
+def test_what_is_given_out_is_shared_and_written_once(pods: ResourceClient) -> None:
     pods.create(pod_body())
     assert pods.get("py-0") is pods.get("py-0")
     assert version_of(pods.get("py-0")) == str(pods.api.store.version)

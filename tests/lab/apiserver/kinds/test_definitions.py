@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from embedded.api import Site, causes, refusal
+from embedded.api import ResourceClient, causes, refusal
 from embedded.bodies import Object, run_body
 from kruntimes_core.lab.apiserver.server import ApiServer
 
 
 def test_the_definitions_are_there_and_established(api: ApiServer) -> None:
-    definitions = Site(api, "customresourcedefinitions")
+    definitions = ResourceClient(api, "customresourcedefinitions")
     assert definitions.names() == [
         "persistentworkspaces.kruntimes.io",
         "runs.kruntimes.io",
@@ -26,7 +26,7 @@ def test_the_definitions_are_there_and_established(api: ApiServer) -> None:
 
 
 def test_a_changed_definition_is_served_at_once(api: ApiServer) -> None:
-    definitions = Site(api, "customresourcedefinitions")
+    definitions = ResourceClient(api, "customresourcedefinitions")
     before = definitions.get("runs.kruntimes.io")
     assert definitions.update(before) == before
     version: dict[str, Any] = before["spec"]["versions"][0]
@@ -36,13 +36,13 @@ def test_a_changed_definition_is_served_at_once(api: ApiServer) -> None:
     changed = {**schema, "properties": {**schema["properties"], "spec": spec}}
     versions = [{**version, "schema": {"openAPIV3Schema": changed}}]
     definitions.merge("runs.kruntimes.io", {"spec": {"versions": versions}})
-    assert Site(api, "runs").create(run_body(spec={"zone": "a"}))["spec"]["zone"] == "a"
+    assert ResourceClient(api, "runs").create(run_body(spec={"zone": "a"}))["spec"]["zone"] == "a"
     again = refusal(lambda: definitions.create({**before, "metadata": {"name": "runs.kruntimes.io"}}))
     assert again.code == 409
 
 
 def test_a_definition_may_be_added_and_is_judged(api: ApiServer) -> None:
-    definitions = Site(api, "customresourcedefinitions")
+    definitions = ResourceClient(api, "customresourcedefinitions")
     body: Object = {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
@@ -65,7 +65,7 @@ def test_a_definition_may_be_added_and_is_judged(api: ApiServer) -> None:
     error = refusal(lambda: definitions.create({**body, "metadata": {"name": "job"}}))
     assert causes(error) == {("metadata.name", "FieldValueInvalid")}
     definitions.create(body)
-    jobs = Site(api, "jobs")
+    jobs = ResourceClient(api, "jobs")
     assert (
         jobs.create({"apiVersion": "x.io/v1", "kind": "Job", "metadata": {"name": "j"}})["metadata"]["name"]
         == "j"

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from embedded.api import Site, causes, refusal
+from embedded.api import ResourceClient, causes, refusal
 from embedded.bodies import Object, event_body
 from kruntimes_core.lab.apiserver.kinds.strategy import STRATEGIC
 from kruntimes_core.lab.apiserver.server import ApiServer
 
 
 def test_an_event_is_one_object_seen_through_two_groups(api: ApiServer) -> None:
-    new, old = Site(api, "events", "events.k8s.io"), Site(api, "events", "")
+    new, old = ResourceClient(api, "events", "events.k8s.io"), ResourceClient(api, "events", "")
     watch = old.watch(resource_version=str(api.store.version))
     created = new.create(event_body())
     seen = old.get("e1")
@@ -28,7 +28,7 @@ def test_an_event_is_one_object_seen_through_two_groups(api: ApiServer) -> None:
 
 
 def test_an_old_event_is_read_through_the_new_group(api: ApiServer) -> None:
-    new, old = Site(api, "events", "events.k8s.io"), Site(api, "events", "")
+    new, old = ResourceClient(api, "events", "events.k8s.io"), ResourceClient(api, "events", "")
     old.create(
         {
             "apiVersion": "v1",
@@ -66,14 +66,14 @@ def test_an_old_event_is_read_through_the_new_group(api: ApiServer) -> None:
     ],
 )
 def test_the_new_group_is_strict(api: ApiServer, change: Object, fields: set[str]) -> None:
-    error = refusal(lambda: Site(api, "events", "events.k8s.io").create(event_body(**change)))
+    error = refusal(lambda: ResourceClient(api, "events", "events.k8s.io").create(event_body(**change)))
     assert error.code == 422
     assert {field for field, _ in causes(error)} == fields
     assert error.message.startswith('Event "e1" is invalid: ')
 
 
 def test_the_old_group_is_lenient(api: ApiServer) -> None:
-    old = Site(api, "events", "")
+    old = ResourceClient(api, "events", "")
     body: Object = {"apiVersion": "v1", "kind": "Event", "metadata": {"name": "e1"}}
     about = {"kind": "Run", "namespace": "team-a"}
     assert old.create({**body, "involvedObject": about})["reportingInstance"] == ""
@@ -82,7 +82,7 @@ def test_the_old_group_is_lenient(api: ApiServer) -> None:
 
 
 def test_of_an_event_only_the_series_may_change(api: ApiServer) -> None:
-    new = Site(api, "events", "events.k8s.io")
+    new = ResourceClient(api, "events", "events.k8s.io")
     new.create(event_body())
     series = {"count": 2, "lastObservedTime": "2026-01-02T03:05:05.000000Z"}
     assert new.patch("e1", STRATEGIC, {"series": series})["series"] == series
@@ -90,7 +90,7 @@ def test_of_an_event_only_the_series_may_change(api: ApiServer) -> None:
 
 
 def test_events_are_selected_by_what_they_are_about(api: ApiServer) -> None:
-    new, old = Site(api, "events", "events.k8s.io"), Site(api, "events", "")
+    new, old = ResourceClient(api, "events", "events.k8s.io"), ResourceClient(api, "events", "")
     new.create(event_body("a"))
     new.create(event_body("b", regarding={"kind": "Run", "namespace": "team-a", "name": "r2"}))
     assert old.names(field_selector="involvedObject.name=r2,involvedObject.kind=Run") == ["b"]

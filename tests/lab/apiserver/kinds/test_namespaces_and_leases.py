@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from embedded.api import Site, causes, refusal
+from embedded.api import ResourceClient, causes, refusal
 from embedded.bodies import Object, lease_body, namespace_body
 from kruntimes_core.lab.apiserver.http import protobuf
 from kruntimes_core.lab.apiserver.server import ApiServer
 
 
 def test_a_namespace_begins_active(api: ApiServer) -> None:
-    namespaces = Site(api, "namespaces")
+    namespaces = ResourceClient(api, "namespaces")
     created = namespaces.create(namespace_body("b", labels={"a": "1"}))
     assert created["metadata"]["labels"] == {"a": "1", "kubernetes.io/metadata.name": "b"}
     assert (created["spec"], created["status"]) == ({"finalizers": ["kubernetes"]}, {"phase": "Active"})
@@ -22,7 +22,7 @@ def test_a_namespace_begins_active(api: ApiServer) -> None:
 
 
 def test_a_lease_keeps_microseconds(api: ApiServer) -> None:
-    leases = Site(api, "leases")
+    leases = ResourceClient(api, "leases")
     created = leases.create(
         lease_body(holderIdentity="a", leaseDurationSeconds=15, renewTime="2026-01-02T04:04:05.123456+01:00")
     )
@@ -36,7 +36,7 @@ def test_a_lease_keeps_microseconds(api: ApiServer) -> None:
 
 @pytest.mark.parametrize("time", ["2026-01-02T03:04:05Z", "2026-01-02T03:04:05.5Z", "now"])
 def test_a_lease_wants_six_digits(api: ApiServer, time: str) -> None:
-    error = refusal(lambda: Site(api, "leases").create(lease_body(renewTime=time)))
+    error = refusal(lambda: ResourceClient(api, "leases").create(lease_body(renewTime=time)))
     assert error.code == 400
     assert "spec.renewTime must be " in error.message
 
@@ -44,12 +44,12 @@ def test_a_lease_wants_six_digits(api: ApiServer, time: str) -> None:
 @pytest.mark.parametrize("spec", [{"leaseDurationSeconds": 0}, {"leaseTransitions": -1}])
 def test_a_lease_is_judged(api: ApiServer, spec: Object) -> None:
     (field,) = spec
-    error = refusal(lambda: Site(api, "leases").create(lease_body(**spec)))
+    error = refusal(lambda: ResourceClient(api, "leases").create(lease_body(**spec)))
     assert causes(error) == {(f"spec.{field}", "FieldValueInvalid")}
 
 
 def test_a_put_creates_a_lease_and_then_needs_its_version(api: ApiServer) -> None:
-    leases = Site(api, "leases")
+    leases = ResourceClient(api, "leases")
     body = lease_body(holderIdentity="a")
     answer = api.update(leases.resource, "team-a", "l1", body)
     assert answer.code == 201
@@ -60,7 +60,7 @@ def test_a_put_creates_a_lease_and_then_needs_its_version(api: ApiServer) -> Non
 
 
 def test_a_put_of_a_lease_that_is_gone_creates_none(api: ApiServer) -> None:
-    leases = Site(api, "leases")
+    leases = ResourceClient(api, "leases")
     before = leases.create(lease_body(holderIdentity="a"))
     leases.delete("l1")
     error = refusal(lambda: leases.update(before))

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from embedded.api import Site, causes, refusal
+from embedded.api import ResourceClient, causes, refusal
 from embedded.bodies import Object, pod_body
 from kruntimes_core.lab.apiserver.requests import WriteOptions
 
 
-def test_a_pod_begins_pending_with_everything_filled_in(pods: Site) -> None:
+def test_a_pod_begins_pending_with_everything_filled_in(pods: ResourceClient) -> None:
     created = pods.create({**pod_body(), "status": {"phase": "Running"}})
     assert created["status"] == {"phase": "Pending", "qosClass": "BestEffort"}
     assert created["metadata"]["generation"] == 1
@@ -49,7 +49,7 @@ def test_a_pod_begins_pending_with_everything_filled_in(pods: Site) -> None:
         ("x@sha256:0", "IfNotPresent"),
     ],
 )
-def test_the_pull_policy_follows_from_the_tag(pods: Site, image: str, policy: str) -> None:
+def test_the_pull_policy_follows_from_the_tag(pods: ResourceClient, image: str, policy: str) -> None:
     created = pods.create(pod_body(spec={"containers": [{"name": "a", "image": image}]}))
     assert created["spec"]["containers"][0]["imagePullPolicy"] == policy
 
@@ -63,7 +63,7 @@ def test_the_pull_policy_follows_from_the_tag(pods: Site, image: str, policy: st
     ],
 )
 def test_the_quality_of_service_follows_from_the_resources(
-    pods: Site, resources: Object, quality: str
+    pods: ResourceClient, resources: Object, quality: str
 ) -> None:
     container = {"name": "a", "image": "x", "resources": resources}
     assert pods.create(pod_body(spec={"containers": [container]}))["status"]["qosClass"] == quality
@@ -83,12 +83,12 @@ def test_the_quality_of_service_follows_from_the_resources(
         ({"restartPolicy": "Now"}, ("spec.restartPolicy", "FieldValueNotSupported")),
     ],
 )
-def test_a_pod_is_judged(pods: Site, spec: Object, fault: tuple[str, str]) -> None:
+def test_a_pod_is_judged(pods: ResourceClient, spec: Object, fault: tuple[str, str]) -> None:
     error = refusal(lambda: pods.create(pod_body(spec=spec)))
     assert (error.code, causes(error)) == (422, {fault})
 
 
-def test_an_annotation_with_two_slashes_is_refused(pods: Site) -> None:
+def test_an_annotation_with_two_slashes_is_refused(pods: ResourceClient) -> None:
     body = pod_body(annotations={"kruntimes.io/capacity.example.com/gpu": "1"})
     assert causes(refusal(lambda: pods.create(body))) == {("metadata.annotations", "FieldValueInvalid")}
 
@@ -101,13 +101,13 @@ def test_an_annotation_with_two_slashes_is_refused(pods: Site) -> None:
         (pod_body(spec={"hostNetwork": 1}), "spec.hostNetwork must be of type boolean, not 1"),
     ],
 )
-def test_a_pod_of_wrong_types_cannot_be_read(pods: Site, body: Object, said: str) -> None:
+def test_a_pod_of_wrong_types_cannot_be_read(pods: ResourceClient, body: Object, said: str) -> None:
     error = refusal(lambda: pods.create(body))
     assert (error.code, error.reason) == (400, "BadRequest")
     assert error.message == f"the body is not a valid Pod: {said}"
 
 
-def test_a_time_that_is_none_cannot_be_read(pods: Site) -> None:
+def test_a_time_that_is_none_cannot_be_read(pods: ResourceClient) -> None:
     pods.create(pod_body())
     bad = {"status": {"conditions": [{"type": "Ready", "lastProbeTime": "soon"}]}}
     error = refusal(lambda: pods.merge("py-0", bad, "status"))
@@ -115,14 +115,14 @@ def test_a_time_that_is_none_cannot_be_read(pods: Site) -> None:
     assert "status.conditions[0].lastProbeTime must be an RFC 3339 time, not 'soon'" in error.message
 
 
-def test_unknown_fields_of_a_pod_are_dropped_or_refused(pods: Site) -> None:
+def test_unknown_fields_of_a_pod_are_dropped_or_refused(pods: ResourceClient) -> None:
     body = pod_body(spec={"zone": 1})
     assert pods.api.create(pods.resource, "team-a", body).warnings == ('unknown field "spec.zone"',)
     strict = WriteOptions("Strict")
     assert refusal(lambda: pods.api.create(pods.resource, "team-a", body, strict)).code == 400
 
 
-def test_a_kind_that_is_another_is_refused(pods: Site) -> None:
+def test_a_kind_that_is_another_is_refused(pods: ResourceClient) -> None:
     error = refusal(lambda: pods.create({**pod_body(), "kind": "Node"}))
     assert error.code == 400
     assert error.message == "kind must be Pod, not Node"
