@@ -1,4 +1,4 @@
-"""What the scenarios are played with: plans in this process, the installed command, fake distributions."""
+"""Fixtures for tests of commands: plans in this process, the installed command, and fake distributions."""
 
 from __future__ import annotations
 

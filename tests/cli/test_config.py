@@ -85,7 +85,7 @@ def test_a_new_weight_takes_the_place_of_the_default_one(written: Written, capsy
     assert [entry["name"] for entry in enabled] == [entry["name"] for entry in default["plugins"]["enabled"]]
 
 
-def test_all_disabled_and_one_enabled_is_one(written: Written, capsys: Capture) -> None:
+def test_disabling_all_plugins_and_enabling_one_leaves_that_one(written: Written, capsys: Capture) -> None:
     file = written("plugins: {disabled: ['*'], enabled: [RuntimePodAvailability]}")
     shown = answer(capsys, "config", "show", "--config", file, "-o", "yaml")
     assert yaml.safe_load(shown)["plugins"] == {

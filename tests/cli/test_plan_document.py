@@ -198,7 +198,7 @@ class TestInput:
             texts.add(kruntimes("plan", "-f", file, *NOW, "--explain", "-o", form).stdout)
         assert len(texts) == 1
 
-    def test_the_order_of_keys_is_nobodys_business(self, manifests: Write, kruntimes: Command) -> None:
+    def test_the_order_of_keys_does_not_matter(self, manifests: Write, kruntimes: Command) -> None:
         objects = [
             pod_object("py-0", capacity={"b": "1", "a": "1"}),
             run_object("r1", requests={"b": "9", "a": "9"}, labels={"y": "1", "x": "2"}),

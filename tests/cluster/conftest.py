@@ -1,4 +1,4 @@
-"""What the tests of the host share."""
+"""Fixtures that the tests of the package `cluster` share."""
 
 from __future__ import annotations
 

@@ -41,7 +41,7 @@ class Watching:
 
 
 class RecordingClient:
-    """The verbs on one server, in one namespace; `record` is what the server said."""
+    """Sends requests to one namespace of one server, and keeps the responses in `record`."""
 
     def __init__(self, client: Client, namespace: str) -> None:
         self._client = client

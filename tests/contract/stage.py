@@ -1,6 +1,7 @@
 """Plays a script to every server that there is, and holds them to one answer.
 
-A script is a function of a `RecordingClient` that asserts what matters. The comparison of all answers finds the rest.
+A script is a function of a `RecordingClient` that asserts what matters. The comparison of all
+responses finds the rest.
 """
 
 from __future__ import annotations

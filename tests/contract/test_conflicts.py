@@ -38,7 +38,7 @@ def test_a_put_without_a_version(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_put_with_a_version_that_is_none(site: RecordingClient) -> None:
+def test_a_put_with_an_invalid_resource_version_is_refused(site: RecordingClient) -> None:
     run = outdated(site)
     run["metadata"]["resourceVersion"] = "new"
     assert site.replace(RUNS, run).status == 500

@@ -39,7 +39,7 @@ def test_ignore(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_word_that_is_none(site: RecordingClient) -> None:
+def test_an_unknown_value_of_field_validation_is_refused(site: RecordingClient) -> None:
     refused = site.create(RUNS, run_body(), fieldValidation="Hope")
     assert (refused.status, refused.reason) == (422, "Invalid")
     site.made(RUNS, run_body("r2"))

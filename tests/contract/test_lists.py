@@ -78,7 +78,7 @@ def test_pages_of_pods(site: RecordingClient) -> None:
 
 
 @contract
-def test_limits_and_tokens_that_are_none(site: RecordingClient) -> None:
+def test_lists_with_invalid_limits_and_continue_tokens(site: RecordingClient) -> None:
     filled(site)
     for query in (
         {"limit": "few"},
@@ -110,7 +110,7 @@ def test_versions_of_lists(site: RecordingClient) -> None:
 
 
 @contract
-def test_versions_of_lists_that_are_none(site: RecordingClient) -> None:
+def test_a_list_with_an_invalid_resource_version_is_refused(site: RecordingClient) -> None:
     filled(site)
     for version in ("now", "-1"):
         assert site.list(RUNS, resourceVersion=version).status == 400

@@ -175,7 +175,7 @@ CASES: dict[EventReason, tuple[Callable[[Workload], Object], str]] = {
 
 @pytest.mark.usefixtures("fickle_plugin")
 @pytest.mark.parametrize("reason", CASES)
-def test_each_reason_is_told_of_and_shown_by_kubectl(
+def test_each_reason_is_reported_and_shown_by_kubectl(
     cluster: Cluster,
     kubectl: str,
     work: Workload,
@@ -217,7 +217,7 @@ def test_many_runs_that_wait_for_the_same_share_an_event(work: Workload, announc
     assert {one["regarding"]["name"] for one in listed} == {"waits-00"}
 
 
-def test_a_pod_that_holds_more_than_it_has_is_told_of(work: Workload, announcing: StartAnnouncing) -> None:
+def test_an_overcommitted_pod_is_reported(work: Workload, announcing: StartAnnouncing) -> None:
     """What it advertises is lowered below what it holds, as by a new version of its Runtime."""
     scheduler = announcing()
     work.pod("py-0", runs=2)
@@ -257,7 +257,7 @@ def test_without_the_right_binds_go_on_and_what_is_missing_is_said(
     assert scheduler.stop() == 0
 
 
-def test_what_waits_over_a_restart_is_told_of_anew(work: Workload, announcing: StartAnnouncing) -> None:
+def test_what_waits_over_a_restart_is_reported_anew(work: Workload, announcing: StartAnnouncing) -> None:
     first = announcing()
     work.run("waits", runtime="none")
     first.wait_until(lambda: count(work, "waits") >= 2)

@@ -1,4 +1,4 @@
-"""A waiting text is held back for a moment: whoever is placed meanwhile never gets one."""
+"""The message of a waiting Run is deferred for a moment, so a Run that is placed soon never gets one."""
 
 from __future__ import annotations
 

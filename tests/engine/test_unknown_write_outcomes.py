@@ -1,4 +1,4 @@
-"""A write in doubt: nothing is freed without evidence."""
+"""While the outcome of a write is unknown, no capacity is freed without evidence."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def test_each_bind_is_counted_once_however_it_became_known(host: Host, fault: An
     assert host.engine.counters.syncs[SyncResult.SCHEDULED] == 1
 
 
-def test_while_in_doubt_nothing_is_freed(contested: Host) -> None:
+def test_nothing_is_freed_while_the_outcome_is_unknown(contested: Host) -> None:
     host = contested
     host.disturb("r1", lose_request)
     host.read_faults.extend([lambda host, read: OutcomeUnknown()] * 5)

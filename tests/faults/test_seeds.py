@@ -16,15 +16,18 @@ from tests.faults.simulation import report, run
 FIXED = range(150)
 FAILED_ONCE = {
     70: "engine/scheduling_queue/wakeups/test_sweep.py::test_a_change_during_the_sweeps_plan_is_no_rescue",
-    576662696: "engine/test_unknown_write_outcomes.py::test_a_bind_that_was_read_twice_is_not_repeated_once_it_is_applied",
+    576662696: "engine/test_unknown_write_outcomes.py::"
+    "test_a_bind_that_was_read_twice_is_not_repeated_once_it_is_applied",
     21: "cluster/scheduler/test_scheduler.py::test_a_former_profile_with_a_call_under_way_is_ended_later",
     946: "engine/test_message_corrections.py::test_a_former_leader_forgets_the_corrections_of_deleted_runs",
-    11: "engine/scheduling_queue/wakeups/test_watches.py::test_keep_is_called_again_after_a_timeout_ever_more_seldom",
+    11: "engine/scheduling_queue/wakeups/test_watches.py::"
+    "test_keep_is_called_again_after_a_timeout_ever_more_seldom",
     823972203: "plugin_execution/test_deferred_unreserves.py::"
     "test_a_constructor_that_returns_after_its_call_was_abandoned_leads_to_no_further_call",
     823974250: "engine/test_unknown_write_outcomes.py::"
     "test_a_lost_text_is_written_again_although_its_read_ends_during_a_retry",
-    205025: "engine/scheduling_queue/holds_and_shares/test_holds.py::test_a_hold_begins_when_the_rejection_of_a_full_pod_expires",
+    205025: "engine/scheduling_queue/holds_and_shares/test_holds.py::"
+    "test_a_hold_begins_when_the_rejection_of_a_full_pod_expires",
     3801023: "engine/scheduling_queue/holds_and_shares/test_hold_ends.py::"
     "test_a_run_whose_hold_ends_for_a_resumed_one_keeps_its_turn",
 }

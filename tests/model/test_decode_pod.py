@@ -45,7 +45,7 @@ def test_a_runtime_pod_is_read_without_usage_and_targets() -> None:
 @pytest.mark.parametrize(
     "labels", [None, {}, [], "runtime", {"app": "a"}, {"runtime": None}, {"runtime": 5}, {"runtime": ""}]
 )
-def test_a_pod_without_a_runtime_is_somebody_elses(labels: object) -> None:
+def test_a_pod_without_a_runtime_is_not_a_runtime_pod(labels: object) -> None:
     assert Decoder().pod(pod_object(metadata={"labels": labels})) is None
 
 
@@ -81,7 +81,7 @@ def test_capacity_is_what_is_advertised_as_positive_quantities(
         "x.kruntimes.io/capacity.gpu",
     ],
 )
-def test_annotations_that_only_look_like_capacity_are_none(key: str) -> None:
+def test_annotations_that_only_look_like_capacity_are_ignored(key: str) -> None:
     obj = pod_object(metadata={"annotations": {key: "9"}})
     assert dict(decoded(obj).pod.capacity) == {"runs": 2}
 

@@ -89,7 +89,7 @@ def test_an_unknown_phase_with_a_pod_holds_room_and_one_without_does_not() -> No
 
 
 @pytest.mark.parametrize("nothing", ["", None, 5, [], {}])
-def test_an_assignment_that_is_no_text_is_none(nothing: object) -> None:
+def test_an_assigned_pod_that_is_not_a_string_counts_as_unassigned(nothing: object) -> None:
     observation = decoded(status={"phase": "Running", "assignedPod": nothing, "assignedPodUID": nothing})
     assert (observation.assigned_pod, observation.assigned_pod_uid) == (None, None)
     assert not observation.active

@@ -54,7 +54,9 @@ def test_the_condition_accepted_says_whether_the_platform_binds_and_a_dump_keeps
 
 
 @pytest.mark.parametrize(("value", "mode"), [(None, "RuntimePodLocal"), ("", "RuntimePodLocal"), (5, "")])
-def test_a_mode_has_a_default_but_a_wrong_type_is_none(value: object, mode: str) -> None:
+def test_a_missing_mode_gets_the_default_but_a_mode_of_a_wrong_type_does_not(
+    value: object, mode: str
+) -> None:
     obj = workspace_object() | {"spec": {"runtime": "py", "mode": value}}
     assert Decoder().workspace(obj).workspace.mode == mode
 
@@ -64,7 +66,7 @@ def test_a_mode_has_a_default_but_a_wrong_type_is_none(value: object, mode: str)
     [{"status": None}, {"status": []}, {"status": {}}, {"status": {"phase": "Bound", "boundPod": 5}}],
     ids=reprlib.repr,
 )
-def test_a_bound_pod_that_is_no_text_is_none(change: dict[str, Any]) -> None:
+def test_a_bound_pod_that_is_not_a_string_counts_as_unbound(change: dict[str, Any]) -> None:
     assert Decoder().workspace(workspace_object() | change).workspace.bound_pod is None
 
 

@@ -56,7 +56,7 @@ def test_the_others_of_a_round_that_is_interrupted_are_placed() -> None:
     planning(play)
 
 
-def test_a_round_that_does_not_come_back_is_lost_to_nobody() -> None:
+def test_no_run_is_lost_when_a_round_of_offers_hangs() -> None:
     scene = Scene()
     release = threading.Event()
     scene.fail(2, "filter", lambda: release.wait(30))

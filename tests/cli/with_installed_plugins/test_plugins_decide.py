@@ -186,7 +186,7 @@ class TestTheSupplied:
         assert "kruntimes-runtime-pod-availability, or set" in removed.stderr
         assert len(removed.stderr.splitlines()) == len(disabled.stderr.splitlines()) == 1
 
-    def test_the_host_sells_no_place_twice_whoever_is_asked(
+    def test_no_slot_is_assigned_twice_whichever_plugins_are_asked(
         self, manifests: Write, kruntimes: Command, configured: Configure
     ) -> None:
         file = manifests(pod_object("py-0", capacity={"runs": "1"}), run_object("r1"), run_object("r2"))

@@ -84,7 +84,9 @@ def test_configured_it_stops_the_host(
     assert "take it out of plugins.enabled" in line
 
 
-def test_without_a_configuration_it_is_meant_too(broken: str, site: PluginFolder, one_run: Path) -> None:
+def test_a_broken_plugin_also_stops_a_command_without_a_configuration(
+    broken: str, site: PluginFolder, one_run: Path
+) -> None:
     line = the_line(site.run("plan", "-f", one_run))
     assert is_about(line, broken)
     assert f"to start without it, configure plugins: {{disabled: [{broken}]}}" in line

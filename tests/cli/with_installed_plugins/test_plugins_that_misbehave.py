@@ -248,7 +248,7 @@ def test_a_score_out_of_contract_is_an_error_that_shows_it(scored: Outcome, writ
 
 
 @pytest.mark.parametrize("written", GOOD)
-def test_a_score_within_the_contract_is_none(scored: Outcome, written: str) -> None:
+def test_a_score_within_the_contract_is_not_reported_as_an_error(scored: Outcome, written: str) -> None:
     name = f"s{[*SCORES, *GOOD].index(written)}"
     assert scored[1][name]["pod"] == f"{name}-0"
     assert not any(name.upper() + " (" in line for line in scored[2])

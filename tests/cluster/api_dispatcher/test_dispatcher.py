@@ -107,7 +107,7 @@ async def test_a_bind_that_never_arrived_is_sent_again(
 
 
 @scheduler_scene()
-async def test_a_doubt_that_cannot_be_read_stays_a_doubt(site: SchedulerCluster) -> None:
+async def test_a_bind_keeps_its_capacity_while_its_outcome_cannot_be_read(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=1)
     site.start()
     await site.passes(1)

@@ -118,7 +118,7 @@ def test_what_the_kubelet_did_not_mount_is_named(account: Path, missing: str, na
         connect_in_cluster(IN_POD, Hands(), account)
 
 
-def test_an_empty_address_is_none() -> None:
+def test_an_empty_service_host_means_outside_a_cluster() -> None:
     assert in_cluster(IN_POD)
     assert not in_cluster({**IN_POD, "KUBERNETES_SERVICE_HOST": ""})
     assert not in_cluster({})

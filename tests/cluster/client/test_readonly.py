@@ -24,7 +24,7 @@ def test_what_is_no_read_never_reaches_the_server(method: str) -> None:
     assert (api.calls, transport.refused) == ([], 2)
 
 
-def test_a_read_with_a_body_is_none() -> None:
+def test_a_read_with_a_body_is_not_sent() -> None:
     api = FaultyTransport(ObjectTracker().api)
     with pytest.raises(NotSentError):
         run_virtual(

@@ -244,7 +244,7 @@ async def test_the_server_may_ask_for_a_pause(site: SchedulerCluster, way: Event
 
 
 @event_scene()
-async def test_what_lasts_is_told_of_when_events_work_again(site: SchedulerCluster, way: EventWay) -> None:
+async def test_what_lasts_is_reported_when_events_work_again(site: SchedulerCluster, way: EventWay) -> None:
     way.faults.append(answering(503))
     site.start()
     site.run("r1")
@@ -255,7 +255,7 @@ async def test_what_lasts_is_told_of_when_events_work_again(site: SchedulerClust
 
 
 @event_scene()
-async def test_one_that_was_placed_meanwhile_is_not_told_of(site: SchedulerCluster, way: EventWay) -> None:
+async def test_one_that_was_placed_meanwhile_is_not_reported(site: SchedulerCluster, way: EventWay) -> None:
     way.faults.append(answering(503))
     site.start()
     site.run("r1")

@@ -38,7 +38,7 @@ def most_in_a_second(way: EventWay) -> int:
 
 
 @event_scene()
-async def test_a_crowd_is_told_of_at_the_pace_and_after_a_burst(
+async def test_a_crowd_is_reported_at_the_pace_and_after_a_burst(
     site: SchedulerCluster, way: EventWay
 ) -> None:
     site.start()
@@ -54,7 +54,7 @@ async def test_a_crowd_is_told_of_at_the_pace_and_after_a_burst(
 
 
 @event_scene()
-async def test_a_crowd_beside_which_others_are_told_of_too(site: SchedulerCluster, way: EventWay) -> None:
+async def test_a_crowd_beside_which_others_are_reported_too(site: SchedulerCluster, way: EventWay) -> None:
     """What lasts is told of for minutes, and an invalid Run does not wait for that."""
     site.start()
     for number in range(300):
@@ -81,7 +81,7 @@ async def test_what_is_beyond_the_queue_is_dropped_and_counted(site: SchedulerCl
     assert under_way in (0, 1)
 
 
-def test_no_more_runs_are_watched_than_can_be_told_of() -> None:
+def test_no_more_runs_are_watched_than_can_be_reported() -> None:
     conditions = PendingConditions(SECOND, SECOND, lambda now: (), most=3)
     noted = [conditions.observe(("a", str(number)), "r", ConditionKind.BROKEN, 0) for number in range(5)]
     assert noted == [True, True, True, False, False]

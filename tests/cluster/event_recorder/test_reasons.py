@@ -151,7 +151,7 @@ def test_one_conflict_of_a_run_that_then_queues_for_long_makes_none(announced: P
 
 
 @event_scene()
-async def test_a_run_that_is_ended_as_failed_is_told_of_at_once_without_its_selectors(
+async def test_a_run_that_is_ended_as_failed_is_reported_at_once_without_its_selectors(
     site: SchedulerCluster, way: EventWay
 ) -> None:
     site.start()
@@ -220,9 +220,7 @@ async def test_a_run_that_is_cancelled_makes_none(site: SchedulerCluster, way: E
 
 
 @event_scene()
-async def test_a_pod_that_holds_more_than_it_has_is_told_of_with_the_run(
-    site: SchedulerCluster, way: EventWay
-) -> None:
+async def test_an_overcommitted_pod_is_reported_with_the_run(site: SchedulerCluster, way: EventWay) -> None:
     pod = site.pod("py-0", runs=1)
     site.start()
     site.run("r1", pod="py-0")
@@ -239,7 +237,7 @@ async def test_a_pod_that_holds_more_than_it_has_is_told_of_with_the_run(
 
 
 @event_scene()
-async def test_a_pod_that_advertises_less_than_it_holds_is_told_of_when_that_is_seen(
+async def test_a_pod_that_advertises_less_than_it_holds_is_reported_when_that_is_seen(
     site: SchedulerCluster, way: EventWay
 ) -> None:
     site.pod("py-0", runs=2)

@@ -143,7 +143,7 @@ async def test_runtimes_and_namespaces_do_not_share(site: SchedulerCluster, way:
 
 
 @event_scene()
-async def test_an_outage_is_told_of_at_once_whatever_the_runs_waited_for_before(
+async def test_an_outage_is_reported_at_once_whatever_the_runs_waited_for_before(
     site: SchedulerCluster, way: EventWay
 ) -> None:
     """Their texts are those of their own cycles; the Event is about the Pods of now."""
@@ -187,7 +187,7 @@ async def test_runs_that_waited_for_this_and_that_share_an_event_when_no_pod_is_
 
 @pytest.mark.parametrize("beats", ["one of two", "none is ready"])
 @event_scene()
-async def test_no_outage_is_told_of_while_a_pod_beats_or_where_none_is_ready(
+async def test_no_outage_is_reported_while_a_pod_beats_or_where_none_is_ready(
     site: SchedulerCluster, way: EventWay, beats: str
 ) -> None:
     site.pod("py-0", runs=1, beating=False, ready=beats == "one of two")
@@ -249,7 +249,7 @@ async def test_what_cannot_be_written_is_one_event_too(site: SchedulerCluster, w
     assert note.endswith(more(4))
 
 
-def test_what_somebody_must_see_to_is_sent_before_what_merely_waits(announced: Play) -> None:
+def test_events_that_need_action_are_sent_before_events_about_waiting(announced: Play) -> None:
     async def scene(site: SchedulerCluster, way: EventWay) -> None:
         for number in range(10):
             site.pod(f"large-{number}", runtime=f"large-{number}", runs=1)

@@ -77,7 +77,7 @@ async def test_credentials_that_are_refused_keep_the_host_from_deciding(site: Sc
 
 
 @scheduler_scene()
-async def test_workspaces_that_are_not_served_are_none_until_they_are(site: SchedulerCluster) -> None:
+async def test_workspaces_count_as_absent_until_their_resource_is_served(site: SchedulerCluster) -> None:
     site.api.missing.add("persistentworkspaces")
     await started(site, runs=2)
     site.run("r1")

@@ -52,7 +52,7 @@ class Leases:
 
 
 class ReplicatedCluster(VirtualCluster):
-    """The cluster that they share."""
+    """An API server in virtual time, with several replicas of the scheduler that elect a leader."""
 
     def __init__(self, profiles: Profiles, durations: LeaseDurations | None = None) -> None:
         super().__init__()

@@ -1,4 +1,4 @@
-"""F3, F4, F8: a record is alive until it stood still, on the own clock, for the time that it names."""
+"""A replica takes the Lease only after its record stood still, by the replica's clock, for its duration."""
 
 from __future__ import annotations
 

@@ -60,7 +60,7 @@ async def test_a_record_without_a_time_leaves_it_out(site: ReplicatedCluster) ->
 
 
 @election_scene()
-async def test_nobody_is_stood_by_for_where_the_lease_is_free(site: ReplicatedCluster) -> None:
+async def test_a_replica_that_finds_the_lease_free_logs_no_standby_line(site: ReplicatedCluster) -> None:
     ours = site.replica("ours")
     await site.until(lambda: ours.leading, 17)
     assert [line.split()[0] for line in said(ours)] == ["leading"]

@@ -1,4 +1,4 @@
-"""F5: a new leader decides by what is true now, not by what its caches knew."""
+"""A new leader brings its caches up to date before it places a Run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""F2: a leader that cannot renew stops before another can begin, and comes back as a standby."""
+"""A leader that cannot renew the Lease stops before another can begin, and comes back as a standby."""
 
 from __future__ import annotations
 

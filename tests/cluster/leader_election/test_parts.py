@@ -116,7 +116,7 @@ def test_a_lease_that_was_created_again_is_another() -> None:
 
 
 @pytest.mark.parametrize(("holder", "free"), [("", True), ("a_1", True), ("a_10", False), ("a_", False)])
-def test_what_nobody_or_itself_holds_is_free(holder: str, free: bool) -> None:
+def test_a_lease_without_a_holder_or_with_the_own_identity_is_free(holder: str, free: bool) -> None:
     seen = observed()
     seen.see(lease(holderIdentity=holder), 0)
     assert seen.free("a_1", 1) is free

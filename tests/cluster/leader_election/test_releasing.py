@@ -92,7 +92,7 @@ async def test_a_write_in_doubt_lets_the_lease_expire(site: ReplicatedCluster, d
 
 
 @election_scene()
-async def test_a_doubt_that_is_settled_keeps_no_lease(site: ReplicatedCluster) -> None:
+async def test_the_lease_is_released_once_the_outcome_of_a_write_is_known(site: ReplicatedCluster) -> None:
     site.pod("py-0", runs=1)
     first, _ = await site.pair()
     first.wire.before.append(_lost)
@@ -108,7 +108,9 @@ async def test_a_doubt_that_is_settled_keeps_no_lease(site: ReplicatedCluster) -
 
 
 @election_scene()
-async def test_a_doubt_as_old_as_a_lease_keeps_no_lease(site: ReplicatedCluster) -> None:
+async def test_the_lease_is_released_if_an_unknown_write_is_older_than_its_duration(
+    site: ReplicatedCluster,
+) -> None:
     """Waiting for the Lease to expire would give it no more time than it has had."""
     site.pod("py-0", runs=1)
     first, _ = await site.pair()

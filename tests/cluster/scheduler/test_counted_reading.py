@@ -104,7 +104,7 @@ async def test_a_watch_that_breaks_brings_nothing_again(site: SchedulerCluster, 
 
 
 @scheduler_scene()
-async def test_no_pod_of_somebody_else_and_no_silence_is_asked_for(site: SchedulerCluster) -> None:
+async def test_watches_ask_only_for_runtime_pods_and_for_bookmarks(site: SchedulerCluster) -> None:
     """A cluster has many Pods without Runtime; and bookmarks save the list after a quiet time."""
     site.start()
     await site.passes(1)

@@ -1,4 +1,4 @@
-"""A part that has come to a standstill fails liveness; an API server that does not answer does not."""
+"""A part that is stuck fails the liveness probe. An API server that does not respond does not fail it."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ async def test_an_outage_is_no_reason_for_a_restart(site: SchedulerCluster) -> N
 
 
 @scheduler_scene()
-async def test_a_watch_that_neither_works_nor_fails_is_one(site: SchedulerCluster) -> None:
+async def test_a_watch_that_hangs_fails_the_liveness_probe(site: SchedulerCluster) -> None:
     async def hangs(call: Call) -> Response | None:
         if target(call).verb == "watch" and target(call).plural == "pods":
             # Below the time limit that the transport should have kept.
@@ -53,7 +53,7 @@ async def test_a_watch_that_neither_works_nor_fails_is_one(site: SchedulerCluste
 
 
 @scheduler_scene()
-async def test_a_request_that_does_not_end_at_its_limit_is_one(
+async def test_a_request_that_outlasts_its_time_limit_fails_the_liveness_probe(
     site: SchedulerCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     served = site.api.request

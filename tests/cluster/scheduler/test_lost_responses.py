@@ -1,4 +1,4 @@
-"""C1: a bind that was applied and not answered holds its room, however long nobody knows."""
+"""A bind that was applied but got no response keeps its capacity for as long as its outcome is unknown."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""C11, D5: many Runs for few slots of a slow server, and many that will never fit."""
+"""Many Runs compete for a few slots on a slow server, and many Runs that never fit do not delay others."""
 
 from __future__ import annotations
 

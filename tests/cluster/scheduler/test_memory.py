@@ -1,4 +1,4 @@
-"""E10: what is kept of large Runs, and that nothing is kept of Runs that are gone."""
+"""The scheduler keeps little of a large Run, and nothing of a Run that is gone."""
 
 from __future__ import annotations
 

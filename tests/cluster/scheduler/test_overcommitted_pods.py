@@ -62,12 +62,12 @@ def crowd(profiles: Profiles, monkeypatch: pytest.MonkeyPatch) -> Followed:
     return followed
 
 
-def test_a_pod_that_advertises_less_than_it_holds_is_told_of_at_once(crowd: Followed) -> None:
+def test_a_pod_that_advertises_less_than_it_holds_is_reported_at_once(crowd: Followed) -> None:
     crowd.see_pod("py-0", 1)
     assert crowd.told == [("py-0", None)]
 
 
-def test_it_is_told_of_once_however_often_it_and_its_runs_are_seen(crowd: Followed) -> None:
+def test_a_pod_is_reported_once_however_often_it_and_its_runs_are_seen(crowd: Followed) -> None:
     crowd.see_pod("py-0", 1)
     crowd.beat()
     crowd.see_run("one", pod="py-0")
@@ -76,7 +76,7 @@ def test_it_is_told_of_once_however_often_it_and_its_runs_are_seen(crowd: Follow
     assert crowd.told == [("py-0", None)]
 
 
-def test_it_is_told_of_again_after_it_had_room(crowd: Followed) -> None:
+def test_a_pod_is_reported_again_after_it_had_enough_capacity(crowd: Followed) -> None:
     crowd.see_pod("py-0", 1)
     crowd.see_pod("py-0", 2)
     crowd.see_pod("py-0", 1)
@@ -107,7 +107,7 @@ def test_a_list_tells_of_pods_that_changed_meanwhile_and_forgets_those_that_are_
     assert crowd.told == [("py-0", None)] * 2
 
 
-def test_a_successor_of_the_same_name_is_told_of_by_itself(crowd: Followed) -> None:
+def test_a_successor_of_the_same_name_is_reported_by_itself(crowd: Followed) -> None:
     crowd.see_pod("py-0", 1)
     crowd.see_pod("py-0", 1, uid="next")
     assert crowd.told == [("py-0", None)]

@@ -1,4 +1,4 @@
-"""C3, C6: objects that went and came again under their names while something was on its way for them."""
+"""An object that is created again under its name is not affected by a write for its predecessor."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""C4, C9, E5, E6: what a list may say, and what it must not make the host believe."""
+"""A list that is outdated or incomplete does not make the scheduler believe something false."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""H5: the text of a waiting Run is what holds now, is not lost, and lies to nobody."""
+"""The `status.message` of a waiting Run gives the current reason, and a lost write of it is repeated."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is kept of a Run does not depend on its past: most that are known were placed here and have ended."""
+"""What the engine keeps of a Run does not depend on the Run's history."""
 
 from __future__ import annotations
 

@@ -66,7 +66,7 @@ def test_the_list_of_one_namespace_says_nothing_of_another(host: Host) -> None:
 
 
 def test_an_older_observation_of_a_run_changes_nothing(host: Host) -> None:
-    """A list or a read of an older state (C9): the Run that was seen running does not queue again."""
+    """A Run that was seen running is not queued again when a list or a read shows an older state."""
     host.pod("py-0", runs=1)
     host.run("r1")
     host.run("r2")

@@ -68,7 +68,7 @@ def test_what_changes_nothing_moves_no_version(runs: ResourceClient) -> None:
     assert watch.pending() == []
 
 
-def test_a_changed_spec_is_a_new_generation_and_changed_metadata_is_none(runs: ResourceClient) -> None:
+def test_a_changed_spec_raises_the_generation_and_changed_metadata_does_not(runs: ResourceClient) -> None:
     first = runs.get("r1")
     second = runs.merge("r1", {"spec": {"ttlSecondsAfterFinished": 5}})
     third = runs.merge("r1", {"metadata": {"labels": {"a": "b"}}})

@@ -1,4 +1,4 @@
-"""The server without a network imports no network, and what it costs stays small."""
+"""The core of the embedded API server imports no network code, and a patch costs little."""
 
 from __future__ import annotations
 

@@ -38,7 +38,7 @@ def test_a_file_of_somebody_else_is_left_alone(tmp_path: Path) -> None:
     assert path.read_text() == "apiVersion: v1\nkind: Config\n"
 
 
-def test_an_empty_file_is_nobodys_loss(tmp_path: Path) -> None:
+def test_an_empty_file_is_overwritten(tmp_path: Path) -> None:
     path = tmp_path / "config"
     path.touch()
     with kubeconfig(path, URL):

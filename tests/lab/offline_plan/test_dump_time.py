@@ -97,5 +97,5 @@ def test_the_time_of_an_object_is_that_of_its_creation_or_of_a_condition() -> No
         {"metadata": {}, "status": {"conditions": [{"lastTransitionTime": None}]}},
     ],
 )
-def test_what_is_no_time_is_none(content: dict[str, Any]) -> None:
+def test_an_invalid_timestamp_is_ignored(content: dict[str, Any]) -> None:
     assert newest(content) is None

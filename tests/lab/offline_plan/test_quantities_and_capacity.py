@@ -243,7 +243,7 @@ class TestTies:
         one = run_object("r", requests={"x": "1", "y": "1", "z": "1"})
         assert plan(*pods, *there, one)["r"]["pod"] == "py-0"
 
-    def test_a_tie_of_thirds_and_ninths_is_one(self, plan: Planned) -> None:
+    def test_equal_loads_in_thirds_and_ninths_are_a_tie(self, plan: Planned) -> None:
         pods = [
             pod_object("py-0", capacity={"runs": "3", "x": "9"}),
             pod_object("py-1", capacity={"runs": "9", "x": "3"}),

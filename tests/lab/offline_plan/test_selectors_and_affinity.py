@@ -144,7 +144,7 @@ class TestSeveralTerms:
         seed = asking("r", {"app": "new"}, required=[term_object({"app": "new"})])
         assert plan(*TWO_PODS, orphan, seed)["r"]["reason"] == "AffinityNotSatisfied"
 
-    def test_targets_of_another_namespace_are_none(self, plan: Planned) -> None:
+    def test_targets_in_another_namespace_do_not_count(self, plan: Planned) -> None:
         stranger = active("t", "py-0", {"app": "a"}, namespace="team-b")
         pods = (*TWO_PODS, pod_object("py-0", namespace="team-b", uid="other"))
         near = asking("r", required=[term_object({"app": "a"})])

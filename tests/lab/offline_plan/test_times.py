@@ -148,7 +148,9 @@ class TestRetryDelays:
     @pytest.mark.parametrize(
         ("backoff", "stopped"), [("5s", "03:04:00Z"), ("1s", "03:04:03Z"), ("4s", "03:03:00Z")]
     )
-    def test_a_delay_that_is_over_is_none(self, plan: Planned, backoff: str, stopped: str) -> None:
+    def test_a_delay_that_is_over_does_not_defer_the_run(
+        self, plan: Planned, backoff: str, stopped: str
+    ) -> None:
         assert plan(pod_object("py-0"), retried(2, backoff, f"2026-01-02T{stopped}"))["r"]["pod"] == "py-0"
 
     @pytest.mark.parametrize("attempt", [0, 1, -3, None, "2", 2.0, True])

@@ -44,7 +44,7 @@ def new_api(clock: Clock | None = None, **arguments: Any) -> ApiServer:
 
 
 class ResourceClient:
-    """The verbs on one resource in one namespace, for short."""
+    """Sends requests for one resource in one namespace to the embedded API server."""
 
     def __init__(self, api: ApiServer, plural: str, group: str | None = None) -> None:
         self.api = api

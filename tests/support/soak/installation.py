@@ -148,7 +148,7 @@ def _run(number: int) -> Object:
 
 
 class SoakInstallation:
-    """All of it, and what outlasts a single fault."""
+    """The servers and schedulers of a soak test, with the state that outlasts a single fault."""
 
     def __init__(
         self, cluster: Cluster, client: Client, namespace: str, ledger: Ledger, members: list[Member]

@@ -82,7 +82,7 @@ def virtual_scheduler(**arguments: Any) -> Scheduler:
 
 
 class SchedulerCluster(VirtualCluster):
-    """One server, one host."""
+    """An API server and one scheduler, in virtual time."""
 
     def __init__(self, profiles: Profiles, **host: Any) -> None:
         super().__init__()

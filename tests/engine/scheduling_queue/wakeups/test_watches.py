@@ -146,7 +146,7 @@ def test_a_hold_follows_the_watched_objects():
     assert held == [["py-0"], [], ["py-1"]]
 
 
-def test_values_are_frozen_and_true_is_not_one():
+def test_values_are_frozen_and_true_differs_from_the_number_1():
     seen = []
     plugin = watching(
         prefilter=lambda watched: seen.append(watched["nodes"]["n0"]), admit=lambda: Reject("NoGpu")

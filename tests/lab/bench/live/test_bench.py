@@ -210,7 +210,7 @@ def test_what_cannot_be_started_is_told_before_anything_is_made(
     assert told == []
 
 
-def test_a_scheduler_that_never_stops_writing_is_told_of(
+def test_a_scheduler_that_never_stops_writing_is_reported(
     bench: Callable[..., Results], settings: BenchSettings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     told: Told = []

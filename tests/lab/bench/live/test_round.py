@@ -147,7 +147,7 @@ def test_each_place_has_all_cohorts_evenly(pods: int, namespaces: int) -> None:
         assert set(counts.values()) == {24 // namespaces // 3}
 
 
-def test_runs_are_numbered_and_without_cohorts_there_is_none() -> None:
+def test_runs_are_numbered_and_have_no_cohort_by_default() -> None:
     site = created(BenchLoad(mode=Mode.BURST, runs=3, pods=1))
     assert site.names == ["run-7-000000", "run-7-000001", "run-7-000002"]
     assert list(site.cohorts.values()) == [Counter({None: 3})]
