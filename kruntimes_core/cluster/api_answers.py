@@ -1,4 +1,4 @@
-"""What an answer proves about a write or a read of a Run, and the log of those that fail.
+"""Judges what a response proves about a write or a read of a Run, and logs the requests that fail.
 
 A status code alone proves little: a mutating webhook may change or undo a patch that gets 200, and a 404 may
 be about a path, or come from a proxy.
@@ -53,7 +53,7 @@ def write_answer(write: Write, response: Response, wall: datetime, decoder: Deco
 
 
 def read_answer(read: Read, response: Response, wall: datetime, decoder: Decoder) -> ReadAnswer:
-    """The Run that was read, or that it does not exist; every other answer is an unknown outcome."""
+    """Return the Run that was read, or that it does not exist. Any other response is an unknown outcome."""
     if response.status == 200:
         run = _run_in(response, read)
         return _NOT_THIS_RUN if run is None else Found(decoder.run(run), status_conditions(run))
@@ -62,7 +62,7 @@ def read_answer(read: Read, response: Response, wall: datetime, decoder: Decoder
 
 
 def _run_in(response: Response, request: Request) -> Mapping[str, object] | None:
-    """The object in an answer, if it is a stored Run with the name that was asked for."""
+    """Return the object in a response if it is a stored Run with the requested name, and None otherwise."""
     try:
         obj = members(read_json(response.body))
     except ValueError:
@@ -112,21 +112,28 @@ class FailureLog:
             lambda: RareWarning(log, clock)
         )
 
-    def note(self, request: Request, kind: str, answer: Refused | OutcomeUnknown) -> None:
-        """Call this after the engine got the answer. kind: `read`, `bind`, and so on."""
-        if self._is_notable(request, answer):
+    def note(self, request: Request, kind: str, result: Refused | OutcomeUnknown) -> None:
+        """Log a failed request if it is worth a warning. Call this after the engine has received the result.
+
+        kind: `read`, `bind`, and so on.
+        """
+        if self._is_notable(request, result):
             what = "read a run" if isinstance(request, Read) else "write the status of a run"
             run = f"{request.namespace}/{request.name}"
-            self._warnings[kind, answer.headline](
-                f"cannot {what}", request=kind, run=run, why=failure_text(answer)
+            self._warnings[kind, result.headline](
+                f"cannot {what}", request=kind, run=run, why=failure_text(result)
             )
 
-    def _is_notable(self, request: Request, answer: Refused | OutcomeUnknown) -> bool:
-        """Races are normal, and the informers report a server that does not answer at all."""
-        if isinstance(answer, OutcomeUnknown):
-            return bool(answer.message)
+    def _is_notable(self, request: Request, result: Refused | OutcomeUnknown) -> bool:
+        """Return whether a failure is worth a warning.
+
+        A lost race is normal unless it repeats, and the informers already report a server that does not
+        respond at all.
+        """
+        if isinstance(result, OutcomeUnknown):
+            return bool(result.message)
         # No runtimed races with a take-back: the Pod is gone.
-        if not answer.may_be_race or (isinstance(request, Write) and request.kind is WriteKind.TAKE_BACK):
-            return bool(answer.status)
+        if not result.may_be_race or (isinstance(request, Write) and request.kind is WriteKind.TAKE_BACK):
+            return bool(result.status)
         entry = self._engine.find(request.namespace, request.name)
         return entry is not None and entry.write_failure is not None and entry.write_failure.repeated

@@ -41,7 +41,8 @@ NOT_SENT = Refused(0)
 """The write never left this process, so it certainly was not applied."""
 
 
-# Ticks between two other calls while Runs are placed. At this pace 20,000 texts are written within 9 minutes.
+# Ticks between two other calls while Runs are placed. At this pace, 20,000 status messages are written within
+# 9 minutes.
 _PACE = SECOND // 40
 # Ticks by which other calls may fall behind that pace while they wait for a moment without requests.
 _MOST_LAG = SECOND
@@ -109,13 +110,13 @@ class ApiDispatcher:
         clock: Clock,
         decoder: Decoder,
         log: Log,
-        answered: Callable[[Request, WriteAnswer | ReadAnswer], None],
+        on_result: Callable[[Request, WriteAnswer | ReadAnswer], None],
         freed: Callable[[], None],
         take_write: Callable[[Write], None] | None = None,
         in_flight: int = 32,
         timeout_seconds: float = 4.0,
     ) -> None:
-        """answered: called after the engine got an answer. freed: called when a request in flight has ended.
+        """on_result: called after the engine got a result. freed: called when a request in flight has ended.
 
         take_write: in a dry run, gets each write instead of the API server, so that only reads are sent.
         in_flight: how many requests to send at a time. timeout_seconds: the limit of each request, here and
@@ -129,7 +130,7 @@ class ApiDispatcher:
         self._clock = clock
         self._decoder = decoder
         self._log = log
-        self._answered = answered
+        self._on_result = on_result
         self._freed = freed
         self._take_write = take_write
         self._most_in_flight = in_flight
@@ -145,12 +146,12 @@ class ApiDispatcher:
         """The tasks of the requests in flight, with the request and when it began."""
 
     def start(self, spawn: Spawn) -> None:
-        """Set `spawn`, which starts the task of a request, and ends the host if the task has a defect."""
+        """Set `spawn`, which starts the task of a request, and ends the scheduler if it has a defect."""
         self._spawn = spawn
 
     @property
     def in_flight(self) -> int:
-        """The number of requests without an answer."""
+        """The number of requests that have no response yet."""
         return len(self._calls)
 
     def wake_at(self, now: int) -> int | None:
@@ -193,7 +194,7 @@ class ApiDispatcher:
         return True
 
     async def settle(self) -> None:
-        """Wait until every request in flight has an answer, or its time limit has ended it."""
+        """Wait until every request in flight has a response or has reached its time limit."""
         while self._calls:
             await asyncio.wait(set(self._calls))
 
@@ -224,8 +225,8 @@ class ApiDispatcher:
         task.add_done_callback(done)
 
     async def _look_up(self, lookup: PodLookup) -> None:
-        answer = await self._lookups.send(lookup)
-        self._engine.looked_up(lookup, answer, self._clock.now())
+        result = await self._lookups.send(lookup)
+        self._engine.looked_up(lookup, result, self._clock.now())
 
     async def _read(self, read: Read) -> None:
         """Read a Run consistently: without a resourceVersion, the API server reads from its store."""
@@ -235,23 +236,23 @@ class ApiDispatcher:
                 Call(method="GET", path=path, timeout_seconds=self._timeout_seconds)
             )
         except TransportError:
-            answer: ReadAnswer = OutcomeUnknown()
+            result: ReadAnswer = OutcomeUnknown()
         else:
-            answer = read_answer(read, response, self._clock.now().wall, self._decoder)
-        self._engine.read(read, answer, self._clock.now())
-        self._note(read, "read", answer)
+            result = read_answer(read, response, self._clock.now().wall, self._decoder)
+        self._engine.read(read, result, self._clock.now())
+        self._note(read, "read", result)
 
     async def _write(self, write: Write) -> None:
         try:
             response = await self._transport.request(self._patch(write))
         except TransportError as error:
-            answer: WriteAnswer = NOT_SENT if isinstance(error, NotSentError) else OutcomeUnknown()
+            result: WriteAnswer = NOT_SENT if isinstance(error, NotSentError) else OutcomeUnknown()
             now = self._clock.now()
         else:
             now = self._clock.now()
-            answer = write_answer(write, response, now.wall, self._decoder)
-        self._written(write, answer, now)
-        self._note(write, write.kind.value, answer)
+            result = write_answer(write, response, now.wall, self._decoder)
+        self._written(write, result, now)
+        self._note(write, write.kind.value, result)
 
     def _patch(self, write: Write) -> Call:
         return Call(
@@ -263,19 +264,19 @@ class ApiDispatcher:
             timeout_seconds=self._timeout_seconds,
         )
 
-    def _written(self, write: Write, answer: WriteAnswer, now: Now) -> None:
-        self._unknown.written(write, answer, now.ticks)
-        self._engine.written(write, answer, now)
+    def _written(self, write: Write, result: WriteAnswer, now: Now) -> None:
+        self._unknown.written(write, result, now.ticks)
+        self._engine.written(write, result, now)
 
-    def _note(self, request: Request, kind: str, answer: WriteAnswer | ReadAnswer) -> None:
-        """Count and log an answer after the engine got it, and call `answered`."""
-        self.outcomes[kind, type(answer).__name__] += 1
-        if isinstance(answer, Refused | OutcomeUnknown):
-            self._failures.note(request, kind, answer)
+    def _note(self, request: Request, kind: str, result: WriteAnswer | ReadAnswer) -> None:
+        """Count and log a result that the engine has received, and call `on_result`."""
+        self.outcomes[kind, type(result).__name__] += 1
+        if isinstance(result, Refused | OutcomeUnknown):
+            self._failures.note(request, kind, result)
         if self._log.speaks(Level.TRACE):
             run = f"{request.namespace}/{request.name}"
-            self._log.trace("answered", request=kind, run=run, answer=answer)
-        self._answered(request, answer)
+            self._log.trace("answered", request=kind, run=run, answer=result)
+        self._on_result(request, result)
 
 
 class _UnknownWrite(NamedTuple):
@@ -301,9 +302,9 @@ class UnknownOutcomes:
         self._left = 0
         """The number of writes that were left when resolved ones were last dropped."""
 
-    def written(self, write: Write, answer: WriteAnswer, now: int) -> None:
-        """Note an answer. Call this before the engine gets the answer. now: in ticks."""
-        if isinstance(answer, OutcomeUnknown):
+    def written(self, write: Write, result: WriteAnswer, now: int) -> None:
+        """Record the result of a write. Call this before the engine receives it. now: in ticks."""
+        if isinstance(result, OutcomeUnknown):
             # Nothing reports that a write is resolved, and `since` may never be called. A search each time
             # the table has doubled bounds its size, at a constant cost for each write.
             if len(self._writes) > 2 * self._left:
@@ -312,7 +313,7 @@ class UnknownOutcomes:
             # applied.
             unknown = _UnknownWrite(write.namespace, write.name, write.uid, write.guard, now)
             self._writes[write.namespace, write.uid] = unknown
-        elif isinstance(answer, Applied):
+        elif isinstance(result, Applied):
             self._writes.pop((write.namespace, write.uid), None)
 
     def since(self, moment: int) -> int:

@@ -1,4 +1,7 @@
-"""The host's two clocks, handed to each part so that tests own the time; time slices; retry backoff."""
+"""The scheduler's two clocks, time slices, and the backoff of retries.
+
+Each part is given the clocks, so that tests can control the time.
+"""
 
 from __future__ import annotations
 
@@ -78,7 +81,7 @@ async def in_short_slices(steps: Pausing[T], clock: Clock) -> T:
 
 
 LONGEST_RETRY_AFTER_SECONDS = 30.0
-"""The longest pause that a server can demand: a wrong header must not stop the host."""
+"""The longest pause that a server can demand: a wrong header must not stop the scheduler."""
 
 
 class RetryBackoff:

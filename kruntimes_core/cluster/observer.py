@@ -1,4 +1,4 @@
-"""What follows a scheduler's work without deciding: the check for oversold Pods, or a dry run's comparer."""
+"""Follows a scheduler's work without deciding: the check for overcommitted Pods, or a dry run's comparer."""
 
 from __future__ import annotations
 
@@ -35,8 +35,8 @@ class Observer:
         """Whether a watch that ended has not shown enough, so that a list is needed."""
         return False
 
-    def answered(self) -> None:
-        """A request was answered, and the engine knows."""
+    def request_ended(self) -> None:
+        """React to a request that has ended. The engine has already received its result."""
 
     def process_next(self) -> bool:
         """Do one thing that is due, while the scheduler is idle; False if nothing is."""

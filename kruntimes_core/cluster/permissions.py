@@ -60,7 +60,7 @@ _UNSEEN = (READ_RUN, WRITE_STATUS)
 _RBAC_MESSAGE = re.compile(r"\bcannot \S+ resource ")
 """How API servers word a 403 of RBAC. A webhook's denial of one object has other words."""
 _NO_VERDICT = (401, 408, 429)
-"""Answers that, like 5xx, say nothing about permissions."""
+"""Status codes that, like 5xx, say nothing about permissions."""
 _REFUSED_TICKS = 300 * SECOND
 """For how long a refusal counts after the last such request. The longest usual backoff is 60 s."""
 
@@ -84,7 +84,7 @@ def required_permission(call: Call) -> tuple[Permission, str]:
 
 
 class MissingPermissions:
-    """The permissions that are refused now, learned from every answer to one scheduler."""
+    """The permissions that are refused now, learned from every response that one scheduler gets."""
 
     def __init__(self, clock: Clock, log: Log) -> None:
         self._clock = clock
@@ -98,7 +98,7 @@ class MissingPermissions:
         self._required = (*REQUIRED, *sorted(watching))
 
     def answered(self, call: Call, response: Response) -> None:
-        """Learn from an answer; it costs one comparison while nothing is missing."""
+        """Update the missing permissions from a response. This costs one comparison while none is missing."""
         if response.status == 403:
             self._refused(call, response)
         elif self._refused_at and response.status < 500 and response.status not in _NO_VERDICT:
@@ -152,7 +152,7 @@ def _place(permission: Permission, namespace: str) -> str:
 
 
 class PermissionTransport:
-    """Passes requests on, and their answers also to `MissingPermissions`. A `Transport`."""
+    """A `Transport` that passes requests on, and shows their responses to `MissingPermissions`."""
 
     def __init__(self, transport: Transport, permissions: MissingPermissions) -> None:
         self._transport = transport

@@ -1,7 +1,7 @@
 """Looks up one Pod by its name, to learn whether Runs are stranded on it.
 
 The request is a list, so the permissions that the watch of Pods needs are enough. It has no label selector,
-and no resourceVersion, so the API server answers with the most recent state.
+and no resourceVersion, so the API server responds with the most recent state.
 """
 
 from __future__ import annotations

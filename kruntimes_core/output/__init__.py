@@ -1,1 +1,1 @@
-"""The forms in which answers are shown."""
+"""The forms in which commands and pages show their results."""

@@ -81,5 +81,5 @@ def _write(text: str, end: str = "\n") -> None:
 
 
 def _encoded(text: str) -> bytes:
-    """UTF-8; half of a surrogate pair, which a plugin's text may hold, is escaped as in JSON."""
+    """Encode as UTF-8. Half of a surrogate pair, which a plugin may return, is escaped as in JSON."""
     return text.encode("utf-8", "backslashreplace")

@@ -93,7 +93,7 @@ def print_note(line: str) -> None:
 def print_notes(lines: Iterable[str]) -> int:
     """Write such lines to standard error. Returns how many there were."""
     count = 0
-    for count, line in enumerate(lines, 1):  # noqa: B007 - the last one is the answer
+    for count, line in enumerate(lines, 1):  # noqa: B007 - only the last count is used
         print_note(line)
     return count
 

@@ -42,12 +42,12 @@ def table(
         _Column(index, texts[0], max(map(width, texts)), colours.get(texts[0], {}))
         for index, texts in enumerate(zip(headings, *cells, strict=True))
     ]
-    room = sys.maxsize if screen.columns is None else screen.columns - len(indent)
-    beside = _fitting(columns, [headings, *cells], room, keep)
+    available = sys.maxsize if screen.columns is None else screen.columns - len(indent)
+    beside = _fitting(columns, [headings, *cells], available, keep)
     below = [column for column in columns if column not in beside]
-    yield from (indent + line for line in _side_by_side(headings, beside, room, screen))
+    yield from (indent + line for line in _side_by_side(headings, beside, available, screen))
     for row in cells:
-        lines = (*_side_by_side(row, beside, room, screen), *_below(row, below, room))
+        lines = (*_side_by_side(row, beside, available, screen), *_below(row, below, available))
         yield from (indent + line for line in lines)
 
 
@@ -64,28 +64,32 @@ def _cell(value: object) -> str:
 
 
 def _fitting(
-    columns: Sequence[_Column], rows: Sequence[Sequence[str]], room: int, keep: Sequence[str]
+    columns: Sequence[_Column], rows: Sequence[Sequence[str]], available: int, keep: Sequence[str]
 ) -> list[_Column]:
-    """The columns that stay side by side. The first one names the row, and always stays."""
+    """Return the columns that stay side by side. The first one identifies the row, and always stays."""
     kept = list(columns)
-    while len(kept) > 1 and not _fits(kept[-1], rows, room - _start_of_last(kept)):
+    while len(kept) > 1 and not _fits(kept[-1], rows, available - _start_of_last(kept)):
         kept.remove(max(kept[1:], key=lambda column: (column.heading not in keep, column.width)))
     return kept
 
 
-def _fits(last: _Column, rows: Sequence[Sequence[str]], room: int) -> bool:
+def _fits(last: _Column, rows: Sequence[Sequence[str]], available: int) -> bool:
     words = (word for row in rows for word in row[last.index].split(" "))
-    return last.width <= room or (room >= _LEAST_COLUMNS and all(width(word) <= room for word in words))
+    return last.width <= available or (
+        available >= _LEAST_COLUMNS and all(width(word) <= available for word in words)
+    )
 
 
 def _start_of_last(columns: Sequence[_Column]) -> int:
     return sum(column.width + len(_GAP) for column in columns[:-1])
 
 
-def _side_by_side(row: Sequence[str], columns: Sequence[_Column], room: int, screen: Screen) -> list[str]:
+def _side_by_side(
+    row: Sequence[str], columns: Sequence[_Column], available: int, screen: Screen
+) -> list[str]:
     start = _start_of_last(columns)
     *cells, last = (row[column.index] for column in columns)
-    first, *more = wrapped(last, room - start)
+    first, *more = wrapped(last, available - start)
     padded = (
         screen.painted(cell, column.colours.get(cell)) + " " * (column.width - width(cell))
         for cell, column in zip([*cells, first], columns, strict=True)
@@ -93,9 +97,11 @@ def _side_by_side(row: Sequence[str], columns: Sequence[_Column], room: int, scr
     return [_GAP.join(padded).rstrip(" "), *(" " * start + line for line in more)]
 
 
-def _below(row: Sequence[str], columns: Sequence[_Column], room: int) -> Iterator[str]:
+def _below(row: Sequence[str], columns: Sequence[_Column], available: int) -> Iterator[str]:
     for column in columns:
         if row[column.index] != NONE:
-            first, *more = wrapped(f"{column.heading.lower()}: {row[column.index]}", room - 2 * len(_BELOW))
+            first, *more = wrapped(
+                f"{column.heading.lower()}: {row[column.index]}", available - 2 * len(_BELOW)
+            )
             yield _BELOW + first
             yield from (2 * _BELOW + line for line in more)

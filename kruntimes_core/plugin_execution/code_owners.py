@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from kruntimes_core.framework.plugin_registry.discovery import DiscoveredPlugin
 
-HOST = "kruntimes_core"
-"""The package of the host itself."""
+CORE_PACKAGE = "kruntimes_core"
+"""The package of the scheduler itself."""
 
 Function = tuple[str, str]
 """A function by its module and its qualified name."""
@@ -36,7 +36,7 @@ class PluginOwners:
         for module, function in stack:
             if named := self._named(module, function):
                 return named
-            if package_of(module) not in sys.stdlib_module_names | {HOST}:
+            if package_of(module) not in sys.stdlib_module_names | {CORE_PACKAGE}:
                 others = f"{module}.{function}"
         return others
 

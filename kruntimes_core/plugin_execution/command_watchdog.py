@@ -23,9 +23,9 @@ running: a busy machine must not make a sound plugin fail.
 
 
 def call_on(thread: PluginThread, action: Callable[[], T], current: CurrentCall, limit_seconds: float) -> T:
-    """Do something on a thread, and return what it returns. current: where the thread notes its calls.
+    """Run an action on a thread, and return its result. current: where the thread records its calls.
 
-    Raises what it raises, and `HangingPluginError` that names the plugin whose call does not return.
+    Raises what the action raises, or `HangingPluginError`, which reports the plugin whose call hangs.
     """
     results: list[T] = []
     # Not a `Queue`: a Ctrl-C between its lock and its condition leaves it inconsistent. The operations of
@@ -82,7 +82,7 @@ def _give_up(thread: PluginThread, current: CurrentCall, limit_seconds: float) -
 class AttendedCalls:
     """Runs all plugin calls of a one-off command, such as `plan`, on the thread that built the plugins.
 
-    The main thread watches the calls. Where one hangs, it names the plugin and ends the command.
+    The main thread watches the calls. If one hangs, it reports the plugin and ends the command.
     """
 
     def __init__(self, current: CurrentCall, *, limit_seconds: float = LIMIT_SECONDS) -> None:
@@ -94,7 +94,7 @@ class AttendedCalls:
     def call(self, action: Callable[[], T]) -> T:
         """Run an action that imports, builds or calls plugins, and return its result.
 
-        Raises what it raises; `InputError` that names the plugin where a call takes too long.
+        Raises what the action raises, or an `InputError` that reports the plugin whose call takes too long.
         """
         return call_on(self._thread, action, self._current, self._limit)
 

@@ -1,4 +1,4 @@
-"""Names the plugin and the hook whose call hangs or has failed, by the stack of its thread."""
+"""Finds the plugin and the hook whose call hangs or has failed, from the stack of its thread."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def overdue(thread: PluginThread, current: CurrentCall, limit_seconds: float) ->
 
 
 def whereabouts(thread: PluginThread, current: CurrentCall, problem: str) -> PluginError:
-    """An error that names the plugin and the hook that the thread is in now."""
+    """Return an error that reports the plugin and the hook that the thread is in now."""
     loading = current.loading
     if loading is not None:
         return PluginError(loading.plugin, loading.origin, loading.step, problem)
@@ -30,7 +30,7 @@ def whereabouts(thread: PluginThread, current: CurrentCall, problem: str) -> Plu
 
 
 def failure(culprit: Culprit | None, problem: str) -> PluginError:
-    """The error that names the culprit; the host itself if it was in no plugin's code."""
+    """Return the error that blames the culprit, or the scheduler itself if no plugin's code was running."""
     if culprit is None:
         return PluginError("PluginWorker", f"kruntimes-core {__version__}", "plan", problem)
     return culprit[0].error(culprit[1], problem)

@@ -16,7 +16,7 @@ from types import FrameType
 from typing import Any, NoReturn, TextIO
 
 from kruntimes_core.output.screen import Terminal
-from kruntimes_core.plugin_execution.code_owners import HOST, function_of, package_of
+from kruntimes_core.plugin_execution.code_owners import CORE_PACKAGE, function_of, package_of
 from kruntimes_core.plugin_execution.thread import lift_time_limit
 
 _INPUT, _OUTPUT = 0, 1
@@ -32,7 +32,7 @@ class Breakpoints:
         self._skipped: set[str] = set()
 
     def stop(self, frame: FrameType) -> None:
-        """Stop in a frame. Without a terminal, go on: a forgotten breakpoint must not hold up Runs."""
+        """Stop in a frame. Without a terminal, go on: a forgotten breakpoint must not delay Runs."""
         place = f"{frame.f_code.co_filename}:{frame.f_lineno}"
         if self._debugger is not None:
             self._debugger.enter(frame)
@@ -53,10 +53,10 @@ class PluginDebugger(pdb.Pdb):
         self._quit = False
         self._prompt = Lock()
         self._stopped: Thread | None = None
-        """The thread that holds the prompt. Those of other profiles wait for it at their breakpoints."""
+        """The thread that has the prompt. Those of other profiles wait for it at their breakpoints."""
 
     def enter(self, frame: FrameType) -> None:
-        """Stop at the next line of a frame, here or in the debugger that PYTHONBREAKPOINT names."""
+        """Stop at the next line of a frame, here or in the debugger that PYTHONBREAKPOINT specifies."""
         if self._quit:
             raise KeyboardInterrupt
         if os.environ.get("PYTHONBREAKPOINT", "") in ("", "pdb.set_trace"):
@@ -68,7 +68,7 @@ class PluginDebugger(pdb.Pdb):
             sys.__breakpointhook__()
 
     def interaction(self, frame: FrameType | None, traceback: Any) -> None:
-        """Show the prompt. Stepping out of the plugin into the host resumes the command."""
+        """Show the prompt. Stepping out of the plugin into the scheduler resumes the command."""
         if not _in_plugin(frame):
             self.set_continue()
             return
@@ -119,7 +119,7 @@ def _end_command() -> NoReturn:
 
 def _in_plugin(innermost: FrameType | None) -> bool:
     packages = {package_of(function_of(frame)[0]) for frame, _ in traceback.walk_stack(innermost)}
-    return bool(packages - sys.stdlib_module_names - {HOST})
+    return bool(packages - sys.stdlib_module_names - {CORE_PACKAGE})
 
 
 def _terminal_streams() -> tuple[TextIO, TextIO] | None:

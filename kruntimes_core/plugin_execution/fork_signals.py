@@ -1,4 +1,4 @@
-"""Keeps the signals of a plugin's fork, such as a worker of `multiprocessing`, apart from the host's.
+"""Keeps the signals of a plugin's fork, such as a worker of `multiprocessing`, away from the scheduler.
 
 A fork inherits the handlers of the event loop, and the descriptor by which they wake the loop. So SIGTERM for
 a worker, which every `with Pool()` sends, would stop the scheduler and leave the worker running.
@@ -15,7 +15,7 @@ class ForkSignals:
     """Gives each fork of this process the signal handlers that Python starts with."""
 
     def __init__(self) -> None:
-        self._in_host = True
+        self._in_scheduler = True
         self._thread = threading.local()
 
     def install(self) -> None:
@@ -30,8 +30,8 @@ class ForkSignals:
         signal.pthread_sigmask(signal.SIG_SETMASK, self._thread.mask)
 
     def _reset(self) -> None:
-        if self._in_host:  # the fork of a fork inherits the plugin's own handlers
-            self._in_host = False
+        if self._in_scheduler:  # the fork of a fork inherits the plugin's own handlers
+            self._in_scheduler = False
             signal.set_wakeup_fd(-1)
             for number in _HANDLED:
                 usual = signal.default_int_handler if number == signal.SIGINT else signal.SIG_DFL

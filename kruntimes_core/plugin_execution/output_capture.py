@@ -24,7 +24,7 @@ from kruntimes_core.output.text import printable
 from kruntimes_core.plugin_execution.code_owners import PluginOwners, function_of
 
 _PLUGINS_DESCRIPTOR = 1
-"""`start` leads it to standard error, and the host never writes to it."""
+"""`start` redirects it to standard error, and the scheduler never writes to it."""
 _LONGEST_LINE = 8_192
 """How many characters are buffered for a line without a newline."""
 
@@ -134,7 +134,7 @@ class PrintedLines(io.TextIOBase, TextIO):
         self.flush()
 
     def after_fork(self) -> None:
-        """Forget the parent's unfinished line, and a lock that one of its threads may hold."""
+        """Forget the parent's unfinished line, and a lock that one of its threads may have acquired."""
         self._lock, self._begun = threading.RLock(), ""
 
     def reconfigure(self, **_: object) -> None:
@@ -156,7 +156,7 @@ class PrintedLines(io.TextIOBase, TextIO):
 
     def flush(self) -> None:
         """Report an unfinished line."""
-        if sys.is_finalizing():  # Python has stopped the other threads, with whatever locks they held
+        if sys.is_finalizing():  # Python has stopped the other threads, with whatever locks they had
             return
         with self._lock:
             line, self._begun = self._begun, ""

@@ -1,4 +1,4 @@
-"""The end of the process: what plugins left running gets a few seconds, and is named if it does not end then.
+"""Ends the process. What plugins left running gets a few seconds, and is reported if it does not end.
 
 When a process ends, Python waits for non-daemon threads, for pools, for the processes of `multiprocessing`
 and for the handlers of `atexit`, all without a time limit.
@@ -11,7 +11,6 @@ the process, which changes the exit code.
 
 from __future__ import annotations
 
-import ctypes
 import faulthandler
 import math
 import os
@@ -26,7 +25,14 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any
 
 from kruntimes_core.output.text import printable
-from kruntimes_core.plugin_execution.code_owners import HOST, Function, PluginOwners, function_of, package_of
+from kruntimes_core.plugin_execution.code_owners import (
+    CORE_PACKAGE,
+    Function,
+    PluginOwners,
+    function_of,
+    package_of,
+)
+from kruntimes_core.plugin_execution.exit_timer import ExitTimer
 from kruntimes_core.plugin_execution.gc_pause import current_frames
 
 if TYPE_CHECKING:
@@ -41,7 +47,6 @@ _TELL_SECONDS = 1.0
 """The time limit for reporting the leftovers, because standard error may block."""
 LAST_RESORT_SECONDS = 15
 """After this time the process ends in any case. Longer than Python needs to free the largest plan."""
-_SIGEV_THREAD = 2
 _POOLS = ("concurrent.futures.process.", "concurrent.futures.thread.")
 _LOOP = ("asyncio.base_events", "BaseEventLoop.run_forever")
 
@@ -58,7 +63,7 @@ class ProcessEnd:
     def __init__(self) -> None:
         self._code = 0
         self._deadline: float | None = None
-        self._timer: _ExitTimer | None = None
+        self._timer: ExitTimer | None = None
         self._looked = threading.Event()
         self._told = threading.Event()
 
@@ -83,7 +88,7 @@ class ProcessEnd:
             self._timer.cancel()
             self._timer = None
         try:
-            self._timer = _ExitTimer(seconds, self._code)
+            self._timer = ExitTimer(seconds, self._code)
         except OSError:
             signal.signal(signal.SIGALRM, signal.SIG_DFL)
             signal.alarm(seconds)
@@ -105,44 +110,6 @@ class ProcessEnd:
         for process in _processes():
             process.kill()
         os._exit(self._code)
-
-
-class _TimerEvent(ctypes.Structure):
-    """Linux's `struct sigevent`. Its size is 64 bytes, and the fields that are not named here stay zero."""
-
-    _fields_ = (
-        ("argument", ctypes.c_int),
-        ("rest_of_argument", ctypes.c_byte * (ctypes.sizeof(ctypes.c_void_p) - ctypes.sizeof(ctypes.c_int))),
-        ("signal", ctypes.c_int),
-        ("notify", ctypes.c_int),
-        ("function", ctypes.c_void_p),
-        ("rest", ctypes.c_byte * 48),
-    )
-
-
-class _ExitTimer:
-    """Has the C library call `_exit(code)` on a thread of its own, which does not need the interpreter."""
-
-    def __init__(self, seconds: int, code: int) -> None:
-        """Start the timer. Raises `OSError` if the system has no such timer."""
-        if sys.platform != "linux":
-            raise OSError("only Linux has this timer")
-        libc = ctypes.CDLL(None)
-        # Before glibc 2.34, the timers were in a separate library.
-        self._library = libc if hasattr(libc, "timer_create") else ctypes.CDLL("librt.so.1")
-        self._id = ctypes.c_void_p()
-        leave = ctypes.cast(libc["_exit"], ctypes.c_void_p)
-        event = _TimerEvent(argument=code, notify=_SIGEV_THREAD, function=leave)
-        # A `struct itimerspec`: seconds and nanoseconds of the interval, then of the first expiry.
-        once = (ctypes.c_long * 4)(0, 0, seconds, 0)
-        if self._library.timer_create(
-            time.CLOCK_MONOTONIC, ctypes.byref(event), ctypes.byref(self._id)
-        ) or self._library.timer_settime(self._id, 0, once, None):
-            raise OSError("the timer cannot be started")
-
-    def cancel(self) -> None:
-        """Stop the timer."""
-        self._library.timer_delete(self._id)
 
 
 def _note(left: Sequence[str]) -> None:
@@ -167,7 +134,7 @@ def left_running() -> list[str]:
     handler = owners.place(doing)
     if handler is None and doing and not left:
         handler = ".".join(doing[0])
-    if handler is not None and not any(package_of(module) == HOST for module, _ in doing):
+    if handler is not None and not any(package_of(module) == CORE_PACKAGE for module, _ in doing):
         left.append(f"the exit handler {handler}")
     return left
 

@@ -25,7 +25,7 @@ class SlowCalls:
         """When a call was last slow, by the loop's clock, for each (plugin, hook, profile)."""
 
     def note(self, where: PluginError, profile: str) -> None:
-        """A call for this profile is slow. where: names the plugin and the hook that it is in now."""
+        """Record that a call for this profile is slow. where: the plugin and the hook that it is in now."""
         key = (where.plugin, where.hook, profile)
         if key not in self.recent():
             self._log.warning(

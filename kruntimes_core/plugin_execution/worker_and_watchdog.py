@@ -71,7 +71,7 @@ class Block:
     profile: Profile
     """The profile for which the call was made; for `queue_key`, that of the Run."""
     error: PluginError
-    """Names the plugin and its hook."""
+    """Reports the plugin and its hook."""
     since: float
     """When the call was abandoned, by the loop's clock."""
     holds_profile: bool
@@ -96,7 +96,7 @@ class PluginWorker(Protocol):
 
     @property
     def in_debugger(self) -> bool:
-        """Whether a debugger holds a call, so that a stop need not wait for it."""
+        """Whether a call is paused in a debugger, so that a stop need not wait for it."""
 
     @property
     def stuck(self) -> Mapping[str, int]:
@@ -194,7 +194,7 @@ class ThreadPluginWorker:
         """Build the profiles of a configuration, each on the thread that will call its plugins.
 
         Returns when they are built. May be called on any thread, for one configuration at a time. Raises the
-        errors of `build_profiles`, and an `InputError` that names a plugin whose import or constructor does
+        errors of `build_profiles`, and an `InputError` that reports a plugin whose import or constructor does
         not return.
         """
         threads: list[tuple[Profile, ProfileThread]] = []
@@ -229,7 +229,7 @@ class ThreadPluginWorker:
     def submit(self, work: PluginWork, done: Done) -> None:
         """Execute work on the profile's thread, unless the profile is blocked."""
         block = self._block_for(work)
-        if isinstance(work, UnreserveWork) and self._held_back(profile_of(work)):
+        if isinstance(work, UnreserveWork) and self._must_wait(profile_of(work)):
             self._deferred.add(work, done)
         elif block is None:
             self._start(work, done)
@@ -256,7 +256,7 @@ class ThreadPluginWorker:
         blocks = self._abandoned.values()
         return next((one for one in blocks if one.holds_profile and one.profile is profile), None)
 
-    def _held_back(self, profile: Profile) -> bool:
+    def _must_wait(self, profile: Profile) -> bool:
         """Whether an `unreserve` for the profile has to wait."""
         return profile in self._unbuilt or self._profile_block(profile) is not None
 
@@ -346,7 +346,7 @@ class ThreadPluginWorker:
             hook=error.hook,
             profile=profile.name,
         )
-        self._deferred.sort(self._held_back)
+        self._deferred.sort(self._must_wait)
         self._finish(call, failed(call.work, error))
 
     def _finish(self, call: PluginCall, result: WorkResult) -> None:
@@ -386,7 +386,7 @@ class ThreadPluginWorker:
             block = self._abandoned.pop(thread)
             plugin, name = block.error.plugin, block.profile.name
             self._log.info("an abandoned call returned", plugin=plugin, profile=name)
-            self._deferred.sort(self._held_back)
+            self._deferred.sort(self._must_wait)
             self._resume_soon()
 
     def _escaped(self, error: BaseException | None, work: PluginWork) -> PluginError:
@@ -407,11 +407,11 @@ class ThreadPluginWorker:
             self._unbuilt.add(profile)
             self._log.warning("plugins could not be built: unreserve is called later", profile=profile.name)
             asyncio.get_running_loop().call_later(self._limit, self._try_to_build_again, profile)
-        self._deferred.sort(self._held_back)
+        self._deferred.sort(self._must_wait)
 
     def _try_to_build_again(self, profile: Profile) -> None:
         self._unbuilt.discard(profile)
-        self._deferred.sort(self._held_back)
+        self._deferred.sort(self._must_wait)
         self._resume_soon()
 
     def _resume_soon(self) -> None:
@@ -429,7 +429,10 @@ class ThreadPluginWorker:
 
 
 def _made_for(work: PluginWork) -> Profile:
-    """The profile that answers for work: a Run of any profile may be what makes `queue_key` hang."""
+    """Return the profile that is blamed if the work hangs.
+
+    For `queue_key` it is the Run's profile, because a Run of any profile may be what makes that hook hang.
+    """
     return work.profile if isinstance(work, QueueKeyWork) else profile_of(work)
 
 
@@ -482,9 +485,9 @@ class DeferredUnreserves:
             self.due.remove(profile)
         return first
 
-    def sort(self, held_back: Callable[[Profile], bool]) -> None:
-        """Find out which unreserves are due. held_back: whether those of a profile have to wait."""
-        self.due = [profile for profile in self._kept if not held_back(profile)]
+    def sort(self, must_wait: Callable[[Profile], bool]) -> None:
+        """Find out which unreserves are due. must_wait: returns whether those of a profile have to wait."""
+        self.due = [profile for profile in self._kept if not must_wait(profile)]
 
 
 # Threads and calls

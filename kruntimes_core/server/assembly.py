@@ -165,26 +165,32 @@ async def _serve(
 ) -> None:
     options = arguments.options
     log_loop_problems(asyncio.get_running_loop(), log, clock)
-    async with scheduler_of(arguments, connection, clock, log) as host:
+    async with scheduler_of(arguments, connection, clock, log) as scheduler:
         build = arguments.plugin_worker.build
         reloading = Reloading(
-            host.reload, options.config, arguments.configuration, registry, arguments.profiles, build, log
+            scheduler.reload,
+            options.config,
+            arguments.configuration,
+            registry,
+            arguments.profiles,
+            build,
+            log,
         )
         DumpFiles(
-            lambda: dump_chunks(host, clock, *reloading.in_force[:2]), arguments.environment, log
+            lambda: dump_chunks(scheduler, clock, *reloading.in_force[:2]), arguments.environment, log
         ).on_signal()
-        host.metrics.register_process()
-        endpoints = endpoints_of(host, clock, lambda: reloading.in_force, log)
+        scheduler.metrics.register_process()
+        endpoints = endpoints_of(scheduler, clock, lambda: reloading.in_force, log)
         try:
             await endpoints.open(*addresses)
             reloading.on_hangup()
             _say_started(options, connection, endpoints, log)
-            await _run(host, log)
+            await _run(scheduler, log)
         finally:
             await endpoints.close()
         log.info("stopped")
-    if host.comparer is not None:
-        console.show_report(dry_run_report(host.comparer, clock))
+    if scheduler.comparer is not None:
+        console.show_report(dry_run_report(scheduler.comparer, clock))
 
 
 def _say_started(options: SchedulerOptions, connection: Connection, endpoints: Endpoints, log: Log) -> None:
@@ -199,15 +205,15 @@ def _say_started(options: SchedulerOptions, connection: Connection, endpoints: E
         log.info("listening", endpoint=what, address=ListenAddress(name, port, what))
 
 
-async def _run(host: Scheduler, log: Log) -> None:
+async def _run(scheduler: Scheduler, log: Log) -> None:
     def stop(number: signal.Signals) -> None:
         log.info("stopping", signal=number.name)
-        host.stop()
+        scheduler.stop()
 
     stop_on_signals(stop, signal.SIGTERM, signal.SIGINT)
-    freezing = asyncio.create_task(freeze_regularly(lambda: host.deciding))
+    freezing = asyncio.create_task(freeze_regularly(lambda: scheduler.deciding))
     try:
-        await host.run()
+        await scheduler.run()
     except BaseExceptionGroup as group:
         raise _first(group) from group
     finally:
@@ -215,7 +221,7 @@ async def _run(host: Scheduler, log: Log) -> None:
 
 
 def _first(error: BaseException) -> BaseException:
-    """The defect that ended the host; the other exceptions in the group are its consequences."""
+    """Return the defect that ended the scheduler. The other exceptions are its consequences."""
     while isinstance(error, BaseExceptionGroup):
         error = error.exceptions[0]
     return error

@@ -22,19 +22,19 @@ _CHUNK_CHARACTERS = 32_768
 
 
 async def dump_chunks(
-    host: Scheduler, clock: Clock, configuration: Configuration, registry: PluginRegistry
+    scheduler: Scheduler, clock: Clock, configuration: Configuration, registry: PluginRegistry
 ) -> AsyncGenerator[str, None]:
     """The state of one moment as JSON. A thread renders each chunk when it is asked for."""
-    profiles = host.engine.profiles
+    profiles = scheduler.engine.profiles
     about = {
         "version": __version__,
-        "synced": host.engine.synced,
-        "deciding": host.deciding,
-        "sizes": host.engine.sizes,
+        "synced": scheduler.engine.synced,
+        "deciding": scheduler.deciding,
+        "sizes": scheduler.engine.sizes,
         "plugins": {one.name: [plugin_document(plugin) for plugin in one.plugins] for one in profiles.all},
         "configuration": effective_document(configuration, registry),
     }
-    pieces = host.engine.dump(clock.now()).json_pieces(about)
+    pieces = scheduler.engine.dump(clock.now()).json_pieces(about)
     while chunk := await asyncio.to_thread(_next_chunk, pieces):
         yield chunk
 
@@ -52,7 +52,7 @@ class DumpFiles:
     def __init__(
         self, chunks: Callable[[], AsyncGenerator[str, None]], environment: Mapping[str, str], log: Log
     ) -> None:
-        """environment: its TMPDIR names the folder."""
+        """environment: its TMPDIR specifies the folder."""
         self._chunks = chunks
         self._folder = environment.get("TMPDIR") or "/tmp"  # noqa: S108 - for mkstemp
         self._log = log

@@ -1,4 +1,7 @@
-"""The routes and pages of the debug address, which name Runs and namespaces; the report of a dry run."""
+"""The routes and pages of the debug address, and the report of a dry run.
+
+These pages show the names of Runs and namespaces.
+"""
 
 from __future__ import annotations
 
@@ -43,48 +46,50 @@ InForce = Callable[[], tuple[Configuration, PluginRegistry, Profiles]]
 _TextPage = Callable[[Mapping[str, str]], tuple[str, str]]
 
 
-def endpoints_of(host: Scheduler, clock: Clock, in_force: InForce, log: Log) -> Endpoints:
+def endpoints_of(scheduler: Scheduler, clock: Clock, in_force: InForce, log: Log) -> Endpoints:
     """The probes, metrics and debug pages of a scheduler, not yet listening."""
     return Endpoints(
-        alive=host.alive,
-        ready=host.ready,
-        metrics=host.scrape,
+        alive=scheduler.alive,
+        ready=scheduler.ready,
+        metrics=scheduler.scrape,
         problems=RequestProblems(log, clock),
-        debug=debug_pages(host, clock, in_force),
-        counts={REPORT_PATH: report_page(host.comparer, clock, names=False)} if host.comparer else None,
+        debug=debug_pages(scheduler, clock, in_force),
+        counts={REPORT_PATH: report_page(scheduler.comparer, clock, names=False)}
+        if scheduler.comparer
+        else None,
     )
 
 
-def debug_pages(host: Scheduler, clock: Clock, in_force: InForce) -> dict[str, Page]:
+def debug_pages(scheduler: Scheduler, clock: Clock, in_force: InForce) -> dict[str, Page]:
     """The debug pages by path, for `kruntimes scheduler` and `kruntimes dev`."""
     pages: dict[str, Page] = {
-        "/queue": queue_page(host, clock),
-        "/answer": answer_page(host),
+        "/queue": queue_page(scheduler, clock),
+        "/answer": answer_page(scheduler),
         **decider_pages(in_force),
-        **LivePage(host, clock).pages(),
-        "/dump": lambda _: (dump_chunks(host, clock, *in_force()[:2]), "application/json"),
-        "/cache-comparison": lambda _: _cache_comparison(host),
+        **LivePage(scheduler, clock).pages(),
+        "/dump": lambda _: (dump_chunks(scheduler, clock, *in_force()[:2]), "application/json"),
+        "/cache-comparison": lambda _: _cache_comparison(scheduler),
     }
-    if host.comparer is not None:
-        pages[REPORT_PATH] = report_page(host.comparer, clock)
+    if scheduler.comparer is not None:
+        pages[REPORT_PATH] = report_page(scheduler.comparer, clock)
     return pages
 
 
-def queue_page(host: Scheduler, clock: Clock) -> Page:
+def queue_page(scheduler: Scheduler, clock: Clock) -> Page:
     """The queue document. `?namespace=` for one namespace; `?runs=N` lists the first N Runs."""
 
     async def page(query: Mapping[str, str]) -> tuple[str, str]:
         namespace, runs = query.get("namespace") or None, query.get("runs", "0")
         if not re.fullmatch(r"[0-9]{1,9}", runs):
             raise PageError(400, f"runs={quoted(runs)} is not a number of Runs: write one such as 100")
-        if namespace and host.namespaces and namespace not in host.namespaces:
+        if namespace and scheduler.namespaces and namespace not in scheduler.namespaces:
             raise PageError(404, f"this scheduler does not watch the namespace {quoted(namespace)}")
-        if not host.deciding:
+        if not scheduler.deciding:
             raise PageError(503, "this scheduler is not deciding: ask the leader")
-        await host.missing_pods.refresh(await host.read_pending_groups(namespace) or ())
-        groups, listed = await _queue(host, clock, namespace, int(runs))
-        missing, now = host.missing_pods.latest(groups), clock.now().wall
-        standings = await host.read_standings(namespace)
+        await scheduler.missing_pods.refresh(await scheduler.read_pending_groups(namespace) or ())
+        groups, listed = await _queue(scheduler, clock, namespace, int(runs))
+        missing, now = scheduler.missing_pods.latest(groups), clock.now().wall
+        standings = await scheduler.read_standings(namespace)
         return await asyncio.to_thread(
             lambda: json_page(queue_document(groups, now, listed, "host", missing, standings))
         )
@@ -93,47 +98,47 @@ def queue_page(host: Scheduler, clock: Clock) -> Page:
 
 
 async def _queue(
-    host: Scheduler, clock: Clock, namespace: str | None, runs: int
+    scheduler: Scheduler, clock: Clock, namespace: str | None, runs: int
 ) -> tuple[list[PendingGroup], list[ListedRun]]:
-    """The groups and their first Runs. The Runs are sorted in time slices, between placements."""
+    """Return the rows of the queue and their first Runs, sorted in time slices between placements."""
     if not runs:
-        return await host.read_pending_groups(namespace) or [], []
-    listing = await in_short_slices(host.engine.pending.listing_in_steps(clock.now(), namespace), clock)
+        return await scheduler.read_pending_groups(namespace) or [], []
+    listing = await in_short_slices(scheduler.engine.pending.listing_in_steps(clock.now(), namespace), clock)
     await in_short_slices(listing.find_first(runs), clock)
     return listing.groups, listing.runs
 
 
-def answer_page(host: Scheduler) -> Page:
+def answer_page(scheduler: Scheduler) -> Page:
     """The answer document for the Run `?namespace=&run=`, with the options of `kruntimes why`."""
 
     async def page(query: Mapping[str, str]) -> tuple[str, str]:
         namespace, name = query.get("namespace"), query.get("run")
         if not namespace or not name:
             raise PageError(400, "name a Run: /answer?namespace=NAME&run=NAME")
-        if not host.deciding:
+        if not scheduler.deciding:
             raise PageError(503, "this scheduler is not deciding: it is starting, or it is a standby")
         options = QuestionOptions.of_query(query).parsed()
         if (changes := len(options.what_if.changes)) > _MOST_CHANGES:
             raise PageError(
                 400, f"{changes} changes are too many: give at most {_MOST_CHANGES}, or use --live"
             )
-        answer = await host.answers.answer(namespace, name, options)
+        answer = await scheduler.answers.answer(namespace, name, options)
         if answer is None:
             raise PageError(
                 404, f"the scheduler knows no Run {quoted(name)} in the namespace {quoted(namespace)}"
             )
-        if changes and not answer["whatIf"]:  # the last decision is no answer to a what-if
+        if changes and not answer["whatIf"]:  # the last decision says nothing about a what-if
             raise PageError(503, f"in the scheduler, {answer['help']['notes'][0]}")
-        if host.comparer is not None:
+        if scheduler.comparer is not None:
             answer["basis"]["notes"].append("this scheduler is a dry run: another one binds the Runs")
         return await asyncio.to_thread(json_page, answer)
 
     return page
 
 
-async def _cache_comparison(host: Scheduler) -> tuple[str, str]:
+async def _cache_comparison(scheduler: Scheduler) -> tuple[str, str]:
     try:
-        return json_page(await host.cache_comparer.compare())
+        return json_page(await scheduler.cache_comparer.compare())
     except ApiFailure as failure:
         raise PageError(503, str(failure)) from failure
 

@@ -21,13 +21,13 @@ from kruntimes_core.model.messages import InputError
 
 _AT_ONCE = frozenset({"plugins", "profiles", "allow_no_capacity_filter"})
 """The fields that a reload applies; all others need a restart."""
-_HOST = "kruntimes-core"
+_CORE = "kruntimes-core"
 _PAUSE_SECONDS = 0.1
 """Between two readings of the file, which must be equal."""
 
 
 class Reloading:
-    """Reads on a thread beside the loop, so that a plugin that hangs while it is built holds up no Run.
+    """Reads on a thread beside the loop, so that a plugin that hangs while it is built delays no Run.
 
     A hanging constructor is reported after the time limit of a hook, and the last good configuration stays.
     """
@@ -54,7 +54,7 @@ class Reloading:
         self._started_with = started_with
         self._log = log
         self._reading = False
-        self._host_version = registry.version_of(_HOST)
+        self._core_version = registry.version_of(_CORE)
 
     def on_hangup(self) -> None:
         """Reload at each SIGHUP; but a process with a terminal gets one when that closes, and ends."""
@@ -114,9 +114,9 @@ class Reloading:
 
     def _changed_packages(self, registry: PluginRegistry) -> str | None:
         """Packages whose version on disk differs from the loaded one: `acme-plugin 1.0 -> 1.1`."""
-        changed, host = dict(registry.changed), registry.version_of(_HOST)
-        if host != self._host_version:
-            changed[_HOST] = f"{self._host_version} -> {host}"
+        changed, core_version = dict(registry.changed), registry.version_of(_CORE)
+        if core_version != self._core_version:
+            changed[_CORE] = f"{self._core_version} -> {core_version}"
         return ", ".join(f"{package} {change}" for package, change in sorted(changed.items())) or None
 
     def _use(

@@ -74,7 +74,7 @@ async def output_of(
     """Run a login program in `folder`, and return its standard output. Raises `InputError`.
 
     interactive: it gets standard input. Its standard error goes to the terminal; without one, errors quote
-    its beginning. They never quote standard output, which holds secrets.
+    its beginning. They never quote standard output, which contains secrets.
     """
     shown = os.isatty(_ERRORS)
     with ExitStack() as stack:

@@ -31,9 +31,10 @@ _PAUSE_SECONDS = 0.5
 PATIENCE_SECONDS = 5.0
 """How long `try_connection` waits for a server that is still starting."""
 _NO_API_SERVER = (400, 404)
-"""No API server answers GET /version with these; a TLS port that is addressed without TLS does."""
+"""No API server responds to GET /version with these codes, but a TLS port that is addressed without TLS does.
+"""
 _QUOTED = 80
-"""How many bytes of an unexpected answer to quote in an error."""
+"""How many bytes of an unexpected response to quote in an error."""
 
 
 class Credentials(Protocol):
@@ -67,15 +68,15 @@ class Connection:
     namespace: str | None = None
     """The namespace of the Pod or of the context."""
     debug_address: str | None = None
-    """`HOST:PORT` of the scheduler's debug pages, if the context names them."""
+    """`HOST:PORT` of the scheduler's debug pages, if the context specifies it."""
 
 
 async def connect(
     kubeconfig: str | None, context: str | None, environment: Mapping[str, str], clock: Clock
 ) -> Connection:
-    """The connection of the named kubeconfig or context, else of the Pod, else of ~/.kube/config.
+    """Return the connection of the given kubeconfig or context, else of the Pod, else of ~/.kube/config.
 
-    As in controller-runtime, $KUBECONFIG names a kubeconfig too. Raises `InputError`.
+    As in controller-runtime, $KUBECONFIG also counts as a given kubeconfig. Raises `InputError`.
     """
     if (
         kubeconfig is None
@@ -165,17 +166,17 @@ async def try_connection(
         raise InputError(f"{where} does not accept the credentials: log in again, or choose another context")
     if response.status in _NO_API_SERVER or (response.status < 400 and not _is_version(response)):
         said = " ".join(response.body[:_QUOTED].decode(errors="replace").split())
-        answer = f"{response.status}: {said}" if said else f"{response.status}"
-        raise InputError(f"{where} does not answer like an API server ({answer}): name the right server")
+        received = f"{response.status}: {said}" if said else f"{response.status}"
+        raise InputError(f"{where} does not answer like an API server ({received}): name the right server")
 
 
 def _is_version(response: Response) -> bool:
     """Whether a response is that of an API server: an object with its version."""
     try:
-        answer = pydantic_core.from_json(response.body)
+        received = pydantic_core.from_json(response.body)
     except ValueError:
         return False
-    return response.status == 200 and isinstance(answer, dict) and "major" in answer
+    return response.status == 200 and isinstance(received, dict) and "major" in received
 
 
 async def _version_response(

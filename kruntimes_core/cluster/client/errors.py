@@ -40,7 +40,7 @@ class Status:
 
 
 def status_of(response: Response, wall: datetime) -> Status:
-    """The refusal in an answer. wall: now, for a Retry-After that is a date."""
+    """Return the refusal in a response. wall: the current time, for a Retry-After that is a date."""
     seconds = retry_after(response.headers.get("retry-after"), wall)
     try:
         body = read_json(response.body)
@@ -118,7 +118,7 @@ class FailureKind(Enum):
     UNAUTHORIZED = "unauthorized"
     """The credentials are not accepted."""
     OUTDATED = "outdated"
-    """The answer is older than what was seen before."""
+    """The response is older than what was seen before."""
     UNAVAILABLE = "unavailable"
     """Anything else: try again."""
 
@@ -191,12 +191,15 @@ def forbidden(verb: str, resource: str) -> ApiFailure:
 
 
 def unavailable(verb: str, resource: str, problem: object) -> ApiFailure:
-    """The failure where no answer came, or where it cannot be read."""
+    """Return the failure for a request whose response did not arrive or cannot be read."""
     return ApiFailure(FailureKind.UNAVAILABLE, verb, resource, str(problem))
 
 
 def outdated(verb: str, resource: str) -> ApiFailure:
-    """The failure for an outdated answer. The text omits versions, so it stays the same across retries."""
+    """Return the failure for an outdated response.
+
+    Its message omits the versions, so that it stays the same across retries.
+    """
     why = "the API server returned outdated data"
     advice = "restart the scheduler if the cluster was restored from a backup"
     return ApiFailure(FailureKind.OUTDATED, verb, resource, f"{why}: {advice}")

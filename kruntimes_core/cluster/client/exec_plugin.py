@@ -92,9 +92,9 @@ def _document(output: bytes) -> Any:
 
 
 def _login(output: bytes, version: str) -> Login:
-    answer = _document(output)
+    credential_json = _document(output)
     try:
-        status = answer["status"]
+        status = credential_json["status"]
         token, certificate, key = (
             (status.get(field) or "").encode()
             for field in ("token", "clientCertificateData", "clientKeyData")
@@ -102,7 +102,8 @@ def _login(output: bytes, version: str) -> Login:
         time = status.get("expirationTimestamp")
         expires = None if time is None else datetime.fromisoformat(time)
         if (
-            (answer["apiVersion"], answer.get("kind", "ExecCredential")) == (version, "ExecCredential")
+            (credential_json["apiVersion"], credential_json.get("kind", "ExecCredential"))
+            == (version, "ExecCredential")
             and (token or certificate)
             and bool(certificate) == bool(key)
             and (expires is None or expires.tzinfo)

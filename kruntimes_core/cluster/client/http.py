@@ -95,12 +95,14 @@ class HttpTransport:
         headers = dict(call.headers)
         body = self._body(call, headers)
         try:
-            answer = await self._answer(call, headers, body)
+            response = await self._open(call, headers, body)
             try:
-                read = answer.read() if call.most_bytes is None else _read_at_most(answer, call.most_bytes)
-                return Response(answer.status, await read, answer.headers)
+                read = (
+                    response.read() if call.most_bytes is None else _read_at_most(response, call.most_bytes)
+                )
+                return Response(response.status, await read, response.headers)
             finally:
-                answer.release()
+                response.release()
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
             sent = body is None or body.handed_over
             raise _transport_error(_without_frames(error), call, sent=sent) from error
@@ -108,15 +110,17 @@ class HttpTransport:
     async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
         """See `Transport`."""
         try:
-            answer = await self._answer(call, dict(call.headers))
+            response = await self._open(call, dict(call.headers))
             try:
-                if answer.status != 200:
-                    raise StreamRefusedError(Response(answer.status, await answer.read(), answer.headers))
+                if response.status != 200:
+                    raise StreamRefusedError(
+                        Response(response.status, await response.read(), response.headers)
+                    )
                 yield b""
-                while chunk := await answer.content.readany():
+                while chunk := await response.content.readany():
                     yield chunk
             finally:
-                answer.close()
+                response.close()
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
             raise _transport_error(_without_frames(error), call, sent=True) from error
 
@@ -124,10 +128,13 @@ class HttpTransport:
         """Close all connections."""
         await self._session.close()
 
-    async def _answer(
+    async def _open(
         self, call: Call, headers: dict[str, str], body: _Body | None = None
     ) -> aiohttp.ClientResponse:
-        """The head of an answer, before its body. headers: of the call; the credentials are added."""
+        """Send a call, and return the response before its body is read.
+
+        headers: those of the call. The credentials are added to them.
+        """
         authorization = await self._connection.credentials.authorization()
         if authorization is not None:
             if not authorization.isprintable():
@@ -145,14 +152,14 @@ class HttpTransport:
             **self._common,
         )
         tls = self._connection.rotating_tls
-        answer = await (_send_trusting(tls, send) if tls else send(ssl=self._connection.tls or True))
-        if answer.status == 401:
+        response = await (_send_trusting(tls, send) if tls else send(ssl=self._connection.tls or True))
+        if response.status == 401:
             try:
                 await self._connection.credentials.renew()
             except BaseException:
-                answer.close()
+                response.close()
                 raise
-        return answer
+        return response
 
     def _body(self, call: Call, headers: dict[str, str]) -> _Body | None:
         if call.body is None:
@@ -180,9 +187,9 @@ async def _send_trusting(
         raise
 
 
-async def _read_at_most(answer: aiohttp.ClientResponse, most_bytes: int) -> bytes:
+async def _read_at_most(response: aiohttp.ClientResponse, most_bytes: int) -> bytes:
     chunks, length = [], 0
-    while chunk := await answer.content.readany():
+    while chunk := await response.content.readany():
         chunks.append(chunk)
         length += len(chunk)
         if length > most_bytes:

@@ -1,4 +1,4 @@
-"""Requests and answers as plain values, and the protocol of a transport that sends them."""
+"""Requests and responses as plain values, and the protocol of a transport that sends them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ Gate = Callable[[], bool]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Call:
-    """One request. `timeout_seconds` bounds all of it, the answer's last byte included."""
+    """One request. `timeout_seconds` limits all of it, up to the last byte of the response."""
 
     method: str
     path: str
@@ -24,12 +24,12 @@ class Call:
     gate: Gate | None = field(default=None, repr=False, compare=False)
     """Called beside the transport's own gate, in the step that hands over the body."""
     most_bytes: int | None = None
-    """A longer answer is not read to its end: `AnswerTooLongError`."""
+    """A longer response is not read to its end, and raises `AnswerTooLongError`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Response:
-    """A whole answer."""
+    """A complete response."""
 
     status: int
     body: bytes = b""
@@ -38,7 +38,7 @@ class Response:
 
 
 class TransportError(Exception):
-    """No answer came. `str()` says why, in one line."""
+    """No response arrived. `str()` says why, in one line."""
 
     def __init__(self, problem: str, lasting: bool = False) -> None:
         """lasting: trying again will not help, as with a certificate that is not trusted."""
@@ -55,11 +55,11 @@ class MaybeSentError(TransportError):
 
 
 class AnswerTooLongError(MaybeSentError):
-    """The answer has more bytes than the call allows."""
+    """The response has more bytes than the call allows."""
 
 
 class StreamRefusedError(Exception):
-    """The server answered a stream with a status other than 200."""
+    """The server responded to the request for a stream with a status other than 200."""
 
     def __init__(self, response: Response) -> None:
         super().__init__(f"refused with {response.status}")
@@ -81,12 +81,12 @@ class Transport(Protocol):
     """Sends requests to one API server. Timeouts count on the running loop's time."""
 
     async def request(self, call: Call) -> Response:
-        """Send once and return the answer, with any status. Raises `TransportError`."""
+        """Send the call once and return the response, whatever its status. Raises `TransportError`."""
 
     def stream(self, call: Call) -> Chunks:
-        """The chunks of an answer as they come, until the server ends it.
+        """Yield the chunks of a response as they arrive, until the server ends it.
 
-        The first chunk is empty, and comes as soon as the server has answered with 200. Raises
+        The first chunk is empty, and comes as soon as the server has responded with 200. Raises
         `StreamRefusedError` for any other status, and `TransportError`, after the timeout too.
         """
 

@@ -41,7 +41,7 @@ class DivergentPlacement:
     decision: Decision
     """The dry run's last decision."""
     decided_by_plugins: bool
-    """Whether plugins decided; else the host did, by the Run alone."""
+    """Whether plugins made the decision. Otherwise the scheduler made it from the Run alone."""
     profile: Profile
     """Its plugins are called again."""
     pod: str
@@ -50,7 +50,9 @@ class DivergentPlacement:
     snapshot: Snapshot
     """What was known when the running scheduler's choice was observed."""
     contended: bool
-    """Whether the dry run holds room on that Pod for a Run that the running scheduler did not put there."""
+    """Whether the dry run reserves capacity on that Pod for a Run that the running scheduler did not put
+    there.
+    """
 
     def work(self) -> EvaluateWork:
         """Evaluate on two snapshots: when the placement was observed, and when the dry run decided."""
@@ -122,9 +124,11 @@ class PlacementEvaluator:
         self._waiting: deque[DivergentPlacement] = deque()
 
     def explain(self, placed: DivergentPlacement) -> None:
-        """Report at once if the host alone decided here, else when the plugins have been called again."""
+        """Report the difference: at once if the dry run decided without plugins, and otherwise when the
+        plugins have been called again.
+        """
         if not placed.decided_by_plugins:
-            self._report.differ(_decided_by_host(placed))
+            self._report.differ(_decided_without_plugins(placed))
         elif len(self._waiting) >= _LONGEST:
             why = "too many differences at a time"
             self._report.differ(placed.difference(DifferenceKind.UNEXPLAINED, detail=why))
@@ -155,8 +159,8 @@ class PlacementEvaluator:
             self._report.differ(conclusion)
 
 
-def _decided_by_host(placed: DivergentPlacement) -> Difference:
-    """The host itself would end the Run, or hold it back."""
+def _decided_without_plugins(placed: DivergentPlacement) -> Difference:
+    """Return the difference for a Run that the dry run would end, or keep waiting, without asking plugins."""
     decision, error = placed.decision, placed.decision.error
     ends = decision.outcome in (Outcome.FAILED, Outcome.CANCELLED)
     return placed.difference(
@@ -218,7 +222,7 @@ def _outscored(placed: DivergentPlacement, decided: Evaluation) -> Difference:
     chosen, other = decided.scored.get(ours(placed.decision)), decided.scored.get(placed.pod)
     scores = _score_pairs(placed.profile, chosen, other)
     if chosen is None or other is None or other.total > chosen.total:
-        # The choice was made a moment before the snapshot on record, or a plugin answers differently now.
+        # The choice was made a moment before the recorded snapshot, or a plugin now returns another result.
         return placed.difference(DifferenceKind.UNEXPLAINED, scores=scores)
     if other.total == chosen.total:
         return placed.difference(DifferenceKind.POD_TIED, scores=scores)

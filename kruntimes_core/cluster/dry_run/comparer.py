@@ -43,9 +43,9 @@ from kruntimes_core.model.run import Phase, RunObservation
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
 
-_HELD = frozenset({WriteKind.BIND, WriteKind.TERMINAL})
+_KEPT_UNSENT = frozenset({WriteKind.BIND, WriteKind.TERMINAL})
 _CONFLICT = Refused(409)
-"""What the server would answer to a write that is held, once the Run has changed."""
+"""What the server would respond to an unsent write once the Run has changed."""
 _UNDECIDED = frozenset({Stage.AWAITING_QUEUE_KEY, Stage.QUEUED, Stage.SCHEDULING, Stage.AWAITING_READ})
 _ENDS = {Phase.FAILED: Outcome.FAILED, Phase.CANCELLED: Outcome.CANCELLED}
 
@@ -55,7 +55,7 @@ class DryRunSettings:
     """The settings of a dry run."""
 
     patience_seconds: float = PATIENCE_SECONDS
-    """For how long a decision is held before it counts as not followed."""
+    """How long a decision waits for the running scheduler before it counts as not followed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,7 +67,7 @@ class ComparedRun:
     seen: RunObservation
     decision: Decision | None
     """See `current_decision`."""
-    held: HeldDecision | None
+    unsent: HeldDecision | None
     """The write by which that decision would be carried out."""
     same_pod: bool
     """Whether the Run is observed on the Pod that was chosen here."""
@@ -76,7 +76,7 @@ class ComparedRun:
     follows_divergence: bool
     """Whether this decision counted another Run on a Pod where that Run did not end up."""
     contended: bool
-    """Whether another Run is held on the Pod on which this one is observed."""
+    """Whether the dry run has an unsent bind of another Run to the Pod on which this Run is observed."""
 
     @property
     def hints(self) -> tuple[Hint, ...]:
@@ -115,7 +115,7 @@ class DryRunComparer(Observer):
         self.report = DryRunReport(began=clock.now().wall, log=log)
         self._engine = engine
         self._clock = clock
-        self._held = HeldDecisions(
+        self._unsent = HeldDecisions(
             engine=engine, clock=clock, report=self.report, patience_seconds=settings.patience_seconds
         )
         self._take_backs = HeldTakeBacks(
@@ -137,19 +137,21 @@ class DryRunComparer(Observer):
 
     @property
     def held(self) -> int:
-        """How many decisions are held, and not compared yet."""
-        return len(self._held) + len(self._take_backs)
+        """The number of unsent decisions that are not compared yet."""
+        return len(self._unsent) + len(self._take_backs)
 
     def process_next(self) -> bool:
         """Do one thing that is due; False if nothing is."""
-        return self._held.process_next() or self._take_backs.process_next() or self._placements.process_next()
+        return (
+            self._unsent.process_next() or self._take_backs.process_next() or self._placements.process_next()
+        )
 
     def register_metrics(self, metrics: Metrics) -> None:
         """Add the counts of the report."""
         register_dry_run_metrics(metrics, self.report, lambda: self.held)
 
     def checks(self) -> list[HealthCheck]:
-        """A check that always holds, and says that this is a dry run."""
+        """Return a check that always passes, and says that this is a dry run."""
         counts = f"{self.report.agreed} agreed, {self.report.differed} differed"
         return [HealthCheck("dry-run", note=f"nothing is written; {counts}")]
 
@@ -159,21 +161,25 @@ class DryRunComparer(Observer):
         return self._take_write
 
     def _take_write(self, write: Write) -> None:
-        """Hold a write; but a text or a withdrawal counts as written, in the same version."""
-        if write.kind in _HELD:
-            self._held.add(write)
+        """Keep a write instead of sending it.
+
+        A status message or a withdrawal is not kept. The engine is told that it was written, and that the
+        Run's version is unchanged.
+        """
+        if write.kind in _KEPT_UNSENT:
+            self._unsent.add(write)
         elif write.kind is WriteKind.TAKE_BACK:
             self._take_backs.add(write)
         else:
             self._engine.written(write, Applied(write.guard), self._clock.now())
 
-    def answered(self) -> None:
-        """A Run was read, and the engine knows what was found."""
-        self._held.review()
+    def request_ended(self) -> None:
+        """Drop the unsent decisions of Runs that a read has shown to be gone or decided."""
+        self._unsent.review()
 
     def stop(self) -> None:
-        """Release all held decisions."""
-        self._held.stop()
+        """Release all unsent decisions."""
+        self._unsent.stop()
 
     def before(self, event: events.Event) -> None:
         """The engine is about to handle an event."""
@@ -190,31 +196,31 @@ class DryRunComparer(Observer):
         if compared is not None and compared.counted:
             self._observed(compared)
         elif isinstance(event, events.RunGone):
-            self._held.gone(event)
+            self._unsent.gone(event)
         elif isinstance(event, events.RunsListed):
-            self._held.review()
+            self._unsent.review()
 
     # Inside
 
     def _look_at(self, entry: RunEntry, seen: RunObservation) -> ComparedRun:
-        """Note what is known, and release what is held for the Run if it was placed on another Pod."""
-        held = self._held.of(entry.key)
-        decision = current_decision(entry, held)
-        same_pod = is_same_pod(decision, held, seen)
+        """Return the state of a Run before its event. Release its unsent decision if it is on another Pod."""
+        unsent = self._unsent.of(entry.key)
+        decision = current_decision(entry, unsent)
+        same_pod = is_same_pod(decision, unsent, seen)
         other_pod = None if same_pod else seen.assigned_pod
-        contended = other_pod is not None and self._held.contended(entry.key, other_pod)
+        contended = other_pod is not None and self._unsent.contended(entry.key, other_pod)
         diverges = seen.phase is not Phase.PENDING and not same_pod
-        follows = diverges and held is not None and self._held.follows_divergence(held)
-        if held is not None and seen.active and not same_pod:
+        follows = diverges and unsent is not None and self._unsent.follows_divergence(unsent)
+        if unsent is not None and seen.active and not same_pod:
             # What is reserved here must not count when the plugins are called again.
-            self._held.release(held, NOT_SENT)
+            self._unsent.release(unsent, NOT_SENT)
         run, now = entry.run, self._clock.now()
         return ComparedRun(
             entry=entry,
             former=entry.observation,
             seen=seen,
             decision=decision,
-            held=held,
+            unsent=unsent,
             same_pod=same_pod,
             snapshot=self._engine.cache.snapshot(run.namespace, run.runtime, now.wall),
             follows_divergence=follows,
@@ -228,16 +234,16 @@ class DryRunComparer(Observer):
                 self._changed(compared)
             return
         self._decided(compared)
-        key, held = compared.entry.key, compared.held
-        self._held.forget(key)
-        if held is not None and self._held.of(key) is held:
-            self._held.release(held, NOT_SENT, followed=compared.same_pod)
+        key, unsent = compared.entry.key, compared.unsent
+        self._unsent.forget(key)
+        if unsent is not None and self._unsent.of(key) is unsent:
+            self._unsent.release(unsent, NOT_SENT, followed=compared.same_pod)
 
     def _changed(self, compared: ComparedRun) -> None:
-        """The Run changed, so its held decision is obsolete."""
-        late = self._held.forget(compared.entry.key)
-        if compared.held is not None:
-            self._held.release(compared.held, _CONFLICT)
+        """Release the unsent decision of a Run that has changed, because that decision is obsolete."""
+        late = self._unsent.forget(compared.entry.key)
+        if compared.unsent is not None:
+            self._unsent.release(compared.unsent, _CONFLICT)
             if not late:
                 self.report.skip(NotCompared.CHANGED)
 
@@ -258,7 +264,7 @@ class DryRunComparer(Observer):
             return NotCompared.GAP
         if compared.snapshot.watched.missing is not None:
             return NotCompared.GAP
-        if self._held.reported(compared.entry.key):
+        if self._unsent.reported(compared.entry.key):
             return NotCompared.LATE
         if not compared.same_request:
             return NotCompared.CHANGED
@@ -312,19 +318,19 @@ def pending_run(engine: Engine, event: events.RunObserved) -> RunEntry | None:
     return entry if older(entry.floor, seen.version) else None
 
 
-def current_decision(entry: RunEntry, held: HeldDecision | None) -> Decision | None:
+def current_decision(entry: RunEntry, unsent: HeldDecision | None) -> Decision | None:
     """The dry run's decision for the Run; None if there is none yet, or none since the Run changed."""
     decision = entry.decision
     if decision is None or decision.run != entry.run or entry.stage in _UNDECIDED:
         return None
-    # A placement that is no longer held will be decided anew after its backoff.
-    return None if decision.outcome is Outcome.SCHEDULED and held is None else decision
+    # A placement whose write was released will be decided again after its backoff.
+    return None if decision.outcome is Outcome.SCHEDULED and unsent is None else decision
 
 
-def is_same_pod(decision: Decision | None, held: HeldDecision | None, seen: RunObservation) -> bool:
+def is_same_pod(decision: Decision | None, unsent: HeldDecision | None, seen: RunObservation) -> bool:
     """Whether the Run is observed on the Pod that was chosen here."""
     chosen = decision.pod if decision is not None else None
-    if held is None or chosen is None or not seen.active:
+    if unsent is None or chosen is None or not seen.active:
         return False
     if seen.assigned_pod_uid is None:
         return seen.assigned_pod == chosen.name
@@ -332,7 +338,7 @@ def is_same_pod(decision: Decision | None, held: HeldDecision | None, seen: RunO
 
 
 def decided_by_plugins(decision: Decision, former: RunObservation) -> bool:
-    """Whether plugins decided; else the host did, by the Run alone."""
+    """Return whether plugins made the decision. Otherwise the scheduler made it from the Run alone."""
     if decision.outcome is Outcome.FAILED:
         return former.invalid is None
     return decision.outcome in (Outcome.SCHEDULED, Outcome.WAITING)

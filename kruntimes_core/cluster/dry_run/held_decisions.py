@@ -1,4 +1,7 @@
-"""Decisions that a dry run holds: they reserve room as if they were written, until followed or expired."""
+"""Decisions whose writes a dry run does not send.
+
+They reserve capacity as if they were written, until the running scheduler decides or their time is up.
+"""
 
 from __future__ import annotations
 
@@ -30,8 +33,11 @@ from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.model.run import Phase
 
 PATIENCE_SECONDS = 30.0
-"""For how long a decision is held before it counts as not followed. A healthy scheduler decides within a
-second; a hold must end, because what it reserves keeps other Runs out."""
+"""How long a decision waits for the running scheduler before it counts as not followed.
+
+A healthy scheduler decides within a second. The wait must end, because the capacity that the decision
+reserves keeps other Runs out.
+"""
 
 # Older binds that were not followed say little about what is decided now.
 _REMEMBERED = 1_000
@@ -45,7 +51,7 @@ class HeldDecision:
 
     write: Write
     at: int
-    """When the hold began, in ticks."""
+    """When the write would have been sent, in ticks."""
 
     @property
     def key(self) -> RunKey:
@@ -59,52 +65,52 @@ class HeldDecisions:
     def __init__(
         self, *, engine: Engine, clock: Clock, report: DryRunReport, patience_seconds: float
     ) -> None:
-        """patience_seconds: for how long a decision is held."""
+        """patience_seconds: how long a decision waits for the running scheduler."""
         self._engine = engine
         self._clock = clock
         self._report = report
         self._patience = ticks(patience_seconds)
-        self._held: dict[RunKey, HeldDecision] = {}
+        self._unsent: dict[RunKey, HeldDecision] = {}
         self._diverged: deque[tuple[str, int, int]] = deque(maxlen=_REMEMBERED)
-        """Binds that were not followed: namespace, and the start and end of the hold."""
+        """Binds that were not followed: the namespace, and when the reservation began and ended."""
         self._reported: set[RunKey] = set()
 
     def __len__(self) -> int:
-        return len(self._held)
+        return len(self._unsent)
 
     def of(self, key: RunKey) -> HeldDecision | None:
-        """The decision that is held for a Run."""
-        return self._held.get(key)
+        """Return the unsent decision of a Run, or None if it has none."""
+        return self._unsent.get(key)
 
     def add(self, write: Write) -> None:
-        """Hold a write from now on."""
-        held = HeldDecision(write, self._clock.now().ticks)
-        self._held[held.key] = held
+        """Keep a write as an unsent decision, and start its waiting time."""
+        unsent = HeldDecision(write, self._clock.now().ticks)
+        self._unsent[unsent.key] = unsent
 
-    def release(self, held: HeldDecision, answer: WriteAnswer, *, followed: bool = False) -> None:
-        """Release a held decision, and give the engine an answer to its write.
+    def release(self, unsent: HeldDecision, result: WriteAnswer, *, followed: bool = False) -> None:
+        """Remove an unsent decision, and give the engine a result for its write.
 
         followed: the Run is where the write would have placed it.
         """
-        write, now = held.write, self._clock.now()
-        del self._held[held.key]
+        write, now = unsent.write, self._clock.now()
+        del self._unsent[unsent.key]
         if write.kind is WriteKind.BIND and not followed:
-            self._diverged.append((write.namespace, held.at, now.ticks))
-        self._engine.written(write, answer, now)
+            self._diverged.append((write.namespace, unsent.at, now.ticks))
+        self._engine.written(write, result, now)
 
-    def follows_divergence(self, held: HeldDecision) -> bool:
+    def follows_divergence(self, unsent: HeldDecision) -> bool:
         """Whether this decision counted a bind in its namespace that was later not followed."""
-        namespace = held.write.namespace
-        return any(where == namespace and begin <= held.at <= end for where, begin, end in self._diverged)
+        namespace = unsent.write.namespace
+        return any(where == namespace and begin <= unsent.at <= end for where, begin, end in self._diverged)
 
     def contended(self, key: RunKey, pod: str) -> bool:
-        """Whether a Run other than this one is held on that Pod."""
+        """Return whether a Run other than this one has an unsent bind to that Pod."""
         namespace, uid = key
         return any(
             isinstance(write.pending, PendingBind)
             and (write.namespace, write.pending.assumption.pod.name) == (namespace, pod)
             and write.uid != uid
-            for write in (held.write for held in self._held.values())
+            for write in (unsent.write for unsent in self._unsent.values())
         )
 
     # Expiry
@@ -122,50 +128,50 @@ class HeldDecisions:
     def gone(self, event: events.RunGone) -> None:
         """A Run was deleted."""
         key = (event.namespace, event.uid)
-        if key in self._held:
-            self._drop(self._held[key], NotCompared.GONE)
+        if key in self._unsent:
+            self._drop(self._unsent[key], NotCompared.GONE)
         self._reported.discard(key)
 
     def review(self) -> None:
-        """A list or a read may have shown that Runs are gone or decided: end what is held for those."""
-        for held in list(self._held.values()):
-            if self._pending_entry(held) is None:
-                self._drop(held, self._why_closed(held))
+        """Drop the decisions of Runs that a list or a read has shown to be gone or decided."""
+        for unsent in list(self._unsent.values()):
+            if self._pending_entry(unsent) is None:
+                self._drop(unsent, self._why_closed(unsent))
         self._reported = {key for key in self._reported if self._engine.knows(key)}
 
     def process_next(self) -> bool:
         """End the oldest decision if its time is up; False if it is not."""
-        held = next(iter(self._held.values()), None)
-        if held is None or self._clock.now().ticks - held.at < self._patience:
+        unsent = next(iter(self._unsent.values()), None)
+        if unsent is None or self._clock.now().ticks - unsent.at < self._patience:
             return False
-        entry = self._pending_entry(held)
+        entry = self._pending_entry(unsent)
         if entry is None:
-            self._drop(held, self._why_closed(held))
+            self._drop(unsent, self._why_closed(unsent))
         elif not self._engine.deciding:
-            self._drop(held, NotCompared.GAP)
+            self._drop(unsent, NotCompared.GAP)
         else:
-            self._expire(held, entry)
+            self._expire(unsent, entry)
         return True
 
     def stop(self) -> None:
-        """Answer all that is held: it will never be written."""
-        for held in list(self._held.values()):
-            self._drop(held, NotCompared.STOPPED)
+        """Drop all decisions, and tell the engine that their writes were not sent."""
+        for unsent in list(self._unsent.values()):
+            self._drop(unsent, NotCompared.STOPPED)
 
     # Inside
 
-    def _pending_entry(self, held: HeldDecision) -> RunEntry | None:
+    def _pending_entry(self, unsent: HeldDecision) -> RunEntry | None:
         """The Run of a decision, while the running scheduler has yet to decide on it."""
-        entry = self._engine.find(held.write.namespace, held.write.name)
-        if entry is None or self._engine.in_flight(entry) is not held.write or not is_pending(entry):
+        entry = self._engine.find(unsent.write.namespace, unsent.write.name)
+        if entry is None or self._engine.in_flight(entry) is not unsent.write or not is_pending(entry):
             return None
         return entry
 
-    def _expire(self, held: HeldDecision, entry: RunEntry) -> None:
+    def _expire(self, unsent: HeldDecision, entry: RunEntry) -> None:
         decision = entry.decision
-        if decision is not None and held.key not in self._reported:
-            self._reported.add(held.key)
-            bind = held.write.kind is WriteKind.BIND
+        if decision is not None and unsent.key not in self._reported:
+            self._reported.add(unsent.key)
+            bind = unsent.write.kind is WriteKind.BIND
             message = entry.observation.message
             self._report.differ(
                 Difference(
@@ -173,20 +179,20 @@ class HeldDecisions:
                     kind=DifferenceKind.LEFT_WAITING if bind else DifferenceKind.LEFT_UNENDED,
                     ours=ours(decision),
                     theirs="pending",
-                    # The dry run's own text was never written, so the real message is unknown.
+                    # The dry run's own message was never written, so the real message is unknown.
                     detail=message if message != entry.waiting_text else "",
-                    hints=(Hint.FOLLOWS,) if self.follows_divergence(held) else (),
+                    hints=(Hint.FOLLOWS,) if self.follows_divergence(unsent) else (),
                 )
             )
-        self.release(held, _NOT_FOLLOWED)
+        self.release(unsent, _NOT_FOLLOWED)
 
-    def _drop(self, held: HeldDecision, why: NotCompared) -> None:
-        if held.key not in self._reported:
+    def _drop(self, unsent: HeldDecision, why: NotCompared) -> None:
+        if unsent.key not in self._reported:
             self._report.skip(why)
-        self.release(held, NOT_SENT)
+        self.release(unsent, NOT_SENT)
 
-    def _why_closed(self, held: HeldDecision) -> NotCompared:
-        return NotCompared.GAP if self._engine.knows(held.key) else NotCompared.GONE
+    def _why_closed(self, unsent: HeldDecision) -> NotCompared:
+        return NotCompared.GAP if self._engine.knows(unsent.key) else NotCompared.GONE
 
 
 def is_pending(entry: RunEntry) -> bool:

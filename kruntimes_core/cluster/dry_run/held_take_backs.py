@@ -1,4 +1,4 @@
-"""Take-backs that a dry run holds: it reports a Run that the running scheduler leaves stranded."""
+"""Take-backs that a dry run does not send. It reports a Run that the running scheduler leaves stranded."""
 
 from __future__ import annotations
 
@@ -15,7 +15,11 @@ from kruntimes_core.model.run import Phase, RunObservation
 
 
 class HeldTakeBacks:
-    """A take-back stays unanswered until its Run moves on, so a Run that stays stranded costs no requests."""
+    """The unsent take-backs of a dry run.
+
+    The engine gets no result for a take-back until its Run moves on, so a Run that stays stranded costs no
+    requests.
+    """
 
     def __init__(
         self, *, engine: Engine, clock: Clock, report: DryRunReport, patience_seconds: float
@@ -25,7 +29,7 @@ class HeldTakeBacks:
         self._clock = clock
         self._report = report
         self._patience = ticks(patience_seconds)
-        self._held: dict[RunKey, tuple[Write, RunObservation]] = {}
+        self._unsent: dict[RunKey, tuple[Write, RunObservation]] = {}
         self._due: dict[RunKey, int] = {}
         """When each Run that is not reported yet will be, in ticks; the earliest first."""
 
@@ -33,9 +37,9 @@ class HeldTakeBacks:
         return len(self._due)
 
     def add(self, write: Write) -> None:
-        """Hold a take-back from now on."""
+        """Keep a take-back unsent, and start the time after which its Run is reported."""
         if (entry := self._entry(write)) is not None:
-            self._held[entry.key] = write, entry.observation
+            self._unsent[entry.key] = write, entry.observation
             self._due[entry.key] = self._clock.now().ticks + self._patience
 
     def after(self, event: events.Event) -> None:
@@ -46,7 +50,7 @@ class HeldTakeBacks:
             case events.RunGone():
                 self._review((event.namespace, event.uid))
             case events.RunsListed():
-                for key in list(self._held):
+                for key in list(self._unsent):
                     self._review(key)
 
     def process_next(self) -> bool:
@@ -55,20 +59,23 @@ class HeldTakeBacks:
         if key is None or self._clock.now().ticks < self._due[key]:
             return False
         del self._due[key]
-        _, seen = self._held[key]
+        _, seen = self._unsent[key]
         kind, pod = DifferenceKind.LEFT_STRANDED, seen.assigned_pod or ""
         self._report.differ(Difference(run=seen.run, kind=kind, ours="pending", theirs=pod))
         return True
 
     def _review(self, key: RunKey) -> None:
-        """Answer the take-back of a Run that is no longer Scheduled on the same Pod."""
-        if key not in self._held:
+        """End the take-back of a Run that is no longer Scheduled on the same Pod, and tell the engine.
+
+        It counts as an agreement if the Run became Pending before it was reported.
+        """
+        if key not in self._unsent:
             return
-        write, stranded = self._held[key]
+        write, stranded = self._unsent[key]
         entry = self._entry(write)
         if entry is not None and _position(entry.observation) == _position(stranded):
             return
-        del self._held[key]
+        del self._unsent[key]
         in_time = self._due.pop(key, None) is not None
         if in_time and entry is not None and entry.observation.phase is Phase.PENDING:
             self._report.agree()

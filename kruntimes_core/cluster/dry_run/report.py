@@ -54,7 +54,7 @@ class Hint(StrEnum):
     """The dry run would choose the same Pod, given what it knew when it saw the placement."""
     FOLLOWS = "follows"
     """An earlier difference may be the cause: the dry run counted another Run on a Pod where that Run did not
-    end up, or holds the missing room for another Run now.
+    end up, or reserves the missing capacity for another Run now.
     """
 
 
@@ -66,13 +66,13 @@ class NotCompared(StrEnum):
     LATE = "late"
     """The Run had already been reported as left undecided."""
     CHANGED = "changed"
-    """The Run changed while its decision was held, so the dry run decided again."""
+    """The Run changed before its decision was compared, so the dry run decided again."""
     GONE = "gone"
-    """The Run was deleted while its decision was held."""
+    """The Run was deleted before its decision was compared."""
     GAP = "gap"
     """This scheduler was not following the cluster at that time."""
     STOPPED = "stopped"
-    """This scheduler stopped while it held a decision."""
+    """This scheduler stopped before the decision was compared."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,9 +109,9 @@ class Difference:
     theirs: str
     """What the running scheduler did, likewise."""
     plugin: str = ""
-    """Whose answer makes the difference; empty where none does."""
+    """The plugin whose result makes the difference; empty if there is none."""
     reason: str = ""
-    """The reason of that plugin, or of the host."""
+    """The reason that this plugin, or the scheduler itself, gave."""
     detail: str = ""
     scores: tuple[ScorePair, ...] = ()
     """Where scores make the difference: those of every scorer."""
@@ -146,7 +146,7 @@ BLAMED = frozenset(
 """Kinds in which a plugin may make the difference."""
 
 
-class DifferenceGroup(NamedTuple):
+class DifferenceRow(NamedTuple):
     """Differences that are counted together."""
 
     kind: DifferenceKind
@@ -164,11 +164,11 @@ class DryRunReport:
         self.agreed = 0
         """Runs with which both schedulers did the same."""
         self.not_compared: Counter[NotCompared] = Counter()
-        self.differences: Counter[DifferenceGroup] = Counter()
-        self.clear: Counter[DifferenceGroup] = Counter()
+        self.differences: Counter[DifferenceRow] = Counter()
+        self.clear: Counter[DifferenceRow] = Counter()
         """Those without a hint that they come from timing."""
-        self.last: dict[DifferenceGroup, Difference] = {}
-        """The latest of each group."""
+        self.last: dict[DifferenceRow, Difference] = {}
+        """The latest difference of each row."""
         self.latest: deque[Difference] = deque(maxlen=_KEPT)
 
     @property
@@ -186,13 +186,13 @@ class DryRunReport:
 
     def differ(self, difference: Difference) -> None:
         """Count, keep and log a difference."""
-        group = DifferenceGroup(difference.kind, difference.plugin, difference.reason)
-        self.differences[group] += 1
-        self.clear[group] += difference.clear
+        row = DifferenceRow(difference.kind, difference.plugin, difference.reason)
+        self.differences[row] += 1
+        self.clear[row] += difference.clear
         difference = replace(
             difference, run=run_identity(difference.run)
         )  # it is kept, and the Run may be large
-        self.last[group] = difference
+        self.last[row] = difference
         self.latest.append(difference)
         self._say(difference)
 
@@ -221,29 +221,34 @@ def scores_line(scores: tuple[ScorePair, ...]) -> str:
     )
 
 
-def report_document(report: DryRunReport, held: int, now: datetime) -> dict[str, Any]:
-    """What was compared from when it began until `now`. held: decisions that are not compared yet."""
+def report_document(report: DryRunReport, unsent: int, now: datetime) -> dict[str, Any]:
+    """Return the document of what was compared from the start of the dry run until `now`.
+
+    unsent: the number of decisions that are not compared yet.
+    """
     return {
         "apiVersion": API_VERSION,
         "from": format_time(report.began),
         "to": format_time(now),
         "agreed": report.agreed,
         "differed": report.differed,
-        "open": held,
+        "open": unsent,
         "notCompared": {why.value: report.not_compared[why] for why in NotCompared},
-        "differences": [_group(report, group, number) for group, number in report.differences.most_common()],
+        "differences": [
+            _row_document(report, row, number) for row, number in report.differences.most_common()
+        ],
         "latest": [_difference(one) for one in report.latest],
     }
 
 
-def _group(report: DryRunReport, group: DifferenceGroup, number: int) -> dict[str, Any]:
-    last = report.last[group]
+def _row_document(report: DryRunReport, row: DifferenceRow, number: int) -> dict[str, Any]:
+    last = report.last[row]
     return {
-        "kind": group.kind.value,
-        "plugin": group.plugin or None,
-        "reason": group.reason or None,
+        "kind": row.kind.value,
+        "plugin": row.plugin or None,
+        "reason": row.reason or None,
         "count": number,
-        "clear": report.clear[group],
+        "clear": report.clear[row],
         "last": {
             "namespace": last.run.namespace,
             "run": last.run.name,
@@ -282,11 +287,11 @@ def _score(score: Score) -> dict[str, Any]:
     return {"raw": score.raw, "normalized": score.normalized}
 
 
-def register_dry_run_metrics(metrics: Metrics, report: DryRunReport, held: Callable[[], int]) -> None:
+def register_dry_run_metrics(metrics: Metrics, report: DryRunReport, unsent: Callable[[], int]) -> None:
     """Add the metrics of a dry run; every series exists from the beginning.
 
-    No label holds what a user wrote: kinds are a closed set, plugins are those in use.
-    held: how many decisions are not compared yet.
+    No label contains what a user wrote: kinds are a closed set, plugins are those in use.
+    unsent: returns how many decisions are not compared yet.
     """
     metrics.counter(
         "dry_run_agreements",
@@ -310,7 +315,7 @@ def register_dry_run_metrics(metrics: Metrics, report: DryRunReport, held: Calla
         "dry_run_held",
         "Decisions that wait for what the running scheduler does.",
         (),
-        lambda: {(): held()},
+        lambda: {(): unsent()},
     )
 
 
@@ -322,6 +327,6 @@ def _differences(report: DryRunReport, plugins: Collection[str]) -> Samples:
             for plugin in ("", *(plugins if kind in BLAMED else ()))
         }
     )
-    for group, number in dict(report.differences).items():
-        counts[group.kind.value, group.plugin if group.plugin in plugins else ""] += number
+    for row, number in dict(report.differences).items():
+        counts[row.kind.value, row.plugin if row.plugin in plugins else ""] += number
     return dict(counts)

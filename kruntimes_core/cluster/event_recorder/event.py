@@ -77,9 +77,9 @@ class EventOutcome(StrEnum):
     REFUSED = "refused"
     """The API server does not want it."""
     FAILED = "failed"
-    """No answer, or one that says to try later."""
+    """There was no response, or one that says to try later."""
     DROPPED = "dropped"
-    """It was not sent: too many wait, it was tried too often, or this host no longer decides."""
+    """It was not sent: too many wait, it was tried too often, or this scheduler no longer decides."""
 
 
 class Lane(StrEnum):

@@ -1,4 +1,4 @@
-"""Groups Events into series, tracks namespaces that refuse them, and limits their rate."""
+"""Combines Events into series, tracks namespaces that refuse them, and limits their rate."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class EventCorrelator:
     def of(self, content: EventContent, now: int, wall_number: int) -> CorrelatedEvent:
         """The Event with this content, with a new name if there is none yet.
 
-        now: in ticks. wall_number: grows with time, even across hosts and restarts.
+        now: in ticks. wall_number: grows with time, even across replicas and restarts.
         """
         event = self._events.get(content)
         if event is None or now - event.at >= _KEPT:
@@ -67,7 +67,7 @@ class EventCorrelator:
 
 
 class TokenBucket:
-    """Holds five seconds' worth of tokens, but one at least, and is full at the beginning."""
+    """Has tokens for at most five seconds, but for at least one Event. It is full at the beginning."""
 
     def __init__(self, per_second: float) -> None:
         """per_second: above 0."""

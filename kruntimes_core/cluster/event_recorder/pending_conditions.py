@@ -1,7 +1,7 @@
-"""Causes that hold Runs back for a long time. Runs with the same Runtime and cause share an Event.
+"""Causes that keep Runs waiting for a long time. Runs with the same Runtime and cause share an Event.
 
-Runs that wait for a Pod come from the engine, in groups. A failure is tracked for each Run, as a condition,
-because only a failure that repeats is worth an Event.
+Runs that wait for a Pod come from the engine, summed up in rows. A failure is tracked for each Run, as a
+condition, because only a failure that repeats is worth an Event.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _ROUNDS_AT_LEAST, _ROUNDS_AT_MOST = 4, 20
 
 
 class ConditionKind(Enum):
-    """What holds a Run back. A dropped condition is counted under this value as its reason."""
+    """What blocks a Run. A dropped condition is counted under this value as its reason."""
 
     BROKEN = EventReason.PLUGIN_ERROR
     UNWRITTEN = EventReason.FAILED_UPDATE_STATUS
@@ -37,14 +37,14 @@ class NoEvent(Enum):
     """Why a condition that is looked at makes no Event."""
 
     OVER = "over"
-    """The Run is not held back any more."""
+    """The Run is no longer blocked."""
     EARLY = "early"
-    """The Run is held back, but the next try may well place it."""
+    """The Run is blocked, but the next try may well place it."""
 
 
 @dataclass(frozen=True, slots=True)
 class PendingCause:
-    """Why Runs of one Runtime are held back, in the words of their Event."""
+    """Why Runs of one Runtime are blocked, in the words of their Event."""
 
     namespace: str
     runtime: str
@@ -54,7 +54,7 @@ class PendingCause:
 
 @dataclass(slots=True, eq=False)
 class PendingCondition:
-    """A failure holds one Run back. Changed by `PendingConditions` alone."""
+    """A failure that blocks one Run. Only `PendingConditions` changes it."""
 
     key: RunKey
     name: str
@@ -75,12 +75,12 @@ class PendingCondition:
 
 @dataclass(slots=True, eq=False)
 class SharedCause:
-    """The Runs that one cause holds back, and their Event. Changed by `PendingConditions` alone."""
+    """The Runs that one cause blocks, and their Event. Only `PendingConditions` changes it."""
 
     cause: PendingCause
     conditions: dict[RunKey, PendingCondition] = field(default_factory=dict)
     groups: list[PendingGroup] = field(default_factory=list)
-    """As the last round found them. A cause has either groups or conditions."""
+    """The rows of waiting Runs that the last round found. A cause has either rows or conditions."""
     found_at: int = 0
     """When a round last found Runs with this cause, in ticks."""
     next_at: int = 0
@@ -88,11 +88,11 @@ class SharedCause:
 
     @property
     def count(self) -> int:
-        """How many Runs it holds back."""
+        """The number of Runs that this cause blocks."""
         return len(self.conditions) + sum(group.count for group in self.groups)
 
     def due_at(self, after: int) -> int:
-        """When it is to be recorded, in ticks. after: for how long one of the Runs must be held back."""
+        """Return when the Event is due, in ticks. after: how long one of the Runs must have been blocked."""
         since = [one.since for one in self.conditions.values()] + [one.held_since for one in self.groups]
         return max(self.next_at, min(since) + after)
 
@@ -123,7 +123,7 @@ class PendingConditions:
     """
 
     def __init__(self, after: int, repeat: int, waiting: WaitingGroups, most: int = _MOST_CONDITIONS) -> None:
-        """after: for how long a Run must be held back before its cause is recorded, in ticks.
+        """after: how long a Run must be blocked before its cause is recorded, in ticks.
 
         repeat: ticks after which a cause is recorded again. waiting: gives the Runs that wait for a Pod.
         most: conditions at a time.
@@ -135,7 +135,7 @@ class PendingConditions:
         self._conditions: dict[RunKey, PendingCondition] = {}
         self._causes: dict[PendingCause, SharedCause] = {}
         self._regarded: dict[RunKey, SharedCause] = {}
-        """The causes that have groups, by their oldest Run."""
+        """The causes that have rows of waiting Runs, by their oldest Run."""
         self._round: deque[PendingCondition] | None = None
         """Those that are still to be looked at in this round; None between two rounds."""
         self._round_at = 0
@@ -151,7 +151,7 @@ class PendingConditions:
     def observe(
         self, key: RunKey, name: str, kind: ConditionKind, now: int, refusal: str = "", said: str = ""
     ) -> bool:
-        """Note that a Run is held back; False if too many are."""
+        """Record that a Run is blocked. Return False, and record nothing, if it is new and too many are."""
         found = self._conditions.get(key)
         if found is None:
             if len(self._conditions) >= self._most:
@@ -164,7 +164,7 @@ class PendingConditions:
         return True
 
     def end(self, key: RunKey) -> None:
-        """Note that a Run is not held back any more, or is gone."""
+        """Record that a Run is no longer blocked, or is gone."""
         condition = self._conditions.pop(key, None)
         if condition is not None:
             self.early(condition)
@@ -203,7 +203,7 @@ class PendingConditions:
         if shared is not None:
             del shared.conditions[condition.key]
 
-    def holds(self, condition: PendingCondition, cause: PendingCause, arrival: int) -> None:
+    def blocks(self, condition: PendingCondition, cause: PendingCause, arrival: int) -> None:
         """A condition that was looked at has this cause. arrival: the Run's place in the order of arrival."""
         condition.arrival = arrival
         if condition.shares is None or condition.shares.cause != cause:

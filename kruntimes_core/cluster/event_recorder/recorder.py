@@ -70,7 +70,7 @@ class EventQueue:
         conditions: PendingConditions,
         evaluate: Callable[[PendingCondition], HeldBack | EventContent | NoEvent],
     ) -> None:
-        """evaluate: says what holds a Run back, if something still does."""
+        """evaluate: returns what blocks a Run, if something still does."""
         self._conditions = conditions
         self._evaluate = evaluate
         self._queues: dict[Lane, deque[QueuedEvent]] = {Lane.AT_ONCE: deque(), Lane.PLACEMENTS: deque()}
@@ -120,7 +120,7 @@ class EventQueue:
             return False
         match self._evaluate(condition):
             case HeldBack(cause, arrival):
-                self._conditions.holds(condition, cause, arrival)
+                self._conditions.blocks(condition, cause, arrival)
             case NoEvent.EARLY:
                 self._conditions.early(condition)
             case found:
@@ -149,7 +149,7 @@ class EventQueue:
 
 
 _PATCH = "application/merge-patch+json"
-# Only the status of the answer is read, so it may be short.
+# Only the status of the response is read, so the response may be short.
 _ACCEPT = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1,application/json"
 _METHODS = {"create": "POST", "patch": "PATCH"}
 _AGAIN = (408, 429)
@@ -199,7 +199,7 @@ class EventSender:
         status = await self._request("create", namespace, None, "application/json", body)
         if isinstance(status, ApiFailure):
             return SendResult(EventOutcome.FAILED, status)
-        # No other scheduler uses this name: if it exists, an unanswered request of ours arrived.
+        # No other scheduler uses this name: if it exists, a request of ours arrived but got no response.
         if status.code in (200, 201) or status.reason == "AlreadyExists":
             self._correlator.written(content, event, self._clock.now().ticks)
             return SendResult(EventOutcome.CREATED)

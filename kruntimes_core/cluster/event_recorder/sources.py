@@ -1,6 +1,6 @@
 """What a scheduler records Events about, and what they say.
 
-A note names no Pods, no other Runs (it counts them) and no selectors. Of what plugins and users wrote, it
+A note mentions no Pods, no other Runs (it counts them) and no selectors. Of what plugins and users wrote, it
 repeats only the `status.message` of a waiting Run: more people may read Events than Runs. The API server's
 reason for a failed write is passed on as it is.
 """
@@ -65,7 +65,7 @@ class EventSources:
         dropped: Callable[[EventReason], None],
         placements: bool,
     ) -> None:
-        """add: queues an Event. dropped: called when too many Runs are held back to note another one.
+        """add: queues an Event. dropped: called when too many Runs are blocked to record another one.
 
         placements: whether each bind makes an Event.
         """
@@ -81,21 +81,25 @@ class EventSources:
         run = decision.run
         key = (run.namespace, run.uid)
         if decision.error is not None:
-            self._held_back(key, run.name, ConditionKind.BROKEN)
+            self._note_blocked(key, run.name, ConditionKind.BROKEN)
         elif decision.outcome not in _TO_BE_WRITTEN or not self._is_unwritten(key):
             self._conditions.end(key)
 
-    def answered(self, request: Request, answer: WriteAnswer | ReadAnswer) -> None:
-        """A request was answered. Writes of messages do not matter: Events have the same text."""
+    def request_ended(self, request: Request, result: WriteAnswer | ReadAnswer) -> None:
+        """Record the result of a bind, or of a write that ends a Run. A failure marks the Run as blocked.
+
+        Other requests are ignored. A failed write of a status message does not matter, because Events carry
+        the same message.
+        """
         if not isinstance(request, Write) or not isinstance(request.pending, PendingBind | PendingTerminal):
             return
         key = (request.namespace, request.uid)
-        if isinstance(answer, Applied):
+        if isinstance(result, Applied):
             self._conditions.end(key)
             self._applied(request)
-        elif isinstance(answer, Refused | OutcomeUnknown):
-            refusal = f"{WRITE_FAILED.message}: {answer.headline}"
-            self._held_back(key, request.name, ConditionKind.UNWRITTEN, refusal, answer.message)
+        elif isinstance(result, Refused | OutcomeUnknown):
+            refusal = f"{WRITE_FAILED.message}: {result.headline}"
+            self._note_blocked(key, request.name, ConditionKind.UNWRITTEN, refusal, result.message)
 
     def observed(self, event: events.Event) -> None:
         """The engine handled an event."""
@@ -128,7 +132,7 @@ class EventSources:
             scheduled = EventContent(EventReason.SCHEDULED, run, "assigned to a runtime pod", pod)
             self._add(Lane.PLACEMENTS, scheduled)
 
-    def _held_back(
+    def _note_blocked(
         self, key: RunKey, name: str, kind: ConditionKind, refusal: str = "", said: str = ""
     ) -> None:
         if not self._conditions.observe(key, name, kind, self._clock.now().ticks, refusal, said):
@@ -141,14 +145,14 @@ class EventSources:
 
 @dataclass(frozen=True, slots=True)
 class HeldBack:
-    """What holds a Run back, and the Run's place in the order of arrival."""
+    """What blocks a Run, and the Run's place in the order of arrival."""
 
     cause: PendingCause
     arrival: int
 
 
 class ConditionEvents:
-    """What Events say of failures that last, and of the groups of waiting Runs."""
+    """What Events say about lasting failures, and about the Runs that wait for a Pod."""
 
     def __init__(self, engine: Engine, after: int) -> None:
         """after: for how long a failure must last, in ticks."""
@@ -156,7 +160,7 @@ class ConditionEvents:
         self._after = after
 
     def of(self, condition: PendingCondition) -> HeldBack | EventContent | NoEvent:
-        """What holds the Run back at this moment, or the Event of a Run that has ended."""
+        """Return what blocks the Run at this moment, or the Event of a Run that has ended."""
         entry = self._engine.find(condition.key[0], condition.name)
         if entry is None or entry.key != condition.key or entry.decision is None:
             return NoEvent.OVER
@@ -180,7 +184,7 @@ class ConditionEvents:
         return None
 
     def waiting(self, now: Now) -> Iterator[tuple[PendingCause, PendingGroup]]:
-        """The groups of Runs that wait for a Pod at this moment, each with what its Event says."""
+        """Yield the rows of Runs that wait for a Pod at this moment, each with what its Event says."""
         for group in self._engine.pending.groups(now):
             if group.tier in _OF_TIER:
                 stale = group.outage and not group.pods_ended
@@ -189,7 +193,7 @@ class ConditionEvents:
 
 
 def _ended(condition: PendingCondition, entry: RunEntry, decision: Decision) -> EventContent | NoEvent:
-    """The write that failed the Run was applied, and its answer was lost: that makes an Event, too."""
+    """Return the Event of a Run that was failed by a write whose response was lost."""
     unwritten = condition.kind is ConditionKind.UNWRITTEN and decision.outcome is Outcome.FAILED
     if not unwritten or entry.observation.phase is not Phase.FAILED:
         return NoEvent.OVER

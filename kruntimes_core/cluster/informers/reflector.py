@@ -45,7 +45,7 @@ class Liveness:
         self._outdated_at: float | None = None
 
     def worked(self) -> None:
-        """The server answered as it should."""
+        """Record that the server responded as it should."""
         self._tried_at = self._worked_at = asyncio.get_running_loop().time()
 
     def failed(self, *, outdated: bool) -> None:
@@ -66,7 +66,7 @@ class Liveness:
 
     @property
     def worked_seconds(self) -> float:
-        """Time since the server last answered as it should."""
+        """The time since the server last responded as it should."""
         return _seconds_since(self._worked_at)
 
     @property
@@ -117,7 +117,7 @@ class Reflector:
         """A separate backoff: a server that reports an expired version has recovered from its outage."""
         self._forbidden_backoff = RetryBackoff(random, 1.0, handler.look_again_seconds)
         """Longer than the others: the right may stay missing for good."""
-        self._lister_watcher = ListerWatcher(transport, handler, clock, self._answered)
+        self._lister_watcher = ListerWatcher(transport, handler, clock, self._responded)
         self._version = ""
         self._version_in_doubt = False
         """Whether the server may have been restored since it last showed `_version`."""
@@ -249,7 +249,7 @@ class Reflector:
                 await asyncio.sleep(self._backoff.next())
             if self._version != version or (steady and failure is None):
                 self._fruitless = 0
-                self._answered()
+                self._responded()
                 continue
             self._fruitless += 1
             if self._fruitless % _FRUITLESS_WATCHES == 0:
@@ -320,7 +320,7 @@ class Reflector:
 
     # State
 
-    def _answered(self) -> None:
+    def _responded(self) -> None:
         """A page came, or a watch opened. That is no success while every watch ends in vain."""
         if self._fruitless >= _FRUITLESS_WATCHES:
             self.liveness.failed(outdated=False)
@@ -328,7 +328,7 @@ class Reflector:
             self.liveness.worked()
 
     def _note_following(self) -> None:
-        self._answered()
+        self._responded()
         self.heard_at = self._clock.now().ticks
         if not self.following and self.forbidden is None and self.not_served is None:
             self._log.info("following", resource=self.handler.title)

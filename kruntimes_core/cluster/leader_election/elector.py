@@ -250,7 +250,7 @@ class LeaderElector:
         return not why
 
     def _acquired(self, lease: Lease, callbacks: LeaderCallbacks) -> None:
-        """Lead, unless the answer came so late that the term has ended already."""
+        """Begin to lead, unless the response came so late that the term has already ended."""
         if not self.term.lasts():
             return
         self._held = True
@@ -274,7 +274,7 @@ class LeaderElector:
                 await self._renew_within(left, callbacks)
 
     def _rests(self, callbacks: LeaderCallbacks) -> bool:
-        """Whether no renewal is sent now: none is due, or this host should not go on."""
+        """Return True if no renewal is to be sent now: none is due, or this scheduler should not go on."""
         why = callbacks.why_not_go_on()
         self._lines.not_renewed(why)
         return bool(why) or self._seconds_to_renewal > 0
@@ -327,7 +327,7 @@ class LeaderElector:
 
         Raises `LeaseConflictError` if the Lease changed meanwhile, and `ApiFailure`.
         """
-        # The state of the Lease is unknown until the answer arrives.
+        # The state of the Lease is unknown until the response arrives.
         before, self._lease = self._lease or await self._read(), None
         if before is None:
             return "the lease is gone"

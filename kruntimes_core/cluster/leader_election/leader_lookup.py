@@ -1,4 +1,4 @@
-"""Finds the leader from outside: the Lease names its Pod, and the Pod's arguments name its debug port."""
+"""Finds the leader from outside: the Lease gives its Pod, and the Pod's arguments give its debug port."""
 
 from __future__ import annotations
 

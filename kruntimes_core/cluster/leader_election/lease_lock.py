@@ -63,7 +63,7 @@ class Lease:
 
     @property
     def seconds(self) -> int | None:
-        """How long it holds after it was renewed; None if it does not say."""
+        """How long the Lease is valid after it was renewed; None if it does not say."""
         seconds = self.spec.get("leaseDurationSeconds")
         return seconds if type(seconds) is int and seconds > 0 else None
 
@@ -181,7 +181,7 @@ class LeaseLock:
         return self._lease(verb, response, body["spec"])
 
     async def _send(self, verb: str, call: Call) -> Response | None:
-        """The answer, if the request succeeded; None where the object does not exist."""
+        """Return the response if the request succeeded, or None if the object does not exist."""
         try:
             response = await self._transport.request(call)
         except TransportError as error:
@@ -230,7 +230,7 @@ class ObservedLease:
     """
 
     def __init__(self, default_ticks: int, absent_ticks: int) -> None:
-        """default_ticks: the duration of a record that names none. absent_ticks: for how long a Lease
+        """default_ticks: the duration of a record that has none. absent_ticks: how long a Lease
         that was never seen must be missing: a leader whose Lease was deleted notices when it renews.
         """
         self._default = default_ticks
@@ -240,7 +240,7 @@ class ObservedLease:
         self._since = 0
 
     def see(self, lease: Lease | None, now: int) -> None:
-        """Take note of a Lease as it was read or written. now: in ticks, after the answer.
+        """Take note of a Lease as it was read or written. now: in ticks, after the response.
 
         A Lease that is gone changes nothing: its holder may still lead until it reads it again.
         """

@@ -24,11 +24,11 @@ from kruntimes_core.model.messages import InputError
 
 @dataclass(frozen=True, slots=True)
 class HealthCheck:
-    """One thing that must hold."""
+    """One condition that must be true."""
 
     name: str
     why: str = ""
-    """Why it does not hold, in one line; empty while it holds."""
+    """Why the check fails, in one line; empty while it passes."""
     note: str = ""
     """A one-line remark for a check that passes."""
     without_names: str = ""
@@ -38,7 +38,7 @@ class HealthCheck:
 
     @property
     def holds(self) -> bool:
-        """Whether it holds."""
+        """Whether the check passes."""
         return not self.why
 
 
@@ -77,7 +77,7 @@ _DEBUG_HEADERS = {
 
 
 class PageError(InputError):
-    """A debug page has no answer. status: of HTTP. problem: why, in one line."""
+    """A debug page cannot be served. status: the HTTP status. problem: why, in one line."""
 
     def __init__(self, status: int, problem: str) -> None:
         super().__init__(problem)
@@ -101,7 +101,7 @@ class Endpoints:
         debug: Mapping[str, Page] | None = None,
         counts: Mapping[str, Page] | None = None,
     ) -> None:
-        """alive, ready, metrics: called for each request. problems: learns of requests without an answer.
+        """alive, ready, metrics: called for each request. problems: is told of requests that fail.
 
         debug: further pages of the debug address, by path; it has `/checks` in any case.
         counts: further pages beside `/metrics`, which must show no names.
@@ -143,13 +143,13 @@ class Endpoints:
         if address is None:
             return
 
-        async def answer(request: web.BaseRequest) -> web.StreamResponse:
+        async def respond(request: web.BaseRequest) -> web.StreamResponse:
             if "debug" in parts and (refused := foreign_page(request) or _other_origin(request)):
                 return web.Response(text=f"{refused}\n", status=403)
-            return await _answer(pages, request)
+            return await _respond(pages, request)
 
         try:
-            runner = await listen(BoundedServer(answer, self._problems), address.host, address.port)
+            runner = await listen(BoundedServer(respond, self._problems), address.host, address.port)
         except OSError as error:
             raise InputError(
                 f"cannot listen on {address}: {_why(error)}: choose another {address.flag}"
@@ -170,7 +170,7 @@ def _other_origin(request: web.BaseRequest) -> str:
     return "another site sent the request" if foreign and headers.get("Sec-Fetch-Dest") != "document" else ""
 
 
-async def _answer(pages: _Pages, request: web.BaseRequest) -> web.StreamResponse:
+async def _respond(pages: _Pages, request: web.BaseRequest) -> web.StreamResponse:
     page = pages.get(request.path)
     if page is None:
         return web.Response(text=NO_SUCH_PAGE, status=404)
@@ -182,13 +182,13 @@ async def _answer(pages: _Pages, request: web.BaseRequest) -> web.StreamResponse
 
 
 def _probe(checks: Checks) -> RequestFunction:
-    async def answer(request: web.BaseRequest) -> web.Response:
+    async def respond(request: web.BaseRequest) -> web.Response:
         found = list(checks())
         found += [replace(one, name=FORMER_CHECKS[one.name]) for one in found if one.name in FORMER_CHECKS]
         status = 200 if all(check.holds for check in found) else 503
         return web.Response(text=probe_text(found, "verbose" in request.query), status=status)
 
-    return answer
+    return respond
 
 
 def _checks_page(alive: Checks, ready: Checks) -> Page:
@@ -201,16 +201,16 @@ def _checks_page(alive: Checks, ready: Checks) -> Page:
 
 
 def _exposition(metrics: Exposition) -> RequestFunction:
-    async def answer(request: web.BaseRequest) -> web.Response:
+    async def respond(request: web.BaseRequest) -> web.Response:
         content = metrics(",".join(request.headers.getall("Accept", [])))
         body, content_type = content if isinstance(content, tuple) else await content
         return web.Response(body=body, headers={"Content-Type": content_type})
 
-    return answer
+    return respond
 
 
 def _shown(page: Page) -> RequestFunction:
-    async def answer(request: web.BaseRequest) -> web.StreamResponse:
+    async def respond(request: web.BaseRequest) -> web.StreamResponse:
         try:
             content = page(request.query)
             text, content_type = content if isinstance(content, tuple) else await content
@@ -221,7 +221,7 @@ def _shown(page: Page) -> RequestFunction:
             return web.Response(text=text, content_type=content_type, headers=_DEBUG_HEADERS)
         return await _streamed(request, text, content_type)
 
-    return answer
+    return respond
 
 
 async def _streamed(

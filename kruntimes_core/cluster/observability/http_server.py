@@ -36,15 +36,15 @@ class BoundedServer(web.Server):
 
     def __init__(
         self,
-        answer: RequestFunction,
+        respond: RequestFunction,
         problems: RequestProblems,
         *,
         connections: int = CONNECTIONS,
         silence_seconds: float = SILENCE_SECONDS,
     ) -> None:
-        """problems: hears of what cannot be answered. connections: how many may be open at a time."""
+        """problems: is told of requests that cannot be served. connections: how many may be open at once."""
         super().__init__(
-            answer,
+            respond,
             handler_cancellation=True,
             access_log=None,
             logger=problems.logger,
@@ -98,7 +98,7 @@ class RequestProblems(logging.Handler):
         """See `logging.Handler`."""
         error = record.exc_info[1] if record.exc_info else None
         if isinstance(error, asyncio.InvalidStateError) and record.msg == "Unhandled exception":
-            return  # a race inside aiohttp: an answer ended together with the grace period of a shutdown
+            return  # a race inside aiohttp: a response ended together with the grace period of a shutdown
         malformed = isinstance(error, HttpProcessingError | RequestPayloadError)
         self._warn(
             "a client sent invalid HTTP" if malformed else "an HTTP request failed",

@@ -31,7 +31,7 @@ class Level(IntEnum):
     """How much is logged: everything up to the chosen level."""
 
     ERROR = -2
-    """Only for plugins. The host logs its own failures as warnings, because it retries."""
+    """Only for plugins. The scheduler logs its own failures as warnings, because it retries."""
     WARNING = -1
     INFO = 0
     DEBUG = 1
@@ -199,15 +199,15 @@ class PluginLines:
 
     def __call__(self, level: int, source: str | None, text: str) -> None:
         """Log one line. level: a `logging` level. source: the function or logger that it comes from."""
-        if not self._log.speaks(_level(level)):  # a logger with a level of its own must not use up the room
+        if not self._log.speaks(_level(level)):  # a logger with a level of its own must not use up the limit
             return
         with self._lock:
             unsaid = self._unsaid()
             self._count += 1
-            room = self._count <= PLUGIN_LINES
+            within_limit = self._count <= PLUGIN_LINES
         if unsaid:
             self._log.warning("plugins wrote more lines than the log allows", unsaid=unsaid)
-        if room:
+        if within_limit:
             self._log.write(_level(level), text, logger=source or "stdout")
 
     def _unsaid(self) -> int:

@@ -38,7 +38,7 @@ class StreamWriter:
 
 
 class BackgroundWriter:
-    """Writes to a descriptor on a thread of its own. What finds no room in the buffer is lost."""
+    """Writes to a descriptor on a thread of its own. What does not fit in the buffer is lost."""
 
     def __init__(self, descriptor: int, buffer_bytes: int = BUFFER_BYTES) -> None:
         """descriptor: may be blocking or non-blocking, and its other end may be gone."""
@@ -81,12 +81,12 @@ class BackgroundWriter:
             try:
                 data = data[os.write(self._descriptor, data) :]
             except BlockingIOError:
-                self._await_room()
+                self._wait_until_writable()
             except OSError:
                 return False
         return True
 
-    def _await_room(self) -> None:
+    def _wait_until_writable(self) -> None:
         poll = select.poll()
         with suppress(OSError):
             poll.register(self._descriptor, select.POLLOUT)

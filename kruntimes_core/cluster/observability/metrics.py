@@ -1,4 +1,4 @@
-"""All metrics of one scheduler, in a registry of its own. Only the label `runtime` holds a name."""
+"""All metrics of one scheduler, in a registry of its own. Only the label `runtime` contains a name."""
 
 from __future__ import annotations
 
@@ -112,9 +112,10 @@ class Metrics(Collector):
         return generate_latest(self._registry)
 
     def negotiated(self, accept: str) -> tuple[bytes, str]:
-        """All metrics in the format that an `Accept` header asks for, and the type of the answer.
+        """Return all metrics in the format that an `Accept` header asks for, and their media type.
 
-        OpenMetrics for a client that names it, else the text format, also for a header that cannot be read.
+        A client that asks for OpenMetrics gets it. Any other gets the text format, even if its header cannot
+        be read.
         """
         try:
             encode, content_type = choose_encoder(accept)

@@ -29,7 +29,7 @@ def check_named(state: State, replicas: int, named: Collection[str]) -> None:
 def choose(state: State, usage: PodRuns, replicas: int, named: Collection[str]) -> list[Pod]:
     """The Pods to remove. Raises `StoppedError`.
 
-    The named Pods come first, then idle ones that are not ready, then drained ones, then the emptiest.
+    The Pods in `named` come first, then idle ones that are not ready, then drained ones, then the emptiest.
     """
 
     def order(pod: Pod) -> tuple[bool, bool, bool, int]:

@@ -61,7 +61,7 @@ class AnswerRequests:
         self._shares: defaultdict[str, _Share] = defaultdict(_Share)
         """By the name of the profile."""
         self._hung: WeakKeyDictionary[Profile, str] = WeakKeyDictionary()
-        """Why a profile is not asked again. A call that hangs holds up its plans and costs the plugins their
+        """Why a profile is not asked again. A call that hangs delays its plans and costs the plugins their
         state, so an open page must not repeat it.
         """
 

@@ -122,7 +122,7 @@ class HealthChecks:
         for title, reflectors in by_resource.items():
             failed = [one for one in reflectors if one.problem is not None]
             if not failed:
-                yield _holding(title, reflectors)
+                yield _passing_check(title, reflectors)
                 continue
             kind = failed[0].problem_without_names
             if len(reflectors) > 1:
@@ -132,7 +132,10 @@ class HealthChecks:
 
 
 def plugin_watch_checks(reflectors: Collection[Reflector]) -> list[HealthCheck]:
-    """What plugins watch in vain, if they watch anything. It always holds: other profiles place Runs."""
+    """Return a check that lists the failed watches of plugins, or no check if they watch nothing.
+
+    The check always passes, because other profiles can still place Runs.
+    """
     notes, kinds = [], []
     for one in reflectors:
         if one.problem is not None:
@@ -150,8 +153,8 @@ def plugin_watch_checks(reflectors: Collection[Reflector]) -> list[HealthCheck]:
     return [HealthCheck("plugin-watches", note=note, without_names=without_names)] if reflectors else []
 
 
-def _holding(name: str, reflectors: Sequence[Reflector]) -> HealthCheck:
-    """The check of a resource without problems; its note names a right that the scheduler does without."""
+def _passing_check(name: str, reflectors: Sequence[Reflector]) -> HealthCheck:
+    """Return the passing check of a resource. Its note reports any optional permission that is missing."""
     refusals = [one.forbidden for one in reflectors if one.forbidden is not None]
     if not refusals:
         return HealthCheck(name)

@@ -47,14 +47,14 @@ class MissingPodCounts:
         self._counted = asyncio.Event()
 
     def latest(self, groups: Sequence[PendingGroup]) -> list[MissingPodsDocument]:
-        """The counts for the Runtimes of these groups, as far as they are made."""
+        """Return the counts that are already made for the Runtimes of these rows."""
         self._wanted_until = self._clock.now().ticks + _WANTED
         self._wanted.set()
         known = (self._counts.get(runtime) for runtime in waiting_runtimes(groups))
         return [count[1] for count in known if count and count[1]]
 
     async def refresh(self, groups: Sequence[PendingGroup]) -> None:
-        """Wait a moment for the counts of these groups that are outdated or not made yet."""
+        """Wait a moment for the counts of these rows that are outdated or not made yet."""
         self.latest(())
         outdated = {runtime: self._counts.get(runtime) for runtime in self._outdated(groups)}
         with suppress(TimeoutError):

@@ -1,6 +1,6 @@
-"""Pods that hold more than they advertise are counted, and named in the log.
+"""Counts and logs overcommitted Pods, whose Runs use more capacity than the Pod advertises.
 
-No fence stops a write of a former leader that a network held back for longer than the Lease
+No fence stops a write of a former leader that a network delayed for longer than the Lease
 (docs/design/leader-election.md), and a Pod's owner may lower what it advertises. The watches show the result.
 """
 
@@ -26,7 +26,7 @@ _NEVER = 10**41
 
 @dataclass(frozen=True, slots=True)
 class _Suspect:
-    """A Pod that looks oversold and was not before, or the other way round."""
+    """A Pod that looks overcommitted and was not before, or the other way round."""
 
     version: int
     """The version by which all changes behind the suspicion had happened."""
@@ -36,12 +36,12 @@ class _Suspect:
 
 
 class OversoldPods(Observer):
-    """Counts how often a Pod became oversold.
+    """Counts how often a Pod became overcommitted.
 
     The watches of Runs and of Pods are seldom at the same version, and a Run that was read alone is ahead of
     both. A mixture of versions can show a state that never existed. So this class uses only lists and
     watches, and counts a Pod only once both watches have reached the version at which it first looked
-    oversold. If its capacity has not changed by then, it really was oversold at that version.
+    overcommitted. If its capacity has not changed by then, it really was overcommitted at that version.
 
     A watch in which nothing happens may stay behind for long: its bookmarks are then of an old version. So
     while a Pod is suspected, `behind` says that a list is needed.
@@ -55,7 +55,7 @@ class OversoldPods(Observer):
     ) -> None:
         """namespaces: those that have watches of their own; None where the watches are cluster-wide.
 
-        begins: called when a Pod becomes oversold, with the Run whose event showed it, if any.
+        begins: called when a Pod becomes overcommitted, with the Run whose event showed it, if any.
         """
         self._log = log
         self._call_back = begins
@@ -86,7 +86,7 @@ class OversoldPods(Observer):
             self._of(namespace).bookmark(resource, version)
 
     def behind(self, resource: ApiResource, namespace: str | None) -> bool:
-        """Whether a watch is too far behind to confirm an oversold Pod, so that a list is needed."""
+        """Whether a watch is too far behind to confirm an overcommitted Pod, so that a list is needed."""
         return resource in (RUNS, PODS) and self._of(namespace).behind(resource)
 
     def _of(self, namespace: str | None) -> _WatchedNamespaces:
@@ -111,14 +111,14 @@ class _WatchedNamespaces:
     def __init__(self, begins: Callable[[RuntimePod, Iterable[str], Run | None], None]) -> None:
         self._begins = begins
         self._allocations = Allocations()
-        """What active Runs hold, by namespace and name of the Run."""
+        """The capacity that active Runs use, by namespace and name of the Run."""
         self._pods: dict[PodKey, RuntimePod] = {}
         self._reached: dict[ApiResource, int | None] = {RUNS: None, PODS: None}
         """None before the first list. A version that cannot be ordered resets it to None until the next."""
         self._suspects: dict[PodKey, _Suspect] = {}
         """In the order of their versions."""
-        self._oversold: set[PodKey] = set()
-        """The Pods that were oversold when both watches had last reached one version."""
+        self._overcommitted: set[PodKey] = set()
+        """The Pods that were overcommitted when both watches had last reached one version."""
 
     # Runs
 
@@ -151,14 +151,14 @@ class _WatchedNamespaces:
 
     def _take(self, seen: RunObservation) -> list[PodKey]:
         run, pod = seen.run, seen.assigned_pod
-        held = None
+        allocation = None
         if pod is not None and seen.active:
-            held = Allocation(run.namespace, pod, seen.assigned_pod_uid, seen.held, _NO_LABELS)
-        return self._allocate((run.namespace, run.name), held)
+            allocation = Allocation(run.namespace, pod, seen.assigned_pod_uid, seen.held, _NO_LABELS)
+        return self._allocate((run.namespace, run.name), allocation)
 
-    def _allocate(self, run: tuple[str, str], held: Allocation | None) -> list[PodKey]:
-        """Set what a Run holds. Returns the Pods whose usage changed."""
-        changes = self._allocations.replace(run, held)
+    def _allocate(self, run: tuple[str, str], allocation: Allocation | None) -> list[PodKey]:
+        """Set the capacity that a Run uses, and return the Pods whose usage changed."""
+        changes = self._allocations.replace(run, allocation)
         return [(changed.namespace, changed.pod_name) for changed, _ in changes]
 
     # Pods
@@ -198,7 +198,7 @@ class _WatchedNamespaces:
         else:
             self._pods[key] = pod
         if before is None or pod is None or before.uid != pod.uid:
-            self._oversold.discard(key)
+            self._overcommitted.discard(key)
         elif before.capacity == pod.capacity:
             return []
         self._suspects.pop(key, None)
@@ -227,7 +227,7 @@ class _WatchedNamespaces:
         return True
 
     def behind(self, resource: ApiResource) -> bool:
-        """Whether a Pod that looks oversold cannot be judged, because of this watch."""
+        """Whether a Pod that looks overcommitted cannot be judged, because of this watch."""
         reached = self._reached[resource]
         return reached is not None and any(
             suspect.over and reached < suspect.version < _NEVER for suspect in self._suspects.values()
@@ -257,7 +257,7 @@ class _WatchedNamespaces:
         for key in pods:
             over = self._over(key)
             suspect = self._suspects.get(key)
-            if bool(over) == (key in self._oversold):
+            if bool(over) == (key in self._overcommitted):
                 self._suspects.pop(key, None)
             elif suspect is None or suspect.over != over:
                 self._suspects.pop(key, None)
@@ -275,14 +275,14 @@ class _WatchedNamespaces:
         return max(_NEVER if reached is None else reached for reached in self._reached.values())
 
     def _judge(self) -> None:
-        """Confirm the suspicions that still hold, once both watches have reached their version."""
+        """Confirm the suspicions that are still true, once both watches have reached their version."""
         while self._suspects:
             key, suspect = next(iter(self._suspects.items()))
             if any(reached is None or reached < suspect.version for reached in self._reached.values()):
                 return
             del self._suspects[key]
             if suspect.over:
-                self._oversold.add(key)
+                self._overcommitted.add(key)
                 self._begins(self._pods[key], suspect.over, suspect.run)
             else:
-                self._oversold.discard(key)
+                self._overcommitted.discard(key)

@@ -1,4 +1,4 @@
-"""Whose work is next, so that a profile with slow plugins does not hold up the others.
+"""Chooses whose work is next, so that a profile with slow plugins does not delay the others.
 
 Each profile has its thread, but all share the interpreter, and the thread of `queue_key`. So after a long
 call, the work of other profiles goes first for a while. Without long calls, the order is the queue's.

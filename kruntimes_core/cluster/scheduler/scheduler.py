@@ -80,7 +80,7 @@ class Scheduler:
         """Make the parts and join them.
 
         random: for jitter. namespaces: those that are followed, which need only namespaced permissions; None
-        for all. permissions: learns from all answers, also from those about the Lease; None for one of its
+        for all. permissions: learns from all responses, even those about the Lease; None for one of its
         own. in_flight: writes and reads at a time. events: where Events go; None for none. dry_run: if given,
         the scheduler writes nothing, and compares what it would do with what the running one does.
         runtime_label: see `Metrics`. watch_transport: for the watches of plugins, each of which keeps a
@@ -126,7 +126,7 @@ class Scheduler:
                 log=self._log,
                 wake=self._wakeup.set,
             )
-        # A dry run reserves room on top of the real Runs, so its Pods may well look oversold.
+        # A dry run reserves capacity on top of the real Runs, so its Pods may well look overcommitted.
         self._observer = observer = self.comparer or self.oversold_pods
         self._reflectors = [
             Reflector(
@@ -162,7 +162,7 @@ class Scheduler:
             clock=clock,
             decoder=decoder,
             log=self._log,
-            answered=self._answered,
+            on_result=self._request_ended,
             freed=self._wakeup.set,
             take_write=observer.write_taker,
             in_flight=in_flight,
@@ -239,14 +239,14 @@ class Scheduler:
             self.event_recorder.sources.observed(event)
         self._wakeup.set()
 
-    def _answered(self, request: Request, answer: WriteAnswer | ReadAnswer) -> None:
-        """A request was answered, and the engine knows."""
-        bound = isinstance(request, Write) and request.kind is WriteKind.BIND and isinstance(answer, Applied)
+    def _request_ended(self, request: Request, result: WriteAnswer | ReadAnswer) -> None:
+        """Handle a request that has ended. The engine has already received its result."""
+        bound = isinstance(request, Write) and request.kind is WriteKind.BIND and isinstance(result, Applied)
         if bound:
             self._count_bind(request)
         if self.event_recorder is not None:
-            self.event_recorder.sources.answered(request, answer)
-        self._observer.answered()
+            self.event_recorder.sources.request_ended(request, result)
+        self._observer.request_ended()
 
     def _count_bind(self, bind: Request) -> None:
         """Note how long the Run was queued, and how often it was tried."""
@@ -287,7 +287,7 @@ class Scheduler:
         return await in_short_slices(steps, self._clock)
 
     async def scrape(self, accept: str) -> tuple[bytes, str]:
-        """See `Metrics.negotiated`. The gauges cannot pause, so the groups that they read are made first."""
+        """See `Metrics.negotiated`. The gauges cannot pause, so the rows that they read are made first."""
         await self.read_pending_groups()
         return self.metrics.negotiated(accept)
 

@@ -58,7 +58,7 @@ def register_scheduler_metrics(
         "plugin_watch_following",
         "Whether all that a plugin watches is listed and watched.",
         ("plugin",),
-        lambda: {(name,): float(holds) for name, holds in plugin_informers.following().items()},
+        lambda: {(name,): float(follows) for name, follows in plugin_informers.following().items()},
     )
     metrics.gauge(
         "missing_permissions",

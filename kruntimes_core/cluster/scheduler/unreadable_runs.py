@@ -1,7 +1,7 @@
-"""Runs that hold room and cannot be read completely are named in the log, once each.
+"""Logs the Runs that use capacity and cannot be read completely, once each.
 
 Such a Run counts with what could be read of it. A phase of a later API version counts as active while the Run
-has a Pod. Both may keep room from other Runs, and nothing else shows why.
+has a Pod. Both may keep capacity from other Runs, and nothing else shows why.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from kruntimes_core.engine import events
 from kruntimes_core.model.run import Phase, RunObservation
 
 _NAMED = 100
-"""The most Runs that are named at a time. One cause, such as a newer API version, may concern all Runs."""
+"""The most Runs that are logged at a time. One cause, such as a newer API version, may concern all Runs."""
 
 _LONGEST_PATH = 200
 """A path has names in it that users wrote."""

@@ -25,8 +25,8 @@ FULL_RATE_VIEWERS = 5
 class LivePage:
     """Shows one scheduler. It has no task and no listener: only a request makes it work."""
 
-    def __init__(self, host: Scheduler, clock: Clock) -> None:
-        self._host = host
+    def __init__(self, scheduler: Scheduler, clock: Clock) -> None:
+        self._scheduler = scheduler
         self._clock = clock
         # Not the loop's default executor, in which the API client resolves host names.
         self._renderer = ThreadPoolExecutor(1, "live page")
@@ -42,17 +42,17 @@ class LivePage:
         return pages
 
     async def _page(self, kind: type[View], query: Mapping[str, str]) -> PageContent:
-        runtimes = self._host.engine.cache.runtimes()
-        return await self._html(kind(self._host, query), "live_page", runtimes=runtimes), "text/html"
+        runtimes = self._scheduler.engine.cache.runtimes()
+        return await self._html(kind(self._scheduler, query), "live_page", runtimes=runtimes), "text/html"
 
     def _events(self, kind: type[View], query: Mapping[str, str]) -> PageContent:
-        return self._updates(kind(self._host, query)), "text/event-stream"
+        return self._updates(kind(self._scheduler, query)), "text/event-stream"
 
     async def _updates(self, view: View) -> AsyncGenerator[str, None]:
         self.viewers += 1
         try:
             yield "retry: 1000\n\n"
-            while not self._host.leadership.stopping:
+            while not self._scheduler.leadership.stopping:
                 await asyncio.sleep(UPDATE_SECONDS * max(1, self.viewers / FULL_RATE_VIEWERS))
                 # A line break would end the event's data; in these templates it is only white space.
                 html = (await self._html(view, "live_view")).replace("\n", " ").replace("\r", " ")
@@ -61,7 +61,7 @@ class LivePage:
             self.viewers -= 1
 
     async def _html(self, view: View, template: str, **more: object) -> str:
-        host, now = self._host, self._clock.now()
+        scheduler, now = self._scheduler, self._clock.now()
         content = await view.read(now)
         frame = more | {
             "view": view,
@@ -69,9 +69,9 @@ class LivePage:
             "filters": view.filters,
             "now": now.wall,
             "version": __version__,
-            "deciding": host.deciding,
-            "dry_run": host.comparer is not None,
-            "failed_checks": [check for check in (*host.alive(), *host.ready()) if not check.holds],
+            "deciding": scheduler.deciding,
+            "dry_run": scheduler.comparer is not None,
+            "failed_checks": [check for check in (*scheduler.alive(), *scheduler.ready()) if not check.holds],
         }
         loop = asyncio.get_running_loop()
         return await loop.run_in_executor(self._renderer, lambda: render(template, **frame, **content()))

@@ -61,9 +61,9 @@ class View(ABC):
     choices: ClassVar[Mapping[str, Sequence[str]]] = {}
     """The other filters, with their values."""
 
-    def __init__(self, host: Scheduler, query: Mapping[str, str]) -> None:
+    def __init__(self, scheduler: Scheduler, query: Mapping[str, str]) -> None:
         """Raises `InputError` for a value that a filter does not have."""
-        self._host = host
+        self._scheduler = scheduler
         self.filters = {name: query.get(name, "").strip() for name in (*self.fields, *self.choices)}
         for name, values in self.choices.items():
             if (given := self.filters[name]) and given not in values:
@@ -88,19 +88,21 @@ class View(ABC):
 
 
 class WaitingView(View):
-    """Why Runs wait: the groups of the queue document, by Runtime and reason or one by one."""
+    """Why Runs wait: the rows of the queue document, by Runtime and reason or one by one."""
 
     name, path, title = "waiting", "/", "Waiting"
     choices: ClassVar = {"tier": (*Tier, "none"), "sort": ("size", "age"), "rows": ("groups",)}
 
     async def read(self, now: Now) -> Callable[[], Values]:
         """See `View`."""
-        groups = await self._host.read_pending_groups(namespace=self.filters["namespace"] or None) or []
+        groups = await self._scheduler.read_pending_groups(namespace=self.filters["namespace"] or None) or []
         missing = [
-            one for one in self._host.missing_pods.latest(groups) if self._wants("runtime", one["runtime"])
+            one
+            for one in self._scheduler.missing_pods.latest(groups)
+            if self._wants("runtime", one["runtime"])
         ]
         where = self.filters["namespace"] or None, self.filters["runtime"] or None
-        return partial(self._values, groups, missing, await self._host.read_standings(*where), now.wall)
+        return partial(self._values, groups, missing, await self._scheduler.read_standings(*where), now.wall)
 
     def _values(
         self, groups: list[PendingGroup], missing: list[Values], standings: Standings, now: datetime
@@ -145,14 +147,14 @@ class PodsView(View):
 
     async def read(self, now: Now) -> Callable[[], Values]:
         """See `View`."""
-        cache = self._host.engine.cache
+        cache = self._scheduler.engine.cache
         return partial(self._values, cache.runtimes(), cache.pods.lookup(now), cache.all_allocations())
 
     def _values(
         self,
         runtimes: Mapping[tuple[str, str], Pods],
         cached: Callable[[str, str], CachedPod],
-        held: Sequence[Allocation],
+        allocations: Sequence[Allocation],
     ) -> Values:
         pods = (pod for key in sorted(runtimes) if self._in_scope(*key) for pod in _by_name(runtimes[key]))
         found = self._found(pods, lambda pod: (pod.name, pod.node, pod.unavailable))
@@ -164,12 +166,12 @@ class PodsView(View):
         rows = Rows(sorted(wanted, key=urgency.__getitem__, reverse=True), self.page)
         page = [(found[place], states[place]) for place in rows.shown]
         drained = {pod.name for pod, _ in page if pod.drained}
-        left = [one for one in held if one.pod_name in drained] if drained else []
+        left = [one for one in allocations if one.pod_name in drained] if drained else []
         shown = [_pod_row(pod, state, cached(pod.namespace, pod.name), left) for pod, state in page]
         return {"counts": Counter(states), "rows": rows, "pods": shown}
 
 
-def _pod_row(pod: RuntimePod, state: str, cached: CachedPod, held: Iterable[Allocation]) -> Values:
+def _pod_row(pod: RuntimePod, state: str, cached: CachedPod, allocations: Iterable[Allocation]) -> Values:
     return {
         "pod": pod,
         "state": state,
@@ -177,7 +179,7 @@ def _pod_row(pod: RuntimePod, state: str, cached: CachedPod, held: Iterable[Allo
         "ended": cached.observation.ended,
         "heartbeat": max(cached.heartbeat_age, 0) / SECOND if cached.observation.probed_at else None,
         "runs": pod.targets.total(),
-        "remaining": sorted(one.run_name for one in held if one.is_on(pod)) if pod.drained else [],
+        "remaining": sorted(one.run_name for one in allocations if one.is_on(pod)) if pod.drained else [],
         "resources": _resources(pod),
     }
 
@@ -220,7 +222,7 @@ class DecisionsView(View):
 
     async def read(self, now: Now) -> Callable[[], Values]:
         """See `View`."""
-        return partial(self._values, self._host.engine.journal.with_times())
+        return partial(self._values, self._scheduler.engine.journal.with_times())
 
     def _values(self, journal: Sequence[tuple[Decision, datetime | None]]) -> Values:
         found = self._found(
@@ -247,18 +249,18 @@ class RunView(View):
     name, path, title = "run", "/ui/run", "Run"
     fields: ClassVar = {"namespace": "Namespace", "run": "Run", "pod": "Details of Pod"}
 
-    def __init__(self, host: Scheduler, query: Mapping[str, str]) -> None:
+    def __init__(self, scheduler: Scheduler, query: Mapping[str, str]) -> None:
         """The filter `run` may be `NAMESPACE/NAME`."""
-        super().__init__(host, query)
+        super().__init__(scheduler, query)
         if "/" in self.filters["run"]:
             self.filters["namespace"], self.filters["run"] = self.filters["run"].split("/", 1)
         self._last: tuple[object, float, Values] | None = None
 
     async def read(self, now: Now) -> Callable[[], Values]:
         """See `View`. An answer calls plugins, so a stream keeps it for a while unless the Run changes."""
-        if not self._host.deciding:
+        if not self._scheduler.deciding:
             return lambda: {"answer": None, "problem": "Only the scheduler that decides can answer."}
-        name, engine = self.filters["run"], self._host.engine
+        name, engine = self.filters["run"], self._scheduler.engine
         searched = [self.filters["namespace"]] if self.filters["namespace"] else await self._namespaces()
         entries = {namespace: entry for namespace in searched if (entry := engine.find(namespace, name))}
         state = [(entry.observation.version, entry.history) for entry in entries.values()]
@@ -272,9 +274,9 @@ class RunView(View):
 
     async def _namespaces(self) -> list[str]:
         """Those with Runtime Pods, Pending Runs or recent decisions."""
-        engine = self._host.engine
+        engine = self._scheduler.engine
         found = {namespace for namespace, _ in engine.cache.runtimes()}
-        found.update(group.namespace for group in await self._host.read_pending_groups() or ())
+        found.update(group.namespace for group in await self._scheduler.read_pending_groups() or ())
         return sorted(found.union(made.run.namespace for made in engine.journal.latest))
 
     async def _answer(self, namespaces: list[str], name: str) -> Values:
@@ -283,7 +285,7 @@ class RunView(View):
             self.filters["namespace"] = namespaces[0]
             try:
                 options = AnswerOptions(pod=self.filters["pod"] or None)
-                values["answer"] = await self._host.answers.answer(namespaces[0], name, options)
+                values["answer"] = await self._scheduler.answers.answer(namespaces[0], name, options)
             except InputError as error:
                 values["problem"] = str(error)
         return values
