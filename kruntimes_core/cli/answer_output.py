@@ -93,7 +93,7 @@ def _actions(actions: Sequence[_Document], screen: Screen) -> Iterator[str]:
 def candidate_table(
     groups: Iterable[_Document], pods: int, screen: Screen, totals: bool = True
 ) -> Iterator[str]:
-    """Yields a line for each group of candidates: one Pod by name, several as in `12 of 15`.
+    """Yields a line for each set of similar candidates: one Pod by name, several as in `12 of 15`.
 
     pods: the number of all Pods. totals: whether to show the column of the total scores.
     """

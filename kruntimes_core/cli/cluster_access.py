@@ -131,7 +131,7 @@ class ClusterAccess:
         return self._address
 
     def find_leader(self) -> LeaderPod:
-        """The Pod that holds the Lease now. Raises `SchedulerUnreachableError`."""
+        """The Pod that has the Lease now. Raises `SchedulerUnreachableError`."""
         namespaces = self._options.lease_namespace, self.namespace
         return self._with_api(lambda transport: LeaderLookup(transport, self._clock).find(*namespaces))
 

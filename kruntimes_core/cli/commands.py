@@ -29,7 +29,7 @@ class Exit(IntEnum):
     """The exit codes of all commands. A script can distinguish a negative result from bad input."""
 
     DONE = 0
-    ANSWER_IS_NO = 1
+    NEGATIVE_RESULT = 1
     """A Run does not fit, or a check fails."""
     BAD_INPUT = 2
     """An option, a file, a configuration or a plugin cannot be used."""

@@ -1,4 +1,4 @@
-"""`kruntimes completion`: the scripts of bash, zsh and fish, and the answers to them and to kubectl."""
+"""`kruntimes completion`: the scripts of bash, zsh and fish, and the completions for them and kubectl."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from kruntimes_core.cli.commands import COMPLETION, PROGRAM, Exit
 from kruntimes_core.cli.options import examples
 
 _SHELLS: dict[str, type[ShellComplete]] = {"bash": BashComplete, "zsh": ZshComplete, "fish": FishComplete}
-# The last line of an answer to kubectl: cobra's ShellCompDirectiveDefault and ShellCompDirectiveNoFileComp.
+# The last line of the output for kubectl: cobra's ShellCompDirectiveDefault and ShellCompDirectiveNoFileComp.
 _OFFER_FILES, _OFFER_NO_FILES = ":0", ":4"
 
 
@@ -34,7 +34,7 @@ def completion(context: click.Context, shell: str) -> Exit:
     return Exit.DONE
 
 
-def answer_shell(app: click.Command) -> bool:
+def complete_for_shell(app: click.Command) -> bool:
     """Print the completions that a shell's script asks for in the environment. False if none asks."""
     shell = os.environ.get(COMPLETION, "").removesuffix("_complete")
     if shell not in _SHELLS or not {"COMP_WORDS", "COMP_CWORD"} <= os.environ.keys():
@@ -46,7 +46,7 @@ def answer_shell(app: click.Command) -> bool:
     return True
 
 
-def answer_kubectl(app: click.Command, arguments: Sequence[str]) -> None:
+def complete_for_kubectl(app: click.Command, arguments: Sequence[str]) -> None:
     """Print the completions of the last argument, as kubectl expects them from `kubectl_complete-NAME`."""
     *words, incomplete = arguments or [""]
     found = _completer(app, "bash").get_completions(words, incomplete)

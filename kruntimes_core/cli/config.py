@@ -161,7 +161,7 @@ def rbac(
 ) -> Exit:
     """Print the RBAC rules for what the active plugins watch.
 
-    They grant list and watch, and only in its namespace where a watch names one.
+    They grant list and watch, and only in its namespace where a watch specifies one.
 
     Exit codes: 0 success, 2 the scheduler would not start with this configuration.
     """

@@ -15,7 +15,7 @@ import click
 
 from kruntimes_core import __version__
 from kruntimes_core.cli.commands import DEBUG, PROGRAM, Exit, LazyGroup
-from kruntimes_core.cli.completion import answer_kubectl, answer_shell
+from kruntimes_core.cli.completion import complete_for_kubectl, complete_for_shell
 from kruntimes_core.cli.options import examples, output_option
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.output.screen import lost_its_reader
@@ -110,9 +110,9 @@ def main(arguments: Sequence[str] | None = None, end: ProcessEnd | None = None) 
 
 def _invoke(arguments: list[str], end: ProcessEnd | None) -> int:
     if Path(sys.argv[0]).stem == _KUBECTL_COMPLETION:
-        answer_kubectl(app, arguments)
+        complete_for_kubectl(app, arguments)
         return Exit.DONE
-    if answer_shell(app):
+    if complete_for_shell(app):
         return Exit.DONE
     command = _scheduler_program() if _invoked_as() == _SCHEDULER else app
     try:

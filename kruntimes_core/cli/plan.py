@@ -1,4 +1,4 @@
-"""`kruntimes plan`: reads objects from files, and answers what the scheduler would decide for them."""
+"""`kruntimes plan`: reads objects from files, and shows what the scheduler would decide for them."""
 
 from __future__ import annotations
 
@@ -222,7 +222,7 @@ def _show_answers(
 def _exit(decisions: Sequence[AnswerDocument], bad: int) -> Exit:
     if bad:
         return Exit.BAD_INPUT
-    return Exit.ANSWER_IS_NO if any(made["outcome"] in _NO for made in decisions) else Exit.DONE
+    return Exit.NEGATIVE_RESULT if any(made["outcome"] in _NO for made in decisions) else Exit.DONE
 
 
 def _check_source(filenames: Sequence[str], live: bool, cluster: ClusterOptions) -> None:

@@ -28,7 +28,7 @@ from kruntimes_core.output.text import printable
 DecisionDocument = Mapping[str, Any]
 """A decision of the plan document."""
 
-# The kind of the decided Runs as kubectl names it.
+# The kind of the decided Runs as kubectl prints it.
 _RESOURCE = "run.kruntimes.io"
 _COLUMNS = ("run", "runtime", "outcome", "pod", "reason")
 _WIDE_COLUMNS = ("until", "never", "uid")
@@ -56,7 +56,7 @@ def show(
     """Write a plan to standard output.
 
     explained: the decisions with their candidates, made one by one as they are written; or None.
-    namespace: the only one of which Runs are shown. all_namespaces: name the namespace of every Run.
+    namespace: the only one of which Runs are shown. all_namespaces: show the namespace of every Run.
     all_pods: explain each Pod in a line of its own.
     """
     if form == "json":
@@ -105,8 +105,8 @@ def _explanation(decisions: Iterable[DecisionDocument], screen: Screen, *, all_p
         yield _heading(decision)
         candidates = decision["candidates"]
         if candidates:
-            groups = [[candidate] for candidate in candidates] if all_pods else alike(candidates)
-            yield from candidate_table(map(group_of, groups), len(candidates), screen)
+            rows = [[candidate] for candidate in candidates] if all_pods else alike(candidates)
+            yield from candidate_table(map(group_of, rows), len(candidates), screen)
         else:
             yield f"{_INDENT}no candidates"
 
@@ -208,7 +208,7 @@ def what_waits(decisions: Sequence[DecisionDocument], states: PodStates | None) 
     """A table of the waiting Runs by Runtime and reason, and the Pods by state; nothing where no Run waits.
 
     Stale heartbeats come first, then what can never be placed, then the most Runs. Runtimes whose Pods have
-    all ended are named last, where they do not scroll away.
+    all ended are listed last, where they do not scroll away.
     """
     waiting = Counter(
         (made["namespace"], made["runtime"], made["reason"], made["never"])

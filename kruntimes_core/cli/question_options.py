@@ -50,7 +50,7 @@ def question_options(command: Callable[..., Any]) -> Callable[..., Any]:
 def run_reference(text: str, namespace: str | None) -> tuple[str | None, str]:
     """Namespace and name of `NAME`, `NAMESPACE/NAME` or `run/NAME`. Raises `click.UsageError`.
 
-    namespace: the value of `-n`, used if the text names no namespace.
+    namespace: the value of `-n`, used if the text has no namespace.
     """
     named, slash, name = text.removeprefix(_KIND).removeprefix("run/").rpartition("/")
     if not name:

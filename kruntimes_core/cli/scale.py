@@ -109,7 +109,7 @@ def scale(
             access.call(lambda transport: work(transport, chosen), may_write=not dry_run)
         except StoppedError as error:
             click.echo(f"stopped: {printable(str(error))}", err=True)
-            return Exit.ANSWER_IS_NO
+            return Exit.NEGATIVE_RESULT
         except asyncio.CancelledError:
             return Exit.INTERRUPTED
     return Exit.DONE

@@ -59,7 +59,7 @@ class GoCommand(PluginCommand):
     def _dashed(self, args: Iterable[str]) -> Iterator[str]:
         known = {name for param in self.params for name in param.opts}
         for argument in args:
-            # `-v2` is short; any other word is long, known or not, so that an error names all of it.
+            # `-v2` is short; any other word is long, known or not, so that an error quotes all of it.
             word = re.fullmatch(r"-([a-zA-Z][\w-]+)(=.*)?", argument, re.DOTALL)
             is_long = f"-{argument.partition('=')[0]}" in known or (word and argument[:2] not in known)
             yield f"-{argument}" if is_long else argument

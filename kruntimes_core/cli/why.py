@@ -88,4 +88,4 @@ def why(
         print_lines(answer_lines(answer, screen, question, wide=form == "wide"), screen)
     else:
         (write_json if form == "json" else write_yaml)(answer)
-    return Exit.DONE if answer["outcome"] == "Scheduled" else Exit.ANSWER_IS_NO
+    return Exit.DONE if answer["outcome"] == "Scheduled" else Exit.NEGATIVE_RESULT

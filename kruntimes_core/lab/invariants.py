@@ -1,4 +1,4 @@
-"""The rules of placement that must hold after every write that the API server accepted, from any client.
+"""The rules of placement that must be true after every write that the API server accepted, from any client.
 
 docs/performance.md lists them. This module reads objects itself, not with the scheduler's decoders, so
 that a mistake in those cannot hide a broken rule.
@@ -88,12 +88,12 @@ class RunVersion(ObjectVersion):
 
     @property
     def active(self) -> bool:
-        """Whether the Run holds room on a Pod. A Run in an unknown (later) phase does, too."""
+        """Whether the Run uses capacity of a Pod. A Run in an unknown (later) phase does, too."""
         return not self.gone and bool(self.pod_uid) and self.phase not in _INACTIVE
 
     @property
     def unassigned(self) -> bool:
-        """Whether the Run is Pending and names no Pod."""
+        """Whether the Run is Pending and has no assigned Pod."""
         return self.phase == "Pending" and not (self.pod or self.pod_uid)
 
 
@@ -200,7 +200,7 @@ class InvariantChecker:
             cohort = run.labels[self._cohort_label]
             yield Invariant.COHORT_APART, f"its cohort {cohort} is on a pod other than {run.pod}"
         if pod is not None:
-            yield from _oversold(pod, self._usage[run.pod_uid])
+            yield from _overcommitted(pod, self._usage[run.pod_uid])
 
     def _place(self, run: RunVersion, pod: PodVersion | None) -> Iterator[_Broken]:
         """The first thing that is wrong with the Pod to which a Run was bound."""
@@ -219,7 +219,7 @@ class InvariantChecker:
             yield Invariant.OTHER_RUNTIME, runtimes
 
 
-def _oversold(pod: PodVersion, usage: Mapping[str, int]) -> Iterator[_Broken]:
+def _overcommitted(pod: PodVersion, usage: Mapping[str, int]) -> Iterator[_Broken]:
     """The resources of which a Pod carries more than it advertises."""
     for name, used in usage.items():
         if used > pod.capacity.get(name, 0):

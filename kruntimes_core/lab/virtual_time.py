@@ -1,6 +1,6 @@
 """The loop that drives an engine in virtual time, on one thread: for plans, simulations, benches and tests.
 
-A subclass plays the cluster: it answers the engine's requests, and delivers what changed.
+A subclass plays the cluster: it responds to the engine's requests, and delivers what changed.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ class VirtualTimeDriver(ABC):
 
     @abstractmethod
     def serve_write(self, write: Write) -> WriteAnswer | None:
-        """The answer to a write; None if the subclass gives it to the engine later."""
+        """Return the response to a write, or None if the subclass gives it to the engine later."""
 
     def serve_read(self, read: Read) -> ReadAnswer | None:
         """The same for a read. By default the cluster has the Run as the engine knows it."""
@@ -166,7 +166,7 @@ class VirtualTimeDriver(ABC):
     def pass_time(self, seconds: float, tick: bool = True) -> None:
         """Let time pass in one step, and let the engine's timers fire at its end.
 
-        tick: False if the host's timer is late, so that nothing is done yet.
+        tick: False if the scheduler's timer is late, so that nothing is done yet.
         """
         self._set_clocks(self.now.ticks + ticks(seconds), tick)
 

@@ -61,7 +61,7 @@ class AccessRules:
 
 
 def denied(user: str, info: RequestInfo) -> ApiError:
-    """The 403 that RBAC of a kube-apiserver would answer."""
+    """The 403 that RBAC of a kube-apiserver would return."""
     resource = info.resource
     place = f'in the namespace "{info.namespace}"' if info.namespace else "at the cluster scope"
     what = f'resource "{_full_resource(info)}" in API group "{resource.group}"'

@@ -63,10 +63,10 @@ class ServedApi:
             connection.request(method, path, json.dumps(body) if body else None, {"Content-Type": media_type})
             response = connection.getresponse()
             text = response.read().decode()
-        answer: Object = json.loads(text) if text.startswith("{") else {"message": text.strip()}
+        document: Object = json.loads(text) if text.startswith("{") else {"message": text.strip()}
         if response.status >= HTTPStatus.BAD_REQUEST:
-            raise ValueError(f"{method} {path}: {response.status}: {answer['message']}")
-        return answer
+            raise ValueError(f"{method} {path}: {response.status}: {document['message']}")
+        return document
 
 
 def _path(kind: str, namespace: str) -> str:

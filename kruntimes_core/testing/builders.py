@@ -1,8 +1,9 @@
-"""Functions that make values with defaults, so that a test names only what it is about.
+"""Functions that make values with defaults, so that a test specifies only what it is about.
 
-The defaults are those of the examples in the documentation: namespace `team-a`, Runtime `py`, Pods with room
-for Runs and a fresh heartbeat. Every function returns an immutable value of the model. It raises `TypeError`
-or `ValueError` if the model refuses an argument, such as a text as an amount, or a time without a time zone.
+The defaults are those of the examples in the documentation: namespace `team-a`, Runtime `py`, Pods with
+capacity for Runs and a fresh heartbeat. Every function returns an immutable value of the model. It raises
+`TypeError` or `ValueError` if the model refuses an argument, such as a text as an amount, or a time without a
+time zone.
 """
 
 from __future__ import annotations

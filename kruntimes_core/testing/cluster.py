@@ -87,7 +87,7 @@ class Placement:
 
 
 class _FeedingHost(Host):
-    """A host that also shows the Runs, Pods and workspaces of its server to the watches of plugins."""
+    """A scheduler that also shows the Runs, Pods and workspaces of its server to the watches of plugins."""
 
     def __init__(self, profiles: Profiles, *, reuse: bool) -> None:
         super().__init__(profiles, reuse=reuse)
@@ -172,8 +172,8 @@ class Cluster:
     ) -> None:
         """Add Runtime Pods with `runs` slots each. `capacity` adds other resources, as in `{"gpu": 1}`."""
         if runs < 1:
-            # The scheduler would ignore such a capacity, and give the Pod the default room.
-            raise ValueError(f"a Pod has room for 1 Run or more, not {runs}: fill it with `running`")
+            # The scheduler would ignore such a capacity, and give the Pod the default capacity.
+            raise ValueError(f"a Pod has capacity for 1 Run or more, not {runs}: fill it with `running`")
         for name in names:
             self._host.pod(
                 name,
@@ -320,7 +320,7 @@ class Cluster:
         self.settle()
         namespace = self._namespace(RUNS, name)
         status, entry = self._host.status(name, namespace), self._host.engine.find(namespace, name)
-        # The journal omits a decision with the same text as the one before it, whatever the plugins answered.
+        # The journal omits a decision with the same message as the last one, whatever the plugins returned.
         decision = (entry and entry.decision) or self._decisions.get(name)
         reason = decision.reason if decision is not None else None
         pod, message = status.get("assignedPod"), status.get("message", "")
@@ -427,7 +427,7 @@ def _is_bind(write: Write) -> bool:
 
 
 def _refuse_bind(host: Host, write: Write) -> WriteAnswer:
-    """A fault that lets waiting texts through until the bind comes."""
+    """A fault that lets waiting messages through until the bind comes."""
     if _is_bind(write):
         return Refused(HTTPStatus.FORBIDDEN)
     host.disturb(write.name, _refuse_bind)

@@ -1,4 +1,4 @@
-"""The pytest plugin. A test module names it: `pytest_plugins = ["kruntimes_core.testing.fixtures"]`.
+"""The pytest plugin. A test module loads it: `pytest_plugins = ["kruntimes_core.testing.fixtures"]`.
 
 PYTEST_DONT_REWRITE: it has no assertions, so pytest need not warn if a test imported it first.
 """

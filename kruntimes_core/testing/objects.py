@@ -2,7 +2,7 @@
 
 Every function returns a new dict that the caller may change; what is not given gets a valid default
 or is left out, as a client would leave it out. They raise `TypeError` or `ValueError` for what an API server
-would never hold. Fields that are to be broken go into `metadata`, `spec` and `status`, which nothing checks.
+would never store. Fields that are to be broken go into `metadata`, `spec` and `status`, which nothing checks.
 """
 
 from __future__ import annotations

@@ -96,9 +96,9 @@ def fake_plugin(
     watches: Mapping[str, Watch] | None = None,
     **hooks: Callable[..., Any],
 ) -> ActivePlugin:
-    """A plugin whose hooks are the given functions, each with the arguments that it names.
+    """A plugin whose hooks are the given functions, each with the arguments that it takes.
 
-    reasons: CamelCase names; the text of each is "waiting for <name>".
+    reasons: CamelCase names; the message of each is "waiting for <name>".
     """
     return ActivePlugin(
         name=name,

@@ -246,7 +246,7 @@ def histories(
 
 
 class _History:
-    """The steps so far, and the Pods and Runs that a next step may name."""
+    """The steps so far, and the Pods and Runs that a next step may refer to."""
 
     def __init__(self) -> None:
         self.steps: list[Step] = []

@@ -55,7 +55,7 @@ def measure_and_show(options: Mapping[str, Any], window: float, form: str, html:
         print_lines(report(results, window, screen), screen)
     if html is not None:
         write_page(Path(html), results)
-    return Exit.DONE if results.passed else Exit.ANSWER_IS_NO
+    return Exit.DONE if results.passed else Exit.NEGATIVE_RESULT
 
 
 def settings_of(options: Mapping[str, Any]) -> BenchSettings:
@@ -267,7 +267,7 @@ def _chart(
         return round(HEIGHT - _BOTTOM - value / highest * (HEIGHT - _TOP - _BOTTOM), 1)
 
     def steps(points: Points) -> str:
-        """A step line: each value holds for its whole interval."""
+        """A step line: each value is valid for its whole interval."""
         path = [f"M{x(points[0][0])} {y(points[0][1])}"]
         path += [f"H{x(at)}V{y(value)}" for at, value in points[1:]]
         return f"{''.join(path)}H{x(seconds)}"

@@ -161,7 +161,7 @@ def can_be_redrawn(out: TextIO) -> bool:
 
 
 class Picture:
-    """An overview that rich draws in whatever room there is."""
+    """An overview that rich draws in whatever space the terminal has."""
 
     def __init__(
         self,
@@ -188,11 +188,11 @@ class Picture:
         notices = [shortened(printable(notice), width) for notice in self._notices[:-1]]
         notices += [shortened(printable(notice), 2 * width) for notice in self._notices[-1:]]
         whole += [line for notice in notices for line in Text(notice, "yellow").wrap(console, width)]
-        room = max(console.height - _OTHER_LINES - len(whole), 2 * _FEWEST_LINES)
+        height = max(console.height - _OTHER_LINES - len(whole), 2 * _FEWEST_LINES)
         yield _counts(overview)
         yield Text()
         if width >= _WIDE:
-            lines = min(max(_DECISIONS, len(overview.pods)), room)
+            lines = min(max(_DECISIONS, len(overview.pods)), height)
             pods = _pods(overview.pods, _PODS_BESIDE, lines, unicode=unicode)
             beside = Table.grid(padding=(0, 2 * _GAP, 0, 0))
             rest = width - console.measure(pods).maximum - 2 * _GAP
@@ -200,8 +200,8 @@ class Picture:
             beside.add_row(pods, Group(*decisions))
             yield beside
         else:
-            lines = min(_DECISIONS, max(room - len(overview.pods), _FEWEST_LINES))
-            yield _pods(overview.pods, width, room - lines, unicode=unicode)
+            lines = min(_DECISIONS, max(height - len(overview.pods), _FEWEST_LINES))
+            yield _pods(overview.pods, width, height - lines, unicode=unicode)
             yield Text()
             yield from _decisions(overview.decisions, self._zone, width, lines, unicode=unicode)
         yield from whole
@@ -216,9 +216,9 @@ def _counts(overview: Overview) -> Text:
     return line.append(f"{overview.placements} ", "bold").append(f"placed, {overview.rate:.1f}/s")
 
 
-def _pods(pods: Sequence[RuntimePod], width: int, room: int, *, unicode: bool) -> Table:
-    """One line for each Pod for which there is room, with as many resources as fit."""
-    shown = pods if len(pods) <= room else pods[: max(room - 1, 1)]
+def _pods(pods: Sequence[RuntimePod], width: int, height: int, *, unicode: bool) -> Table:
+    """Return a table of at most `height` lines, one for each Pod, with as many resources as fit."""
+    shown = pods if len(pods) <= height else pods[: max(height - 1, 1)]
     names = list(map(_name, shown))
     # `runs` first: every Pod has it.
     resources = sorted(
@@ -273,10 +273,10 @@ def _figure(pod: RuntimePod, resource: str) -> str:
 
 
 def _decisions(
-    decisions: Sequence[PastDecision], zone: tzinfo | None, width: int, room: int, *, unicode: bool
+    decisions: Sequence[PastDecision], zone: tzinfo | None, width: int, height: int, *, unicode: bool
 ) -> Iterator[Text]:
     """The latest, newest last; empty lines keep the height, so that nothing jumps."""
-    latest = decisions[-room:]
+    latest = decisions[-height:]
     longest = max((len(one.run) for one in latest), default=0)
     yield Text("LATEST DECISIONS", "bold")
     for one in latest:
@@ -289,4 +289,4 @@ def _decisions(
         else:
             line.append(shortened(printable(one.text), width - line.cell_len), "yellow")
         yield line
-    yield from (Text() for _ in range(room - len(latest)))
+    yield from (Text() for _ in range(height - len(latest)))

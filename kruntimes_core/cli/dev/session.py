@@ -154,7 +154,7 @@ async def _serve(
         if cluster.stalled:
             print_note(stall_line(cluster, settings))
     succeeded = cluster.finished and cluster.counts.well
-    return Exit.ANSWER_IS_NO if options.exit_when_done and not succeeded else Exit.DONE
+    return Exit.NEGATIVE_RESULT if options.exit_when_done and not succeeded else Exit.DONE
 
 
 @asynccontextmanager

@@ -68,7 +68,7 @@ def check(wanted: str | None, config: str | None, strict: bool, form: str) -> Ex
         write_json(
             {"apiVersion": _DOCUMENT_VERSION, "plugins": [one.document(strict=strict) for one in reports]}
         )
-    return Exit.DONE if all(one.passes(strict=strict) for one in reports) else Exit.ANSWER_IS_NO
+    return Exit.DONE if all(one.passes(strict=strict) for one in reports) else Exit.NEGATIVE_RESULT
 
 
 def _reports(
@@ -96,7 +96,7 @@ def _reports(
 
 
 def _arguments(name: str, configuration: Configuration) -> list[dict[str, Any]]:
-    """The different arguments that the profiles give a plugin; empty ones if no profile names it."""
+    """The different arguments that the profiles give a plugin; empty ones if no profile lists it."""
     sets = [configuration.plugins, *(profile.plugins for profile in configuration.profiles)]
     given = [entry.arguments or {} for plugins in sets for entry in plugins.enabled if entry.name == name]
     return [one for place, one in enumerate(given) if one not in given[:place]] or [{}]

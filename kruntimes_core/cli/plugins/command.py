@@ -1,4 +1,4 @@
-"""`kruntimes plugins list` answers "why is my plugin not called?", even where no scheduler would start."""
+"""`kruntimes plugins list` shows why a plugin is not called, even where no scheduler would start."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def list_plugins(config: str | None, form: str) -> Exit:
     _show(calls.call(lambda: describe_plugins(configuration, registry, attempts)), form)
     if why_not is not None:
         print_note(f"the scheduler would not start: {why_not}")
-        return Exit.ANSWER_IS_NO
+        return Exit.NEGATIVE_RESULT
     if not registry.names:
         print_note("no plugins are installed")
     return Exit.DONE
@@ -107,7 +107,7 @@ def _show(states: Sequence[PluginState], form: str) -> None:
 
 
 def _table(states: Sequence[PluginState], screen: Screen, *, wide: bool) -> Iterator[str]:
-    """The lines of the table. It names the profile where there are several, and in the wide form."""
+    """The lines of the table. It shows the profile where there are several, and in the wide form."""
     first = 0 if wide or len({state.profile for state in states}) > 1 else 1
     rows = [_row(state)[first:] for state in states]
     return table(_HEADINGS[first:], rows, screen, colours={"STATE": _STATES})

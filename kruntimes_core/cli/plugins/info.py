@@ -109,7 +109,7 @@ def _summary(loaded: LoadedPlugin) -> str | None:
 
 
 def _called(hook: str, names: tuple[str, ...], stateful: bool) -> str:
-    """When the host calls a hook, by the rules of docs/reference/plugin-api.md."""
+    """When the scheduler calls a hook, by the rules of docs/reference/plugin-api.md."""
     if hook in _NEVER_REUSED:
         return _NEVER_REUSED[hook]
     each_pod = "" if hook == "prefilter" else ", for each Pod"

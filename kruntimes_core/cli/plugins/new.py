@@ -72,7 +72,7 @@ def new(name: str, hook: str) -> Exit:
 
 
 def _values(given: str, hook: str) -> dict[str, str]:
-    """What the templates call the plugin and the host. Raises `InputError` for a name that would not work."""
+    """Return the names and versions for the templates. Raises `InputError` for an unusable name."""
     from importlib.util import find_spec
 
     from kruntimes_core.framework.plugin_registry import PluginRegistry, host_api_range, lowest_host_api

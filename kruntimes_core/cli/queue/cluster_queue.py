@@ -13,8 +13,8 @@ from kruntimes_core.explanation.queue_document import QUEUE_API_VERSION, QueueDo
 from kruntimes_core.model.messages import InputError, wrong_format
 from kruntimes_core.output.screen import has_no_reader, own_output, print_note
 
-_SECONDS_AFTER_ANSWER = 2.0
-# Poll less often when it is costly: a plan lists all Runs and Pods, and naming Runs visits each one.
+_SECONDS_AFTER_RESPONSE = 2.0
+# Poll less often when it is costly: a plan lists all Runs and Pods, and listing Runs visits each one.
 _SECONDS_AFTER_EFFORT = 15.0
 _MANY_RUNS = 10_000
 _FOLLOW_THE_CLOCK = ("ageSeconds", "nextTry", "since", "lastExpectedStartSeconds", "expectedStartSeconds")
@@ -69,7 +69,7 @@ def changes(read: Callable[[], QueueDocument]) -> Iterator[QueueDocument]:
     document, problem = read(), ""
     yield document
     while not has_no_reader(own_output()):
-        sleep(_SECONDS_AFTER_EFFORT if problem or _was_costly(document) else _SECONDS_AFTER_ANSWER)
+        sleep(_SECONDS_AFTER_EFFORT if problem or _was_costly(document) else _SECONDS_AFTER_RESPONSE)
         try:
             before, document = document, read()
         except InputError as error:
@@ -90,5 +90,5 @@ def _was_costly(document: QueueDocument) -> bool:
 def _timeless(document: QueueDocument) -> object:
     rows = [row | dict.fromkeys(_FOLLOW_THE_CLOCK) for row in (*document["groups"], *document["runs"])]
     missing = [one["text"] for one in document.get("missingPods", ())]
-    held = [(one["run"], one["pod"]) for one in document.get("holds", ())]
-    return document["basis"]["source"], rows, missing, held, document.get("shares"), document.get("limits")
+    holds = [(one["run"], one["pod"]) for one in document.get("holds", ())]
+    return document["basis"]["source"], rows, missing, holds, document.get("shares"), document.get("limits")

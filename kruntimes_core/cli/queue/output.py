@@ -19,7 +19,7 @@ from kruntimes_core.output.screen import Screen, print_lines, print_notes, stand
 from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable, wrapped
 
-_Group = Mapping[str, Any]
+_Cause = Mapping[str, Any]
 _Row = dict[str, object]
 """The cells of a row, by heading."""
 _KEPT_BESIDE = ("RUNTIME", "RUNS", "FITS", "REASON", "AGE", "ALL START IN")
@@ -48,43 +48,43 @@ def show_queue(document: QueueDocument, form: str, namespace: str | None, *, wat
         print_notes(_hints(_by_reason(document["groups"])))
 
 
-def _hints(rows: Sequence[_Group]) -> Iterator[str]:
+def _hints(rows: Sequence[_Cause]) -> Iterator[str]:
     if any(row["groups"] > 1 for row in rows):
         yield "split the rows by what the Runs need: add -o wide"
     if blocked := next((row for row in rows if row["tier"]), None):
         yield f"see what would help: kruntimes why {blocked['namespace']}/{blocked['oldest']}"
 
 
-def _by_reason(groups: Sequence[_Group]) -> list[_Group]:
+def _by_reason(causes: Sequence[_Cause]) -> list[_Cause]:
     return [
         row_document(row[0], [one["count"] for one in row], [one.get(_LAST_START) for one in row])
-        for row in by_reason(groups, itemgetter)
+        for row in by_reason(causes, itemgetter)
     ]
 
 
 def queue_lines(
     document: QueueDocument, screen: Screen, namespace: str | None, *, wide: bool
 ) -> Iterator[str]:
-    """The summary and the table. wide: a row and the message for each group, and then the Runs in order.
+    """The summary and the table. wide: a row and the message for each cause, and then the Runs in order.
 
     An outage is said again at the end if the first line may have scrolled away.
     """
     lines = list(_lines(document, screen, namespace, wide=wide))
     yield from lines
-    if len(lines) > _LINES_IN_SIGHT and any(group["outage"] for group in document["groups"]):
+    if len(lines) > _LINES_IN_SIGHT and any(cause["outage"] for cause in document["groups"]):
         yield from ("", *_fitted(document["summary"].partition("; ")[0], screen))
 
 
 def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wide: bool) -> Iterator[str]:
-    groups, now = document["groups"], datetime.fromisoformat(document["now"])
-    where = f" in the namespace {namespace}: -A shows all" if namespace and not groups else ""
+    causes, now = document["groups"], datetime.fromisoformat(document["now"])
+    where = f" in the namespace {namespace}: -A shows all" if namespace and not causes else ""
     for part in (document["summary"] + where).split("; "):
         yield from _fitted(part, screen)
-    if groups:
-        shown = groups if wide else _by_reason(groups)
-        estimates = any(group.get(_LAST_START) is not None for group in shown)
-        timers = any(group["nextTry"] for group in shown)
-        rows = [_row(group, namespace, now) for group in shown]
+    if causes:
+        shown = causes if wide else _by_reason(causes)
+        estimates = any(cause.get(_LAST_START) is not None for cause in shown)
+        timers = any(cause["nextTry"] for cause in shown)
+        rows = [_row(cause, namespace, now) for cause in shown]
         yield from _table(rows, {"ALL START IN": estimates, "NEXT TRY": wide or timers}, screen, _KEPT_BESIDE)
         if estimates:
             yield from _fitted("Start times are estimates, from the recent pace of similar Runs.", screen)
@@ -93,7 +93,7 @@ def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wi
         yield from _fitted(f"Runtime {_runtime(missing, namespace)}: {text}", screen)
     yield from competition_lines(document, screen, namespace, wide=wide)
     if wide:
-        yield from _messages(groups, screen, namespace)
+        yield from _messages(causes, screen, namespace)
         yield from _runs(document, screen, namespace, now)
 
 
@@ -106,54 +106,54 @@ def _table(
     return table(headings, cells, screen, colours=_COLOURS, keep=keep)
 
 
-def _row(group: _Group, namespace: str | None, now: datetime) -> _Row:
+def _row(cause: _Cause, namespace: str | None, now: datetime) -> _Row:
     return {
-        "RUNTIME": _runtime(group, namespace),
-        "RUNS": group["count"],
-        "FITS": FITS.get(group["tier"]),
-        "REASON": _reason(group),
-        "AGE": format_duration(group["ageSeconds"]),
-        "ALL START IN": _start(group, _LAST_START),
-        "NEXT TRY": _next_try(group, now),
-        "OLDEST": group["oldest"],
-        "NEEDS": group["needs"],
+        "RUNTIME": _runtime(cause, namespace),
+        "RUNS": cause["count"],
+        "FITS": FITS.get(cause["tier"]),
+        "REASON": _reason(cause),
+        "AGE": format_duration(cause["ageSeconds"]),
+        "ALL START IN": _start(cause, _LAST_START),
+        "NEXT TRY": _next_try(cause, now),
+        "OLDEST": cause["oldest"],
+        "NEEDS": cause["needs"],
     }
 
 
-def _start(group: _Group, key: str) -> str | None:
-    if group.get(key) is not None:
-        return about(group[key])
-    return "unknown" if group["tier"] == Tier.NOW else None
+def _start(cause: _Cause, key: str) -> str | None:
+    if cause.get(key) is not None:
+        return about(cause[key])
+    return "unknown" if cause["tier"] == Tier.NOW else None
 
 
-def _runtime(group: _Group, namespace: str | None) -> str:
-    return str(group["runtime"]) if namespace else f"{group['namespace']}/{group['runtime']}"
+def _runtime(cause: _Cause, namespace: str | None) -> str:
+    return str(cause["runtime"]) if namespace else f"{cause['namespace']}/{cause['runtime']}"
 
 
-def _reason(group: _Group) -> str:
-    return str(group["reason"] or group["state"].capitalize())
+def _reason(cause: _Cause) -> str:
+    return str(cause["reason"] or cause["state"].capitalize())
 
 
-def _next_try(group: _Group, now: datetime) -> str | None:
-    if group["nextTry"] is None:
-        return _WITHOUT_TIMER.get(group["state"])
-    timer = f"in {format_duration((datetime.fromisoformat(group['nextTry']) - now).total_seconds())}"
-    return f"on change or {timer}" if group["state"] == "waiting" else timer
+def _next_try(cause: _Cause, now: datetime) -> str | None:
+    if cause["nextTry"] is None:
+        return _WITHOUT_TIMER.get(cause["state"])
+    timer = f"in {format_duration((datetime.fromisoformat(cause['nextTry']) - now).total_seconds())}"
+    return f"on change or {timer}" if cause["state"] == "waiting" else timer
 
 
-def _messages(groups: Sequence[_Group], screen: Screen, namespace: str | None) -> Iterator[str]:
+def _messages(causes: Sequence[_Cause], screen: Screen, namespace: str | None) -> Iterator[str]:
     messages = dict.fromkeys(
-        f"{_runtime(group, namespace)}: {_reason(group)} ({_source(group)}): {group['message']}"
-        for group in groups
-        if group["plugin"]
+        f"{_runtime(cause, namespace)}: {_reason(cause)} ({_source(cause)}): {cause['message']}"
+        for cause in causes
+        if cause["plugin"]
     )
     for message in messages:
         yield ""
         yield from _fitted(message, screen)
 
 
-def _source(group: _Group) -> str:
-    return "the scheduler" if group["plugin"] == HOST else str(group["plugin"])
+def _source(cause: _Cause) -> str:
+    return "the scheduler" if cause["plugin"] == HOST else str(cause["plugin"])
 
 
 def _runs(document: QueueDocument, screen: Screen, namespace: str | None, now: datetime) -> Iterator[str]:

@@ -120,7 +120,7 @@ def simulate(
     drawn = workloads.of(workloads.seed)
     print_notes(lacking_resources(drawn))
     if targets:
-        drawn, simulator, answers = size_runtimes(
+        drawn, simulator, findings = size_runtimes(
             drawn,
             targets,
             lambda one, description: simulate_once(one, configuration, plugin_files, description),
@@ -128,12 +128,12 @@ def simulate(
         )
         workloads = replace(workloads, fleet=replace(workloads.fleet, pods=drawn.pods))
     else:
-        simulator, answers = simulate_once(drawn, configuration, plugin_files, "simulating"), []
+        simulator, findings = simulate_once(drawn, configuration, plugin_files, "simulating"), []
     print_notes(plugin_lines(simulator.engine.profiles, whose))
     if config is None:
         print_notes(unused_dump_lines(simulator.engine.profiles, workloads.fleet.dumped_plugins))
     document = result_of(simulator, other_pods=workloads.other_pods or bool(targets))
-    document |= {"workload": fingerprint(drawn), "podsFor": answers}
+    document |= {"workload": fingerprint(drawn), "podsFor": findings}
     # The files first: the reader of the output may go away.
     if runs_out is not None:
         write_runs(str(outputs["--runs-out"]), simulator.runs)
@@ -142,8 +142,8 @@ def simulate(
 
         write_page(outputs["--html"], document, simulator, workloads, rules)
     _show(document, form)
-    met = all(answer["met"] for answer in answers)
-    return Exit.DONE if met and not document["runs"]["unplaced"] else Exit.ANSWER_IS_NO
+    met = all(finding["met"] for finding in findings)
+    return Exit.DONE if met and not document["runs"]["unplaced"] else Exit.NEGATIVE_RESULT
 
 
 def _show(document: Document, form: str) -> None:

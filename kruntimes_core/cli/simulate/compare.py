@@ -123,7 +123,7 @@ def compare(
         Side(files[0], results[0]), Side(files[1], results[1]), conditions, drawn, other_pods=other_pods
     )
     _show(document, form, saved=isinstance(a, dict))
-    return Exit.ANSWER_IS_NO if any(check["failed"] for check in document["failIf"]) else Exit.DONE
+    return Exit.NEGATIVE_RESULT if any(check["failed"] for check in document["failIf"]) else Exit.DONE
 
 
 def _check_arguments(arguments: Sequence[str], config: str | None, *, live: bool) -> None:
@@ -151,7 +151,7 @@ def _simulated(
 ) -> list[list[Document]]:
     """For each configuration, its result with each seed."""
     from kruntimes_core.cli.simulate.running import started, tenant_label
-    from kruntimes_core.lab.simulation.conditions import check_groups
+    from kruntimes_core.lab.simulation.conditions import check_rows
     from kruntimes_core.lab.simulation.figures import figures_to_expect
     from kruntimes_core.lab.simulation.fleet import lacking_resources
     from kruntimes_core.lab.simulation.results import result_of
@@ -169,12 +169,12 @@ def _simulated(
                 done += len(workload.arrivals)
                 yield done
 
-    # Both sides are grouped by one label, or their rows could not be compared.
+    # Both sides are broken down by the same label, or their rows could not be compared.
     first, label = workloads.of(seeds[0]), tenant_label(configurations, plugin_files)
     print_notes(lacking_resources(first))
-    # Find a mistyped group before a long simulation. With more seeds, a later one may have it.
-    if len(seeds) == 1 and any(one.figure.grouping for one in conditions):
-        check_groups(conditions, figures_to_expect(first, label))
+    # Find a mistyped row name before a long simulation. With more seeds, a later one may have it.
+    if len(seeds) == 1 and any(one.figure.breakdown for one in conditions):
+        check_rows(conditions, figures_to_expect(first, label))
     follow(runs_done(), "comparing", len(configurations) * len(seeds) * len(first.arrivals))
     return results
 

@@ -1,4 +1,4 @@
-"""A comparison as tables: all Runs, the groups that differ, and the checks."""
+"""A comparison as tables: all Runs, the rows that differ, and the checks."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from kruntimes_core.cli.simulate.result_table import seconds_text
 from kruntimes_core.lab.simulation.figures import (
-    GROUPINGS,
+    BREAKDOWNS,
     OF_PLACED_RUNS,
     SECONDS,
     SLOT_SHARE,
@@ -19,8 +19,8 @@ from kruntimes_core.output.screen import Screen
 from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable
 
-_OF_GROUPS = (UNPLACED, "waitSeconds.mean", "waitSeconds.p99", SLOT_SHARE)
-_MOST_GROUP_ROWS = 12
+_OF_ROWS = (UNPLACED, "waitSeconds.mean", "waitSeconds.p99", SLOT_SHARE)
+_MOST_ROWS = 12
 _HOUR = 3600
 _MEANINGS = {
     "waitSeconds.p": "p50, p95, p99: 50%, 95% or 99% of the placed Runs started within this time.",
@@ -29,7 +29,7 @@ _MEANINGS = {
     f"{UTILIZATION}[": "utilization: the share of the Pods' capacity that is in use, from 0 to 1.",
     SLOT_SHARE: f"{SLOT_SHARE}: the tenant's share of the slots while several tenants wait, from 0 to 1.",
 }
-"""What the figures mean whose names do not say so, by the start of the name that follows a group."""
+"""What the figures mean whose names do not say so, by the start of the name that follows a row."""
 _COLOURS = {"RESULT": {"Failed": "red", "Passed": "green"}}
 
 
@@ -45,9 +45,9 @@ def comparison_lines(document: Document, screen: Screen, *, saved: bool) -> Iter
     overall = [name for name in ("runs.total", UNPLACED, *OF_PLACED_RUNS, SECONDS) if name in figures]
     listed = [*overall, *uses]
     yield from _table("FIGURE", listed, document, screen)
-    for grouping, key in GROUPINGS.items():
-        differing = _differing(figures, grouping)
-        largest = set(sorted(differing, key=lambda name: _rank(name, figures[name]))[:_MOST_GROUP_ROWS])
+    for breakdown, key in BREAKDOWNS.items():
+        differing = _differing(figures, breakdown)
+        largest = set(sorted(differing, key=lambda name: _rank(name, figures[name]))[:_MOST_ROWS])
         shown = [name for name in differing if name in largest]
         listed += shown
         if shown:
@@ -70,7 +70,7 @@ def meanings(names: Iterable[str]) -> Iterator[str]:
 
 
 def _path(name: str) -> str:
-    """The name of a figure without its group."""
+    """The name of a figure without its row."""
     return name.rpartition("].")[2]
 
 
@@ -102,9 +102,9 @@ def _real_beside_a(waits: Document) -> str:
     return f"The mean wait of {runs} was {real} in the cluster, and is {simulated} in A."
 
 
-def _differing(figures: Document, grouping: str) -> list[str]:
-    """The figures of groups that differ beyond chance. A single group would only repeat the total."""
-    names = [name for name in figures if name.startswith(f"{grouping}[") and name.endswith(_OF_GROUPS)]
+def _differing(figures: Document, breakdown: str) -> list[str]:
+    """The figures of rows that differ beyond chance. A single row would only repeat the total."""
+    names = [name for name in figures if name.startswith(f"{breakdown}[") and name.endswith(_OF_ROWS)]
     if sum(name.endswith(UNPLACED) for name in names) == 1:
         return []
     return [

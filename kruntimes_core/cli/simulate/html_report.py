@@ -70,10 +70,10 @@ def _use_charts(
     entries: Sequence[Document], use: series.ResourceUse, buckets: series.Buckets
 ) -> Iterator[tuple[Document, dict[str, Any]]]:
     for entry in sorted(entries, key=lambda one: (one["runtime"], one["resource"])):
-        held = use.held(entry["runtime"], entry["resource"])
+        used = use.held(entry["runtime"], entry["resource"])
         capacity = use.capacity(entry["runtime"], entry["resource"]).peak
         unit = next((one for one in _BINARY_UNITS if max(capacity) >= 4 * one[1]), ("", 1))
-        yield entry, _over_time(buckets, {"peak": held.peak, "mean": held.mean, "capacity": capacity}, unit)
+        yield entry, _over_time(buckets, {"peak": used.peak, "mean": used.mean, "capacity": capacity}, unit)
 
 
 def _over_time(

@@ -130,7 +130,7 @@ def read_live(
 
 
 def _read_back(files: dict[str, bytes], workload: WorkloadOptions, where: str) -> Workloads:
-    """The workloads of the files. Notes and errors name the cluster, because these copies do not stay."""
+    """The workloads of the files. Notes and errors mention the cluster, because these copies do not stay."""
     with TemporaryDirectory(prefix="kruntimes-") as folder:
         trace, objects = (os.path.join(folder, name) for name in (_TRACE, _OBJECTS))
 

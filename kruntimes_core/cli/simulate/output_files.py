@@ -14,7 +14,7 @@ def checked_outputs(
 ) -> dict[str, Path]:
     """The given files by option; absolute, since a plugin may change the working directory.
 
-    Raises `InputError` for a file that cannot be written, is an input, or is named twice.
+    Raises `InputError` for a file that cannot be written, is an input, or is given twice.
     """
     read = [Path(one) for one in inputs if one]
     checked: dict[str, Path] = {}

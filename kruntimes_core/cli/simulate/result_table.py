@@ -12,7 +12,7 @@ from kruntimes_core.output.screen import Screen
 from kruntimes_core.output.table import NONE, table
 from kruntimes_core.output.text import printable
 
-_GROUPS = (("byRuntime", "runtime"), ("byTenant", "tenant"), ("bySize", "request"))
+_BREAKDOWNS = (("byRuntime", "runtime"), ("byTenant", "tenant"), ("bySize", "request"))
 _SHOWN_ROWS = 20
 _EXACT_SECONDS = 120
 _HOUR = 3600
@@ -52,16 +52,16 @@ def _how_long(waits: Document) -> str:
 
 def _waits(document: Document, screen: Screen) -> Iterator[str]:
     rows, notes = [_row("all", document)], []
-    for field, key in _GROUPS:
-        groups = document[field]
-        if len(groups) > _SHOWN_ROWS:
+    for field, key in _BREAKDOWNS:
+        entries = document[field]
+        if len(entries) > _SHOWN_ROWS:
             notes.append(
-                f"of {len(groups)} {key}s, the {_SHOWN_ROWS} with the most Runs are shown: see -o yaml"
+                f"of {len(entries)} {key}s, the {_SHOWN_ROWS} with the most Runs are shown: see -o yaml"
             )
-            groups = sorted(groups, key=lambda one: -one["runs"]["total"])[:_SHOWN_ROWS]
-        # A single group would repeat the first row.
-        if len(groups) > 1:
-            rows += [_row(f"{key} {one[key] or NONE}", one) for one in groups]
+            entries = sorted(entries, key=lambda one: -one["runs"]["total"])[:_SHOWN_ROWS]
+        # A single entry would only repeat the row of all Runs.
+        if len(entries) > 1:
+            rows += [_row(f"{key} {one[key] or NONE}", one) for one in entries]
     yield from table(("WAITS OF", "RUNS", "PLACED", *(key.upper() for key in WAIT_FIGURES)), rows, screen)
     yield from notes
     if document["tenantLabel"] != TENANT_LABEL and len(document["byTenant"]) > 1:
@@ -71,23 +71,23 @@ def _waits(document: Document, screen: Screen) -> Iterator[str]:
 def _real_waits(document: Document, screen: Screen) -> Iterator[str]:
     latency = seconds_text(document["startLatencySeconds"])
     yield f"The Runs that also started in the cluster, simulated with a start latency of {latency}:"
-    groups = [("all", document["realWaits"])]
+    entries = [("all", document["realWaits"])]
     if len(document["byTenant"]) > 1:
         tenants = list(real_waits_by_tenant(document).items())
         if len(tenants) > _SHOWN_ROWS:
             tenants = sorted(tenants, key=lambda one: -one[1]["runs"])[:_SHOWN_ROWS]
-        groups += [(f"tenant {tenant or NONE}", waits) for tenant, waits in tenants]
+        entries += [(f"tenant {tenant or NONE}", waits) for tenant, waits in tenants]
     columns = [(side, key) for key in ("mean", "p95") for side in ("real", "simulated")]
     rows = [
         (title, waits["runs"], *(seconds_text(waits[side][key]) for side, key in columns))
-        for title, waits in groups
+        for title, waits in entries
     ]
     yield from table(("WAITS OF", "RUNS", *(f"{side} {key}".upper() for side, key in columns)), rows, screen)
 
 
-def _row(title: str, group: Document) -> tuple[object, ...]:
-    waits = (seconds_text(group["waitSeconds"][key]) for key in WAIT_FIGURES)
-    return title, group["runs"]["total"], group["runs"]["placed"], *waits
+def _row(title: str, entry: Document) -> tuple[object, ...]:
+    waits = (seconds_text(entry["waitSeconds"][key]) for key in WAIT_FIGURES)
+    return title, entry["runs"]["total"], entry["runs"]["placed"], *waits
 
 
 def seconds_text(seconds: float | None) -> str | None:

@@ -42,7 +42,7 @@ def started(
 
 
 def tenant_label(configurations: Sequence[Configuration], plugin_files: Sequence[PluginFile]) -> str:
-    """The label by which the results of these configurations are grouped, known before any simulation."""
+    """The label by which the results of these configurations are broken down. It needs no simulation."""
     registry = PluginRegistry(files=plugin_files)
     with closing(with_time_limit(registry.current)) as calls:
         return calls.call(lambda: tenant_label_of(build_profiles(one, registry) for one in configurations))

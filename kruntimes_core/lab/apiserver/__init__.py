@@ -9,7 +9,7 @@ These differences are deliberate:
 
 - Messages are its own. There is no server-side apply (415), no dry run (400), and objects have no
   `managedFields`.
-- Bodies and answers are JSON or YAML, watches JSON; only what `kubectl create namespace` and `configmap`
+- Bodies and responses are JSON or YAML, watches JSON; only what `kubectl create namespace` and `configmap`
   send is read as protocol buffers. A client that accepts nothing else gets a 406, as from a kube-apiserver
   for custom resources. A duplicate key in YAML is an error, not a warning.
 - A JSON patch is what RFC 6902 says: a kube-apiserver also replaces, copies and tests fields that are not

@@ -47,7 +47,7 @@ def is_over(resource: Resource, obj: Object) -> bool:
         "deletionTimestamp" in metadata
         and not metadata.get("deletionGracePeriodSeconds")
         and not metadata.get("finalizers")
-        and not resource.strategy.is_held(obj)
+        and not resource.strategy.blocks_deletion(obj)
     )
 
 

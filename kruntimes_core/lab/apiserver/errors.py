@@ -1,6 +1,6 @@
 """What is wrong with a request or with single fields, as the Status objects that clients get.
 
-Codes, reasons, paths of fields and types of causes are a kube-apiserver's; the texts are our own.
+Codes, reasons, paths of fields and types of causes are a kube-apiserver's; the messages are our own.
 """
 
 from __future__ import annotations
@@ -153,7 +153,7 @@ class ApiError(Exception):
 
 
 def success(details: Object) -> Object:
-    """The Status that answers for an object that is gone now."""
+    """Return the Status with which the server responds when an object has been deleted."""
     return {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "details": details}
 
 
@@ -164,7 +164,7 @@ def details_of(group: str, kind: str, name: str = "", **more: Any) -> Object:
 
 
 def qualified(group: str, resource: str) -> str:
-    """A resource or kind with its group, as messages name it."""
+    """A resource or kind with its group, as it appears in messages."""
     return f"{resource}.{group}" if group else resource
 
 
@@ -205,7 +205,7 @@ def method_not_allowed() -> ApiError:
 
 
 def not_acceptable(message: str) -> ApiError:
-    """406: the answer does not exist in the form that the client asks for."""
+    """406: the response does not exist in the form that the client asks for."""
     return ApiError(406, "NotAcceptable", message)
 
 

@@ -34,7 +34,7 @@ _TYPES: Mapping[str, type] = {
     **dict.fromkeys(("labels", "annotations"), dict),
     **dict.fromkeys(("finalizers", "ownerReferences", "managedFields"), list),
 }
-"""What the metadata of any object may hold."""
+"""The fields that the metadata of any object may have."""
 _TYPE_NAMES = {str: "a string", int: "an integer", dict: "an object of strings", list: "a list"}
 _NEVER_KEPT = ("managedFields", "selfLink")
 _KEPT_FROM_OLD = ("creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "generation")
@@ -103,8 +103,8 @@ def generated(base: str, source: random.Random) -> str:
 # Reading
 
 
-class Misshapen(Exception):  # noqa: N818 - it names what the object is, not an error of ours
-    """A field has a type that cannot be read; the text names the field."""
+class Misshapen(Exception):  # noqa: N818 - the name says what the object is, not an error of ours
+    """A field has a type that cannot be read; the message says which field."""
 
 
 def clean_metadata(metadata: object, unknown: list[str]) -> Object:

@@ -161,7 +161,7 @@ def _place(items: list[Any], key: str, value: Any) -> int | None:
 
 
 def _ordered(items: list[Any], wanted: Sequence[Any], standing: Sequence[Any], key: str | None) -> list[Any]:
-    """Order the items as the patch names them; other items keep their relative positions.
+    """Order the items as the patch lists them; other items keep their relative positions.
 
     key: the field that identifies items; None for strings. This is Kubernetes' `mergeSortedSlice`.
     """

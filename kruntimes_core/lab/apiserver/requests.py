@@ -184,7 +184,7 @@ class RequestInfo:
         return self.namespace or None
 
 
-class PlainNotFound(Exception):  # noqa: N818 - an answer, not a fault of ours
+class PlainNotFound(Exception):  # noqa: N818 - a response, not a fault of ours
     """404 as a text: the path belongs to no group that is served."""
 
 

@@ -1,6 +1,6 @@
 """A structural schema, read once into nodes, and the passes that prune an object and fill in its defaults.
 
-Only what a CustomResourceDefinition may hold is read; `anyOf` is understood as the API server's own
+Only what a CustomResourceDefinition may contain is read; `anyOf` is understood as the API server's own
 int-or-string form, the only use that a structural schema of ours makes of it.
 """
 
@@ -62,7 +62,7 @@ class Node:
     """The node of every value of a map (`additionalProperties`)."""
     items: Node | None = None
     open: bool = False
-    """Whether fields that the schema does not name are kept."""
+    """Whether fields that the schema does not list are kept."""
     list_keys: tuple[str, ...] = ()
     """The keys of a list that is a map; empty for other lists."""
     is_set: bool = False
@@ -131,7 +131,7 @@ def _validation_rule(entry: Mapping[str, Any]) -> ValidationRule:
 
 
 def json_type(value: Any) -> str:
-    """The JSON type of a value, as schemas name it."""
+    """The JSON type of a value, as schemas spell it."""
     if value is None:
         return "null"
     if isinstance(value, bool):

@@ -95,7 +95,7 @@ class ApiServer:
         self.store = Store(history_limit)
         self.resources = Resources(builtin_resources())
         self.observers: list[Observer] = []
-        """Called with each accepted write, before the client gets the answer."""
+        """Called with each accepted write, before the client gets the response."""
         self.validating = True
         """Whether objects are validated. A test sets False to store objects that no API server would accept.
         """
@@ -309,7 +309,7 @@ class ApiServer:
         errors = list(problems)
         if errors:
             kind = obj.get("kind", resource.kind)
-            # A kind in two groups is validated in the first one; a custom resource names its own group.
+            # A kind in two groups is validated in the first one; a custom resource reports its own group.
             group = obj["apiVersion"].rpartition("/")[0] if resource.strategy.table != "events" else ""
             raise invalid_object(group, kind, metadata_of(obj).get("name", ""), errors, warnings)
 
@@ -320,7 +320,7 @@ class ApiServer:
     ) -> ApiResponse:
         """Delete an object, at once or when its grace and finalizers are over.
 
-        Answers with the object while it still exists (for Pods and Namespaces always), else with a Status.
+        Return the object while it still exists (Pods and Namespaces always), and otherwise a Status.
         Raises `ApiError`: 403, 404, 409 (preconditions), 405.
         """
         options = options or DeleteOptions()

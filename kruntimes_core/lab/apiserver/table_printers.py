@@ -277,4 +277,4 @@ EVENT_COLUMNS = (
     PrinterColumn("Count", _count, priority=1),
     replace(_NAME, priority=1),
 )
-"""Cells are made of the stored (core/v1) form, whichever group the client names."""
+"""Cells are made of the stored (core/v1) form, whichever API group the client asks for."""

@@ -83,7 +83,7 @@ def list_page(table: Table, current: int, selection: Selection, options: ListOpt
         version = _version(table, current, options)
     everything = table.now() if version >= current else table.at(version)
     meant = [one for one in everything if _path(one) >= start and selection.matches(one.object)]
-    # Version 0 is answered from memory on a real server too, which has no pages.
+    # Version 0 is served from memory on a real server too, which has no pages.
     limit = 0 if options.resource_version == "0" and not options.continue_token else options.limit
     return _cut(meant, version, limit, selection.selective)
 

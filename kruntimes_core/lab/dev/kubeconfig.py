@@ -58,7 +58,7 @@ def kubeconfig(path: Path, url: str, debug_address: str = "") -> Iterator[None]:
     url: of the API. debug_address: `HOST:PORT` of the debug pages, for commands such as `kruntimes why`.
 
     Raises `InputError` where it cannot be written, where the cluster of another `kruntimes dev` still runs,
-    and for any other file that is not empty: a kubeconfig may hold credentials.
+    and for any other file that is not empty: a kubeconfig may contain credentials.
     """
     text = _MARK + _TEXT.format(name=_NAME, url=url, extension=DEBUG_EXTENSION, debug_address=debug_address)
     try:
@@ -114,19 +114,19 @@ def _replaceable(path: Path) -> Iterator[None]:
         return
     if not path.is_file() and not path.is_dir():
         raise InputError(f"{path} is not a regular file: choose another --kubeconfig-out")
-    with path.open("r+", encoding="utf-8", errors="replace") as held:
-        if held.read(len(_MARK)) not in ("", _MARK):
+    with path.open("r+", encoding="utf-8", errors="replace") as opened:
+        if opened.read(len(_MARK)) not in ("", _MARK):
             raise InputError(
                 f"{path} is not from kruntimes dev: remove it, or choose another --kubeconfig-out"
             )
-        if not _lock(held):
+        if not _lock(opened):
             running = "belongs to another kruntimes dev that is still running"
             raise InputError(f"{path} {running}: stop it, or choose another --kubeconfig-out")
         yield
 
 
 def _lock(file: IO[str]) -> bool:
-    """Lock the file; False if another process holds the lock. A file system without locks counts as free."""
+    """Lock the file. Return False if another process has the lock, and True if locks are not supported."""
     try:
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as error:

@@ -175,7 +175,7 @@ def _cohort(stage: _Stage) -> list[Object]:
 
 
 def _notebook(stage: _Stage) -> list[Object]:
-    """Runs of one workspace go to the Pod that holds its files."""
+    """Runs of one workspace go to the Pod that has its files."""
     name = f"notebook-{stage.runtime}"
     cells = [stage.run(f"cell-{letter}", share=8, workspace={"name": name}) for letter in "ab"]
     return [workspace(name, stage.runtime), *cells]
@@ -197,7 +197,7 @@ def _served(idle_seconds: int) -> Object:
 
 
 def _large(stage: _Stage) -> list[Object]:
-    """A model is served on each Pod, and then a Run needs a whole Pod: room is held for it."""
+    """A model is served on each Pod, and then a Run needs a whole Pod: capacity is held for it."""
     # All of one tenant, or the large Run could have its turn first, and take a Pod that is still idle.
     tenant = {"tenant": _TENANTS[stage.number % 2]}
     app = {"app": f"model-{stage.number}"}
@@ -209,7 +209,7 @@ def _large(stage: _Stage) -> list[Object]:
 
 
 def _rush(stage: _Stage) -> list[Object]:
-    """More Runs than there is room for: the last ones wait until others end. Two tenants share the room."""
+    """Two tenants submit more Runs than the Pods can take, so the last ones wait until others end."""
     return [
         stage.run(f"train-{number + 1}", {"tenant": _TENANTS[number > stage.pods]}, share=2)
         for number in range(2 * stage.pods + 2)

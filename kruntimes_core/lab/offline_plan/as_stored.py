@@ -30,7 +30,7 @@ _SHAPES: dict[str, dict[str, Any]] = {
         "status": {"phase": str, "conditions": _CONDITIONS},
     },
     WORKSPACE: {"spec": {"runtime": str, "mode": str}, "status": {"phase": str, "boundPod": str}},
-    # The decoder itself names what else is wrong in a Run, and the plan goes on with the other Runs.
+    # The decoder itself reports what else is wrong in a Run, and the plan goes on with the other Runs.
     RUN: {
         "metadata": _TIMES,
         "spec": {"cancelRequested": bool, "retryPolicy": {"backoff": str}},
@@ -98,7 +98,7 @@ def has_namespaces(obj: Object, definitions: Iterable[Object]) -> bool | None:
 def store_watched(manifest: Manifest, namespace: str, namespaced: bool) -> None:
     """Complete an object of any kind in place. Raises `InputError` for one that a server would refuse.
 
-    namespace: for an object that names none. namespaced: whether its kind has namespaces.
+    namespace: for an object that specifies none. namespaced: whether its kind has namespaces.
     """
     content, group = manifest.content, manifest.content["apiVersion"].rpartition("/")[0]
     identity, metadata, shapes = identify(manifest, namespace), content["metadata"], _WATCHED_SHAPE

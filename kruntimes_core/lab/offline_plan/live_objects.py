@@ -36,7 +36,7 @@ _CALL_SECONDS = 10.0
 async def read_live(transport: Transport, namespace: str | None, clock: Clock) -> Reading:
     """List the Runs, workspaces and Runtime Pods of a namespace (None: of all). Raises `ApiFailure`.
 
-    It needs the verb `list` in that namespace alone; for workspaces only if a Pending Run names one.
+    It needs the verb `list` in that namespace alone; for workspaces only if a Pending Run refers to one.
     """
     handlers = resource_event_handlers(Decoder(), [namespace] if namespace else None, lambda _: None)
     listers = {handler.resource: ListerWatcher(transport, handler, clock) for handler in handlers}
@@ -82,7 +82,7 @@ async def read_watched(transport: Transport, sources: Iterable[Source], clock: C
             listed = await ListerWatcher(transport, handler, clock).list()
             told.append(events.ObjectsListed(source, {object_key(one): one for one in listed.observations}))
         except ApiFailure as failure:
-            # The API server answers 503 for an aggregated server that is down, and serves all else.
+            # The API server returns 503 for an aggregated server that is down, and serves all else.
             failing = handler.may_be_aggregated and failure.code == 503
             if not failing and failure.kind not in (FailureKind.FORBIDDEN, FailureKind.MISSING):
                 raise

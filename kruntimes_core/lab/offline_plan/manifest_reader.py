@@ -117,7 +117,7 @@ class Reader:
     """Reads sources one after the other. Nothing of the raw objects is kept."""
 
     def __init__(self, decoder: Decoder, namespace: str = "default") -> None:
-        """namespace: of the objects that name none."""
+        """namespace: of the objects that specify none."""
         self._decoder = decoder
         self._namespace = namespace
         self._known = KnownObjects()
@@ -155,7 +155,7 @@ class Reader:
                 yield len(self._known)
 
     def reading(self) -> Reading:
-        """What was read. Raises: `InputError` when no source held anything."""
+        """Return what was read. Raises: `InputError` if all sources were empty."""
         if not self._documents:
             raise InputError(f"the input is empty: give what {DUMP_COMMAND} prints")
         pods = self._of(PodObservation)

@@ -63,7 +63,7 @@ def _objects(
         raise InputError(f"{name_place(place)}: {problem}")
     if later := other_format(content.get("apiVersion"), DUMP_API_VERSION):
         raise InputError(f"{name_place(place.at('apiVersion'))}: apiVersion: {later}")
-    _check_answer(content, place)
+    _check_response(content, place)
     version = _header_text(content, "apiVersion", version, place)
     kind = _header_text(content, "kind", kind, place)
     content |= {"apiVersion": version, "kind": kind}
@@ -79,8 +79,8 @@ def _objects(
         yield from _objects(item, place.at("items", position), version if kind else "", kind)
 
 
-def _check_answer(content: dict[str, Any], place: Place) -> None:
-    """Raises: `InputError` for an answer of an API server that is not an object or a list.
+def _check_response(content: dict[str, Any], place: Place) -> None:
+    """Raises: `InputError` for a response of an API server that is not an object or a list.
 
     Without it, an error in the place of a list would count as an input without Runs.
     """
@@ -131,7 +131,7 @@ def _other(kind: str, api_version: str, place: Place) -> str | None:
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """Kind, namespace, name and uid of an object; `invented` when the file names no uid."""
+    """Kind, namespace, name and uid of an object; `invented` when the file gives no uid."""
 
     kind: str
     namespace: str
@@ -146,7 +146,7 @@ class Identity:
 def identify(manifest: Manifest, namespace: str) -> Identity:
     """Check and complete `metadata` in place, and return the object's identity.
 
-    namespace: for an object that names none. A missing uid becomes `name:<namespace>/<name>`, the same at
+    namespace: for an object that specifies none. A missing uid becomes `name:<namespace>/<name>`, the same at
     each reading. Raises: `InputError` with file and line for invalid metadata.
     """
     metadata = manifest.content.get("metadata")

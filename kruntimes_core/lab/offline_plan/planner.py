@@ -1,4 +1,4 @@
-"""The offline planner: runs the engine of the host on a set of objects, without a cluster.
+"""The offline planner: runs the scheduler's engine on a set of objects, without a cluster.
 
 Every write is applied at once, and the time stays the same: no Run ends, and no delay runs out. So the plan
 is what the scheduler would decide at one moment, wakeups included, until nothing changes any more.
@@ -205,7 +205,7 @@ class Planner:
     def answer(
         self, run: Run, options: AnswerOptions, source: BasisSource, assumed: WhatIf | None = None
     ) -> AnswerDocument:
-        """The whole answer for a Run of the input, after `decisions`. Raises `InputError`.
+        """Return the answer document for a Run of the input, after `decisions`. Raises `InputError`.
 
         assumed: the changes with which this plan was made.
         """

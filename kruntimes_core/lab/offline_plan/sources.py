@@ -1,4 +1,4 @@
-"""Where manifests come from: files, folders and standard input, named as kubectl's `-f` names them."""
+"""Where manifests come from: files, folders and standard input, given as for kubectl's `-f`."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def read_sources(
     """Read what `-f` names, in the given order.
 
     In: file names, folder names (their `*.yaml`, `*.yml` and `*.json`, by name) and `-`, which is
-    read once however often it is named. recursive: also the folders below, as with kubectl's `-R`.
+    read once however often it is given. recursive: also the folders below, as with kubectl's `-R`.
     Raises: `InputError` for what is missing, unreadable or too large.
     """
     unread = True

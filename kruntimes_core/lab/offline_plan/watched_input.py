@@ -73,9 +73,9 @@ class WatchedInput:
 
     sources: tuple[InputSource, ...] = ()
     namespace: str = "default"
-    """Of the namespaced objects that name none."""
+    """The namespace of the namespaced objects that specify none."""
     listed: tuple[events.WatchEvent, ...] = ()
-    """Instead of files: what a cluster answered."""
+    """The objects that a cluster returned, which are used instead of files."""
     follows_dump: bool = True
     """Whether what a dump's scheduler lacked is missing here too; else there are no such objects."""
     simulated_pods: Mapping[str, str] = field(default_factory=dict)
@@ -158,7 +158,7 @@ class WatchedInput:
     def used(self, profiles: Profiles) -> Counter[str]:
         """By kind, how many objects only watches read."""
         found = {
-            id(manifest.place): manifest.other  # a file that is named twice has equal places
+            id(manifest.place): manifest.other  # a file that is given twice has equal places
             for one in declared_watches(profiles)
             for manifest in self._objects(one.watch)
         }
@@ -224,7 +224,7 @@ class WatchedInput:
                     dumped += _dumped_watches(members(content), place.at("watches"))
                 for one in manifests_in(content, place) if content is not None else ():
                     secret = (one.content["apiVersion"], one.kind) == ("v1", "Secret")
-                    # The Runs, Pods and workspaces of a dump have only the fields that the host reads.
+                    # The Runs, Pods and workspaces of a dump have only the fields that the scheduler reads.
                     if not secret and not (is_dump and one.other is None):
                         manifests.append(one)
         return manifests, dumped

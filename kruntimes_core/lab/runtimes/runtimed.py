@@ -38,9 +38,9 @@ _CANCELLED = ("Cancelled", "the run was cancelled on request")
 def started(run: Object, now: datetime) -> WriteRequest:
     """A task is Running; a function is Ready."""
     kind, reason = ("Ready", "FunctionReady") if "function" in run["spec"]["mode"] else ("Running", "Started")
-    text = f"{kind.lower()} on runtime pod {run['status']['assignedPod']}"
+    message = f"{kind.lower()} on runtime pod {run['status']['assignedPod']}"
     changes = {"phase": kind, "startTime": format_time(now)}
-    return _patch(run, now, changes, (kind, "True", reason, text))
+    return _patch(run, now, changes, (kind, "True", reason, message))
 
 
 def succeeded(run: Object, now: datetime) -> WriteRequest:
@@ -60,11 +60,11 @@ def timed_out(run: Object, now: datetime) -> WriteRequest:
     return _ended(run, now, "Timeout", *_TIMEOUT)
 
 
-def failed(run: Object, reason: str, text: str, now: datetime) -> WriteRequest:
+def failed(run: Object, reason: str, message: str, now: datetime) -> WriteRequest:
     """The attempt failed: the next one waits for its turn, if the retry policy gives one."""
     if _is_retried(run, reason):
-        return _requeued(run, now, reason, text)
-    return _ended(run, now, "Failed", reason, text)
+        return _requeued(run, now, reason, message)
+    return _ended(run, now, "Failed", reason, message)
 
 
 def _is_retried(run: Object, reason: str) -> bool:
@@ -78,7 +78,7 @@ def attempt(run: Object) -> int:
     return int(run.get("status", {}).get("attempt") or 1)
 
 
-def _requeued(run: Object, now: datetime, reason: str, text: str) -> WriteRequest:
+def _requeued(run: Object, now: datetime, reason: str, message: str) -> WriteRequest:
     """Pending again, without a Pod; the retry delay counts from when the condition Running became False."""
     number = attempt(run)
     changes = {
@@ -86,26 +86,26 @@ def _requeued(run: Object, now: datetime, reason: str, text: str) -> WriteReques
         "attempt": number + 1,
         "assignedPod": None,
         "assignedPodUID": None,
-        "message": f"attempt {number} of {run['spec']['retryPolicy']['maxAttempts']}: {text}",
+        "message": f"attempt {number} of {run['spec']['retryPolicy']['maxAttempts']}: {message}",
     }
     # Rewrite the condition even if unchanged, so that the retry delay counts from this failure.
     standing = [one for one in _conditions(run) if one["type"] != "Running"]
     conditions = with_conditions(
-        standing, [condition(kind, "False", reason, text, now) for kind in ("Running", "Scheduled")]
+        standing, [condition(kind, "False", reason, message, now) for kind in ("Running", "Scheduled")]
     )
     return patch_status(RUNS, run, {**changes, "conditions": conditions})
 
 
 def _ended(
-    run: Object, now: datetime, phase: str, reason: str, text: str, completed: str = "False"
+    run: Object, now: datetime, phase: str, reason: str, message: str, completed: str = "False"
 ) -> WriteRequest:
     stopped = ["Running", "Ready"] if "function" in run["spec"]["mode"] else ["Running"]
     return _patch(
         run,
         now,
-        {"phase": phase, "message": text, "completionTime": format_time(now)},
-        *((kind, "False", reason, text) for kind in stopped),
-        ("Completed", completed, reason, text),
+        {"phase": phase, "message": message, "completionTime": format_time(now)},
+        *((kind, "False", reason, message) for kind in stopped),
+        ("Completed", completed, reason, message),
     )
 
 

@@ -107,7 +107,7 @@ class SimulatedRuntimes:
         self._wakeup.set()
 
     def _take(self, request: WriteRequest, response: Response) -> bool:
-        """Observe the object in an answer. Returns whether the answer showed a change."""
+        """Observe the object in a response. Return whether the response showed a change."""
         resource, now = request.resource, self._clock.now()
         if response.status in (200, 201):
             body = read_json(response.body)

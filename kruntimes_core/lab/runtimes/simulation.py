@@ -118,7 +118,7 @@ class RuntimeSimulation:
         return self._queue[0][0] if self._queue and not self._unlisted else None
 
     def settled(self, ref: ObjectRef) -> None:
-        """A request was answered, and what it led to was observed."""
+        """Note that a request has got its response, and that its effects have been observed."""
         self._under_way.discard(ref)
         self._not_before.pop(ref, None)
         self._reconsider(ref)

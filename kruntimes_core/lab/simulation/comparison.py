@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from statistics import fmean
 
-from kruntimes_core.lab.simulation.conditions import Condition, check_groups
+from kruntimes_core.lab.simulation.conditions import Condition, check_rows
 from kruntimes_core.lab.simulation.confidence import CONFIDENCE, interval_of_mean
 from kruntimes_core.lab.simulation.figures import (
     OF_PLACED_RUNS,
@@ -50,12 +50,12 @@ class PairedFigure:
 def comparison_document(
     a: Side, b: Side, conditions: Sequence[Condition], seeds: Sequence[int] = (), *, other_pods: bool = False
 ) -> Document:
-    """Raises `InputError` for a condition on an unknown group.
+    """Raises `InputError` for a condition on an unknown row.
 
     seeds: empty if chance has no part. other_pods: as for `result_of`.
     """
     differences = _differences(*([figures_of(one) for one in side.documents] for side in (a, b)))
-    check_groups(conditions, differences)
+    check_rows(conditions, differences)
     other = _other_workload(a.documents[0], b.documents[0])
     # B is the change, so only A can stand for what ran in the cluster.
     real, of_tenants = _real_waits(a)
@@ -156,7 +156,7 @@ def _without_effect(side: Side) -> dict[str, None]:
         for document in side.documents
     ]
     always = set(seeds[0]).intersection(*seeds)
-    # A message may name several settings, so take those of the seed that has the fewest others.
+    # A message may mention several settings, so take those of the seed that has the fewest others.
     return dict.fromkeys(message for key, message in min(seeds, key=len).items() if key in always)
 
 
@@ -219,9 +219,9 @@ def _judged(condition: Condition, differences: Mapping[Figure, PairedFigure]) ->
     if a is None and condition.of_change:
         return False, "A has no such figure, as it places none of these Runs"
     before = a or 0.0
-    failed = condition.holds(b, before)
+    failed = condition.is_true(b, before)
     unit = "s" if SECONDS in figure.path.lower() else ""
     why = f"B has {b:.6g}{unit}, and the limit is {condition.threshold(before):.6g}{unit}"
-    if any(condition.holds(before + end, before) != failed for end in difference.interval or ()):
+    if any(condition.is_true(before + end, before) != failed for end in difference.interval or ()):
         why += "; the limit is within the interval, so more seeds may change the result"
     return failed, why

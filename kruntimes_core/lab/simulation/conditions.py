@@ -8,18 +8,25 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from math import isfinite
 
-from kruntimes_core.lab.simulation.figures import GROUPINGS, OF_RUNS, OF_TENANTS, SECONDS, UTILIZATION, Figure
+from kruntimes_core.lab.simulation.figures import (
+    BREAKDOWNS,
+    OF_RUNS,
+    OF_TENANTS,
+    SECONDS,
+    UTILIZATION,
+    Figure,
+)
 from kruntimes_core.model.messages import InputError, did_you_mean, quoted
 from kruntimes_core.model.times import parse_duration
 
 _CONDITION = re.compile(
-    r"(?:(?P<grouping>\w+)\[(?P<group>[^\]]*)\]\.)?(?P<path>[\w.-]+)\s*"
+    r"(?:(?P<breakdown>\w+)\[(?P<row>[^\]]*)\]\.)?(?P<path>[\w.-]+)\s*"
     r"(?P<relation>[<>]=?)\s*(?P<sign>[-+]?)(?P<limit>[^-+%]*)(?P<percent>%?)"
 )
 _RELATIONS = {"<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge}
 _DIGITS = 9
 """Beyond these, a difference is floating-point error: 1.1 is not more than 10% above 1."""
-_LISTED_GROUPS = 200
+_LISTED_ROWS = 200
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,13 +47,13 @@ class Condition:
             return self.limit
         return before + (self.limit * before if self.relative else self.limit)
 
-    def holds(self, value: float, before: float = 0.0) -> bool:
+    def is_true(self, value: float, before: float = 0.0) -> bool:
         """Whether the condition is true of a figure that was `before`."""
         return bool(_RELATIONS[self.relation](round(value - self.threshold(before), _DIGITS), 0))
 
 
 def parse_condition(text: str) -> Condition:
-    """Raises `InputError`. Whether a group exists is for `check_groups`."""
+    """Parse a condition, or raise `InputError`. `check_rows` checks later whether its row exists."""
     text = text.strip()
     found = _CONDITION.fullmatch(text)
     if found is None:
@@ -54,31 +61,31 @@ def parse_condition(text: str) -> Condition:
             f"{quoted(text)} is not a condition: write a figure, one of < <= > >=, and a number, all in"
             " quotes, as in 'waitSeconds.p99<=2'"
         )
-    figure = Figure(found["path"], found["grouping"] or "", found["group"] or "")
+    figure = Figure(found["path"], found["breakdown"] or "", found["row"] or "")
     _check_name(figure)
     of_change, percent = bool(found["sign"]), bool(found["percent"])
     limit = _number(found["limit"].strip(), is_time=not percent and SECONDS in figure.path.lower())
     if limit is None:
         raise InputError(f"{quoted(text)} does not end in a number: write one such as 2 or 0.5")
-    if percent and not of_change and figure.grouping != UTILIZATION:
+    if percent and not of_change and figure.breakdown != UTILIZATION:
         raise InputError(f"{quoted(text)}: a percentage is a change, and needs a sign: write +{limit:g}%")
     limit *= (-1 if found["sign"] == "-" else 1) / (100 if percent else 1)
     return Condition(text, figure, found["relation"], limit, of_change, percent and of_change)
 
 
 def _check_name(figure: Figure) -> None:
-    groupings = (*GROUPINGS, UTILIZATION)
-    if figure.grouping and figure.grouping not in groupings:
+    breakdowns = (*BREAKDOWNS, UTILIZATION)
+    if figure.breakdown and figure.breakdown not in breakdowns:
         raise InputError(
-            f"unknown figure {quoted(figure.grouping)}{did_you_mean(figure.grouping, groupings)}"
+            f"unknown figure {quoted(figure.breakdown)}{did_you_mean(figure.breakdown, breakdowns)}"
         )
     known = {"": (*OF_RUNS, SECONDS), UTILIZATION: ("mean",), "byTenant": OF_TENANTS}.get(
-        figure.grouping, OF_RUNS
+        figure.breakdown, OF_RUNS
     )
     if figure.path in known:
         return
     first = figure.path.partition(".")[0]
-    if first in groupings:
+    if first in breakdowns:
         example = "[RUNTIME/RESOURCE].mean" if first == UTILIZATION else "[NAME].waitSeconds.p99"
         raise InputError(f"unknown figure {quoted(figure.path)}: write {first}{example}")
     raise InputError(f"unknown figure {quoted(figure.path)}{did_you_mean(figure.path, known)}")
@@ -92,11 +99,11 @@ def _number(text: str, *, is_time: bool) -> float | None:
     return number if isfinite(number) else None
 
 
-def check_groups(conditions: Iterable[Condition], known: Collection[Figure]) -> None:
+def check_rows(conditions: Iterable[Condition], known: Collection[Figure]) -> None:
     """Raises `InputError` for a condition on a figure that is not among `known`."""
     for condition in conditions:
         figure = condition.figure
         if figure not in known:
-            groups = {one.group for one in known if one.grouping == figure.grouping and one.group}
-            hint = did_you_mean(figure.group, groups) if len(groups) <= _LISTED_GROUPS else ""
+            rows = {one.row for one in known if one.breakdown == figure.breakdown and one.row}
+            hint = did_you_mean(figure.row, rows) if len(rows) <= _LISTED_ROWS else ""
             raise InputError(f"the workload has no figure {quoted(str(figure))}{hint}")

@@ -29,10 +29,10 @@ def contended_shares(runs: Sequence[SimulatedRun], label: str) -> dict[Tenant, f
         if len({_tenant(run, label) for run in members}) > 1:
             until = _contended_until(members, label)
             for run in members:
-                held = until[run.end] - until[run.placed]
-                seconds[_tenant(run, label)] += held * run.arrival.template.request.get("runs", 1)
+                used = until[run.end] - until[run.placed]
+                seconds[_tenant(run, label)] += used * run.arrival.template.request.get("runs", 1)
     total = fsum(seconds.values())
-    return {tenant: held / total for tenant, held in seconds.items()} if total else {}
+    return {tenant: used / total for tenant, used in seconds.items()} if total else {}
 
 
 def _contended_until(runs: Sequence[SimulatedRun], label: str) -> dict[float | None, float]:

@@ -19,19 +19,19 @@ SLOT_SHARE = "slotShare.contended"
 OF_TENANTS = (*OF_RUNS, SLOT_SHARE)
 SECONDS = "seconds"
 UTILIZATION = "utilization"
-GROUPINGS = {"byRuntime": "runtime", "byTenant": "tenant", "bySize": "request"}
-"""The lists of groups in a document, each with the key of a group's name."""
+BREAKDOWNS = {"byRuntime": "runtime", "byTenant": "tenant", "bySize": "request"}
+"""The lists of rows in a document, each with the key under which a row has its name."""
 
 
 class Figure(NamedTuple):
-    """The name of a figure. Without a grouping, it is of all Runs."""
+    """The name of a figure. Without a breakdown such as `byTenant`, it is about all Runs."""
 
     path: str
-    grouping: str = ""
-    group: str = ""
+    breakdown: str = ""
+    row: str = ""
 
     def __str__(self) -> str:
-        return f"{self.grouping}[{self.group}].{self.path}" if self.grouping else self.path
+        return f"{self.breakdown}[{self.row}].{self.path}" if self.breakdown else self.path
 
 
 Figures = Mapping[Figure, float | None]
@@ -49,10 +49,10 @@ def _figures(document: Document) -> Iterator[tuple[Figure, float | None]]:
         yield Figure(SECONDS), document[SECONDS]
     for use in document.get(UTILIZATION) or ():
         yield Figure("mean", UTILIZATION, f"{use['runtime']}/{use['resource']}"), use["mean"]
-    for grouping, key in GROUPINGS.items():
-        for group in document.get(grouping) or ():
-            for path in OF_TENANTS if "slotShare" in group else OF_RUNS:
-                yield Figure(path, grouping, str(group[key] or "")), _at(group, path)
+    for breakdown, key in BREAKDOWNS.items():
+        for row in document.get(breakdown) or ():
+            for path in OF_TENANTS if "slotShare" in row else OF_RUNS:
+                yield Figure(path, breakdown, str(row[key] or "")), _at(row, path)
 
 
 def _at(part: Document, path: str) -> Any:

@@ -49,7 +49,7 @@ class Fleet:
 
     @property
     def pool(self) -> Pool:
-        """The namespace and Runtime for Runs that name none: each that all Pods share, or the default."""
+        """The namespace and Runtime for Runs that specify none: each that all Pods share, or the default."""
         namespaces, runtimes = (
             {one.pod.namespace for one in self.pods},
             {one.pod.runtime for one in self.pods},
@@ -62,7 +62,7 @@ class Fleet:
     def with_objects(self, filename: str) -> Fleet:
         """With the manifests of a file or folder, for the watches of plugins. Raises `InputError`."""
         sources = tuple(read_sources([filename], sys.stdin.buffer))
-        for source in sources:  # a broken file is named also if no plugin needs it
+        for source in sources:  # a broken file is reported even if no plugin needs it
             list(Reader(Decoder()).read(source))
         return replace(self, watched=replace(self.watched, sources=(*self.watched.sources, *sources)))
 

@@ -30,7 +30,7 @@ def settings_without_effect(workload: Workload, profiles: Profiles) -> list[dict
 
 
 def setting_lines(messages: Sequence[str]) -> list[str]:
-    """The first few. A cluster's configuration may name hundreds of tenants that a trace does not have."""
+    """The first few. A cluster's configuration may list hundreds of tenants that a trace does not have."""
     more = len(messages) - _MOST_LINES
     if more < 2:
         return list(messages)

@@ -47,7 +47,7 @@ def result_of(simulator: Simulator, tenant_label: str | None = None, *, other_po
 
 
 def tenant_label_of(configured: Iterable[Profiles]) -> str:
-    """The label that names a Run's tenant: the first by which a plugin orders groups, or else `tenant`."""
+    """Return the label that gives a Run's tenant: the first `group_label` of a plugin, or else `tenant`."""
     plugins = (plugin for profiles in configured for profile in profiles.all for plugin in profile.plugins)
     return next((plugin.group_label for plugin in plugins if plugin.group_label), TENANT_LABEL)
 
@@ -66,9 +66,9 @@ def simulation_document(
         **_waits(runs),
         "realWaits": real,
         "tenantLabel": tenant_label,
-        "byRuntime": _grouped(runs, "runtime", lambda template: (template.runtime, template.runtime)),
+        "byRuntime": _rows(runs, "runtime", lambda template: (template.runtime, template.runtime)),
         "byTenant": _by_tenant(runs, tenant_label, with_real_waits=real is not None),
-        "bySize": _grouped(runs, "request", size),
+        "bySize": _rows(runs, "request", size),
         "utilization": _utilization(runs, changes, seconds),
         "unplaced": _unplaced(runs),
     }
@@ -126,27 +126,27 @@ def _rank(ordered: Sequence[float], share: int) -> float | None:
     return round(ordered[ceil(len(ordered) * share / 100) - 1], _DIGITS) if ordered else None
 
 
-# Groups
+# Rows
 
-_Group = tuple[Any, str | None]
-"""What groups are sorted by, and the group's title."""
-
-
-def _grouped(runs: Sequence[SimulatedRun], key: str, of: Callable[[RunTemplate], _Group]) -> list[Document]:
-    return [{key: title, **_waits(members)} for title, members in _groups(runs, of)]
+_RowKey = tuple[Any, str | None]
+"""The sort key and the title of a row of the result."""
 
 
-def _groups(
-    runs: Sequence[SimulatedRun], of: Callable[[RunTemplate], _Group]
+def _rows(runs: Sequence[SimulatedRun], key: str, of: Callable[[RunTemplate], _RowKey]) -> list[Document]:
+    return [{key: title, **_waits(members)} for title, members in _runs_by_row(runs, of)]
+
+
+def _runs_by_row(
+    runs: Sequence[SimulatedRun], of: Callable[[RunTemplate], _RowKey]
 ) -> list[tuple[str | None, list[SimulatedRun]]]:
-    groups: defaultdict[_Group, list[SimulatedRun]] = defaultdict(list)
+    by_row: defaultdict[_RowKey, list[SimulatedRun]] = defaultdict(list)
     known: dict[int, list[SimulatedRun]] = {}
     for run in runs:
         template = run.arrival.template
         if (members := known.get(id(template))) is None:
-            members = known[id(template)] = groups[of(template)]
+            members = known[id(template)] = by_row[of(template)]
         members.append(run)
-    return [(group[1], groups[group]) for group in sorted(groups, key=lambda one: one[0])]
+    return [(row[1], by_row[row]) for row in sorted(by_row, key=lambda one: one[0])]
 
 
 def _by_tenant(runs: Sequence[SimulatedRun], label: str, *, with_real_waits: bool) -> list[Document]:
@@ -158,23 +158,23 @@ def _by_tenant(runs: Sequence[SimulatedRun], label: str, *, with_real_waits: boo
             "slotShare": {"contended": round(shares.get(tenant, 0.0), _DIGITS) if shares else None},
             **({"realWaits": _real_waits(members)} if with_real_waits else {}),
         }
-        for tenant, members in _groups(runs, lambda template: _tenant(template.labels.get(label)))
+        for tenant, members in _runs_by_row(runs, lambda template: _tenant(template.labels.get(label)))
     ]
 
 
-def _tenant(tenant: str | None) -> _Group:
+def _tenant(tenant: str | None) -> _RowKey:
     return (tenant is None, tenant or ""), tenant
 
 
-def _size(template: RunTemplate) -> _Group:
+def _size(template: RunTemplate) -> _RowKey:
     return _amounts(dict(template.request.items()), "=")
 
 
-def _size_class(template: RunTemplate) -> _Group:
+def _size_class(template: RunTemplate) -> _RowKey:
     return _amounts({name: 1 << (amount - 1).bit_length() for name, amount in template.request.items()}, "<=")
 
 
-def _amounts(request: dict[str, int], sign: str) -> _Group:
+def _amounts(request: dict[str, int], sign: str) -> _RowKey:
     """One slot goes without saying, unless nothing else is requested."""
     shown = tuple(sorted(item for item in request.items() if item != ("runs", 1))) or (("runs", 1),)
     return shown, ",".join(f"{name}{sign}{format_amount(amount)}" for name, amount in shown)
@@ -186,7 +186,7 @@ def _amounts(request: dict[str, int], sign: str) -> _Group:
 def _utilization(
     runs: Sequence[SimulatedRun], changes: Sequence[CapacityChange], seconds: float
 ) -> list[Document]:
-    """For each Runtime and resource, what Runs held as a share of what its available Pods had."""
+    """For each Runtime and resource, what Runs used as a share of what its available Pods had."""
     offered: defaultdict[tuple[str, str], float] = defaultdict(float)
     used: defaultdict[tuple[str, str], float] = defaultdict(float)
     for at, pod, sign in changes:
@@ -204,7 +204,7 @@ def _utilization(
 
 
 def _unplaced(runs: Sequence[SimulatedRun]) -> list[Document]:
-    """The Runs that were never placed, by Runtime and reason; the largest group first."""
+    """The Runs that were never placed, by Runtime and reason; the row with the most Runs first."""
     counts: Counter[tuple[str, ...]] = Counter()
     first: dict[tuple[str, ...], str] = {}
     for run in runs:

@@ -165,7 +165,7 @@ class RunAffinity(Section):
     run_anti_affinity: Terms | None = None
 
 
-class PodGroup(Section):
+class PodsSection(Section):
     """Equal Pods of one Runtime."""
 
     runtime: RuntimeName | None = None
@@ -252,7 +252,7 @@ class StreamSection(Section):
     """What each Run requests. `runs` is 1 if it is left out."""
 
     labels: Labels = Field(default_factory=dict)
-    """The labels of its Runs. The result is grouped by the label `tenant`."""
+    """The labels of its Runs. The result is broken down by the label `tenant`."""
 
     affinity: RunAffinity | None = None
     """The `spec.affinity` of its Runs."""
@@ -290,8 +290,8 @@ class Scenario(Section):
     scenario. They are added to those of `dump` or `-f`.
     """
 
-    fleet: Annotated[tuple[PodGroup, ...], Listed] = ()
-    """A list of groups of Pods, in addition to the Pods of the dump."""
+    fleet: Annotated[tuple[PodsSection, ...], Listed] = ()
+    """A list of sets of equal Pods, in addition to the Pods of the dump."""
 
     streams: Annotated[tuple[StreamSection, ...], Listed] = Field(min_length=1)
     """A list of streams of Runs."""

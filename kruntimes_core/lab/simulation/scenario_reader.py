@@ -1,4 +1,4 @@
-"""Reading a scenario file, and the dump and traces that it names."""
+"""Reading a scenario file, and the dump and traces that it refers to."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from kruntimes_core.framework.configuration.files import load_section
 from kruntimes_core.framework.configuration.models import Origin
 from kruntimes_core.framework.configuration.models import Path as FieldPath
 from kruntimes_core.lab.simulation.fleet import Fleet, Note, read_dump
-from kruntimes_core.lab.simulation.scenario import SCENARIO_API_VERSION, PodGroup, Scenario, StreamSection
+from kruntimes_core.lab.simulation.scenario import SCENARIO_API_VERSION, PodsSection, Scenario, StreamSection
 from kruntimes_core.lab.simulation.streams import Bursts, Poisson, Stream, TraceStream
 from kruntimes_core.lab.simulation.workload import MOST_PODS, MOST_RUNS, FleetPod, Pool, RunTemplate
 from kruntimes_core.lab.simulation.workloads import Workloads
@@ -63,22 +63,22 @@ class _Reader:
         dump = Fleet()
         if scenario.dump is not None:
             dump = read_dump([self.file(scenario.dump, ("dump",))], self._note)
-        if len(dump.pods) + sum(group.pods for group in scenario.fleet) > MOST_PODS:
+        if len(dump.pods) + sum(pod_set.pods for pod_set in scenario.fleet) > MOST_PODS:
             problem = f"has more than {MOST_PODS:,} {plural(MOST_PODS, 'Pod')} in all: give fewer"
             raise self._origin.error(("fleet",), problem)
         pods, usual = list(dump.pods), dump.pool
         taken = {(one.pod.namespace, one.pod.name) for one in pods}
         numbers: defaultdict[Pool, Iterator[int]] = defaultdict(count)
-        for index, group in enumerate(scenario.fleet):
-            self._check_until(group, ("fleet", index))
-            namespace, runtime = pool = group.namespace or usual[0], group.runtime or usual[1]
-            if group.labels.get(RUNTIME_LABEL, runtime) != runtime:
+        for index, pod_set in enumerate(scenario.fleet):
+            self._check_until(pod_set, ("fleet", index))
+            namespace, runtime = pool = pod_set.namespace or usual[0], pod_set.runtime or usual[1]
+            if pod_set.labels.get(RUNTIME_LABEL, runtime) != runtime:
                 problem = "names the Runtime: write it as the key runtime, beside labels"
                 raise self._origin.error(("fleet", index, "labels", RUNTIME_LABEL), problem)
-            labels = LabelSet({**group.labels, RUNTIME_LABEL: runtime})
-            capacity = Capacity({"runs": DEFAULT_RUNS, **group.capacity})
-            nodes = cycle(group.nodes or [None])
-            for _ in range(group.pods):
+            labels = LabelSet({**pod_set.labels, RUNTIME_LABEL: runtime})
+            capacity = Capacity({"runs": DEFAULT_RUNS, **pod_set.capacity})
+            nodes = cycle(pod_set.nodes or [None])
+            for _ in range(pod_set.pods):
                 while (namespace, name := f"{runtime}-{next(numbers[pool])}") in taken:
                     pass
                 pod = RuntimePod(
@@ -90,7 +90,7 @@ class _Reader:
                     capacity=capacity,
                     node=next(nodes),
                 )
-                pods.append(FleetPod(pod, group.start, group.until))
+                pods.append(FleetPod(pod, pod_set.start, pod_set.until))
         return replace(dump, pods=pods)
 
     def streams(self, sections: Sequence[StreamSection], usual: Pool) -> list[Stream]:
@@ -148,7 +148,7 @@ class _Reader:
             # The Run's path begins with `spec`.
             raise self._origin.error((*path, *steps[1:]), error.problem) from error
 
-    def _check_until(self, section: PodGroup | StreamSection, path: FieldPath) -> None:
+    def _check_until(self, section: PodsSection | StreamSection, path: FieldPath) -> None:
         if section.until is not None and section.until <= section.start:
             raise self._origin.error((*path, "until"), f"must be later than from ({section.start:g}s)")
 

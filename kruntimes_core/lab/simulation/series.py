@@ -76,7 +76,7 @@ def never_placed(runs: Sequence[SimulatedRun], buckets: Buckets) -> Series:
 
 
 class ResourceUse:
-    """What the Runs of a Runtime held of a resource, and what its available Pods had."""
+    """How much of a resource the Runs of a Runtime used, and how much its available Pods had."""
 
     def __init__(
         self, runs: Sequence[SimulatedRun], changes: Sequence[CapacityChange], buckets: Buckets
@@ -88,7 +88,7 @@ class ResourceUse:
                 self._placed[run.arrival.template.runtime].append(run)
 
     def held(self, runtime: str, resource: str) -> Series:
-        """From the placement of each Run to its end."""
+        """Return the use over time. A Run counts from its placement to its end."""
 
         def changes(moment: str, sign: int) -> Iterator[_Change]:
             time = attrgetter(moment)

@@ -1,7 +1,7 @@
 """The simulator: plays the cluster for an engine in virtual time, and notes what becomes of each Run.
 
 Within one instant all ends, arrivals and changes of Pods come before the decisions. There are no heartbeats,
-sweeps or waiting texts, so the cost follows the number of events and not the time between them.
+sweeps or waiting messages, so the cost follows the number of events and not the time between them.
 """
 
 from __future__ import annotations

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from itertools import accumulate, count, cycle, islice
 from math import ceil
 
-from kruntimes_core.lab.simulation.conditions import Condition, check_groups, parse_condition
+from kruntimes_core.lab.simulation.conditions import Condition, check_rows, parse_condition
 from kruntimes_core.lab.simulation.figures import (
     SLOT_SHARE,
     UNPLACED,
@@ -50,7 +50,7 @@ def parse_target(written: str) -> Condition:
 def size_runtimes(
     workload: Workload, conditions: Sequence[Condition], simulate: Simulate, tenant_label: str = TENANT_LABEL
 ) -> tuple[Workload, Simulator, list[Document]]:
-    """The workload with the Pods that were found, its simulation, and the answer for each Runtime.
+    """Return the workload with the Pods that were found, its simulation, and the finding for each Runtime.
 
     A Runtime keeps its Pods if no condition concerns it, or no number helps. Raises `InputError`.
     """
@@ -61,7 +61,7 @@ def size_runtimes(
         pods += search.pods(found[search.pool] or 0)
     sized = replace(workload, pods=pods)
     together = simulate(sized, "simulating")
-    return sized, together, [search.answer(found[search.pool], together) for search in searches]
+    return sized, together, [search.finding(found[search.pool], together) for search in searches]
 
 
 def _searches(
@@ -85,7 +85,7 @@ def _searches(
                     f"the Runtime {quoted('/'.join(pool))} has Runs, but no Pod to copy: give it one"
                 )
             searches.append(_Search(pool, alone, own, simulate))
-    check_groups(conditions, known)
+    check_rows(conditions, known)
     return searches
 
 
@@ -139,10 +139,10 @@ class _Search:
         return high
 
     def _hopeless(self) -> bool:
-        """Only utilization falls further when no Run waits for room."""
+        """Whether no number of Pods can help. Once no Run waits for capacity, only utilization falls."""
         trial = self._trial(self._plenty)
         return bool(trial.figures[UNPLACED]) or any(
-            one.figure.grouping != UTILIZATION or not one.limit for one in trial.unmet
+            one.figure.breakdown != UTILIZATION or not one.limit for one in trial.unmet
         )
 
     def pods(self, number: int) -> list[FleetPod]:
@@ -173,13 +173,16 @@ class _Search:
         unmet = [
             one
             for one in self._conditions
-            if (value := figures.get(one.figure)) is None or not one.holds(value)
+            if (value := figures.get(one.figure)) is None or not one.is_true(value)
         ]
         shown = (*(one.figure for one in self._conditions), Figure(UNPLACED))
         return _Trial(number, {str(one): figures.get(one) for one in shown}, unmet, document["unplaced"])
 
-    def answer(self, number: int | None, together: Simulator) -> Document:
-        """together: the simulation of all Runtimes, in which this one has `number` Pods."""
+    def finding(self, number: int | None, together: Simulator) -> Document:
+        """Return the entry of `podsFor` for this Runtime.
+
+        together: the simulation of all Runtimes, in which this one has `number` Pods.
+        """
         return {
             "namespace": self.pool[0],
             "runtime": self.pool[1],
@@ -203,7 +206,7 @@ def _interleaved(pods: Sequence[RuntimePod], by_node: bool) -> tuple[list[Runtim
 
 
 def _peak(workload: Workload) -> int:
-    """How many Runs would hold capacity at once if none waited."""
+    """How many Runs would use capacity at once if none waited."""
     starts = [(one.at, -1) for one in workload.arrivals]
     ends = [(one.at + workload.start_latency + one.lasts, 1) for one in workload.arrivals]
     return -min(accumulate(step for _, step in sorted(starts + ends)))
@@ -211,12 +214,12 @@ def _peak(workload: Workload) -> int:
 
 def _busy_pods(workload: Workload, models: Sequence[RuntimePod]) -> int:
     """How many Pods the Runs keep busy on average. Far fewer would only simulate a long queue."""
-    held: defaultdict[str, float] = defaultdict(float)
+    used: defaultdict[str, float] = defaultdict(float)
     for one in workload.arrivals:
         for resource, amount in one.template.request.items():
-            held[resource] += amount * one.lasts
+            used[resource] += amount * one.lasts
     offered: Counter[str] = Counter()
     for pod in models:
         offered.update({resource: ceil(amount) for resource, amount in pod.capacity.items()})
     seconds = max(one.at + one.lasts for one in workload.arrivals) or 1.0
-    return max([1, *(ceil(held[name] * len(models) / (total * seconds)) for name, total in offered.items())])
+    return max([1, *(ceil(used[name] * len(models) / (total * seconds)) for name, total in offered.items())])

@@ -63,8 +63,8 @@ def _delays(rows: Sequence[Arrival]) -> Iterable[float]:
         for resource, amount in asked.request.items():
             use = _Use(start, run, start + row.duration, amount)
             # Runs share the Pods of their Runtime. Those with a common label may share a tenant's limit too.
-            for group in (asked.runtime, *asked.labels.items()):
-                shared[asked.namespace, group, resource].append(use)
+            for shared_by in (asked.runtime, *asked.labels.items()):
+                shared[asked.namespace, shared_by, resource].append(use)
     for uses in shared.values():
         for use, freed in _freed(uses):
             delays[use.run] = min(delays[use.run], use.start - freed)

@@ -162,7 +162,7 @@ class TraceStream(Stream):
         durations: Durations | None,
         note: Callable[[str], None],
     ) -> TraceStream:
-        """Read a trace. pool: of rows that name none. note: tells the user what is assumed or ignored."""
+        """Read a trace. pool: of rows that specify none. note: tells the user what is assumed or ignored."""
         trace = read_trace(path, columns=columns, pool=pool)
         for line in trace.notes:
             note(line)
@@ -230,8 +230,8 @@ def _spread(rows: Sequence[Arrival], random: Random) -> list[Arrival]:
     """
     spread = [
         row._replace(at=second + fraction)
-        for second, group in groupby(rows, attrgetter("at"))
-        for together in [list(group)]
+        for second, same_second in groupby(rows, attrgetter("at"))
+        for together in [list(same_second)]
         for row, fraction in zip(together, sorted(random.random() for _ in together), strict=True)
     ]
     return [rows[0], *spread[1:]]

@@ -21,7 +21,7 @@ LONGEST_SECONDS = 100 * 365 * 86_400
 DEFAULT_NAMESPACE = "default"
 DEFAULT_RUNTIME = "py"
 TENANT_LABEL = "tenant"
-"""The label by which results are grouped."""
+"""The label by which results are broken down into tenants."""
 
 Pool = tuple[str, str]
 """A namespace and a Runtime."""
@@ -79,7 +79,7 @@ class Workload:
     watched: WatchedInput = field(default_factory=WatchedInput)
     """The objects that plugins watch, besides the Pods and Runs of the simulation. They do not change."""
     start_latency: float = 0.0
-    """From the placement of a Run to its start. The Run holds its capacity meanwhile."""
+    """From the placement of a Run to its start. The Run uses its capacity meanwhile."""
     began: datetime = datetime(2026, 1, 1, tzinfo=UTC)
     """What the plugins' clock shows at the start."""
 

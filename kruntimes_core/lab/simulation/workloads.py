@@ -15,7 +15,7 @@ from kruntimes_core.model.messages import counted
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Workloads:
-    """A fleet, and streams of Runs."""
+    """The Pods of a simulation, and the streams of Runs that arrive."""
 
     fleet: Fleet
     streams: Sequence[Stream]

@@ -94,7 +94,7 @@ class Vocabulary:
 
 
 def _names(texts: Iterable[str]) -> tuple[str, ...]:
-    """The texts that can name an object. A prefix such as `spot-`, or a suffix, is completed."""
+    """The texts that are valid as an object's name. A prefix such as `spot-`, or a suffix, is completed."""
     completed = (re.sub("^(?=-)|(?<=-)$", "x", text) for text in texts)
     return _first(_MOST_WORDS, filter(_NAME.fullmatch, completed))
 
@@ -259,6 +259,6 @@ def _pods(vocabulary: Vocabulary) -> Iterator[_Variant]:
     yield "that has no node yet", {"node": None, "unavailable": Unavailability.NOT_RUNNING}
 
 
-def _busy(runs: int, room: int) -> _Variant:
-    fields = {"capacity": {"runs": room}, "usage": {"runs": runs} if runs else {}, "targets": [{}] * runs}
-    return f"with {runs} of {counted(room, 'Run')}", fields
+def _busy(runs: int, slots: int) -> _Variant:
+    fields = {"capacity": {"runs": slots}, "usage": {"runs": runs} if runs else {}, "targets": [{}] * runs}
+    return f"with {runs} of {counted(slots, 'Run')}", fields

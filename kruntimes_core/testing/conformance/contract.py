@@ -42,7 +42,7 @@ class PluginContract:
             )
 
     def test_load(self) -> None:
-        """The host loads and builds the plugin."""
+        """The scheduler loads and builds the plugin."""
         self._expect(Check.LOAD)
 
     def test_import(self) -> None:
@@ -54,7 +54,7 @@ class PluginContract:
         self._expect(Check.OBJECTS)
 
     def test_answers(self) -> None:
-        """Answers have the right types, ranges and lengths, and only declared reasons."""
+        """Results have the right types, ranges and lengths, and only declared reasons."""
         self._expect(Check.ANSWERS)
 
     def test_scores(self) -> None:
@@ -74,7 +74,7 @@ class PluginContract:
         self._expect(Check.MUTATION)
 
     def test_determinism(self) -> None:
-        """Equal arguments give equal answers."""
+        """Equal arguments give equal results."""
         self._expect(Check.DETERMINISM)
 
     def test_unreserve(self) -> None:
@@ -90,7 +90,7 @@ class PluginContract:
         self._expect(Check.SPEED)
 
     def test_reuse(self) -> None:
-        """The plugin does not needlessly keep the host from reusing answers."""
+        """The plugin does not needlessly keep the scheduler from reusing results."""
         self._expect(Check.REUSE)
 
     def test_template(self) -> None:

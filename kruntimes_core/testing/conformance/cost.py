@@ -25,26 +25,26 @@ from kruntimes_core.testing.conformance import situations
 from kruntimes_core.testing.conformance.cases import Case
 from kruntimes_core.testing.conformance.own_code import code_of
 from kruntimes_core.testing.conformance.report import Check
-from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial
+from kruntimes_core.testing.conformance.trial import NO_RESULT, CaseResults, Trial
 from kruntimes_core.testing.plugins import profiles_of
 
 _PODS = 1_000
-_ROOM = 8
+_SLOTS = 8
 _SLOW_SECONDS = 0.2
 """Processor time of one decision: five decisions a second. Hooks that log for each Pod need less."""
 _TOO_SLOW_SECONDS = 2.5
 """Half of the time after which the scheduler abandons a decision."""
 _CACHED = ("prefilter", "filter", "score")
 REUSED_HOOKS = (*_CACHED, *GROUP_HOOKS, "admit", "postfilter")
-"""The hooks whose answers stand until an argument changes."""
+"""The hooks whose results are reused until an argument changes."""
 
 
-def check_cost(trial: Trial, played: Sequence[CaseAnswers]) -> None:
-    """Decide for one Run, and for an equal one after one Pod has changed, through the host's result cache."""
+def check_cost(trial: Trial, played: Sequence[CaseResults]) -> None:
+    """Decide for one Run, and for an equal one after one Pod has changed, through the result cache."""
     report = trial.report
     if trial.plugin.hooks.keys().isdisjoint(REUSED_HOOKS):
         report.skip(Check.SPEED, "no hook is called for each Pod")
-        report.skip(Check.REUSE, "the host reuses none of its answers")
+        report.skip(Check.REUSE, "the scheduler reuses none of its results")
         return
     _check_unused_arguments(trial)
     _check_states(trial, played)
@@ -52,13 +52,13 @@ def check_cost(trial: Trial, played: Sequence[CaseAnswers]) -> None:
     typical = max(played, key=lambda one: (bool(one.feasible), bool(one.case.run.labels)))
     holder = next((one for one in played if _gets_a_hold(one)), typical)
     run, like = typical.case.run, (typical.feasible or typical.case.pods)[0]
-    loads = [_pod(like, run, runs) for runs in range(_ROOM)]
-    fleet = [
-        replace(loads[at % _ROOM], name=f"py-{at}", uid=f"uid-py-{at}", node=f"node-{at // _ROOM}")
+    loads = [_pod(like, run, runs) for runs in range(_SLOTS)]
+    pods_of_runtime = [
+        replace(loads[at % _SLOTS], name=f"py-{at}", uid=f"uid-py-{at}", node=f"node-{at // _SLOTS}")
         for at in range(_PODS)
     ]
     snapshot = make_snapshot(
-        *fleet, namespace=run.namespace, runtime=run.runtime, now=typical.case.snapshot.now
+        *pods_of_runtime, namespace=run.namespace, runtime=run.runtime, now=typical.case.snapshot.now
     )
     snapshot = replace(snapshot, watched=typical.case.snapshot.watched)
     meter = _Meter(trial, holder.case)
@@ -76,8 +76,8 @@ def check_cost(trial: Trial, played: Sequence[CaseAnswers]) -> None:
         )
 
 
-def _gets_a_hold(answers: CaseAnswers) -> bool:
-    nomination = answers.in_situations.get("postfilter", {}).get(situations.LATER)
+def _gets_a_hold(results: CaseResults) -> bool:
+    nomination = results.in_situations.get("postfilter", {}).get(situations.LATER)
     return getattr(nomination, "pod", None) is not None
 
 
@@ -87,7 +87,7 @@ def _pod(like: RuntimePod, run: Run, runs: int) -> RuntimePod:
         runtime=like.runtime,
         labels=like.labels,
         annotations=like.annotations,
-        capacity={**like.capacity, "runs": _ROOM},
+        capacity={**like.capacity, "runs": _SLOTS},
         usage={"runs": runs} if runs else {},
         targets=[run.labels] * runs,
     )
@@ -137,7 +137,7 @@ class _Meter:
         return True
 
     def _compete(self, snapshot: Snapshot) -> None:
-        """Call the hooks that a plan on Pods with room does not reach."""
+        """Call the hooks that a plan on Pods with free capacity does not reach."""
         plugin, case = self._trial.plugin, self._holder
         for hook in filter(plugin.hooks.__contains__, GROUP_HOOKS):
             self._call(
@@ -178,9 +178,9 @@ class _Meter:
                 raise TimeoutError
             self.calls += 1
             began = time.thread_time_ns()
-            answer = hook.function(*arguments)
+            result = hook.function(*arguments)
             self._nanoseconds[name] += time.thread_time_ns() - began
-            return answer
+            return result
 
         return lambda *arguments: self._trial.current.call([plugin], lambda: timed(*arguments))
 
@@ -207,15 +207,15 @@ def _check_unused_arguments(trial: Trial) -> None:
             step.argrepr.split(", ") for step in dis.get_instructions(code) if step.opcode in dis.haslocal
         ]
         if not any(name in names for names in used):
-            advice = "remove the argument: it keeps the host from reusing the answers for other Runs"
+            advice = "remove the argument: it keeps the scheduler from reusing the results for other Runs"
             trial.report.warn(
                 Check.REUSE, trial.place(hook), f"{hook} names `{name}`, and never uses it", advice
             )
 
 
-def _check_states(trial: Trial, played: Sequence[CaseAnswers]) -> None:
-    for state in (answers.state for answers in played if not trial.plugin.stateful):
-        if state is not NO_ANSWER and share_key(state) != share_key(state):
+def _check_states(trial: Trial, played: Sequence[CaseResults]) -> None:
+    for state in (results.state for results in played if not trial.plugin.stateful):
+        if state is not NO_RESULT and share_key(state) != share_key(state):
             problem = (
                 f"Runs cannot share the {type(state).__name__} that prefilter returns, so each asks all Pods"
             )

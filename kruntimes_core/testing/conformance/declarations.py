@@ -1,4 +1,4 @@
-"""Attributes that the host ignores, although their author probably meant them as declarations."""
+"""Attributes that the scheduler ignores, although their author probably meant them as declarations."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _DECLARATIONS: dict[str, type | tuple[type, ...]] = {
     "stateful": bool,
     "watches": Mapping,
 }
-"""The attributes that the host reads, with the types of their values."""
+"""The attributes that the scheduler reads, with the types of their values."""
 _SIMILARITY = 0.8
 _ABSENT = object()
 
@@ -50,11 +50,15 @@ def _suspects(owner: object) -> Iterator[tuple[str, str, str]]:
         for similar in get_close_matches(_plain(name), missing, cutoff=_SIMILARITY):
             meant = missing[similar]
             if not name.startswith("_") and _has_type_of(meant, owner, name):
-                yield name, f"the host ignores the attribute {name}", f"write {meant}, or remove it"
+                yield name, f"the scheduler ignores the attribute {name}", f"write {meant}, or remove it"
     module = inspect.getmodule(owner if inspect.isclass(owner) else type(owner))
     for name in () if inspect.ismodule(owner) else missing.values():
         if _has_type_of(name, module, name):
-            yield name, f"the host ignores {name} outside of the class", "move it into the plugin's class"
+            yield (
+                name,
+                f"the scheduler ignores {name} outside of the class",
+                "move it into the plugin's class",
+            )
 
 
 def _has_type_of(declaration: str, owner: object, name: str) -> bool:

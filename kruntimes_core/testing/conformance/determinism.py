@@ -1,4 +1,4 @@
-"""Equal arguments give equal answers: in another order, from another instance, and beside another thread."""
+"""Equal arguments give equal results: in another order, from another instance, and beside another thread."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
 from kruntimes_core.testing.conformance.hook_rules import check_queue_keys
 from kruntimes_core.testing.conformance.own_code import OwnCode
 from kruntimes_core.testing.conformance.report import Check
-from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial, brief
+from kruntimes_core.testing.conformance.trial import NO_RESULT, CaseResults, Trial, brief
 
 _FORCED_SWITCHES = 500
 _ADVICE = {
-    Check.DETERMINISM: "the host reuses answers: compute them from the arguments alone, pass data on as the"
-    " state of prefilter, and compare with == instead of `is`; or declare stateful = True",
+    Check.DETERMINISM: "the scheduler reuses results: compute them from the arguments alone, pass data on"
+    " as the state of prefilter, and compare with == instead of `is`; or declare stateful = True",
     Check.THREADS: "each profile calls its instance on its own thread: use local variables or `self`",
 }
 
@@ -34,7 +34,7 @@ def _copy(value: Any) -> Any:
     return pickle.loads(pickle.dumps(value))  # noqa: S301 - written in this line
 
 
-def check_determinism(trial: Trial, expected: Sequence[CaseAnswers]) -> None:
+def check_determinism(trial: Trial, expected: Sequence[CaseResults]) -> None:
     """Repeat the calls on copies, in reverse order, sharing equal states as the result cache does."""
     # The Run is copied by itself, so that it shares no text with the Pods either.
     cases = [replace(_copy(one.case), run=_copy(one.case.run)) for one in reversed(expected)]
@@ -47,7 +47,7 @@ def check_determinism(trial: Trial, expected: Sequence[CaseAnswers]) -> None:
     _compare(trial, Check.DETERMINISM, expected, again[::-1])
 
 
-def check_threads(new_trial: Callable[[CurrentCall], Trial], expected: Sequence[CaseAnswers]) -> None:
+def check_threads(new_trial: Callable[[CurrentCall], Trial], expected: Sequence[CaseResults]) -> None:
     """Build and call two instances at once, each on a thread of its own, as two profiles do."""
     with ExitStack() as stack:
         jobs = []
@@ -65,9 +65,9 @@ def check_threads(new_trial: Callable[[CurrentCall], Trial], expected: Sequence[
         first.result()
 
 
-def _play_beside_another(trial: Trial, expected: Sequence[CaseAnswers]) -> None:
-    check_queue_keys(trial, [answers.case for answers in expected])
-    again = trial.play(answers.case for answers in expected)
+def _play_beside_another(trial: Trial, expected: Sequence[CaseResults]) -> None:
+    check_queue_keys(trial, [results.case for results in expected])
+    again = trial.play(results.case for results in expected)
     if not trial.plugin.stateful and trial.report.passes(Check.THREADS):
         _compare(trial, Check.THREADS, expected, again)
 
@@ -88,25 +88,25 @@ def _switch_threads_often(own: OwnCode) -> None:
 
 
 def _compare(
-    trial: Trial, check: Check, expected: Sequence[CaseAnswers], again: Sequence[CaseAnswers]
+    trial: Trial, check: Check, expected: Sequence[CaseResults], again: Sequence[CaseResults]
 ) -> None:
-    """Report the first difference. States are compared only by the answers that follow from them."""
+    """Report the first difference. States are compared only by the results that follow from them."""
     for first, second in zip(expected, again, strict=True):
         for hook, one, other, example in _pairs(first, second):
             if one != other:
-                problem = f"{hook} answers {brief(one)}, then {brief(other)}, for equal arguments"
+                problem = f"{hook} returns {brief(one)}, then {brief(other)}, for equal arguments"
                 trial.report.fail(check, trial.place(hook), problem, _ADVICE[check], example)
                 return
 
 
-def _pairs(first: CaseAnswers, second: CaseAnswers) -> Iterator[tuple[str, object, object, str]]:
+def _pairs(first: CaseResults, second: CaseResults) -> Iterator[tuple[str, object, object, str]]:
     case = first.case
-    if (first.state is NO_ANSWER) != (second.state is NO_ANSWER):
+    if (first.state is NO_RESULT) != (second.state is NO_RESULT):
         yield "prefilter", first.state, second.state, case.example()
-    for hook, answers in first.in_situations.items():
-        for about, answer in answers.items():
-            again = second.in_situations.get(hook, {}).get(about, NO_ANSWER)
-            yield hook, answer, again, f"{case.example()}; {about}"
+    for hook, results in first.in_situations.items():
+        for about, result in results.items():
+            again = second.in_situations.get(hook, {}).get(about, NO_RESULT)
+            yield hook, result, again, f"{case.example()}; {about}"
     for pod in case.pods:
         yield "filter", first.verdicts.get(pod.name), second.verdicts.get(pod.name), case.example(pod)
         yield "score", first.scores.get(pod.name), second.scores.get(pod.name), case.example(pod)

@@ -16,13 +16,13 @@ from kruntimes_core.model.messages import counted
 from kruntimes_core.testing.conformance.cases import Case
 from kruntimes_core.testing.conformance.report import Check
 from kruntimes_core.testing.conformance.situations import AT_ONCE, DURATIONS, HOLDING, LATER, holds
-from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial, brief
+from kruntimes_core.testing.conformance.trial import NO_RESULT, CaseResults, Trial, brief
 
 _LATER = timedelta(days=3, hours=12)
 _CHANGING = frozenset({"workspace", "targets", "snapshot", "watched"})
 """The arguments of `prefilter` and `admit` that change while a Run waits."""
 _RESERVATIONS = 16
-"""The most reservations held at once. A leak adds up across cases, so it hits higher limits too."""
+"""The most reservations that exist at once. A leak adds up across cases, so it hits higher limits too."""
 
 
 def check_queue_keys(trial: Trial, cases: Sequence[Case]) -> None:
@@ -45,57 +45,57 @@ def check_queue_keys(trial: Trial, cases: Sequence[Case]) -> None:
                 situation=about if "durations" in trial.plugin.hooks["queue_key"].names else "",
                 others=keys,
             )
-            if key is not NO_ANSWER:
+            if key is not NO_RESULT:
                 keys.append(key)
         last = greatest(last, keys[len(keys) // 2]) if keys else None
 
 
-def check_capacity(trial: Trial, answers: CaseAnswers) -> None:
-    """A filter that provides capacity rejects each Pod without room."""
-    case = answers.case
-    for pod in case.pods if CAPACITY in trial.plugin.provides and answers.verdicts else ():
-        if answers.verdicts[pod.name] is None and not pod.fits(case.run.request):
-            problem = "it provides capacity, but filter accepts a Pod without room"
+def check_capacity(trial: Trial, results: CaseResults) -> None:
+    """A filter that provides capacity rejects each Pod that is full."""
+    case = results.case
+    for pod in case.pods if CAPACITY in trial.plugin.provides and results.verdicts else ():
+        if results.verdicts[pod.name] is None and not pod.fits(case.run.request):
+            problem = "it provides capacity, but filter accepts a full Pod"
             advice = "reject unless pod.fits(request), or remove `provides`"
             trial.report.fail(Check.ANSWERS, trial.place("filter"), problem, advice, case.example(pod))
 
 
-def check_retry_at(trial: Trial, answers: CaseAnswers) -> None:
+def check_retry_at(trial: Trial, results: CaseResults) -> None:
     """A rejection that expires with time must set `retry_at`."""
-    case, plugin = answers.case, trial.plugin
+    case, plugin = results.case, trial.plugin
     if plugin.stateful or not any("snapshot" in hook.names for hook in plugin.hooks.values()):
         return
-    lasting = [pod for pod in case.pods if getattr(answers.verdicts.get(pod.name), "retry_at", True) is None]
+    lasting = [pod for pod in case.pods if getattr(results.verdicts.get(pod.name), "retry_at", True) is None]
     later = replace(case, snapshot=replace(case.snapshot, now=case.snapshot.now + _LATER))
     if lasting and None in trial.decide(later, trial.call("prefilter", later), lasting).verdicts.values():
         problem = "filter rejects a Pod until a later time, and does not say when"
-        advice = "return Reject(reason, retry_at=...), so that the host wakes the Run at that time"
+        advice = "return Reject(reason, retry_at=...), so that the scheduler wakes the Run at that time"
         trial.report.warn(Check.ANSWERS, trial.place("filter"), problem, advice, case.example())
 
 
 # Runs that compete
 
 
-def check_groups(trial: Trial, answers: CaseAnswers) -> None:
+def check_groups(trial: Trial, results: CaseResults) -> None:
     """A group does not move ahead by using more."""
     for hook in GROUP_HOOKS:
-        for (_, less), (about, more) in pairwise(_valid(answers, hook).items()):
+        for (_, less), (about, more) in pairwise(_valid(results, hook).items()):
             if more < less:
                 problem = f"{hook} falls from {less:g} to {more:g} when the group uses more"
                 advice = "a smaller result lets a group go earlier, so this group would starve the others"
-                example = f"{answers.case.example()}; {about}"
+                example = f"{results.case.example()}; {about}"
                 trial.report.warn(Check.ANSWERS, trial.place(hook), problem, advice, example)
 
 
-def check_admissions(trial: Trial, answers: CaseAnswers) -> None:
+def check_admissions(trial: Trial, results: CaseResults) -> None:
     """A rejection is `permanent` exactly if waiting does not help."""
-    verdicts, plugin = list(_valid(answers, "admit").values()), trial.plugin
+    verdicts, plugin = list(_valid(results, "admit").values()), trial.plugin
     if not verdicts or plugin.stateful:
         return
     names = {
         name for hook in ("prefilter", "admit") if hook in plugin.hooks for name in plugin.hooks[hook].names
     }
-    example = answers.case.example()
+    example = results.case.example()
     if None in verdicts:
         if any(one is not None and one.permanent for one in verdicts):
             problem = "admit calls a rejection permanent, but admits the Run at another usage"
@@ -107,45 +107,45 @@ def check_admissions(trial: Trial, answers: CaseAnswers) -> None:
         trial.report.warn(Check.ANSWERS, trial.place("admit"), problem, advice, example)
 
 
-def check_nominations(trial: Trial, answers: CaseAnswers) -> None:
+def check_nominations(trial: Trial, results: CaseResults) -> None:
     """A hold that comes with time sets `retry_at`, and a new hold is not given up at once."""
-    said = _valid(answers, "postfilter")
+    said = _valid(results, "postfilter")
     if AT_ONCE not in said or trial.plugin.stateful:
         return
     if said[AT_ONCE] == Nomination() and said[LATER].pod is not None:
         problem = "postfilter gives a hold only at a later time, and does not say when"
-        advice = "return Nomination(retry_at=...), so that the host asks again at that time"
-    elif said[HOLDING].pod is None and said[AT_ONCE].pod == holds(answers.case)[HOLDING]["hold"].pod.name:
+        advice = "return Nomination(retry_at=...), so that the scheduler asks again at that time"
+    elif said[HOLDING].pod is None and said[AT_ONCE].pod == holds(results.case)[HOLDING]["hold"].pod.name:
         problem = "postfilter gives up a hold that it has just made"
-        advice = "a hold lasts only as long as each call names its Pod: return Nomination(hold.pod.name)"
+        advice = "a hold lasts only as long as each call returns its Pod: return Nomination(hold.pod.name)"
     else:
         return
-    trial.report.warn(Check.ANSWERS, trial.place("postfilter"), problem, advice, answers.case.example())
+    trial.report.warn(Check.ANSWERS, trial.place("postfilter"), problem, advice, results.case.example())
 
 
-def _valid(answers: CaseAnswers, hook: str) -> dict[str, Any]:
-    """The answers of a hook by situation; none if a call failed, which the report says already."""
-    said = answers.in_situations.get(hook, {})
-    return {} if NO_ANSWER in said.values() else said
+def _valid(results: CaseResults, hook: str) -> dict[str, Any]:
+    """The results of a hook by situation; none if a call failed, which the report says already."""
+    said = results.in_situations.get(hook, {})
+    return {} if NO_RESULT in said.values() else said
 
 
 # Scores
 
 
-def check_scores(trial: Trial, answers: CaseAnswers) -> None:
+def check_scores(trial: Trial, results: CaseResults) -> None:
     """Raw scores have an order, `normalize` keeps it, and `normalize_keeps_best` is true."""
-    if "normalize" not in trial.plugin.hooks or not answers.scores:
+    if "normalize" not in trial.plugin.hooks or not results.scores:
         return
     try:
-        ranked = _ranked(list(answers.scores.values()))
+        ranked = _ranked(list(results.scores.values()))
     except Exception as error:  # noqa: BLE001 - the comparison is the plugin's
         problem, advice = f"scores cannot be ordered: {describe(error)}", "return numbers, or tuples of them"
-        trial.report.fail(Check.SCORES, trial.place("score"), problem, advice, answers.case.example())
+        trial.report.fail(Check.SCORES, trial.place("score"), problem, advice, results.case.example())
         return
     for chosen in _selections(ranked):
         ranks, scores = zip(*chosen, strict=True)
-        normalized = trial.call("normalize", answers.case, state=answers.state, scores=scores)
-        if normalized is not NO_ANSWER:
+        normalized = trial.call("normalize", results.case, state=results.state, scores=scores)
+        if normalized is not NO_RESULT:
             _check_order(trial, ranks, scores, normalized)
 
 
@@ -179,7 +179,9 @@ def _check_order(trial: Trial, ranks: Sequence[int], scores: Sequence[Any], norm
         advice = "give the highest result to the best raw scores and to no others, or remove the declaration"
     elif any(a[1] > b[1] or (a[0] == b[0] and a[1] != b[1]) for a, b in pairwise(pairs)):
         add, problem = trial.report.warn, "normalize does not keep the order of the scores"
-        advice = "answer in the order of `scores`; more is better, so return a cost negated from score"
+        advice = (
+            "return the results in the order of `scores`; more is better, so return a cost negated from score"
+        )
     else:
         return
     add(
@@ -194,43 +196,43 @@ def _check_order(trial: Trial, ranks: Sequence[int], scores: Sequence[Any], norm
 # Reservations
 
 
-def check_reservations(trial: Trial, answers: CaseAnswers) -> None:
+def check_reservations(trial: Trial, results: CaseResults) -> None:
     """Check real reservations and, if `reserve` can tell them apart, also those of a dry run."""
-    Reservations(trial, answers, dry_run=False).check()
+    Reservations(trial, results, dry_run=False).check()
     if "dry_run" in trial.plugin.hooks["reserve"].names:
-        Reservations(trial, answers, dry_run=True).check()
+        Reservations(trial, results, dry_run=True).check()
 
 
 class Reservations:
     """Reserves and unreserves Runs like that of one case, on its first feasible Pod."""
 
-    def __init__(self, trial: Trial, answers: CaseAnswers, dry_run: bool) -> None:
+    def __init__(self, trial: Trial, results: CaseResults, dry_run: bool) -> None:
         self._trial = trial
         self._more = {
-            "state": answers.state,
+            "state": results.state,
             "dry_run": dry_run,
             "situation": "dry_run=True" if dry_run else "",
         }
-        self._case, self._pod = answers.case, answers.feasible[0]
+        self._case, self._pod = results.case, results.feasible[0]
 
     def check(self) -> None:
         """Check release first: otherwise the other check would use up whatever the plugin leaks."""
-        before = self._reusable_answers()
+        before = self._reusable_results()
         for step in (self._check_release, self._check_idempotence):
             step()
-            # If `reserve` changes the answers, that was reported as a failure.
-            if self._trial.report.passes(Check.DETERMINISM) and self._reusable_answers() != before:
+            # If `reserve` changes the results, that was reported as a failure.
+            if self._trial.report.passes(Check.DETERMINISM) and self._reusable_results() != before:
                 self._warn_of_lasting_change()
 
     def _warn_of_lasting_change(self) -> None:
         if "unreserve" in self._trial.plugin.hooks:
-            problem = "unreserve changes what filter or score answer, but the host reuses their answers"
+            problem = "unreserve changes what filter or score return, but the scheduler reuses their results"
             advice = "declare stateful = True, or read where Runs ran from a watch of Runs"
             place = self._trial.place("unreserve")
             self._trial.report.warn(Check.DETERMINISM, place, problem, advice, self._case.example(self._pod))
 
     def _check_idempotence(self) -> None:
-        """`unreserve` changes nothing for a Run that holds nothing."""
+        """`unreserve` changes nothing for a Run that has no reservation."""
         self._expect_no_change("unknown", "that was never reserved")
         for bound in (False, True):
             self._reserve("first")
@@ -249,12 +251,12 @@ class Reservations:
 
     def _fill(self, prefix: str) -> int:
         """Reserve until the plugin rejects, then unreserve all. Returns how many it accepted."""
-        before = self._reusable_answers()
+        before = self._reusable_results()
         accepted = 0
         while self._reserve(f"{prefix}-{accepted}") and accepted < _RESERVATIONS:
             accepted += 1
-        if self._reusable_answers() != before:
-            problem = "reserve changes what filter or score answer, but the host reuses their answers"
+        if self._reusable_results() != before:
+            problem = "reserve changes what filter or score return, but the scheduler reuses their results"
             self._trial.report.fail(
                 Check.DETERMINISM, self._trial.place("reserve"), problem, "declare stateful = True"
             )
@@ -262,21 +264,21 @@ class Reservations:
             self._unreserve(f"{prefix}-{number}", bound=False)
         return accepted
 
-    def _reusable_answers(self) -> object:
+    def _reusable_results(self) -> object:
         trial = self._trial
         if trial.plugin.stateful or any("snapshot" in hook.names for hook in trial.plugin.hooks.values()):
             return None
-        answers = trial.decide(self._case, trial.call("prefilter", self._case), [self._pod])
-        return answers.verdicts, trial.own.contents(answers.scores)
+        results = trial.decide(self._case, trial.call("prefilter", self._case), [self._pod])
+        return results.verdicts, trial.own.contents(results.scores)
 
     def _expect_no_change(self, name: str, which: str, bound: bool = False) -> None:
-        before = self._held()
+        before = self._reserved()
         self._unreserve(name, bound, which)
-        if self._held() != before:
-            advice = "keep a set of the UIDs of the Runs that hold something, and discard from it"
+        if self._reserved() != before:
+            advice = "keep a set of the UIDs of the Runs that have a reservation, and discard from it"
             self._fail(f"unreserve changes the plugin's state for a Run {which}", advice)
 
-    def _held(self) -> Hashable:
+    def _reserved(self) -> Hashable:
         own, instance = (
             self._trial.own,
             getattr(self._trial.plugin.hooks["reserve"].function, "__self__", None),

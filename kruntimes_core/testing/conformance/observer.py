@@ -29,7 +29,7 @@ _BEFOREHAND = f"{WATCH_IT}; do the rest once in the constructor"
 
 
 class Effect(Enum):
-    """What a hook does besides answering, and what to do instead."""
+    """What a hook does besides returning a result, and what to do instead."""
 
     CLOCK = (
         "reads the clock",
@@ -43,7 +43,7 @@ class Effect(Enum):
     FILE = ("uses a file", f"{WATCH_IT}; take fixed values as Arguments")
     NETWORK = ("uses the network", _BEFOREHAND)
     PROCESS = ("starts a program", _BEFOREHAND)
-    THREAD = ("starts a thread", "compute the answer in the hook itself")
+    THREAD = ("starts a thread", "compute the result in the hook itself")
     DEBUGGER = ("stops in a debugger", "remove that line when you are done")
     SLEEP = ("sleeps", "all Runs of the profile wait meanwhile: return Reject(reason, retry_at=...)")
 
@@ -85,7 +85,7 @@ _AUDITED = {
     **dict.fromkeys(("subprocess.Popen", "os.system", "os.fork", "os.posix_spawn"), Effect.PROCESS),
     **dict.fromkeys(("_thread.start_new_thread", "_thread.start_joinable_thread"), Effect.THREAD),
 }
-# What these packages do changes no answer: logs, metrics, debuggers, late imports, and the host itself.
+# What these packages do changes no result: logs, metrics, debuggers, late imports, and the scheduler itself.
 _HARMLESS = frozenset(
     {"logging", "warnings", "_py_warnings", "traceback", "structlog", "loguru", "prometheus_client"}
     | {"opentelemetry", "bdb", "pdb", "importlib", "_frozen_importlib", "zoneinfo", "kruntimes_core"}

@@ -1,4 +1,4 @@
-"""The code that belongs to a plugin: its files and lines, its globals, and what its objects hold."""
+"""The code that belongs to a plugin: its files and lines, its globals, and what its objects contain."""
 
 from __future__ import annotations
 
@@ -106,7 +106,7 @@ class OwnCode:
         shared = self.shared()
         for code in codes:
             yield from texts_in(code.co_consts)
-            yield from texts_in([held for path, held in shared.items() if path[-1] in code.co_names])
+            yield from texts_in([stored for path, stored in shared.items() if path[-1] in code.co_names])
 
     # State
 
@@ -176,7 +176,7 @@ def _attributes(owner: object) -> Iterator[tuple[str, object]]:
     """The attributes and slots of an object, without those that Python keeps (`__x__`, `_x_`) or caches."""
     declared = {name: part for kind in reversed(type(owner).__mro__) for name, part in vars(kind).items()}
     slots = [name for name, part in declared.items() if isinstance(part, MemberDescriptorType)]
-    held = {**getattr(owner, "__dict__", {}), **{name: getattr(owner, name, None) for name in slots}}
-    for name, value in held.items():
+    stored = {**getattr(owner, "__dict__", {}), **{name: getattr(owner, name, None) for name in slots}}
+    for name, value in stored.items():
         if not (name[0] == name[-1] == "_" or isinstance(declared.get(name), cached_property)):
             yield name, value

@@ -129,7 +129,7 @@ class ConformanceReport:
         self._findings.setdefault((finding.check, finding.status, finding.place), finding)
 
     def done(self, check: Check, detail: str) -> None:
-        """Note that a check ran to its end. detail: what holds if it found nothing."""
+        """Note that a check ran to its end. detail: what to report if it found nothing."""
         self._outcomes[check] = (CheckStatus.OK, detail)
 
     def skip(self, check: Check, why: str) -> None:

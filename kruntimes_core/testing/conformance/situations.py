@@ -18,8 +18,8 @@ from kruntimes_core.testing.conformance.cases import Case
 Situations = dict[str, dict[str, Any]]
 """The arguments that a case does not have, by what is special about them in words."""
 
-AT_ONCE = "Pods that lack room"
-LATER = "Pods that lack room, a year later"
+AT_ONCE = "Pods that lack capacity"
+LATER = "Pods that lack capacity, a year later"
 HOLDING = "a hold on the first candidate, made just now"
 YEAR = timedelta(days=365)
 _ACTIVE = {
@@ -40,7 +40,7 @@ DURATIONS = {
 
 
 class Candidates:
-    """Like the host's `candidates`: no sequence and no iterator, and each hold is made when it is read."""
+    """Like the real `candidates`, this is neither a sequence nor an iterator, and makes holds on demand."""
 
     def __init__(self, run: Run, pods: Sequence[RuntimePod], now: datetime, own: Hold | None = None) -> None:
         self._run, self._pods, self._now, self._own = run, pods, now, own

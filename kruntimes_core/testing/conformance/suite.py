@@ -39,7 +39,7 @@ from kruntimes_core.testing.conformance.determinism import check_determinism, ch
 from kruntimes_core.testing.conformance.observer import WATCH_IT, CallObserver
 from kruntimes_core.testing.conformance.own_code import OwnCode, texts_in
 from kruntimes_core.testing.conformance.report import Check, ConformanceReport
-from kruntimes_core.testing.conformance.trial import NO_ANSWER, CaseAnswers, Trial, TrialAbortedError, brief
+from kruntimes_core.testing.conformance.trial import NO_RESULT, CaseResults, Trial, TrialAbortedError, brief
 from kruntimes_core.testing.plugins import build_alone
 
 _TEMPLATE_MARK = "TODO(template)"
@@ -68,7 +68,7 @@ def check_conformance(
     started = set(threading.enumerate()) - threads
     for thread in started:
         if not thread.daemon:
-            advice = "make it a daemon: otherwise it holds up the end of each command"
+            advice = "make it a daemon: otherwise it delays the end of each command"
             report.warn(Check.THREADS, "", f"it starts the thread {thread.name!r}", advice)
     with suppress(TrialAbortedError):
         _Suite(registry.load(name), arguments, plugin, registry.current, report).run(started)
@@ -132,7 +132,7 @@ class _Suite:
         check_attributes(self._watched, self._loaded.value)
         self._check_host_api()
         for name, function in unmarked(self._loaded.value, self._plugin.hooks):
-            problem = f"{name} is not marked as a hook, so the host never calls it"
+            problem = f"{name} is not marked as a hook, so the scheduler never calls it"
             advice = "mark it with hookimpl, or rename it if it is not meant as the hook"
             report.warn(Check.LOAD, self._own.place_of(function), problem, advice)
         for hook, problem, advice in never_called(self._plugin.hooks):
@@ -151,7 +151,9 @@ class _Suite:
     def _check_host_api(self) -> None:
         hooks, plugin = self._plugin.hooks, self._loaded.value
         used = used_names(hooks)
-        advice = f'declare host_api = "{host_api_range(used)}", so that a host with other hooks refuses it'
+        advice = (
+            f'declare host_api = "{host_api_range(used)}", so that a scheduler with other hooks refuses it'
+        )
         if getattr(plugin, "host_api", None) is None:
             if self._loaded.file is None:
                 self._report.warn(Check.LOAD, "", "it does not say which host API it works with", advice)
@@ -164,11 +166,11 @@ class _Suite:
 
     # Watched calls
 
-    def _explore(self) -> list[CaseAnswers]:
-        """Play cases until they have all keys that the hooks look up. Returns the answers to the last."""
+    def _explore(self) -> list[CaseResults]:
+        """Play cases until they have all keys that the hooks look up. Return the results of the last."""
         vocabulary, label = Vocabulary(), self._plugin.group_label
         if label is not None:
-            self._observer.keys[LabelSet, label] = None  # the host looks it up for the plugin
+            self._observer.keys[LabelSet, label] = None  # the scheduler looks it up for the plugin
         for _ in range(_ROUNDS):
             cases, reads = make_cases(vocabulary), len(self._watched.reads)
             played = self._play([*cases, *watch_rules.with_objects(self._watched, cases, vocabulary)])
@@ -204,26 +206,26 @@ class _Suite:
             *(one for one in self._own.texts(self._observer.executed) if one not in self._plugin.reasons),
         ]
 
-    def _play(self, cases: Sequence[Case]) -> list[CaseAnswers]:
+    def _play(self, cases: Sequence[Case]) -> list[CaseResults]:
         trial, originals = self._watched, [repr(case) for case in cases]
         hook_rules.check_queue_keys(trial, cases)
         played = trial.play(cases)
-        for answers, original in zip(played, originals, strict=True):
-            hook_rules.check_capacity(trial, answers)
-            hook_rules.check_retry_at(trial, answers)
-            hook_rules.check_scores(trial, answers)
-            hook_rules.check_groups(trial, answers)
-            hook_rules.check_admissions(trial, answers)
-            hook_rules.check_nominations(trial, answers)
-            if "reserve" in self._plugin.hooks and answers.feasible:
-                hook_rules.check_reservations(trial, answers)
-            if repr(answers.case) != original:
-                self._report_forced_change(answers.case)
+        for results, original in zip(played, originals, strict=True):
+            hook_rules.check_capacity(trial, results)
+            hook_rules.check_retry_at(trial, results)
+            hook_rules.check_scores(trial, results)
+            hook_rules.check_groups(trial, results)
+            hook_rules.check_admissions(trial, results)
+            hook_rules.check_nominations(trial, results)
+            if "reserve" in self._plugin.hooks and results.feasible:
+                hook_rules.check_reservations(trial, results)
+            if repr(results.case) != original:
+                self._report_forced_change(results.case)
         return played
 
     def _report_forced_change(self, case: Case) -> None:
         places = (self._own.place_of_use(way, self._observer.executed) for way in ("__setattr__", "_items"))
-        advice = "the host and all plugins share these objects: use dataclasses.replace, or dict(...)"
+        advice = "the scheduler and all plugins share these objects: use dataclasses.replace, or dict(...)"
         self._report.fail(
             Check.MUTATION,
             next(filter(None, places), ""),
@@ -233,7 +235,7 @@ class _Suite:
         )
 
     def _check_globals(
-        self, before: Mapping[tuple[str, ...], Hashable], played: Sequence[CaseAnswers]
+        self, before: Mapping[tuple[str, ...], Hashable], played: Sequence[CaseResults]
     ) -> None:
         if self._loaded.keeps_state and inspect.ismodule(self._loaded.value):
             self._report.skip(Check.GLOBALS, "a module keeps its state in globals")
@@ -252,31 +254,33 @@ class _Suite:
                 self._report.fail(Check.GLOBALS, place, problem, advice)
         self._report.done(Check.GLOBALS, "globals and class attributes are unchanged")
 
-    def _check_reached(self, played: Sequence[CaseAnswers]) -> None:
-        if all(answers.state is NO_ANSWER for answers in played):
+    def _check_reached(self, played: Sequence[CaseResults]) -> None:
+        if all(results.state is NO_RESULT for results in played):
             problem = "prefilter raises InvalidRun for every made-up Run, so what follows is not checked"
             advice = 'put a valid value in its own string, as in f"write it as {EXAMPLE}": the check tries it'
             self._report.warn(Check.OBJECTS, self._watched.place("prefilter"), problem, advice)
 
     def _check_background(self, started: Iterable[threading.Thread]) -> None:
-        """A thread that refreshes data changes the answers, though no hook does anything impure."""
+        """A thread that refreshes data changes the results, though no hook does anything impure."""
         for place in sorted(map(self._own.place_of_thread, started)):
-            if place and self._answers_are_reused:
-                problem = "this runs on a thread of its own, but the host reuses the answers of the hooks"
+            if place and self._results_are_reused:
+                problem = (
+                    "this runs on a thread of its own, but the scheduler reuses the results of the hooks"
+                )
                 advice = f"{WATCH_IT}; if the thread must change what a hook reads, declare stateful = True"
                 self._report.warn(Check.DETERMINISM, place, problem, advice)
 
     @property
-    def _answers_are_reused(self) -> bool:
+    def _results_are_reused(self) -> bool:
         return not (self._plugin.stateful or self._plugin.hooks.keys().isdisjoint(REUSED_HOOKS))
 
-    def _sum_up(self, played: Sequence[CaseAnswers]) -> None:
+    def _sum_up(self, played: Sequence[CaseResults]) -> None:
         report = self._report
         report.done(Check.OBJECTS, "no exception for odd but legal Runs and Pods")
         report.done(Check.ANSWERS, "types, ranges and reasons are valid")
         report.done(Check.PURITY, "no clock, randomness, file or network")
         report.done(Check.MUTATION, "arguments are unchanged")
-        if any(answers.scores for answers in played):
+        if any(results.scores for results in played):
             report.done(Check.SCORES, "they have an order, and keep it")
         else:
             report.skip(
@@ -284,7 +288,7 @@ class _Suite:
             )
         if "reserve" not in self._plugin.hooks:
             report.skip(Check.UNRESERVE, "it has no reserve")
-        elif any(answers.feasible for answers in played):
+        elif any(results.feasible for results in played):
             report.done(Check.UNRESERVE, "gives back what reserve took, and only once")
             report.done(Check.PURITY, "no clock; no I/O outside of reserve and unreserve")
         else:
@@ -292,7 +296,7 @@ class _Suite:
 
     # Other instances
 
-    def _check_other_instances(self, played: Sequence[CaseAnswers]) -> None:
+    def _check_other_instances(self, played: Sequence[CaseResults]) -> None:
         try:
             self._check_determinism(played)
             if not self._loaded.serves_several_profiles:
@@ -300,10 +304,10 @@ class _Suite:
             elif self._report.passes(Check.DETERMINISM, Check.GLOBALS):
                 self._check_threads(played)
         except LoadError as error:
-            advice = "the host builds one for each profile and each reload, while the others still exist"
+            advice = "the scheduler builds one for each profile and each reload, while the others still exist"
             self._report.fail(Check.THREADS, "", f"another instance fails: {error.cause}", advice)
 
-    def _check_threads(self, played: Sequence[CaseAnswers]) -> None:
+    def _check_threads(self, played: Sequence[CaseResults]) -> None:
         if inspect.isclass(self._loaded.value):
             check_threads(self._new_trial, played)
             self._report.done(Check.THREADS, "two instances work side by side")
@@ -316,12 +320,12 @@ class _Suite:
             self._report.warn(Check.THREADS, one.place, one.problem, advice, one.example)
         self._report.done(Check.THREADS, "two profiles can share it")
 
-    def _check_determinism(self, played: Sequence[CaseAnswers]) -> None:
-        if not self._answers_are_reused:
-            self._report.skip(Check.DETERMINISM, "the host reuses none of its answers")
+    def _check_determinism(self, played: Sequence[CaseResults]) -> None:
+        if not self._results_are_reused:
+            self._report.skip(Check.DETERMINISM, "the scheduler reuses none of its results")
         else:
             check_determinism(self._new_trial(self._watched.current), played)
-            self._report.done(Check.DETERMINISM, "equal arguments give equal answers")
+            self._report.done(Check.DETERMINISM, "equal arguments give equal results")
 
     def _new_trial(self, current: CurrentCall) -> Trial:
         return Trial(

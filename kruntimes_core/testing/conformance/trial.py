@@ -1,4 +1,4 @@
-"""One instance of a plugin under test: calls its hooks as the host would, and reports each bad call."""
+"""One instance of a plugin under test: calls its hooks as the scheduler would, and reports each bad call."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ from kruntimes_core.testing.conformance.own_code import OwnCode
 from kruntimes_core.testing.conformance.report import Check, ConformanceReport
 from kruntimes_core.testing.conformance.watch_names import NotingWatched, UnknownWatches
 
-NO_ANSWER: Any = object()
-"""Stands in for an answer if the call failed (the report says so), or if the Run is invalid."""
+NO_RESULT: Any = object()
+"""Stands in for a result if the call failed (the report says so), or if the Run is invalid."""
 _PATIENCE_SECONDS = 20.0
 """How long all calls of one instance may compute together, or wait."""
 _LEAST_PROCESSOR_SHARE = 0.01
@@ -43,7 +43,7 @@ _OF_RESERVING = frozenset({Effect.FILE, Effect.NETWORK, Effect.RANDOM})
 _IMMUTABLE = re.compile(
     r"^FrozenInstanceError|support item (assignment|deletion)|'tuple' .* '(sort|reverse)'"
 )
-_COPY = "the host shares the arguments of a hook with other calls: change a copy"
+_COPY = "the scheduler shares the arguments of a hook with other calls: change a copy"
 _KEEP_TIMES = "keep the times that the object has, and compare them with snapshot.now in a hook"
 
 
@@ -52,8 +52,8 @@ class TrialAbortedError(Exception):
 
 
 @dataclass(slots=True)
-class CaseAnswers:
-    """What a plugin answered in one case. verdicts, scores (raw): by the name of the Pod."""
+class CaseResults:
+    """What a plugin returned in one case. verdicts, scores (raw): by the name of the Pod."""
 
     case: Case
     state: Any
@@ -62,7 +62,7 @@ class CaseAnswers:
     normalized: Any = None
     feasible: list[RuntimePod] = field(default_factory=list)
     in_situations: dict[str, dict[str, Any]] = field(default_factory=dict)
-    """The answers of `group_key`, `group_cost`, `admit` and `postfilter`: by hook, then by situation."""
+    """The results of `group_key`, `group_cost`, `admit` and `postfilter`: by hook, then by situation."""
 
 
 @dataclass(slots=True)
@@ -89,46 +89,46 @@ class Trial:
         """Where a hook is defined."""
         return self.own.place_of(self.plugin.hooks[hook].function)
 
-    def play(self, cases: Iterable[Case]) -> list[CaseAnswers]:
+    def play(self, cases: Iterable[Case]) -> list[CaseResults]:
         """Call the hooks of a plan for one case after the other."""
         return [self.decide(case, self.call("prefilter", case), case.pods) for case in cases]
 
-    def decide(self, case: Case, state: Any, pods: Iterable[RuntimePod]) -> CaseAnswers:
-        """Filter and score these Pods. As in a cycle, only available Pods with room get a score."""
-        answers = CaseAnswers(case, state)
+    def decide(self, case: Case, state: Any, pods: Iterable[RuntimePod]) -> CaseResults:
+        """Filter and score these Pods. As in a cycle, only available Pods that fit get a score."""
+        results = CaseResults(case, state)
         for hook in GROUP_HOOKS:
-            self._ask(answers, hook, partial(situations.shares, hook, self.plugin.group_label or ""))
-        if state is NO_ANSWER:
-            return answers
-        admissions = self._ask(answers, "admit", situations.usages)
+            self._ask(results, hook, partial(situations.shares, hook, self.plugin.group_label or ""))
+        if state is NO_RESULT:
+            return results
+        admissions = self._ask(results, "admit", situations.usages)
         if admissions and None not in admissions.values():
-            return answers
-        self._ask(answers, "postfilter", situations.holds)
+            return results
+        self._ask(results, "postfilter", situations.holds)
         for pod in pods:
-            verdict = answers.verdicts[pod.name] = self.call("filter", case, pod, state=state)
+            verdict = results.verdicts[pod.name] = self.call("filter", case, pod, state=state)
             if verdict is None and pod.available and pod.fits(case.run.request):
-                answers.feasible.append(pod)
+                results.feasible.append(pod)
                 score = self.call("score", case, pod, state=state)
-                if score is not NO_ANSWER and score is not None:
-                    answers.scores[pod.name] = score
-        if answers.scores:
-            scores = tuple(answers.scores[name] for name in sorted(answers.scores))
-            answers.normalized = self.call("normalize", case, state=state, scores=scores)
-        return answers
+                if score is not NO_RESULT and score is not None:
+                    results.scores[pod.name] = score
+        if results.scores:
+            scores = tuple(results.scores[name] for name in sorted(results.scores))
+            results.normalized = self.call("normalize", case, state=state, scores=scores)
+        return results
 
     def _ask(
-        self, answers: CaseAnswers, hook: str, make: Callable[[Case], situations.Situations]
+        self, results: CaseResults, hook: str, make: Callable[[Case], situations.Situations]
     ) -> dict[str, Any]:
         if hook not in self.plugin.hooks:
             return {}
-        answers.in_situations[hook] = {
-            about: self.call(hook, answers.case, state=answers.state, situation=about, **more)
-            for about, more in make(answers.case).items()
+        results.in_situations[hook] = {
+            about: self.call(hook, results.case, state=results.state, situation=about, **more)
+            for about, more in make(results.case).items()
         }
-        return answers.in_situations[hook]
+        return results.in_situations[hook]
 
     def call(self, hook: str, case: Case, pod: RuntimePod | None = None, **more: Any) -> Any:
-        """The valid answer of a hook, or `NO_ANSWER`; None if the plugin lacks the hook.
+        """Call a hook and return its result: `NO_RESULT` if the call fails, None if the hook is missing.
 
         more: the arguments that the case does not have. Raises `TrialAbortedError`.
         """
@@ -146,7 +146,7 @@ class Trial:
     def call_with(self, hook: str, arguments: Sequence[object], more: dict[str, Any], example: str) -> Any:
         """As `call`, with all arguments given. example: they, in words."""
         attempt = partial(self._attempt, hook, arguments, more, example)
-        answer = (
+        result = (
             self._watch(self.observer, hook, attempt, more.get("state"), example)
             if self.observer
             else attempt()
@@ -157,14 +157,14 @@ class Trial:
                 Check.SPEED, self.place(hook), problem, "a decision may call a hook for each Pod: do less"
             )
             raise TrialAbortedError
-        return answer
+        return result
 
     def _attempt(self, hook: str, arguments: Sequence[object], more: dict[str, Any], example: str) -> Any:
         began, processor_began = time.monotonic(), time.thread_time()
         self._calls += 1
         try:
             return self.current.call(
-                [self.plugin], lambda: self._valid(hook, self._answer(hook, arguments), more)
+                [self.plugin], lambda: self._valid(hook, self._result(hook, arguments), more)
             )
         except (KeyboardInterrupt, InterruptedCallError):
             raise
@@ -180,7 +180,7 @@ class Trial:
             self._processor_seconds += time.thread_time() - processor_began
             # The watchdog ends a longer call, unless the process was stopped or in a debugger.
             self._elapsed_seconds += min(time.monotonic() - began, LIMIT_SECONDS)
-        return NO_ANSWER
+        return NO_RESULT
 
     @property
     def _seconds(self) -> float:
@@ -188,7 +188,7 @@ class Trial:
         waited = self._processor_seconds < _LEAST_PROCESSOR_SHARE * self._elapsed_seconds
         return self._elapsed_seconds if waited else self._processor_seconds
 
-    def _answer(self, hook: str, arguments: Sequence[object]) -> Any:
+    def _result(self, hook: str, arguments: Sequence[object]) -> Any:
         function = self.plugin.hooks[hook].function
         try:
             return self.observer.call(function, arguments) if self.observer else function(*arguments)
@@ -196,40 +196,40 @@ class Trial:
             if hook != "prefilter":
                 raise
             plugin_calls.check_invalid_run(self.plugin, invalid)
-            return NO_ANSWER
+            return NO_RESULT
 
-    def _valid(self, hook: str, answer: Any, more: dict[str, Any]) -> Any:
-        """The answer after the host's own validation. Raises `PluginError`."""
+    def _valid(self, hook: str, result: Any, more: dict[str, Any]) -> Any:
+        """The result after the scheduler's own validation. Raises `PluginError`."""
         if hook in ("admit", "filter", "reserve"):
-            return plugin_calls.check_rejection(self.plugin, answer, hook)
+            return plugin_calls.check_rejection(self.plugin, result, hook)
         if hook == "group_key":
-            return plugin_calls.check_group_key(self.plugin, answer)
+            return plugin_calls.check_group_key(self.plugin, result)
         if hook == "group_cost":
-            return plugin_calls.check_group_cost(self.plugin, answer)
+            return plugin_calls.check_group_cost(self.plugin, result)
         if hook == "postfilter":
-            return self._valid_nomination(answer, more["candidates"].names)
+            return self._valid_nomination(result, more["candidates"].names)
         if hook == "score":
-            return plugin_calls.check_scores(self.plugin, [answer])[0]
+            return plugin_calls.check_scores(self.plugin, [result])[0]
         if hook == "normalize":
-            return plugin_calls.check_normalized_scores(self.plugin, answer, len(more["scores"]))
+            return plugin_calls.check_normalized_scores(self.plugin, result, len(more["scores"]))
         if hook == "keep":
-            return self._valid_value(answer)
+            return self._valid_value(result)
         if hook == "queue_key":
-            check_key(self.plugin, answer, *more["others"])
-        return answer
+            check_key(self.plugin, result, *more["others"])
+        return result
 
-    def _valid_value(self, answer: Any) -> Any:
+    def _valid_value(self, result: Any) -> Any:
         try:
-            return frozen_value(answer)
+            return frozen_value(result)
         except (TypeError, ValueError) as error:
-            problem = f"returned {brief(answer)}, but {error}; return a small JSON value"
+            problem = f"returned {brief(result)}, but {error}; return a small JSON value"
             raise self.plugin.error("keep", problem) from None
 
-    def _valid_nomination(self, answer: Any, candidates: Sequence[str]) -> Nomination:
-        nomination = plugin_calls.check_nomination(self.plugin, answer)
+    def _valid_nomination(self, result: Any, candidates: Sequence[str]) -> Nomination:
+        nomination = plugin_calls.check_nomination(self.plugin, result)
         name = nomination.pod
         if name is not None and name not in candidates:
-            problem = f"nominated {brief(name)}; name the Pod of one of the candidates"
+            problem = f"nominated {brief(name)}; return the Pod of one of the candidates"
             raise self.plugin.error("postfilter", problem)
         return nomination
 
@@ -238,7 +238,7 @@ class Trial:
         own = [(frame.f_code.co_filename, line) for frame, line in frames if self.own.has(frame.f_code)]
         place = self.own.place(*own[-1]) if own else self.place(hook)
         check, described = self.blamed, plugin_calls.describe(error)
-        advice = "answer for this case too, or the Run stays Pending"
+        advice = "return a result for this case too, or the Run stays Pending"
         if _IMMUTABLE.search(described):
             check, advice = Check.MUTATION, _COPY
         elif check is Check.THREADS:
@@ -260,16 +260,16 @@ class Trial:
         self, observer: CallObserver, hook: str, attempt: Callable[[], Any], state: Any, example: str
     ) -> Any:
         before = self.own.contents(state)
-        answer = attempt()
+        result = attempt()
         if hook not in _RESERVING and {one.effect for one in observer.effects} == {Effect.FILE}:
             attempt()  # a file that is read once and remembered, as a time zone is, does no harm
         if self.own.contents(state) != before:
             self.report.fail(Check.MUTATION, self.place(hook), f"{hook} changes the state", _COPY, example)
         self._report_effects(hook, observer.effects, example)
-        return answer
+        return result
 
     def _report_effects(self, hook: str, effects: Sequence[SideEffect], example: str) -> None:
-        # The host never reuses these answers.
+        # The scheduler never reuses these results.
         fresh = hook in _RESERVING or (
             self.plugin.stateful and hook not in ("queue_key", *GROUP_HOOKS, "keep")
         )
@@ -286,6 +286,6 @@ class Trial:
 
 def brief(value: object) -> str:
     """A value of a plugin, short enough for a finding."""
-    text = "nothing" if value is NO_ANSWER else plugin_calls.safe_repr(value)
+    text = "nothing" if value is NO_RESULT else plugin_calls.safe_repr(value)
     text = re.sub(r"reason=|, (detail=None|retry_at=None|pinned_elsewhere=False)", "", text)
     return text if len(text) <= _LONGEST_VALUE else text[: _LONGEST_VALUE - 1] + "…"

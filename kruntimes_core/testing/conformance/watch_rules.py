@@ -14,7 +14,7 @@ from kruntimes_core.model.kept_values import KeptValues, Watched, plain_value, s
 from kruntimes_core.model.watch import Watch, misspelt_resource, object_key, wrong_version
 from kruntimes_core.testing.conformance.cases import Case, Vocabulary
 from kruntimes_core.testing.conformance.report import Check, ConformanceReport
-from kruntimes_core.testing.conformance.trial import NO_ANSWER, Trial, brief
+from kruntimes_core.testing.conformance.trial import NO_RESULT, Trial, brief
 from kruntimes_core.testing.conformance.watched_objects import (
     Sample,
     has_known_fields,
@@ -28,7 +28,10 @@ _LITTLE = "return only the fields that the hooks need: each change of the value 
 
 
 def check_declaration(trial: Trial, declared_by: object) -> None:
-    """The host ignores `watches` unless a hook takes `watched`. declared_by: the class, module or object."""
+    """The scheduler ignores `watches` unless a hook takes `watched`.
+
+    declared_by: the class, module or object.
+    """
     hooks = trial.plugin.hooks
     owner = getattr(next(iter(hooks.values())).function, "__self__", declared_by)
     declared = inspect.getattr_static(owner, "watches", None)
@@ -102,12 +105,12 @@ def _check_keep(trial: Trial, watch: Watch, vocabulary: Vocabulary) -> _Kept:
     for sample in samples(watch, vocabulary.fields, vocabulary.values):
         obj = sample.decoded()
         value = keeping.call_with("keep", [obj], {}, sample.about)
-        if value is not NO_ANSWER and value is not None:
+        if value is not NO_RESULT and value is not None:
             kept.append((sample, value))
         if obj != sample.decoded():
             advice = "build a new value from the fields that the hooks need"
             trial.report.fail(Check.MUTATION, keeping.place("keep"), "keep changes its object", advice)
-        elif value is not NO_ANSWER:
+        elif value is not NO_RESULT:
             _check_stability(keeping, sample, value, trial.report)
     return kept
 
@@ -120,7 +123,7 @@ def _check_stability(keeping: Trial, sample: Sample, value: Any, report: Conform
     place = keeping.place("keep")
     if not same_value(value, again):
         if report.passes(Check.PURITY):
-            problem = f"keep answers {brief(value)}, then {brief(again)}, for equal objects"
+            problem = f"keep returns {brief(value)}, then {brief(again)}, for equal objects"
             report.fail(Check.DETERMINISM, place, problem, "compute it from the object alone", sample.about)
     elif plain_value(value) == sample.decoded():
         report.warn(Check.REUSE, place, "keep returns the whole object", _LITTLE)

@@ -20,7 +20,7 @@ class SimulatedCluster:
         self._beating: set[tuple[str, str]] = set()
 
     def pod(self, name: str = "py-0", *, runs: int | str = 1, beating: bool = True, **fields: Any) -> Object:
-        """Create a Runtime Pod with room for `runs` Runs, alive now. fields: of `pod_object`."""
+        """Create a Runtime Pod with capacity for `runs` Runs, alive now. fields: of `pod_object`."""
         capacity = {"runs": str(runs), **fields.pop("capacity", {})}
         fields.setdefault("probed_at", self._wall())
         made = self.server.create(pod_object(name, capacity=capacity, **fields))

@@ -40,7 +40,7 @@ from kruntimes_core.testing.harness.object_tracker import (
 _BEAT_SECONDS = 5.0
 _KINDS = (PODS, WORKSPACES, RUNS)
 WriteFault = Callable[["Host", Write], WriteAnswer | None]
-"""Decides what happens to a write: returns its answer, or None if the answer comes later."""
+"""Decides what happens to a write: returns its response, or None if the response comes later."""
 ReadFault = Callable[["Host", Read], ReadAnswer | None]
 """The same for a read."""
 
@@ -53,15 +53,13 @@ class _Cursor:
     version: int = 0
     """All changes up to this version were fetched."""
     fetched: deque[StorageEvent] = field(default_factory=deque)
-    held: bool = False
+    paused: bool = False
     upto: int = 0
-    """While the watch is held: the version up to which changes are still delivered."""
+    """While the watch is paused: the version up to which changes are still delivered."""
 
 
 class WatchStreams:
-    """Delivers the changes of each kind in order. A test can hold kinds back, and deliver their changes
-    later.
-    """
+    """Delivers the changes of each kind in order. A test can pause a kind and resume it later."""
 
     def __init__(self, server: ObjectTracker, handle: Callable[[Event], None]) -> None:
         """handle: called with each event."""
@@ -71,18 +69,18 @@ class WatchStreams:
         self._cursors = {kind: _Cursor(by_plural[plural]) for kind, plural in PLURALS.items()}
 
     def hold(self, *kinds: str) -> None:
-        """Hold back all changes of these kinds from now on."""
+        """Stop delivering the changes of these kinds."""
         for kind in kinds:
-            self._cursors[kind].held = True
+            self._cursors[kind].paused = True
             self._cursors[kind].upto = self._server.api.store.version
 
     def resume(self, *kinds: str) -> None:
-        """Deliver changes of these kinds again, beginning with those that were held back."""
+        """Deliver changes of these kinds again, beginning with those that were deferred."""
         for kind in kinds:
-            self._cursors[kind].held = False
+            self._cursors[kind].paused = False
 
     def let_through(self, kind: str, upto: int) -> None:
-        """While a kind is held back, deliver its changes up to a version."""
+        """While a kind is paused, deliver its changes up to a version."""
         self._cursors[kind].upto = max(self._cursors[kind].upto, upto)
 
     def relist(self, kind: str, listing: Listing) -> None:
@@ -99,14 +97,14 @@ class WatchStreams:
         cursor.version = cursor.upto = self._server.api.store.version
 
     def step(self) -> bool:
-        """Deliver the next change that is not held back; False if there is none."""
+        """Deliver the next change of a kind that is not paused; False if there is none."""
         return any(self._next(kind, cursor) for kind, cursor in self._cursors.items())
 
     def _next(self, kind: str, cursor: _Cursor) -> bool:
         if not cursor.fetched:
             cursor.fetched.extend(self._server.changes(kind, cursor.version))
             cursor.version = self._server.api.store.version
-        if not cursor.fetched or (cursor.held and cursor.fetched[0].version > cursor.upto):
+        if not cursor.fetched or (cursor.paused and cursor.fetched[0].version > cursor.upto):
             return False
         change = cursor.fetched.popleft()
         obj = self._server.told(change)
@@ -132,7 +130,7 @@ class Host(SimulatedCluster, VirtualTimeDriver):
         server: ObjectTracker | None = None,
         leading: bool = True,
     ) -> None:
-        """reuse: see `Runner`. server: may be shared with another host; None for a new one.
+        """reuse: see `Runner`. server: may be shared with another scheduler; None for a new one.
 
         leading: whether to list all kinds and lead from the beginning.
         """
@@ -143,7 +141,7 @@ class Host(SimulatedCluster, VirtualTimeDriver):
         self.read_faults: deque[ReadFault] = deque()
         """What happens to the next reads, one fault each."""
         self.held: dict[str, tuple[Write, WriteAnswer | None]] = {}
-        """Writes that are held, by Run UID, with the answer if the server gave one."""
+        """Writes that are deferred, by Run UID, with the response if the server gave one."""
         self.requests: list[Request] = []
         """All that was handed to the transport."""
         self.works: Counter[str] = Counter()
@@ -159,12 +157,12 @@ class Host(SimulatedCluster, VirtualTimeDriver):
     # Steps
 
     def observe(self) -> None:
-        """Deliver all changes that are not held back, without doing any work."""
+        """Deliver all changes of the kinds that are not paused, without doing any work."""
         while self.watches.step():
             pass
 
     def relist(self, *kinds: str, listing: Listing | None = None) -> None:
-        """List these kinds, and watch from there. listing: the answer, if it is not to be the true one."""
+        """List these kinds, and watch from there. listing: the response, if it is not to be the true one."""
         for kind in kinds:
             self.watches.relist(kind, listing or self.server.list(kind))
 
@@ -190,7 +188,7 @@ class Host(SimulatedCluster, VirtualTimeDriver):
     # The cluster
 
     def deliver(self) -> bool:
-        """Deliver the next change that is not held back."""
+        """Deliver the next change of a kind that is not paused."""
         return self.watches.step()
 
     def serve_write(self, write: Write) -> WriteAnswer | None:
@@ -218,13 +216,13 @@ class Host(SimulatedCluster, VirtualTimeDriver):
         self.read_faults.clear()
 
     def answer(self, write: Write, answer: WriteAnswer) -> None:
-        """Give the engine the answer to a write."""
+        """Give the engine the response to a write."""
         self.engine.written(write, answer, self.now)
 
     def release(self, name: str, answer: WriteAnswer | None = None, namespace: str = NAMESPACE) -> None:
-        """Release a held write of a Run: send it to the server, or deliver its answer.
+        """Release a deferred write of a Run: send it to the server, or deliver its response.
 
-        answer: the answer that the client gets; by default that of the server.
+        answer: the response that the client gets; by default that of the server.
         """
         uid = next(
             uid for uid, (write, _) in self.held.items() if (write.namespace, write.name) == (namespace, name)
@@ -254,7 +252,7 @@ class Host(SimulatedCluster, VirtualTimeDriver):
         return sum(1 for one in self.requests if isinstance(one, Read) and one.name == name)
 
     def texts(self, name: str) -> list[str]:
-        """The waiting texts that were written for a Run, in order."""
+        """The waiting messages that were written for a Run, in order."""
         return [
             write.body["status"]["message"]
             for write in self.server.accepted
@@ -306,17 +304,17 @@ def refuse(status: int, retry_after: float | None = None) -> WriteFault:
 
 
 def hold_request(host: Host, write: Write) -> None:
-    """The write is held before the server until `Host.release`."""
+    """The write does not reach the server until `Host.release` is called."""
     host.held[write.uid] = (write, None)
 
 
 def hold_answer(host: Host, write: Write) -> None:
-    """The server applies the write; its answer is held until `Host.release`."""
+    """The server applies the write; its response is deferred until `Host.release`."""
     host.held[write.uid] = (write, host.server.patch_status(write))
 
 
 def arrive_late(seconds: float) -> WriteFault:
-    """The write reaches the server after some time, and is then answered."""
+    """The write reaches the server after some time, and then gets its response."""
 
     def fault(host: Host, write: Write) -> None:
         host.later(seconds, lambda: host.answer(write, apply(host, write)))
@@ -325,7 +323,7 @@ def arrive_late(seconds: float) -> WriteFault:
 
 
 def answer_late(seconds: float) -> WriteFault:
-    """The server applies the write at once, but the answer comes after some time."""
+    """The server applies the write at once, but the response comes after some time."""
 
     def fault(host: Host, write: Write) -> None:
         answer = apply(host, write)

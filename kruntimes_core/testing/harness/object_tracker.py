@@ -32,7 +32,7 @@ _ALL_CHANGES = 1_000_000
 
 
 class BrokenInvariantError(AssertionError):
-    """The scheduler oversold a Pod, bound a Run twice, bound it to a Pod that is not there, or the like."""
+    """The scheduler overcommitted a Pod, bound a Run twice, bound it to a missing Pod, or the like."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -114,7 +114,7 @@ def _other_names(resource: Resource) -> Object:
 
 
 def aggregated(resources: Iterable[Resource], *, core: bool) -> Object:
-    """`/api` (core) or `/apis` in one answer, as newer clients ask for it."""
+    """`/api` (core) or `/apis` in one response, as newer clients ask for it."""
     chosen = [resource for resource in resources if (resource.group == "") is core]
     groups: dict[str, dict[str, list[Object]]] = {}
     for resource in chosen:
@@ -158,7 +158,7 @@ V2_EMPTY = b"\x0a\x032.0"
 """A v2 document without any definition, as protocol buffers: older clients then check nothing."""
 V2_TYPE = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
 _V2_TYPE_BEFORE = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
-"""Clients also request this type, but cannot parse it in an answer: `@` is invalid in a media type."""
+"""Clients also request this type, but cannot parse it in a response: `@` is invalid in a media type."""
 
 _INFO = {"title": "Kubernetes", "version": "v1.37.2"}
 
@@ -224,7 +224,7 @@ NOT_FOUND = "404 page not found\n"
 
 
 def about(resources: Resources, segments: list[str], request: ReceivedRequest, address: str) -> Sent | None:
-    """The answer of a path about the server itself; None for the path of a resource."""
+    """Return the response for a path about the server itself, or None for the path of a resource."""
     first, rest = (segments or [""])[0], segments[1:]
     if first in _HEALTH:
         return sent_text("ok")

@@ -48,8 +48,8 @@ class EmbeddedServer:
         """middleware: None for one that changes nothing. authorizer: None allows everything.
 
         host: on loopback, requests from web pages are refused. port: 0 for any that is free.
-        bookmark_seconds: how often watches that want them get bookmarks. log: for requests without an answer;
-        None: standard error.
+        bookmark_seconds: how often watches that want them get bookmarks. log: for requests without a
+        response; None means standard error.
         """
         self.api = api if api is not None else new_server()
         self._handler = Handler(

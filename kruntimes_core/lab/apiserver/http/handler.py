@@ -1,4 +1,4 @@
-"""From connections to the server and back: the bytes of requests and answers, and which path means what."""
+"""From connections to the server and back: the bytes of requests and responses, and which path means what."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ class Handler:
         self._watches: dict[WatchHandler, asyncio.Task[None]] = {}
 
     async def stop(self, patience_seconds: float) -> None:
-        """End the watches, and give up what a middleware still holds."""
+        """End the watches, and cancel the requests that a middleware is still delaying."""
         for watch in self._watches:
             watch.end()
         if self._watches:
@@ -87,9 +87,9 @@ class Handler:
         except PlainNotFound:
             sent = sent_text(NOT_FOUND, 404)
         except ConnectionDropped:
-            self._middleware.answered(request, 0)
+            self._middleware.responded(request, 0)
             await _drop(http)
-        self._middleware.answered(request, sent.code)
+        self._middleware.responded(request, sent.code)
         await self._be_silent(http)
         return _response_of(sent)
 
@@ -123,7 +123,7 @@ class Handler:
     ) -> web.StreamResponse:
         sent = await self._middleware.handle(request, lambda _: _WATCHING)
         if sent is not _WATCHING:
-            self._middleware.answered(request, sent.code)
+            self._middleware.responded(request, sent.code)
             return _response_of(sent)
         options = list_options(request.query)
         if info.name:
@@ -133,7 +133,7 @@ class Handler:
         response = web.StreamResponse(headers={"Content-Type": "application/json"})
         response.enable_chunked_encoding()
         await response.prepare(http)
-        self._middleware.answered(request, 200)
+        self._middleware.responded(request, 200)
         # The client may be gone: then the watch is over.
         with contextlib.suppress(ConnectionError):
             await self._send(watch, http, response)
@@ -179,7 +179,7 @@ async def _body_of(http: web.BaseRequest) -> bytes:
     size = 0
     while part := await http.content.readany():
         size += len(part)
-        # Read an oversized body to its end anyway, or the client would not read the answer.
+        # Read an oversized body to its end anyway, or the client would not read the response.
         if size <= _MAX_BODY_BYTES:
             parts.append(part)
     if size > _MAX_BODY_BYTES:
@@ -188,7 +188,7 @@ async def _body_of(http: web.BaseRequest) -> bytes:
 
 
 async def _drop(http: web.BaseRequest) -> NoReturn:
-    """Drop the connection, so that there is no answer."""
+    """Drop the connection, so that there is no response."""
     if http.transport is not None:
         http.transport.abort()
     await _forever()
@@ -201,7 +201,7 @@ async def _forever() -> NoReturn:
 
 
 def _response_of(sent: Sent) -> web.Response:
-    """The answer as it goes out."""
+    """The response as it goes out."""
     headers = {"Content-Type": sent.content_type, "Cache-Control": "no-cache, private", **sent.headers}
     response = web.Response(status=sent.code, body=sent.body, headers=headers)
     for warning in sent.warnings:

@@ -1,4 +1,4 @@
-"""What may stand between clients and the server: authorization, and whatever changes requests and answers."""
+"""Middleware between clients and the server, which authorizes or changes requests and responses."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ class Authorizer(Protocol):
 
 
 class ConnectionDropped(Exception):  # noqa: N818 - an order to the server, not an error
-    """Raised by a middleware: the connection is closed without an answer."""
+    """Raised by a middleware: the connection is closed without a response."""
 
 
 class Middleware:
     """Passes everything through; a subclass may refuse, delay, drop and change."""
 
     async def handle(self, request: ReceivedRequest, serve: Callable[[ReceivedRequest], Sent]) -> Sent:
-        """Answer a request. For a watch, the answer is a 200 without a body.
+        """Return the response to a request. For a watch, it is a 200 without a body.
 
         Raises `ConnectionDropped`.
         """
@@ -40,8 +40,8 @@ class Middleware:
     def watch_ended(self, watch: WatchHandler) -> None:
         """A watch is over."""
 
-    def answered(self, request: ReceivedRequest, code: int) -> None:
-        """A request got an answer of this HTTP status; 0: its connection was dropped."""
+    def responded(self, request: ReceivedRequest, code: int) -> None:
+        """Called with the HTTP status of each response, or with 0 if the connection was dropped instead."""
 
     def is_silent(self, connection: object) -> bool:
         """Whether nothing is read from and sent on a connection any more."""

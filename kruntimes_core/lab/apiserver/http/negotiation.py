@@ -1,6 +1,6 @@
-"""What a request says in its query, its `Accept` and its body: options, the form of the answer, and objects.
+"""Reads a request's options from its query, the response format from `Accept`, and objects from its body.
 
-Bodies and answers are JSON or YAML, except for the bodies that `protobuf` reads.
+Bodies and responses are JSON or YAML, except for the bodies that `protobuf` reads.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Serving one request: from its parts to the answer, without a connection."""
+"""Serving one request: from its parts to the response, without a connection."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class ReceivedRequest:
 
 @dataclass(frozen=True, slots=True)
 class Sent:
-    """One answer: status, body and headers."""
+    """One response: status, body and headers."""
 
     code: int
     body: bytes
@@ -50,31 +50,31 @@ class Sent:
 
 
 def sent_object(obj: Object, code: int = 200, warnings: Sequence[str] = ()) -> Sent:
-    """An object as an answer."""
+    """Return a response that contains an object."""
     return Sent(code, encode(obj), warnings=warnings)
 
 
 def sent_text(text: str, code: int = 200) -> Sent:
-    """A plain text as an answer."""
+    """Return a response in plain text."""
     return Sent(code, text.encode(), "text/plain; charset=utf-8")
 
 
 def sent_error(error: ApiError, retry_after: str | None = None) -> Sent:
-    """An error as an answer; retry_after: the header in place of what the error says."""
+    """Return the response for an error. retry_after: replaces the error's own value of that header."""
     wait = retry_after if retry_after is not None else (error.details or {}).get("retryAfterSeconds")
     headers = {"Retry-After": str(wait)} if wait is not None else {}
     return Sent(error.code, encode(error.as_object()), headers=headers, warnings=error.warnings)
 
 
 def in_encoding_of(sent: Sent, accept: str) -> Sent:
-    """An answer as a client wants it encoded: JSON as it is, or written anew as YAML."""
+    """Return the response in the encoding that the client wants: unchanged for JSON, or as YAML."""
     if sent.content_type != JSON or not is_yaml(accept):
         return sent
     return replace(sent, body=encode_yaml(decode(sent.body)), content_type=YAML)
 
 
 def serve(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> Sent:
-    """The answer to a request for a resource; not for watches."""
+    """Return the response to a request for a resource. Watches are not served here."""
     try:
         return in_encoding_of(_served(api, request, info), request.accept)
     except ApiError as error:
@@ -92,11 +92,11 @@ def _served(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> Sent
         selected = list_options(request.query)
         found = api.delete_collection(info.resource, info.place, selected, options)
         return Sent(200, renderer.page(found))
-    return _answered(renderer, _write(api, request, info))
+    return _rendered(renderer, _write(api, request, info))
 
 
 def renderer_of(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> Renderer:
-    """How the answer to a request is to look. Raises `ApiError`: 406, 400 for unknown `includeObject`."""
+    """How the response to a request is to look. Raises `ApiError`: 406, 400 for unknown `includeObject`."""
     include = request.query.get("includeObject", "") or "Metadata"
     if include not in ("Metadata", "Object", "None"):
         raise bad_request(f"includeObject must be Metadata, Object or None, not {include!r}")
@@ -106,13 +106,13 @@ def renderer_of(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> 
     return Renderer(info.resource, form, api.now, include)
 
 
-def _answered(renderer: Renderer, answer: ApiResponse) -> Sent:
-    is_status = answer.object.get("kind") == "Status"
+def _rendered(renderer: Renderer, response: ApiResponse) -> Sent:
+    is_status = response.object.get("kind") == "Status"
     if renderer.form is Form.OBJECT or is_status:
-        return sent_object(answer.object, answer.code, answer.warnings)
-    version = int(version_of(answer.object))
-    stored = Stored(renderer.resource.strategy.to_storage(answer.object), version)
-    return Sent(answer.code, renderer.one(stored), warnings=answer.warnings)
+        return sent_object(response.object, response.code, response.warnings)
+    version = int(version_of(response.object))
+    stored = Stored(renderer.resource.strategy.to_storage(response.object), version)
+    return Sent(response.code, renderer.one(stored), warnings=response.warnings)
 
 
 def _write(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> ApiResponse:

@@ -38,7 +38,7 @@ class WatchHandler:
         self._bookmark_due = False
         self._bookmarked: int | None = None
         self._injected = b""
-        self._held = False
+        self._paused = False
         self._ended = False
         self._watch: CacheWatcher | None = None
         self._lost: ApiError | None = None
@@ -59,9 +59,9 @@ class WatchHandler:
         self._bookmark_due = True
         self._news.set()
 
-    def hold(self, held: bool) -> None:
-        """Hold events back, or let those that were held go out."""
-        self._held = held
+    def set_paused(self, paused: bool) -> None:
+        """Pause the delivery of events, or resume it with those that arrived in the meantime."""
+        self._paused = paused
         self._news.set()
 
     def end(self) -> None:
@@ -94,7 +94,7 @@ class WatchHandler:
 
     def _lines(self) -> bytes:
         lines, self._injected = self._injected, b""
-        if self._watch is not None and not self._held:
+        if self._watch is not None and not self._paused:
             lines += self._events(self._watch)
         if self._lost is not None:
             return lines + encode_event("ERROR", encode(self._lost.as_object()))
@@ -133,5 +133,5 @@ class WatchHandler:
             await self._send_bookmark(send)
 
     async def _send_bookmark(self, send: Send) -> None:
-        if self._options.allow_bookmarks and not self._held:
+        if self._options.allow_bookmarks and not self._paused:
             await send(self._bookmark())

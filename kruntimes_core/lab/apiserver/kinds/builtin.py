@@ -67,7 +67,7 @@ class NamespaceStrategy(TypedStrategy):
         """Keep the stored status."""
         return {**obj, "status": old["status"]}
 
-    def is_held(self, obj: Object) -> bool:
+    def blocks_deletion(self, obj: Object) -> bool:
         """Whether finalizers in its spec still wait for its contents to be deleted."""
         return bool(obj["spec"].get("finalizers"))
 

@@ -47,7 +47,7 @@ def _source(event: Object) -> str:
 
 
 def field_readers(reference: str) -> Readers:
-    """What field selectors may name, in the stored form; reference: what the group calls the object."""
+    """The stored fields that selectors may use. reference: what the API group calls the object."""
     read = {f"{reference}.{name}": at("involvedObject", name) for name in _REFERENCE}
     read |= {"reason": at("reason"), "type": at("type")}
     if reference == "involvedObject":

@@ -36,7 +36,7 @@ class Strategy:
     updates_unconditionally = False
     """Whether a PUT may come without a resourceVersion."""
     returns_deleted = False
-    """Whether a deletion answers with the object instead of a Status."""
+    """Whether a deletion responds with the object instead of a Status."""
     zero_fields: Object = {}  # noqa: RUF012 - objects are never changed
     """What Go writes beside the metadata of an empty object, as in a bookmark."""
     name_problems: NameProblems = staticmethod(problems_of_subdomain)
@@ -101,8 +101,8 @@ class Strategy:
         """What the row of a table says beside its cells."""
         return []
 
-    def is_held(self, obj: Object) -> bool:
-        """Whether something beside grace and the finalizers of its metadata holds a deleted object."""
+    def blocks_deletion(self, obj: Object) -> bool:
+        """Whether something other than the grace period and `metadata.finalizers` blocks the deletion."""
         return False
 
     def grace_seconds(self, obj: Object, wanted: int | None) -> int | None:
@@ -150,7 +150,7 @@ class Resource:
         "watch",
     )
     fields: Readers = field(default_factory=lambda: METADATA)
-    """What field selectors may name."""
+    """The fields that a field selector may use."""
     typed: bool = True
     """Whether the kind is a Go type of the API server, not a custom resource."""
     schema: Mapping[str, Any] | None = None

@@ -48,7 +48,7 @@ class TypedStrategy(Strategy):
 
 
 def _read(node: Node, value: Any, path: str, unknown: list[str]) -> Any:
-    """`value` as the Go type would hold it: known fields, times rewritten, defaults, no nulls.
+    """Return `value` as the Go type would store it: known fields, times rewritten, defaults, no nulls.
 
     unknown: takes the paths of unknown fields. Raises `Misshapen`.
     """

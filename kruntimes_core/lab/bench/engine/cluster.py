@@ -23,7 +23,7 @@ START = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 _BUSY_SLOTS = 4
 """How many background Runs each Pod carries besides the measured ones."""
 _PLENTY = 1_000_000_000
-"""More than all Runs ask for: only `runs` is ever full, so that every workload knows what has room."""
+"""More than all Runs ask for: only `runs` is ever full, so that every workload knows which Pods fit."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +35,7 @@ class Pool:
 
 
 class BenchRun:
-    """A Run as the API server has it. Each event is a newer version, decoded anew like the host's."""
+    """A Run as the API server has it. Each event is a newer version, decoded anew as in the scheduler."""
 
     def __init__(self, pool: Pool, obj: Object, decoder: Decoder, next_version: Callable[[], str]) -> None:
         self.pool = pool
@@ -81,8 +81,8 @@ class BenchRun:
 class MeasuredCluster:
     """The objects of one measured cluster, and the Runs that come to it.
 
-    full: every slot of every Pod is taken, and Runs wait for one. Else there is room for all Runs of
-    a repeat, and Runs wait for a resource that no Pod has.
+    full: every slot of every Pod is taken, and Runs wait for one. Otherwise there is capacity for all
+    Runs of a repeat, and Runs wait for a resource that no Pod has.
     """
 
     def __init__(self, shape: Shape, profiles: Profiles, full: bool = False) -> None:
@@ -94,8 +94,8 @@ class MeasuredCluster:
         self._decoder = Decoder()
         self._versions = count(1)
         self._names = count()
-        # Provide twice the room that one repeat and the first Run of each cohort need, so that no workload
-        # runs out: without placements no plugin is called, and growth cannot be measured.
+        # Provide twice the capacity that one repeat and the first Run of each cohort need, so that no
+        # workload runs out: without placements no plugin is called, and growth cannot be measured.
         placed = shape.runs + shape.cohorts * len(self.pools)
         slots = _BUSY_SLOTS if full else 2 * _BUSY_SLOTS + -(-2 * placed // self.pods_in_all)
         self._capacity = {"runs": slots, "cpu": _PLENTY, "memory": _PLENTY}
@@ -130,7 +130,7 @@ class MeasuredCluster:
             yield self.new_run(pool, place, {"cpu": 1}, status=on_pod(pod, "Succeeded"))
 
     def waiting(self) -> Iterator[BenchRun]:
-        """The Runs that wait: for room, or for a resource that no Pod has."""
+        """The Runs that wait: for capacity, or for a resource that no Pod has."""
         resource = "cpu" if self.full else "gpu"
         for place in range(self.shape.waiting):
             yield self.arrival(place, {resource: 1 + self._kind(place) % self.shape.requests})

@@ -1,4 +1,4 @@
-"""Drives an engine on a measured cluster as a host does, with an API server that applies everything."""
+"""Drives an engine on a measured cluster as the scheduler does. Its API server accepts every write."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ class EngineDriver(VirtualTimeDriver):
         self.runs: dict[str, BenchRun] = {}
         """The Runs that may still be bound or end, by name."""
         self.running: deque[BenchRun] = deque()
-        """In a full cluster: the Runs that hold the slots, oldest first."""
+        """In a full cluster: the Runs that occupy the slots, oldest first."""
         self.placed = 0
         """How many Runs were bound."""
         self._written: deque[tuple[Write, str]] = deque()
@@ -114,7 +114,7 @@ class EngineDriver(VirtualTimeDriver):
     def list_runs(self, follow: bool = True) -> None:
         """List the Runs. follow: keep the objects of those that may still be bound or end.
 
-        Without it only the engine keeps anything, as in a host, which lets go of each object at once.
+        Without it only the engine keeps anything, as in the scheduler, which lets go of each object at once.
         """
         self.tell(RunsListed(observations=tuple(run.observation() for run in self._listed(follow))))
 
@@ -123,7 +123,7 @@ class EngineDriver(VirtualTimeDriver):
         self.runs.update({run.name: run for run in runs})
         return runs
 
-    # What a host does
+    # What the scheduler does
 
     def lead(self) -> None:
         """Decide from now on."""

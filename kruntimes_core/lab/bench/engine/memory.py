@@ -101,7 +101,7 @@ def _main(shape: dict[str, int], config: str | None) -> None:
     profiles = calls.call(lambda: build_profiles(configuration, registry))
     setup = EngineSetup(profiles, Settings.of(configuration), under_way=registry.current)
     (measured,) = calls.values(_measured(Shape(**shape), setup))
-    print(json.dumps(measured))  # noqa: T201 - its answer
+    print(json.dumps(measured))  # noqa: T201 - the parent process reads this
 
 
 if __name__ == "__main__":

@@ -25,7 +25,7 @@ _SHORT, _LONG = 4.5, 400.5
 """Seconds that Runs last. One arrives each second, so most of the long ones wait if there is one Pod."""
 _MORE = 10
 _FILLING = 100
-"""So many Runs fill the bounded logs of a small fleet, and even out the steps in which tables grow."""
+"""So many Runs fill the bounded logs of a few Pods, and even out the steps in which tables grow."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -93,7 +93,7 @@ class Timed:
                 yield Repeat(watch.taken(), units, driver.placed - placed)
 
 
-# Runs that arrive and find room
+# Runs that arrive and find free capacity
 
 
 Arrive = Callable[[EngineDriver, int], BenchRun]
@@ -187,7 +187,7 @@ def _place(driver: EngineDriver, watch: Stopwatch, run: BenchRun) -> BenchRun:
 
 
 def _end(driver: EngineDriver, watch: Stopwatch, run: BenchRun) -> None:
-    """A Run that ran succeeds, and is deleted at once; others notice the room that it leaves."""
+    """A Run that ran succeeds, and is deleted at once; others notice the capacity that it frees."""
     if run.pod is not None:
         ended = run.ended()
         watch.start()

@@ -57,7 +57,7 @@ class Api:
         return other
 
     async def get(self, path: str, query: Query = ()) -> Response:
-        """Read anything; the answer as it is, whatever its status."""
+        """Send a GET request and return the response, whatever its status."""
         return await self._send("GET", path, query=query, accept="application/json")
 
     async def list(
@@ -158,8 +158,8 @@ def check_loopback(connection: Connection) -> None:
 
 async def check_crds(api: Api) -> None:
     """Raises `InputError` if Runs are not served."""
-    answer = await api.get(f"/apis/{RUNS.group}/{RUNS.version}")
-    names = [one["name"] for one in from_json(answer.body)["resources"]] if answer.status == 200 else []
+    response = await api.get(f"/apis/{RUNS.group}/{RUNS.version}")
+    names = [one["name"] for one in from_json(response.body)["resources"]] if response.status == 200 else []
     if not {RUNS.plural, f"{RUNS.plural}/status"} <= set(names):
         raise InputError(
             f"the API server does not serve {RUNS.title}: install the CRDs with kubectl apply -f deploy/crds"
@@ -168,8 +168,8 @@ async def check_crds(api: Api) -> None:
 
 async def version_of(api: Api) -> str:
     """What the server says it is."""
-    answer = await api.get("/version")
-    return str(from_json(answer.body).get("gitVersion", "")) if answer.status == 200 else ""
+    response = await api.get("/version")
+    return str(from_json(response.body).get("gitVersion", "")) if response.status == 200 else ""
 
 
 # Tasks side by side: the first that fails ends them all, and its error is the one that is raised

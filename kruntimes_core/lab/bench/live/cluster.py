@@ -173,9 +173,9 @@ def _runtime_of(where: Cell) -> str:
 
 
 async def add_background(cluster: LoadedCluster, *, scheduled: bool) -> None:
-    """Make the Runs that can never fit, and those that wait for room which other Runs have.
+    """Make the Runs that can never fit, and those that wait for capacity which other Runs use.
 
-    scheduled: a running scheduler places the Runs that hold the room; otherwise the bench does.
+    scheduled: a running scheduler places the Runs that use this capacity; otherwise the bench does.
     """
     load, spread = cluster.load, len(cluster.cells)
     requests = {"runs": load.slots_of_a_pod + 2}
@@ -187,7 +187,7 @@ async def add_background(cluster: LoadedCluster, *, scheduled: bool) -> None:
         return
     other = await cluster.add_pod(cluster.cells[0], "pod-elsewhere", {"runs": 1}, _OTHER_RUNTIME)
     await together(
-        _hold(cluster, number, pod, other=pod is other, scheduled=scheduled)
+        _occupy(cluster, number, pod, other=pod is other, scheduled=scheduled)
         for number, pod in enumerate(cluster.pods)
     )
     # Every second one waits for the other Runtime, the others for the resource.
@@ -201,8 +201,10 @@ async def add_background(cluster: LoadedCluster, *, scheduled: bool) -> None:
     )
 
 
-async def _hold(cluster: LoadedCluster, number: int, pod: BenchPod, *, other: bool, scheduled: bool) -> None:
-    """Let a Run hold what others are to wait for. other: the Pod is that of the other Runtime."""
+async def _occupy(
+    cluster: LoadedCluster, number: int, pod: BenchPod, *, other: bool, scheduled: bool
+) -> None:
+    """Place a Run that uses what others are to wait for. other: the Pod belongs to the other Runtime."""
     name = f"holder-{number:04}"
     requests, runtime = (None, _OTHER_RUNTIME) if other else ({_ACCELERATOR: 1}, None)
     await cluster.add_run(pod.cell, name, HOLDER, runtime=runtime, requests=requests)
@@ -210,7 +212,7 @@ async def _hold(cluster: LoadedCluster, number: int, pod: BenchPod, *, other: bo
         await cluster.api.patch_status(RUNS, pod.namespace, name, objects.occupying(pod.name, pod.uid))
     if not await cluster.is_placed(pod.cell, name, _PATIENCE_SECONDS):
         raise InputError(
-            f"run {pod.namespace}/{name} was not placed, although there is room: start a scheduler"
+            f"run {pod.namespace}/{name} was not placed, although a Pod has capacity: start a scheduler"
         )
 
 

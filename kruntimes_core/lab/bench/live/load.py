@@ -15,7 +15,7 @@ MOST_RUNS = 1_000_000
 FEWEST_SLOTS = 4
 """Slots of a Pod where Runs end again."""
 _SPARE = 2.0
-"""If Runs end again: the factor by which the room exceeds the Runs that are under way on average."""
+"""If Runs end again: the factor by which the capacity exceeds the Runs that are under way on average."""
 
 
 class Mode(StrEnum):
@@ -54,7 +54,7 @@ class BenchLoad:
     heartbeat_seconds: float = 5.0
     """The heartbeat interval. With 0, each Pod gets a single heartbeat, dated an hour ahead."""
     cohorts: int = 0
-    """How many groups of Runs, in each namespace and Runtime, must each be on one Pod; 0: no affinity."""
+    """How many sets of Runs, in each namespace and Runtime, must each be on one Pod; 0: no affinity."""
     seed: int = 0
 
     def check(self) -> None:

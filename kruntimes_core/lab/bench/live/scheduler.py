@@ -31,7 +31,7 @@ PLACEHOLDERS: Mapping[str, str] = {
     "namespaces": "the names of the bench's namespaces, with commas",
     "port": "a free port of 127.0.0.1; each time another one",
 }
-"""What a command may name in braces."""
+"""The placeholders that a command may contain in braces."""
 _PLACEHOLDER = re.compile(r"\{([a-z_-]+)\}")
 _STEADY = "heartbeatStalenessSeconds: 3600\n"
 _DEFAULT_KUBECONFIG = "~/.kube/config"
@@ -93,7 +93,7 @@ def our_command(
         path.write_text(_STEADY)
         config = str(path)
     return [
-        # -P: measure the installed host, also in the folder of another checkout.
+        # -P: measure the installed scheduler, also in the folder of another checkout.
         *(sys.executable, "-P", "-m", "kruntimes_core.cli", "scheduler"),
         *([f"--kubeconfig={kubeconfig}"] if kubeconfig is not None else []),
         *([f"--config={config}"] if config is not None else []),

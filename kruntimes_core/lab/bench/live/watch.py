@@ -69,11 +69,11 @@ class BenchWatch:
         """Wait until both watches are open."""
         await self.until(lambda: all(reflector.following for reflector in self._reflectors))
 
-    async def until(self, holds: Callable[[], bool], seconds: float | None = None) -> bool:
-        """Wait until something holds, asked at each event; False after `seconds`."""
+    async def until(self, is_true: Callable[[], bool], seconds: float | None = None) -> bool:
+        """Wait until a condition is true, checking it at each event. Return False if `seconds` pass first."""
         try:
             async with asyncio.timeout(seconds):
-                while not holds():
+                while not is_true():
                     self._changed.clear()
                     await self._changed.wait()
         except TimeoutError:

@@ -73,7 +73,7 @@ class Header:
         return self.titles[self.places[column]]
 
     def unit(self, column: str) -> float:
-        """The seconds that the number 1 stands for: `duration (ms)` holds milliseconds."""
+        """The seconds that the number 1 stands for: `duration (ms)` is in milliseconds."""
         if self.title(column).lower() == "timelimitraw":  # Slurm's sacct gives it in minutes
             return 60.0
         return _SECONDS[self._unit_name(column, _WITH_TIME_UNIT) or "s"]
@@ -103,7 +103,7 @@ class Header:
 
 
 def find_header(file: TraceFile, columns: Mapping[str, str]) -> Header:
-    """Of the first lines, the one that names the most columns. Raises `InputError`.
+    """Of the first lines, the one that has the most known column names. Raises `InputError`.
 
     columns: from our name of a column to its title in the file.
     """

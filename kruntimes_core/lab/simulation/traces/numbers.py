@@ -31,7 +31,7 @@ class DecimalMark:
     """Reads the numbers of one file. Its other numbers decide whether `1,234` is about one or a thousand."""
 
     def __init__(self, columns: Sequence[Iterable[str]], delimiter: str) -> None:
-        """columns: all cells that hold numbers."""
+        """columns: all cells that contain numbers."""
         self._columns = columns
         self._usual = "," if delimiter == ";" else "."
 

@@ -16,7 +16,7 @@ from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 def read_trace(path: str, *, columns: Mapping[str, str], pool: Pool) -> Trace:
     """The trace in a file; `-` is standard input. Raises `InputError`.
 
-    columns: from our name of a column to its header in the file. pool: for the rows that name none.
+    columns: from our name of a column to its header in the file. pool: for the rows that specify none.
     """
     file = TraceFile(path)
     swf = is_swf(file)

@@ -45,7 +45,7 @@ def has_date(cell: str) -> bool:
 def seconds_since_first(cells: Sequence[str]) -> list[float]:
     """The seconds from the earliest timestamp to each, to the microsecond. Raises `CellError`."""
     if all(map(_ISO.fullmatch, cells)):
-        # The fast way. If it fails, the other one names the cell.
+        # Try the fast way first. If it fails, the slow way reports which cell is wrong.
         with suppress(ValueError, TypeError):
             moments = list(map(datetime.fromisoformat, cells))
             first = min(moments)
