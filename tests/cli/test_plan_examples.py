@@ -61,7 +61,7 @@ team-a      train-small       Scheduled   torch-66c5b-0   Assigned              
 team-b      cache-1           Scheduled   py-5b8c6-0      Assigned               <none>                 false
 team-b      cache-2           Scheduled   py-5b8c6-0      Assigned               <none>                 false
 team-b      lonely            Waiting     <none>          AntiAffinityConflict   <none>                 false
-"""
+"""  # noqa: E501
 
 
 def plan(capsys: pytest.CaptureFixture[str], name: str, *options: str) -> tuple[int, str, str]:

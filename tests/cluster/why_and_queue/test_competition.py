@@ -71,7 +71,8 @@ def test_queue_shows_the_hold_the_limit_and_the_shares(competing):
         assert lines[0] == "6 pending Runs: 1 rejected for good by a plugin, 5 waiting"
         assert lines[lines.index("") :] == [
             "",
-            "Hold in py: py-0 is held for the Run large, which starts when enough of the Runs there have ended",
+            "Hold in py: py-0 is held for the Run large, "
+            "which starts when enough of the Runs there have ended",
             "",
             "Limit in py: FairShare blocks 1 Run of the tenant red: "
             "LimitReached (cpu: 2 in use + 1 requested > limit 2)",
