@@ -1,5 +1,5 @@
 site_name: kruntimes
-site_description: A plugin host that places Runs on warm Runtime Pods
+site_description: A scheduler that places Runs on warm Pods, with Python plugins
 # The build (`tox -e docs`) fails if a link or an entry of the menu leads nowhere.
 validation:
   links:
