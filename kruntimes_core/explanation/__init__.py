@@ -6,8 +6,9 @@ the thread that calls plugins.
 
 `answer.py` calls the parts in order. `survey.py` asks every filter about every Pod, without the result cache.
 `suggestions.py` searches for the smallest sets of changes that place the Run, and `replay.py` confirms each
-by letting the waiting Runs take their turns. `summary.py` writes the sentences. A replay must order Runs as
-the engine does, and a property test compares the two.
+by letting the waiting Runs take their turns. `summary.py` writes the sentences about the cause, and
+`advice.py` those about what to do. A replay must order Runs as the engine does, and a property test compares
+the two.
 """
 
 from kruntimes_core.explanation.answer import ANSWER_API_VERSION, Answer, AnswerDocument, AnswerOptions

@@ -1,4 +1,4 @@
-"""The answer to a question: asks the plugins, searches for help, and writes the document."""
+"""Computes the answer document for a question: calls the plugins and searches for changes that help."""
 
 from __future__ import annotations
 
@@ -22,6 +22,8 @@ from kruntimes_core.engine.decisions import (
     plugin_document,
     tier_of,
 )
+from kruntimes_core.explanation.advice import Facts, action_label
+from kruntimes_core.explanation.answer_reading import waiting_helps
 from kruntimes_core.explanation.backlog import Backlog, backlog_of
 from kruntimes_core.explanation.candidates import candidate_groups, surveyed_candidates
 from kruntimes_core.explanation.changes import AddPod, Change, Situation, WaitUntil, WithoutPlugin
@@ -32,21 +34,13 @@ from kruntimes_core.explanation.queue_document import selector_text
 from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays, runs_text
 from kruntimes_core.explanation.slices import Pausing, Sliced
 from kruntimes_core.explanation.suggestions import HelpSearch, Suggestion
-from kruntimes_core.explanation.summary import (
-    Facts,
-    action_label,
-    explanation,
-    help_notes,
-    summary,
-    waiting_helps,
-    watched_cause,
-)
+from kruntimes_core.explanation.summary import explanation, help_notes, summary, watched_cause
 from kruntimes_core.explanation.survey import (
     Survey,
     Surveyor,
-    holding_back_unasked,
     in_time,
     stateful_plugins,
+    unasked_blockers,
 )
 from kruntimes_core.explanation.what_if import WhatIf, check_known
 from kruntimes_core.framework.plugin_registry import CAPACITY
@@ -66,7 +60,12 @@ AnswerDocument = dict[str, Any]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AnswerOptions:
-    """Options of an answer. pod: list only this Pod. all_pods: list every Pod, not only the best."""
+    """What a user can choose about an answer.
+
+    pod: list only this Pod among the candidates.
+    all_pods: list every Pod, and not only the best `MOST_CANDIDATES`.
+    what_if: changes that the answer assumes.
+    """
 
     pod: str | None = None
     all_pods: bool = False
@@ -75,6 +74,8 @@ class AnswerOptions:
 
 @dataclass(slots=True)
 class _Findings:
+    """The intermediate results of one answer, which its steps fill in."""
+
     decision: Decision
     situation: Situation
     survey: Survey = field(default_factory=Survey)
@@ -86,20 +87,25 @@ class _Findings:
     """Whether a replay was given up, because too many Runs go first."""
     backlog: Backlog = field(default_factory=Backlog)
     first: list[Allocation] = field(default_factory=list)
-    """The Runs that take the room of a what-if first. They are in `situation`, and no longer wait."""
+    """The Runs that start before this one in a what-if. `situation` has them on their Pods already."""
     missing_pods: MissingPodsDocument | None = None
 
 
 class Answer(Sliced):
-    """The computation of one answer. It calls no stateful plugin, and none that failed for the Run."""
+    """The computation of one answer document.
+
+    It calls no stateful plugin, and no plugin that has failed for the Run.
+    """
 
     def __init__(
         self, question: Question, options: AnswerOptions, uid: Uid = str, assumed: WhatIf | None = None
     ) -> None:
-        """Raises `InputError` for a Pod or plugin in `options` that the Run's Runtime does not have, and
-        for a what-if about a Run of which the engine keeps only a part.
+        """Check the options against the question, and apply their what-if. No plugin is called yet.
 
         assumed: changes that are part of the question already, because a whole plan was made with them.
+
+        Raises `InputError` if `options` mentions a Pod or plugin that the Run's Runtime does not have, or has
+        a what-if for a Run that is invalid or whose affinity the engine has discarded.
         """
         self._question, self._options, self._uid = question, options, uid
         self._changes = options.what_if.changes
@@ -114,8 +120,8 @@ class Answer(Sliced):
         self._stateful = [name for name in stateful_plugins(question.profile) if name not in changed.without]
         self._watched = changed.snapshot.watched.without(changed.without)
         self._lacking = list(dict.fromkeys(one.plugin for one in self._watched.all_missing))
-        """The plugins whose objects are missing. No Run is placed until these come, or they are disabled."""
-        self._unasked = holding_back_unasked(question.profile, self._stateful).difference(self._lacking)
+        """The plugins whose watched objects are missing. Such a plugin blocks every Run of its profile."""
+        self._unasked = unasked_blockers(question.profile, self._stateful).difference(self._lacking)
         changed = _with_watched(changed, self._watched)
         self._situation = changed.after(*map(WithoutPlugin, self._stateful))
         if self._changes and not self._asks_plugins:
@@ -126,7 +132,10 @@ class Answer(Sliced):
             raise InputError(f"cannot try changes on the Run {changed.run.name}: {why}")
 
     def without_plugins(self, problem: str) -> AnswerDocument:
-        """A document from the engine's records only. problem: why the plugins could not be called."""
+        """Return a document made from the engine's records alone, ignoring the options.
+
+        problem: why the plugins could not be called. It becomes the only note of `help`.
+        """
         plain = Answer(self._question, AnswerOptions(), self._uid)
         document = plain._document(_Findings(self._question.decision, plain._situation, complete=False))
         document["help"]["notes"] = [f"the plugins could not be asked: {problem}"]
@@ -167,11 +176,14 @@ class Answer(Sliced):
 
     @property
     def _on_record(self) -> bool:
-        """Whether the question is about a kept decision of the present plugins, as it was made."""
+        """Whether there is no what-if, and the recorded decision was made with the present profile."""
         return not self._changes and self._question.decision.profile is self._question.profile
 
     def _line_up(self, replays: Replays, found: _Findings) -> Pausing[None]:
-        """Find the Runs and holds that the Run competes with."""
+        """Store in `found` the Runs that compete with this one, and the holds that it must respect.
+
+        In a what-if, the Runs that would start before this one are placed first.
+        """
         question, run = self._question, found.situation.run
         found.backlog = yield from backlog_of(question.waiters, question.standing, self._unasked, run.uid)
         if self._options.what_if.without:
@@ -182,7 +194,10 @@ class Answer(Sliced):
         found.situation = replace(found.situation, holds=found.backlog.holds_against(run, group))
 
     def _let_others_go_first(self, replays: Replays, found: _Findings) -> Pausing[None]:
-        """Replay the queue after the changes of a what-if, until the Run finds a Pod or no Run does."""
+        """Replay the queue under a what-if until this Run finds a Pod, or no other Run does.
+
+        Updates the snapshot and the backlog in `found`, and records the Runs that were placed.
+        """
         replay = Replay.of(replays, found.situation, found.backlog)
         try:
             yield from replay.settle()
@@ -194,6 +209,7 @@ class Answer(Sliced):
         found.first, found.backlog = replay.placed, replay.rest()
 
     def _count_pods(self, replays: Replays, found: _Findings) -> Pausing[None]:
+        """Store in `found` how many more Pods would place the Runtime's waiting Runs."""
         now, stays = found.situation, found.decision.plugin in self._unasked
         backlog = found.backlog if stays else found.backlog.including(now.run)
         waiting = (yield from waiting_now(self._question.waiters, now.snapshot)) - len(found.first)
@@ -202,7 +218,11 @@ class Answer(Sliced):
         )
 
     def _survey(self, surveyor: Surveyor, found: _Findings) -> Pausing[list[PluginError]]:
-        """Survey the Pods, leaving out plugins that fail or lack objects. Returns their errors."""
+        """Store a survey of the Pods in `found`, and return the errors of the plugins that failed.
+
+        Plugins whose watched objects are missing are left out. When a plugin fails, the survey starts again
+        without it.
+        """
         error = found.decision.error
         errors = [error] if error and error.plugin not in self._options.what_if.without else []
         recorded = {} if self._changes else self._question.recorded
@@ -220,7 +240,12 @@ class Answer(Sliced):
         return errors
 
     def _decide(self, found: _Findings, errors: list[PluginError]) -> Decision:
-        """The recorded decision; for a waiting Run or a what-if, the decision that a cycle would make now."""
+        """Return the decision that the document shows.
+
+        For a waiting Run or a what-if, this is derived from the survey, as a cycle would decide now.
+        Otherwise it is the recorded decision. The recorded decision also stays if the survey finds a Pod but
+        cannot repeat what a stateful plugin or `reserve` did.
+        """
         made, run, snapshot = self._question.decision, found.situation.run, found.situation.snapshot
         survey = found.survey
         open_now = bool(self._changes) or made.outcome is Outcome.WAITING
@@ -256,6 +281,12 @@ class Answer(Sliced):
         return replace(new, outcome=Outcome.SCHEDULED, reason="Assigned", pod=snapshot.pods[survey.best])
 
     def _search(self, replays: Replays, found: _Findings, errors: list[PluginError]) -> Pausing[None]:
+        """Store in `found` the sets of changes that would place the Run.
+
+        Each set begins by disabling the plugins that fail or lack objects, and by waiting out a retry delay.
+        Nothing is searched if the Run waits because of a failed write, or if a broken plugin checks capacity
+        and so cannot be disabled.
+        """
         made, plugins = found.decision, replays.surveyor.profile.plugins
         dispensable = {plugin.name for plugin in plugins if CAPACITY not in plugin.provides}
         broken = dict.fromkeys([*self._lacking, *(error.plugin for error in errors)])
@@ -321,7 +352,7 @@ class Answer(Sliced):
     def _help(self, found: _Findings) -> dict[str, Any]:
         reserving = {plugin.name for plugin in self._question.profile.implementing("reserve")}
         left_out = {*self._stateful, *reserving} - set(self._options.what_if.without)
-        # The record of a placement has the answers of all plugins.
+        # The record of a placement has the results of all plugins.
         all_shown = self._on_record and found.decision.outcome is Outcome.SCHEDULED
         return {
             "suggestions": [one.document() for one in found.suggestions],
@@ -335,12 +366,15 @@ class Answer(Sliced):
             yield f"{runs_text([one.run_name for one in found.first])} would start before it"
 
     def _foreign_pods(self) -> Iterator[str]:
-        """A whole plan may add Pods of any Runtime, so these are notes and no errors."""
+        """Return a note for each added Pod that copies a Pod of another Runtime than the Run's.
+
+        This is no error, because a whole plan may add Pods to any Runtime.
+        """
         models = dict.fromkeys(change.like for change in self._assumed if isinstance(change, AddPod))
         return filter(None, map(self._question.runtime_mismatch, models))
 
     def _facts(self, found: _Findings) -> Facts:
-        """Returns what the sentences need besides the document."""
+        """Return what the sentences need besides the document."""
         question, runtime, pods = self._question, found.situation.run.runtime, found.situation.snapshot.pods
         staying = (name for name, pod in pods.items() if pod.unavailable is not Unavailability.TERMINATING)
         replicas = sum(name not in question.ended for name in staying)
@@ -356,7 +390,7 @@ class Answer(Sliced):
         )
 
     def _missing(self, found: _Findings) -> Iterator[str]:
-        """Notes about a Runtime or affinity target that does not exist: a typo, or not created yet."""
+        """Yield notes about a Runtime without Pods, and about affinity targets that do not exist."""
         run, snapshot, runtimes = found.situation.run, found.situation.snapshot, self._question.runtimes
         if found.decision.outcome is not Outcome.WAITING:
             return

@@ -1,4 +1,4 @@
-"""The backlog of a Runtime: the Pending Runs that compete for room on its Pods, in the order of the queue."""
+"""The backlog of a Runtime: the Pending Runs that compete for its capacity, in the order of the queue."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.run import Run
 
 RUNS_A_STEP = 100
-"""Of a loop that does little for each Run: a driver reads the clock after each step."""
+"""How many Runs a cheap loop handles before it pauses, because a driver reads the clock at each pause."""
 
 
 class Waiter(NamedTuple):
@@ -31,20 +31,23 @@ class Waiter(NamedTuple):
     arrival: int
     run: Run
     alike: tuple[Hashable, ...]
-    """Its equivalence class, and whatever else could make the plugins or a hold treat it differently."""
+    """Equal for Runs that the plugins and the holds treat the same, now and after any change.
+
+    It consists of the Run's equivalence class, and of whatever could tell two Runs of that class apart.
+    """
     held_by: str | None = None
-    """The plugin that gives the reason why it waits."""
+    """The plugin whose rejection or error makes the Run wait."""
     due: datetime | None = None
-    """When its backoff ends."""
+    """When the Run's backoff ends; None if it is not in backoff, or is `failing`."""
     failing: bool = False
-    """Whether `held_by` fails for it. Then it takes no room unless that plugin is disabled."""
+    """Whether an error blocks the Run. It then competes only if the plugin `held_by` is disabled."""
     level_at_arrival: float | None = None
     """See `RunEntry.level_at_arrival`; None for a Run that does not wait for a Pod yet."""
 
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """What decides between the waiting Runs of a Runtime, besides the order of the queue."""
+    """The holds and the shares of a Runtime. With the queue's order, they decide which Run goes first."""
 
     holds: tuple[Held, ...] = ()
     shares: SharesRecord = field(default_factory=SharesRecord)
@@ -53,11 +56,13 @@ class Standing:
 def waiters_of(
     members: Iterable[BucketMember], runtime: tuple[str, str], now: Now, holds: bool
 ) -> Pausing[list[Waiter]]:
-    """The Runs of a namespace and Runtime that a scheduler would try to place.
+    """Return the Runs of one namespace and Runtime that a scheduler would try to place.
+
+    Runs that are being bound, are cancelled or are invalid are left out.
 
     members: the Pending Runs at the time `now`. The engine may go on between the steps. A Run that it places
     meanwhile still counts as waiting, as it does in a snapshot of that time.
-    holds: whether a plugin holds capacity.
+    holds: whether a plugin makes holds.
     """
     found, clock, cause_of = [], EngineClock(now), cache(attrgetter("cause"))
     shared: dict[tuple[Hashable, ...], tuple[Hashable, ...]] = {}
@@ -74,12 +79,13 @@ def waiters_of(
         state = entry.prefilter_state if entry.equivalence_class is bucket.key.held_by else None
         alike: tuple[Hashable, ...] = (id(entry),)
         if state is not None:
-            # Equal states may part when the targets change, unless they were made from the same arguments.
+            # Two `prefilter` states that are equal now can differ after the affinity targets change,
+            # unless they were made from the same arguments.
             made_from = id(state) if any(state.reads_by_plugin) else 0
             alike = id(bucket), made_from, seen.run.longest_stay if holds else None
             alike = shared.setdefault(alike, alike)  # fewer objects make the collector's pauses shorter
         due = None if member.until is None or failing else clock.wall_at(member.until)
-        # A Run gets its key after all that have one.
+        # A Run that has no queue key yet sorts after all Runs that have one.
         order = (2, entry.arrival) if entry.stage is Stage.AWAITING_QUEUE_KEY else entry.order
         level = entry.level_at_arrival if member.until is None else None
         found.append(Waiter(order, entry.arrival, seen.run, alike, cause.plugin, due, failing, level))
@@ -87,22 +93,31 @@ def waiters_of(
 
 
 Line = list[tuple[int, Waiter]]
-"""Runs that are `alike`, each with its place in the queue, in that order."""
+"""Runs with equal `Waiter.alike`, as pairs of the place in the queue and the Run, sorted by place."""
 
 
 @dataclass(frozen=True, slots=True)
 class Backlog:
-    """Waiting Runs in lines. If the first Run of a line finds no Pod, the others need no plan."""
+    """The waiting Runs of a Runtime, divided into lines of Runs that the plugins treat the same.
+
+    If the first Run of a line finds no Pod, the others need no plan.
+    """
 
     lines: Sequence[Line] = ()
     own: tuple[int, Waiter] | None = None
     """The Run that a question is about, with its place. It is in no line."""
     least: Mapping[str, int] | None = None
-    """What every one of the Runs requests at least."""
+    """For each resource that all Runs in the lines request, the smallest amount requested."""
     standing: Standing = field(default_factory=Standing)
 
     def including(self, run: Run, again: bool = False) -> Backlog:
-        """With the Run that the question is about, which may be changed. again: it is created again."""
+        """Return a backlog that also has `run`, the Run of the question, in a line of its own.
+
+        The Run keeps its place in the queue, if it has one. It loses its hold if it differs from the Run for
+        which the hold was made.
+
+        again: the Run is deleted and created again, so it goes to the end of the queue.
+        """
         place, waiter = maxsize, Waiter((3,), maxsize, run, (None,))
         if self.own is not None and not again:
             place, was = self.own
@@ -112,12 +127,12 @@ class Backlog:
         return Backlog([*self.lines, [(place, waiter)]], self.own, _least(self.least, run), standing)
 
     def after_reload(self) -> Backlog:
-        """A reload of the configuration ends all holds, and resets all charges."""
+        """Return the backlog as a reload of the configuration leaves it: without holds and charges."""
         groups = {name: GroupRecord(0.0, used=one.used) for name, one in self.standing.shares.groups.items()}
         return replace(self, standing=Standing(shares=SharesRecord(groups=groups)))
 
     def holds_against(self, run: Run, group: str | None, again: bool = False) -> tuple[Hold, ...]:
-        """The holds that the Run of the question must respect. again: see `including`."""
+        """Return the holds of other Runs that `run` must respect. For `again`, see `including`."""
         own = self.own[1] if self.own is not None and not again else None
         others = (one for one in self.standing.holds if one.hold.run.uid != run.uid)
         return tuple(one.hold for one in others if own is None or one.binds(group, own.order))
@@ -126,9 +141,10 @@ class Backlog:
 def backlog_of(
     waiters: Sequence[Waiter], standing: Standing, unasked: Container[str], own: str = ""
 ) -> Pausing[Backlog]:
-    """Sort the Runs. own: the UID of the Run that a question is about.
+    """Sort the Runs into the order of the queue, and return them as a backlog.
 
     unasked: plugins that are not called. Runs that wait because of one of them are left out.
+    own: the UID of the Run that the question is about. It goes into `Backlog.own`, and not into a line.
     """
     heap: list[tuple[Any, ...]] = []
     own_due = None
@@ -138,7 +154,8 @@ def backlog_of(
         yield
     for number, one in enumerate(waiters):
         if one.run.uid == own or one.held_by not in unasked:
-            # A Run in backoff only counts if time passes. Then it is back before those that wait for longer.
+            # A Run in backoff competes only after a change that lets time pass. By then it has had its try
+            # before the Run of the question, unless that Run's own backoff ends earlier.
             early = one.due is not None and (own_due is None or one.due < own_due)
             heapq.heappush(heap, (0, one.due, one.order, number) if early else (1, one.order, number))
         yield

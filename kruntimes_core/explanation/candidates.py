@@ -1,4 +1,4 @@
-"""The candidates of a Run: the plugins' results for each Pod, and groups of Pods with equal results."""
+"""The candidates of a Run: the plugins' results for each Pod, and sets of Pods with equal results."""
 
 from __future__ import annotations
 
@@ -20,9 +20,13 @@ _NUMBER = re.compile(r"[0-9]{1,40}(?:\.[0-9]{1,40})?")
 
 
 def surveyed_candidates(survey: Survey, chosen: str | None) -> Pausing[list[dict[str, Any]]]:
-    """All Pods with every filter's answer: the chosen one, then by total, then by how far they got."""
+    """Return a document for each Pod of the survey, with the result of every filter.
+
+    The chosen Pod comes first, then the other Pods that pass, by total score. The rejected Pods follow,
+    beginning with those that passed the most filters.
+    """
     candidates = []
-    for pod in survey.answers:
+    for pod in survey.results:
         made = candidate_document(
             pod, chosen, survey.rejected.get(pod), survey.scores.get(pod), survey.scoring
         )
@@ -42,17 +46,20 @@ def surveyed_candidates(survey: Survey, chosen: str | None) -> Pausing[list[dict
 
 
 def _filter(survey: Survey, pod: str, plugin: str) -> dict[str, Any]:
-    answer = survey.answers[pod].get(plugin)
-    if isinstance(answer, PluginError):
-        return {"plugin": plugin, "verdict": "failed", "reason": PLUGIN_ERROR, "detail": answer.problem}
-    if answer is not None:
-        return {"plugin": plugin, "verdict": "rejected", "reason": answer.reason, "detail": answer.detail}
-    verdict = "passed" if plugin in survey.answers[pod] else "not asked"
+    result = survey.results[pod].get(plugin)
+    if isinstance(result, PluginError):
+        return {"plugin": plugin, "verdict": "failed", "reason": PLUGIN_ERROR, "detail": result.problem}
+    if result is not None:
+        return {"plugin": plugin, "verdict": "rejected", "reason": result.reason, "detail": result.detail}
+    verdict = "passed" if plugin in survey.results[pod] else "not asked"
     return {"plugin": plugin, "verdict": verdict, "reason": None, "detail": None}
 
 
 def candidate_groups(candidates: Iterable[CandidateDocument]) -> Pausing[list[dict[str, Any]]]:
-    """The first groups of Pods with equal results. At most half the places go to Pods that passed."""
+    """Return the key `groups` of an answer: one row for each set of Pods with equal results.
+
+    Only the first `MOST_GROUPS` rows are returned, and at most half of that number are Pods that passed.
+    """
     by_key: dict[object, list[CandidateDocument]] = {}
     for candidate in candidates:
         by_key.setdefault(_what_was_said(candidate), []).append(candidate)
@@ -68,7 +75,7 @@ def candidate_groups(candidates: Iterable[CandidateDocument]) -> Pausing[list[di
 
 
 def alike(candidates: Iterable[CandidateDocument]) -> list[list[CandidateDocument]]:
-    """Group Pods with equal results. Rejections that differ only in their numbers count as equal."""
+    """Divide Pods into lists with equal results. Rejections that differ only in numbers count as equal."""
     groups: dict[object, list[CandidateDocument]] = {}
     for candidate in candidates:
         groups.setdefault(_what_was_said(candidate), []).append(candidate)
@@ -82,7 +89,7 @@ def _what_was_said(candidate: CandidateDocument) -> object:
 
 
 def group_of(group: Sequence[CandidateDocument]) -> dict[str, Any]:
-    """The document of one or more Pods that are `alike`."""
+    """Return the row of `groups` for one of the lists that `alike` returns."""
     return {
         "count": len(group),
         "pods": [candidate["pod"] for candidate in group[:_NAMED_PODS]],
@@ -108,6 +115,6 @@ def _with_ranges(details: Sequence[str]) -> str:
 
 
 def _score(plugin: str, score: Mapping[str, Any]) -> str:
-    """`plugin normalized*weight (raw)`, without the raw score where it is the same."""
+    """Return `plugin normalized*weight (raw)`, without the raw score if it equals the normalized one."""
     normalized, raw = str(score["normalized"]), score["raw"]
     return f"{plugin} {normalized}*{score['weight']}" + (f" ({raw})" if raw != normalized else "")

@@ -1,4 +1,7 @@
-"""Changes to a Run, its Pods or its plugins, made on copies: what `help` suggests and a what-if assumes."""
+"""Changes to a Run, its Pods or its plugins, which an answer suggests or a what-if assumes.
+
+A change is applied to a copy of the situation, and never to the engine.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ _ONE_RUN = Request({"runs": 1})
 
 
 class Job(StrEnum):
-    """Whose job a change is; the least effort comes first."""
+    """Who has to act to make a change. The members are ordered from the least effort to the most."""
 
     WAIT = "wait"
     TARGET = "start a Run"
@@ -46,27 +49,30 @@ class Situation:
     holds: tuple[Hold, ...] = ()
     """The holds of other Runs that the Run must respect."""
     started: tuple[Allocation, ...] = ()
-    """The Runs that changes have started."""
+    """The imaginary Runs that `StartTargets` has added to the snapshot."""
 
     def after(self, *changes: Change) -> Situation:
-        """The situation with these changes, applied in order."""
+        """Return the situation after these changes, applied in order."""
         situation = self
         for change in changes:
             situation = change.apply(situation)
         return situation
 
     def barring(self, pod: RuntimePod) -> Hold | None:
-        """The hold that keeps the Run off a Pod."""
+        """Return the hold that keeps the Run off this Pod, or None if there is none."""
         on_pod = (replace(hold, pod=pod) for hold in self.holds if hold.pod.uid == pod.uid)
         return next((hold for hold in on_pod if not hold.allows(self.run, self.snapshot.now)), None)
 
     def with_pod(self, pod: RuntimePod) -> Situation:
-        """The situation with a new Pod that is idle, or a changed one that has the same Runs."""
+        """Return the situation with this Pod added, or in place of the Pod of the same name.
+
+        A new Pod must be idle, and a replacement must have the same Runs, because totals are not updated.
+        """
         pods = self.snapshot.pods.detached().replacing(pod.name, pod)
         return replace(self, snapshot=replace(self.snapshot, pods=pods))
 
     def carrying(self, allocations: Iterable[Allocation], sign: int) -> Situation:
-        """The situation after these Runs have started (`sign` 1) or ended (-1)."""
+        """Return the situation after these Runs have started (`sign` 1) or ended (-1)."""
         snapshot = replace(self.snapshot, pods=self.snapshot.pods.detached())
         for allocation in allocations:
             snapshot = carried(snapshot, allocation, sign)
@@ -74,11 +80,14 @@ class Situation:
 
 
 def carried(snapshot: Snapshot, allocation: Allocation, sign: int) -> Snapshot:
-    """The snapshot after a Run has started (`sign` 1) or ended (-1). Its Pods must be `detached`."""
+    """Return the snapshot after a Run has started (`sign` 1) or ended (-1).
+
+    The Pods of `snapshot` must be `detached`.
+    """
     pods = snapshot.pods
     if (pod := pods.get(allocation.pod_name)) is not None and allocation.is_on(pod):
-        held = PodAllocations(pod.usage, pod.targets, pod.runs).changed_by(allocation, sign)
-        pods = pods.replacing(pod.name, carrying(pod, held))
+        on_pod = PodAllocations(pod.usage, pod.targets, pod.runs).changed_by(allocation, sign)
+        pods = pods.replacing(pod.name, carrying(pod, on_pod))
     usage = snapshot.usage.changed_by(allocation.labels, allocation.request, sign)
     return replace(
         snapshot, pods=pods, targets=snapshot.targets.changed_by(allocation.labels, sign), usage=usage
@@ -93,7 +102,7 @@ class Change(ABC):
 
     @abstractmethod
     def apply(self, situation: Situation) -> Situation:
-        """The situation after the change."""
+        """Return the situation after the change."""
 
     @property
     @abstractmethod
@@ -101,7 +110,7 @@ class Change(ABC):
         """The change as a clause that can follow "if"."""
 
     def document(self) -> dict[str, Any]:
-        """The change in an answer document."""
+        """Return the change as it appears in an answer document."""
         return {"kind": type(self).__name__, "job": self.job.value, "text": self.text, **self._fields()}
 
     def _fields(self) -> dict[str, Any]:
@@ -113,7 +122,11 @@ class Change(ABC):
 
 @dataclass(frozen=True)
 class EndRuns(Change):
-    """Runs end, one after another: those of `ending`, then `later` that have taken what these had."""
+    """Runs end, one after another.
+
+    ending: the active Runs that end.
+    later: how many more must end, because they start meanwhile and take the capacity that became free.
+    """
 
     job = Job.WAIT
     ending: tuple[Allocation, ...]
@@ -121,7 +134,7 @@ class EndRuns(Change):
 
     @abstractmethod
     def covers(self, allocation: Allocation) -> bool:
-        """Whether a Run that starts meanwhile must end too."""
+        """Return whether a Run that starts meanwhile must end too."""
 
     def apply(self, situation: Situation) -> Situation:
         """See `Change`."""
@@ -136,7 +149,7 @@ class EndRuns(Change):
 
 @dataclass(frozen=True)
 class IdlePod(EndRuns):
-    """The Runs on a Pod end, except those to `keep`, which the waiting Run's affinity needs."""
+    """The Runs on a Pod end, except those in `keep`, which the waiting Run's affinity needs."""
 
     pod: str
     keep: tuple[Allocation, ...] = ()
@@ -157,7 +170,11 @@ class IdlePod(EndRuns):
 
 @dataclass(frozen=True)
 class FreeLimit(EndRuns):
-    """The Runs end whose usage `admit` reads. labels: each of them has one; "" stands for no label."""
+    """The Runs that count against the waiting Run's limit end.
+
+    labels: the keys and values whose usage `admit` reads. A Run counts if it has one of them. An empty value
+    stands for Runs without that label.
+    """
 
     labels: tuple[tuple[str, str], ...]
 
@@ -179,7 +196,7 @@ class FreeLimit(EndRuns):
 
 @dataclass(frozen=True)
 class WaitUntil(Change):
-    """Time passes, until a retry delay ends or until the time that a plugin named."""
+    """Time passes, until a retry delay ends or until the `retry_at` of a plugin's rejection."""
 
     job = Job.WAIT
     time: datetime
@@ -203,9 +220,10 @@ class WaitUntil(Change):
 
 @dataclass(frozen=True)
 class StartTargets(Change):
-    """Runs that the waiting Run's affinity needs start on a Pod; each takes one of `runs`.
+    """The Runs that the waiting Run's affinity needs start on a Pod. Each requests `runs=1`.
 
-    labels: those of each of these Runs. selectors: what they match, for the text.
+    labels: the labels of each of these Runs.
+    selectors: the selectors that they match, for `text`.
     """
 
     job = Job.TARGET
@@ -233,7 +251,7 @@ class StartTargets(Change):
 
 
 def labels_for(selector: LabelSelector) -> LabelSet:
-    """The fewest labels that match a selector, if any do."""
+    """Return the fewest labels that match a selector. If no labels can match it, the result does not."""
     labels: dict[str, str] = {}
     requirements = selector.requirements
     for key in {one.key for one in requirements if one.operator in (Operator.IN, Operator.EXISTS)}:
@@ -255,7 +273,7 @@ class RunChange(Change):
 
     @abstractmethod
     def of(self, run: Run) -> Run:
-        """The Run after the change."""
+        """Return the Run after the change."""
 
     def apply(self, situation: Situation) -> Situation:
         """See `Change`."""
@@ -263,7 +281,7 @@ class RunChange(Change):
 
 
 def least_amount(resource: str) -> int:
-    """The least that a Run can request: each takes at least one of `runs` (docs/concepts.md)."""
+    """Return the least that a Run can request of a resource: 1 for `runs`, and 0 for all others."""
     return 1 if resource == "runs" else 0
 
 
@@ -308,7 +326,7 @@ class SetLabel(RunChange):
 
 @dataclass(frozen=True)
 class SetWorkspace(RunChange):
-    """The Run names another workspace, or none."""
+    """The Run uses another workspace, or none."""
 
     workspace: str | None
 
@@ -346,14 +364,16 @@ class WithoutTerm(RunChange):
         return f"it drops the required {self.half} term {self.selector}"
 
 
-# The fleet
+# More Pods
 
 
 @dataclass(frozen=True)
 class AddPod(Change):
-    """One more Pod, idle and available. like: the Pod that it copies, if any. capacity: what differs.
+    """One more Pod starts, and is idle and available.
 
-    count: how many start, one after another. Only a replay starts those after the first.
+    like: the name of the Pod that it copies, if any.
+    capacity: the amounts in which its capacity differs from that Pod's.
+    count: how many such Pods start, one after another. `apply` adds only the first; a replay adds the rest.
     """
 
     job = Job.FLEET
@@ -362,7 +382,7 @@ class AddPod(Change):
     count: int = 1
 
     def copy_of(self, model: RuntimePod, taken: Container[str]) -> RuntimePod:
-        """The new Pod, under a name that is not `taken`."""
+        """Return an idle, available copy of `model` with this capacity, under a name not in `taken`."""
         name = new_pod_name(model.runtime, taken)
         amounts = {**model.capacity, **self.capacity}
         capacity = Capacity({resource: amount for resource, amount in amounts.items() if amount})
@@ -370,7 +390,7 @@ class AddPod(Change):
         return replace(idle, name=name, uid=name, capacity=capacity, unavailable=None)
 
     def pod_for(self, snapshot: Snapshot) -> RuntimePod:
-        """The new Pod of the snapshot's Runtime."""
+        """Return the Pod that this change would add to the snapshot."""
         namespace, runtime, pods = snapshot.namespace, snapshot.runtime, snapshot.pods
         labels = LabelSet({RUNTIME_LABEL: runtime})
         bare = RuntimePod(namespace=namespace, name="", uid="", runtime=runtime, labels=labels)
@@ -397,7 +417,7 @@ class AddPod(Change):
 
 @dataclass(frozen=True)
 class ReplacePod(AddPod):
-    """One more Pod like one that has Failed or Succeeded, whose containers never start again."""
+    """A new Pod replaces one that has Failed or Succeeded, whose containers never start again."""
 
     @property
     def text(self) -> str:
@@ -409,7 +429,7 @@ class ReplacePod(AddPod):
 
 
 def new_pod_name(runtime: str, taken: Container[str]) -> str:
-    """The name of the next Pod that `AddPod` makes."""
+    """Return the name that `AddPod` gives its next Pod: the first `RUNTIME-new-N` not in `taken`."""
     return next(name for number in count(1) if (name := f"{runtime}-new-{number}") not in taken)
 
 
@@ -455,7 +475,7 @@ class UndrainPod(Change):
 
 @dataclass(frozen=True)
 class BindWorkspace(Change):
-    """The workspace that the Run names exists, and is bound to a Pod."""
+    """The Run's workspace exists, and is bound to a Pod."""
 
     job = Job.OPERATOR
     workspace: str

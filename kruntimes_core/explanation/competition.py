@@ -1,7 +1,7 @@
-"""How Runs compete: the holds, each tenant's share, and the limits, for `why`, `queue`, `plan` and the page.
+"""Reports how Runs compete: the holds, each tenant's share, and the limits that block Runs.
 
-Users know the groups of `group_cost` and `group_key` as tenants, because "group" means a row of the queue to
-them.
+`why`, `queue`, `plan` and the live page show these. They call the groups of `group_cost` and `group_key`
+tenants, because the key `groups` of the queue document has another meaning.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class _Share(NamedTuple):
 
 
 class _Limited(NamedTuple):
-    """Runs that `admit` rejects alike. They sort by the age of the oldest."""
+    """Runs that `admit` rejects with the same message. These tuples sort by the age of the oldest Run."""
 
     since: datetime
     arrival: int
@@ -65,7 +65,7 @@ class Standings:
     limited: Sequence[_Limited] = ()
 
     def document(self, now: datetime) -> dict[str, list[Document]]:
-        """The keys `holds`, `shares` and `limits` of the queue document."""
+        """Return the keys `holds`, `shares` and `limits` of the queue document."""
         holds = sorted(self.holds, key=lambda one: (one.run.namespace, one.run.runtime, one.pod.name))
         shares = sorted(self.shares, key=lambda one: (one.tenant[:2], -one.share, one.tenant[2]))
         return {
@@ -77,7 +77,7 @@ class Standings:
 
 @dataclass(frozen=True, slots=True)
 class RunStandings:
-    """The same for one waiting Run, which has at most one share and one limit."""
+    """The standings that concern one waiting Run, which has at most one share and one limit."""
 
     standings: Standings = Standings()
     uid: str = ""
@@ -85,7 +85,10 @@ class RunStandings:
     """The held Pods to which the Run may not go."""
 
     def document(self, now: datetime) -> Document:
-        """The keys `holds`, `share` and `limit` of the answer document. The Run's own hold comes first."""
+        """Return the keys `holds`, `share` and `limit` of the answer document.
+
+        The Run's own hold comes first, then the holds that keep it off a Pod.
+        """
         found = self.standings.document(now)
         own = {hold.pod.name for hold in self.standings.holds if hold.run.uid == self.uid}
         holds = [hold | {"bars": hold["pod"] in self.barred} for hold in found["holds"]]
@@ -97,7 +100,7 @@ class RunStandings:
 
 
 class Competition:
-    """Reads standings. Call it between the engine's calls; it changes nothing."""
+    """Reads the standings from an engine without changing it. Use it between calls of the engine."""
 
     def __init__(self, engine: Engine) -> None:
         self._profiles = engine.current_profiles
@@ -106,13 +109,19 @@ class Competition:
         self._engine = engine
 
     def standings(self, namespace: str | None = None, runtime: str | None = None) -> Standings:
-        """Of one namespace and Runtime; None for all. This visits each class and tenant, but no Run."""
+        """Return the standings of one namespace and Runtime. None stands for all of them.
+
+        This visits each equivalence class and each tenant, but not each Run.
+        """
         return finished(self.standings_in_steps(namespace, runtime))
 
     def standings_in_steps(
         self, namespace: str | None = None, runtime: str | None = None
     ) -> Pausing[Standings]:
-        """As `standings`. Each step reads one class or some tenants, and the engine may go on in between."""
+        """Do the same as `standings`, but pause after each class and after every few tenants.
+
+        The engine may go on during the pauses.
+        """
 
         def wanted(its_namespace: str, its_runtime: str) -> bool:
             return namespace in (None, its_namespace) and runtime in (None, its_runtime)
@@ -133,7 +142,7 @@ class Competition:
         return Standings(holds, shares, limited)
 
     def of_run(self, entry: RunEntry) -> RunStandings:
-        """Of a Run that waits."""
+        """Return the holds, the share and the limit that concern a waiting Run."""
         run, view, bucket = entry.run, self._queue.holds_view(entry), self._queue.index.bucket_of(entry)
         name = self._profiles.dependencies(self._profiles.of(run)).group_of(run)
         runtime = self._queue.groups.of_runtime(run.namespace, run.runtime)
@@ -160,7 +169,10 @@ class Competition:
 
 
 def competition_sentences(answer: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """For people, each with a label: what an answer document has of these, if a scheduler gave it any."""
+    """Yield a label and a sentence for the limit, the holds and the share in an answer document.
+
+    The document may lack these keys. Nothing is yielded for a key that is missing or empty.
+    """
     if limit := answer.get("limit"):
         yield "Limit", f"{limit['plugin']} does not admit the Run ({limit['detail'] or limit['reason']})"
     holds = answer.get("holds", ())
@@ -178,7 +190,7 @@ def competition_sentences(answer: Mapping[str, Any]) -> Iterator[tuple[str, str]
 
 
 def tenant_text(tenant: str | None) -> str:
-    """A tenant in a column. No value of a label has angle brackets."""
+    """Return a tenant as a table shows it. `<none>` is unambiguous, because no label can have that value."""
     return tenant or "<none>"
 
 
@@ -235,7 +247,10 @@ def _share_document(share: _Share) -> Document:
 
 
 def _limit_documents(limited: Iterable[_Limited]) -> list[Document]:
-    """One for each tenant and reason, with the figures of its oldest Run; the oldest first."""
+    """Return one document for each tenant, plugin and reason, beginning with the oldest Run's.
+
+    Each document has the figures of its oldest Run.
+    """
     alike: dict[tuple[_Tenant, str | None, str], list[_Limited]] = {}
     for one in sorted(limited, key=lambda one: one[:2]):
         alike.setdefault((one.tenant, one.message.plugin, one.message.reason), []).append(one)

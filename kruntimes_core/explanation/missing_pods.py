@@ -1,4 +1,4 @@
-"""How many more Pods would place the Runs that wait for a Runtime: a replay that starts Pod after Pod."""
+"""Counts how many more Pods would place a Runtime's waiting Runs, by adding Pods to a replay."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from kruntimes_core.explanation.changes import AddPod
 from kruntimes_core.explanation.pod_to_copy import pod_to_copy
 from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays
 from kruntimes_core.explanation.slices import Pausing, Sliced
-from kruntimes_core.explanation.survey import Surveyor, holding_back_unasked, stateful_plugins
+from kruntimes_core.explanation.survey import Surveyor, stateful_plugins, unasked_blockers
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import RuntimePod
@@ -25,14 +25,14 @@ MissingPodsDocument = dict[str, Any]
 
 
 def waiting_runtimes(groups: Iterable[PendingGroup]) -> list[tuple[str, str]]:
-    """The namespaces and Runtimes in which Runs have found no Pod."""
+    """Return the namespace and name of each Runtime in which Runs wait because they found no Pod."""
     waiting = (group for group in groups if group.tier in (Tier.NOW, Tier.NEVER))
     return list(dict.fromkeys((group.namespace, group.runtime) for group in waiting))
 
 
 @dataclass(eq=False)
 class MissingPods(Sliced):
-    """The count for one Runtime in one namespace, from values that any thread may read."""
+    """The computation of the count for one Runtime. It has only values that any thread may read."""
 
     profile: Profile
     snapshot: Snapshot
@@ -41,16 +41,14 @@ class MissingPods(Sliced):
 
     def _compute(self, instances: Profile) -> Pausing[MissingPodsDocument]:
         stateful = frozenset(stateful_plugins(instances))
-        backlog = yield from backlog_of(
-            self.waiters, self.standing, holding_back_unasked(instances, stateful)
-        )
+        backlog = yield from backlog_of(self.waiters, self.standing, unasked_blockers(instances, stateful))
         shared = Replays(Surveyor(instances), lambda: self.hurried)
         waiting = yield from waiting_now(self.waiters, self.snapshot)
         return (yield from count_missing_pods(shared, self.snapshot, stateful, backlog, waiting))
 
 
 def waiting_now(waiters: Sequence[Waiter], snapshot: Snapshot) -> Pausing[int]:
-    """How many of the Runs are not in a retry delay."""
+    """Return how many of the Runs are not in a retry delay at the time of the snapshot."""
     waiting = 0
     for start in range(0, len(waiters), RUNS_A_STEP):
         some = waiters[start : start + RUNS_A_STEP]
@@ -62,7 +60,14 @@ def waiting_now(waiters: Sequence[Waiter], snapshot: Snapshot) -> Pausing[int]:
 def count_missing_pods(
     shared: Replays, snapshot: Snapshot, without: frozenset[str], backlog: Backlog, waiting: int
 ) -> Pausing[MissingPodsDocument]:
-    """Start Pods until one places no Run. waiting: how many Runs wait, also outside the backlog."""
+    """Add Pods to a replay until a new Pod places no Run, and return the document of the count.
+
+    For a Runtime without Pods, only one Pod is added. If the replay gets too long, it continues without
+    holds, and the document says that it is not `complete`.
+
+    without: the plugins that are not called.
+    waiting: how many Runs wait, including those that are not in the backlog.
+    """
     like = yield from pod_to_copy(shared.surveyor, snapshot, without, backlog)
     # Nothing tells what the first Pod of a Runtime offers: assume that each Run fits on it.
     largest: dict[str, int] = {}
@@ -74,11 +79,11 @@ def count_missing_pods(
     placed = replay.placed
     holding = {plugin.name for plugin in shared.surveyor.profile.implementing("postfilter")} - without
     if like and holding and not complete:
-        # Holds take a plan of each class for each Pod, and change the count little: go on without them.
+        # With holds, each new Pod costs a plan for each class. They change the count little, so drop them.
         replay = Replay(shared, replay.snapshot, without | holding, replay.rest())
         yield from _start_pods(replay, model, False)
         placed = placed + replay.placed
-    # Runs that were only queued take the room that is there.
+    # Runs that are placed before any new Pod is used were only waiting for their turn, so they do not count.
     helped = [one.pod_name for one in dropwhile(lambda one: one.pod_name in snapshot.pods, placed)]
     pods, runs = len(set(helped).difference(snapshot.pods)), len(helped)
     document = {
@@ -95,7 +100,10 @@ def count_missing_pods(
 
 
 def _start_pods(replay: Replay, model: RuntimePod, only_one: bool) -> Pausing[bool]:
-    """Returns whether the last Pod placed no Run."""
+    """Start copies of `model` until one places no Run, and then return True.
+
+    Return False if the replay gets too long, or if `only_one` is set and the first copy places a Run.
+    """
     try:
         yield from replay.settle()
         while (yield from replay.start(model)):
@@ -107,7 +115,7 @@ def _start_pods(replay: Replay, model: RuntimePod, only_one: bool) -> Pausing[bo
 
 
 def _text(found: MissingPodsDocument) -> str:
-    """Returns the count in words, to follow the name of the Runtime."""
+    """Return the count in words, to follow the name of the Runtime."""
     pods, like, left = found["pods"], found["like"], found["notHelped"]
     if like is None:
         return "it has no Pods, " + ("and needs at least 1" if pods else "and a Pod alone would start no Run")

@@ -1,4 +1,4 @@
-"""Which Pod the count of missing Pods copies. The choice does not depend on the names of the Pods."""
+"""Chooses the Pod that the count of missing Pods copies. The count does not depend on the Pods' names."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from kruntimes_core.model.pod import RuntimePod, Unavailability, nameless_order,
 from kruntimes_core.model.snapshot import Pods, Snapshot
 
 _MOST_LINES = 20
-"""The filters are asked about this many lines of the backlog at most: the longest ones."""
+"""The filters are called for at most this many lines of the backlog, beginning with the longest."""
 
 
 class _Asked(NamedTuple):
-    """The first Run of a line, which stands for so many Runs."""
+    """The first Run of a line of the backlog, its `prefilter` state, and the number of Runs in the line."""
 
     situation: Situation
     state: PreFilterState
@@ -31,9 +31,12 @@ class _Asked(NamedTuple):
 def pod_to_copy(
     surveyor: Surveyor, snapshot: Snapshot, without: frozenset[str], backlog: Backlog
 ) -> Pausing[str | None]:
-    """Of the Pods with the commonest capacity, one whose copy the filters accept for the most waiting Runs.
+    """Return the name of the Pod to copy, or None if the Runtime has no Pods.
 
-    None if the Runtime has no Pod. without: the plugins that are not called.
+    Among the Pods with the most common capacity, this is the one whose copy the filters accept for the most
+    waiting Runs.
+
+    without: the plugins that are not called.
     """
     models = yield from _one_of_each_kind(snapshot.pods)
     if len(models) <= 1:
@@ -55,9 +58,10 @@ def pod_to_copy(
 
 
 def _one_of_each_kind(pods: Pods) -> Pausing[list[RuntimePod]]:
-    """Among the Pods with the commonest capacity, one for each different copy; the commonest kind first.
+    """Return one Pod of each kind among those with the most common capacity, the most common kind first.
 
-    Pods that are being deleted count only if all are.
+    Pods are of one kind if their copies differ only in name. Pods that are being deleted count only if all
+    Pods are being deleted.
     """
     staying = [pod for pod in pods.values() if pod.unavailable is not Unavailability.TERMINATING]
     typical = typical_pods(staying or pods.values())
@@ -75,7 +79,7 @@ def _one_of_each_kind(pods: Pods) -> Pausing[list[RuntimePod]]:
 
 
 def _shown(alike: Sequence[RuntimePod]) -> RuntimePod:
-    """All of these Pods give the same count, so here the name may decide."""
+    """Return the Pod to mention in the message. All give the same count, so here the name may decide."""
     return min(alike, key=lambda pod: (not pod.available, pod.name))
 
 

@@ -45,7 +45,7 @@ class BasisSource(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Question:
-    """One Run, where it stands, and the Pods about which the plugins are to be asked."""
+    """A copy of what the engine knows about one Run, with the Pods on which the plugins are called."""
 
     source: BasisSource
     now: datetime
@@ -64,9 +64,9 @@ class Question:
     expected_start_seconds: float | None = None
     """An estimate of when a waiting Run starts, in seconds from `now`; None if there is no estimate."""
     allocations: tuple[Allocation, ...]
-    """What all other Runs hold."""
+    """The capacity that each other Run uses or has reserved; empty for a recorded placement."""
     waiters: Sequence[Waiter] = ()
-    """The Runs that wait for the Runtime, if this one does."""
+    """The Runs that wait for the same Runtime; empty if this Run does not wait."""
     standing: Standing = field(default_factory=Standing)
     competition: RunStandings = field(default_factory=RunStandings)
     """The holds, share and limit that the answer shows."""
@@ -79,20 +79,24 @@ class Question:
 
     @property
     def recorded(self) -> dict[str, PodRejection]:
-        """By Pod, the rejections by `reserve` and by stateful filters, which an answer must not call."""
+        """The recorded rejection of each Pod by a hook that an answer must not call.
+
+        These hooks are `reserve` and stateful filters. For a placed Run, the rejections by holds count too.
+        The result is empty if the configuration was reloaded after the decision.
+        """
         made = self.decision
         if made.profile is not self.profile:
             return {}
         filters = self.profile.implementing("filter")
         verdicts = ((pod, filters[no[0]], no[1]) for pod, no in (made.verdicts or {}).items() if no)
         stateful = {pod: PodRejection(by.name, reject) for pod, by, reject in verdicts if by.stateful}
-        # For a Run that waits, the holds of now count.
+        # For a Run that waits, the present holds count, and not those of its last cycle.
         past = None if made.outcome is Outcome.SCHEDULED else ROOM_HELD
         others = {pod: no for pod, no in made.turned_down.items() if no.plugin and no.reject.reason != past}
         return stateful | others
 
     def runtime_mismatch(self, pod: str | None) -> str | None:
-        """What to tell a user who names a Pod of another Runtime than the Run's; None for any other name."""
+        """Return a message if `pod` belongs to another Runtime than the Run's, and otherwise None."""
         own, candidates = self.seen.run.runtime, self.situation.snapshot.pods
         other = next((name for name, pods in self.runtimes.items() if name != own and pod in pods), None)
         if other is None or pod in candidates:
@@ -104,7 +108,7 @@ class Question:
 
 
 class Questions:
-    """Makes questions. Call it between the engine's calls; it changes nothing."""
+    """Copies questions from an engine without changing it. Use it between calls of the engine."""
 
     def __init__(self, engine: Engine) -> None:
         self._runs = engine.runs
@@ -117,13 +121,16 @@ class Questions:
         self._competition = Competition(engine)
 
     def about(self, namespace: str, name: str, now: Now, source: BasisSource) -> Question | None:
-        """The question about the Run that has this name now; None if there is none."""
+        """Return the question about the Run that has this name now, or None if there is no such Run."""
         return finished(self.about_in_steps(namespace, name, now, source))
 
     def about_in_steps(
         self, namespace: str, name: str, now: Now, source: BasisSource
     ) -> Pausing[Question | None]:
-        """As `about`. The engine may go on between the steps: the question is about the time of the first."""
+        """Do the same as `about`, but with pauses in which the engine may go on.
+
+        The question describes the time of the first step.
+        """
         entry = self._runs.named(namespace, name)
         if entry is None:
             return None
@@ -171,11 +178,11 @@ class Questions:
         )
 
     def missing_pods(self, namespace: str, runtime: str, now: Now) -> MissingPods:
-        """The question how many more Pods would place the Runs that wait for a Runtime."""
+        """Return a computation of how many more Pods would place a Runtime's waiting Runs."""
         return finished(self.missing_pods_in_steps(namespace, runtime, now))
 
     def missing_pods_in_steps(self, namespace: str, runtime: str, now: Now) -> Pausing[MissingPods]:
-        """As `missing_pods`, in the steps of `about_in_steps`."""
+        """Do the same as `missing_pods`, but with pauses, as in `about_in_steps`."""
         profile = self._profiles.current.of(runtime)
         snapshot = self._cache.snapshot(namespace, runtime, now.wall)
         members, standing = self._pending.members(), self._standing(namespace, runtime, now)
@@ -190,13 +197,17 @@ class Questions:
         return Standing(tuple(holds.values()), shares.record(now.ticks) if shares else SharesRecord())
 
     def _allocations(self, entry: RunEntry, decision: Decision) -> tuple[Allocation, ...]:
-        """None for the snapshot of a past decision: the Runs of that time are not known."""
+        """Return the allocations of all other Runs.
+
+        The result is empty for a recorded placement, because the Runs of that time are not known.
+        """
         if decision.outcome is Outcome.SCHEDULED and decision.snapshot is not None:
             return ()
         every, own = self._cache.all_allocations(), self._cache.allocation(entry.key)
         return every if own is None else tuple([one for one in every if one is not own])
 
     def _of_pending(self, entry: RunEntry, now: Now) -> Decision:
+        """Return the decision that describes a Pending Run now, making one up if no recorded one is valid."""
         made, run, invalid = entry.decision, entry.run, entry.observation.invalid
         cause, next_try = self._pending.cause_of(entry, now)
         if cause and cause.reason == WRITE_FAILED.reason and entry.stage is not Stage.UNSCHEDULABLE:
@@ -220,11 +231,12 @@ class Questions:
             return Situation(decision.run, decision.snapshot)
         snapshot = self._cache.snapshot(run.namespace, run.runtime, now.wall)
         own = self._cache.allocation(entry.key)
-        return Situation(run, snapshot).carrying([own] if own else [], -1)  # no plugin sees a Run's own room
+        # Plugins never see the capacity that the Run itself uses.
+        return Situation(run, snapshot).carrying([own] if own else [], -1)
 
 
 def _stands(decision: Decision, entry: RunEntry) -> bool:
-    """Whether the last decision for a Pending Run still says where the Run is."""
+    """Return whether the last decision for a Pending Run is still valid."""
     if decision.outcome is Outcome.SCHEDULED:
         return entry.assumption is not None
     if decision.outcome is Outcome.BACKOFF:
@@ -233,7 +245,10 @@ def _stands(decision: Decision, entry: RunEntry) -> bool:
 
 
 def _of_others(seen: RunObservation, last: Decision | None) -> Decision:
-    """The decision for a Run that is not Pending: `last`, if the status of the Run agrees with it."""
+    """Return the decision for a Run that is not Pending.
+
+    This is `last` if the Run's status agrees with it, and otherwise a decision derived from the status.
+    """
     run = seen.run
     if seen.assigned_pod is not None:
         if last and last.pod and (last.pod.name, last.run.attempt) == (seen.assigned_pod, run.attempt):
@@ -251,7 +266,7 @@ def _of_others(seen: RunObservation, last: Decision | None) -> Decision:
 
 
 def _ahead(members: Sequence[BucketMember], pace: Pace, order: Order) -> Pausing[int]:
-    """Count the Runs that wait before this order in the queue that has this pace."""
+    """Count the Runs that share this `pace` and sort before `order`."""
     ahead = 0
     for start in range(0, len(members), RUNS_A_STEP):
         some = members[start : start + RUNS_A_STEP]

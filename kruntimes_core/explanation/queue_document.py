@@ -1,4 +1,8 @@
-"""The queue document (`kruntimes.io/queue/v1`): the groups of Pending Runs, for `queue` and the page."""
+"""The queue document (`kruntimes.io/queue/v1`), which `queue` and the live page show.
+
+In this module, a group is an entry of the document's key `groups`: Pending Runs that have the same needs and
+wait for the same cause. It is not a tenant.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +25,7 @@ QUEUE_API_VERSION = "kruntimes.io/queue/v1"
 QueueDocument = dict[str, Any]
 G = TypeVar("G")
 TIER_LABELS: Mapping[str, str] = {Tier.ERROR: "error", Tier.NEVER: "never fits", Tier.NOW: "not now"}
-"""The tiers as tables and pages show them: a bare `now` reads as "is placed now"."""
+"""The tiers as tables and pages show them. A bare `now` would read as "is placed now"."""
 _NAMED_OUTAGES = 3
 # In bytes. A selector may have a megabyte, which no row can show.
 _LONGEST_SELECTOR = 512
@@ -36,7 +40,7 @@ def queue_document(
     missing_pods: Sequence[Mapping[str, Any]] = (),
     standings: Standings | None = None,
 ) -> QueueDocument:
-    """The document of these groups and Runs. source: `host`, or `live` for a plan on live objects."""
+    """Return the queue document. source: `host` for a scheduler, or `live` for a plan on live objects."""
     return {
         "apiVersion": QUEUE_API_VERSION,
         "now": format_time(now),
@@ -61,7 +65,7 @@ def queue_document(
 
 
 def group_document(group: PendingGroup, now: datetime) -> dict[str, Any]:
-    """One group of the document."""
+    """Return one entry of the key `groups`."""
     return {
         "namespace": group.namespace,
         "runtime": group.runtime,
@@ -88,7 +92,10 @@ def last_expected_start(group: PendingGroup) -> float | None:
 
 
 def outage_text(groups: Sequence[PendingGroup]) -> str:
-    """Names the Runtimes whose Runs wait because all heartbeats are stale or all Pods have ended, if any."""
+    """Return a message about the Runtimes whose heartbeats are all stale or whose Pods have all ended.
+
+    Only Runtimes with waiting Runs are reported. The result is empty if there are none.
+    """
     down = [one for one in groups if one.outage]
     return outage_of(
         stale=[(one.namespace, one.runtime) for one in down if not one.pods_ended],
@@ -97,7 +104,7 @@ def outage_text(groups: Sequence[PendingGroup]) -> str:
 
 
 def outage_of(*, stale: Iterable[tuple[str, str]] = (), ended: Iterable[tuple[str, str]] = ()) -> str:
-    """`outage_text` for Runtimes that are given by namespace and name."""
+    """Return the message of `outage_text` for Runtimes that are given by namespace and name."""
     causes = []
     if named := _runtimes(stale):
         causes.append(f"no Runtime Pod of {named} has a fresh heartbeat")
@@ -113,9 +120,12 @@ def _runtimes(keys: Iterable[tuple[str, str]]) -> str:
 
 
 def by_reason(groups: Iterable[G], getter: Callable[[str], Callable[[G], Any]]) -> list[list[G]]:
-    """The groups of each Runtime and reason, which share a row; rows by urgency, their oldest group first.
+    """Divide the groups into table rows, one for each Runtime, tier and reason.
 
-    getter: `attrgetter` for groups, `itemgetter` for their documents.
+    Outages come first, then the more urgent tiers, then the rows with more Runs. Within a row, the oldest
+    group comes first.
+
+    getter: `attrgetter` for `PendingGroup` objects, or `itemgetter` for their documents.
     """
     namespace, runtime, tier, reason, state = map(getter, ("namespace", "runtime", "tier", "reason", "state"))
     outage, count, since = map(getter, ("outage", "count", "since"))
@@ -157,7 +167,10 @@ def _counts_text(groups: Sequence[PendingGroup]) -> str:
 
 
 def needs_text(run: Run) -> str:
-    """What a Run requires, as in `cpu=2, with app=db, workspace w`. `runs=1` appears only if that is all."""
+    """Return what a Run requires, as in `cpu=2, with app=db, workspace w`.
+
+    `runs=1` appears only if the Run requires nothing else.
+    """
     needs = [
         f"{name}={format_amount(amount)}"
         for name, amount in sorted(run.request.items())
@@ -171,7 +184,7 @@ def needs_text(run: Run) -> str:
 
 
 def selector_text(selector: LabelSelector) -> str:
-    """A selector as `kubectl --selector` takes it."""
+    """Return a selector as `kubectl --selector` takes it, or only its size if it is very long."""
     if selector_size(selector) > _LONGEST_SELECTOR:
         return f"<a selector of {selector_size(selector)} bytes>"
     return str(selector)

@@ -7,7 +7,7 @@ another Runtime starts. Stateful plugins and `reserve` are not called, so a Run 
 keeps waiting. The Runs that a replay ends add no recent durations, so Backfill may hold another Pod here than
 it will in the cluster.
 
-A waiting Run costs about one plan. With holds, each new Pod or ended Run costs one more for each equivalence
+Each waiting Run costs about one plan. With holds, each new Pod or ended Run costs another per equivalence
 class. If that exceeds `MOST_PLANS`, a count of missing Pods continues without holds and is an estimate. If
 that is too long as well, it is a lower bound.
 """
@@ -33,20 +33,23 @@ from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.snapshot import Pods, Snapshot
 
 MOST_PLANS = 25_000
-"""For one replay."""
+"""How many plans one replay may make. Other work is converted into plans by `_LOOKS_A_PLAN`."""
 _FREE_PLANS = 100
-"""A replay may always make this many plans."""
+"""A replay may make this many plans even if the budget is used up."""
 _LOOKS_A_PLAN = 50
-"""A plan takes as long as a look at this many Pods or lines, or this many calls of filters."""
+"""Visiting this many Pods or lines, or calling this many filters, counts as one plan."""
 
 
 class QueueTooLongError(Exception):
-    """A replay has used up its plans."""
+    """A replay has used up its budget of plans, or its driver is short of time."""
 
 
 @dataclass(slots=True)
 class Replays:
-    """What the replays for one document share. hurried: whether the driver is short of time."""
+    """The plugins and the budget that all replays for one document share.
+
+    hurried: returns whether the driver is short of time.
+    """
 
     surveyor: Surveyor
     hurried: Callable[[], bool]
@@ -54,7 +57,7 @@ class Replays:
 
 
 class Replay:
-    """One replay. It ends when the Run that a question is about finds a Pod."""
+    """One replay. It stops placing Runs as soon as the Run of the question finds a Pod."""
 
     def __init__(
         self,
@@ -65,9 +68,11 @@ class Replay:
         own: Run | None = None,
         started: Iterable[Allocation] = (),
     ) -> None:
-        """without: the plugins that are not called. own: the Run that a question is about.
+        """Prepare a replay. No Run is placed until `settle` is called.
 
-        started: Runs that are in the snapshot, but not yet in what the backlog's groups use.
+        without: the plugins that are not called.
+        own: the Run that the question is about.
+        started: Runs that are in the snapshot, but are not yet counted in the usage of their groups.
         """
         self._shared, self._backlog, self._own = shared, backlog, own
         self._plans = self._steps = 0
@@ -82,7 +87,7 @@ class Replay:
         self._filling = self._queue.fill(lines, backlog.standing, snapshot.pods, started)
         self._least = Request(backlog.least or {})
         self._open = Pods({name: pod for name, pod in snapshot.pods.items() if self._is_open(pod)})
-        """The Pods that may take some Run. Only these are planned on, unless a plugin looks at all."""
+        """The Pods that could fit some waiting Run. Plans see only these, unless `_sees_all` is set."""
         hooks = (hook for plugin in self._runner.profile.plugins for hook in plugin.hooks.values())
         self._sees_all = self._queue.needs.holds or any("snapshot" in hook.names for hook in hooks)
         self._names = self._new_names()
@@ -90,17 +95,21 @@ class Replay:
 
     @classmethod
     def of(cls, shared: Replays, situation: Situation, backlog: Backlog, again: bool = False) -> Replay:
-        """A replay for the Run of a situation. again: see `Backlog.including`."""
+        """Return a replay that includes the Run of a situation. For `again`, see `Backlog.including`."""
         run, backlog = situation.run, backlog.including(situation.run, again)
         return cls(shared, situation.snapshot, situation.without, backlog, run, situation.started)
 
     def rest(self) -> Backlog:
-        """The other Runs that still wait."""
+        """Return the backlog of the Runs that still wait, without the Run of the question."""
         lines, standing = self._queue.rest(self._own.uid if self._own else "")
         return replace(self._backlog, lines=[*lines, *self._later], standing=standing)
 
     def settle(self) -> Pausing[None]:
-        """Place Runs until none passes. Raises `QueueTooLongError`, and `PluginError` for the own Run."""
+        """Place Runs in order until the Run of the question finds a Pod, or no Run does.
+
+        Raises `QueueTooLongError` if the budget runs out, and `PluginError` if a plugin fails for the Run of
+        the question or a call times out.
+        """
         queue = self._queue
         yield from self._filling
         while self.own_pod is None and (self._open or queue.needs.holds):
@@ -122,7 +131,7 @@ class Replay:
             yield
 
     def start(self, model: RuntimePod) -> Pausing[int]:
-        """Start a copy of an idle Pod, and settle. Returns how many other Runs that places."""
+        """Add a copy of an idle Pod, and call `settle`. Return how many other Runs that places."""
         name, before = next(self._names), len(self.placed)
         pod = replace(model, name=name, uid=name)
         self._changed(replace(self.snapshot, pods=self.snapshot.pods.replacing(name, pod)), name)
@@ -131,13 +140,17 @@ class Replay:
         return len(self.placed) - before
 
     def end(self, allocation: Allocation) -> Pausing[None]:
-        """End a Run, and settle."""
+        """End an active Run, and call `settle`."""
         self._carry(allocation, -1)
         yield
         yield from self.settle()
 
     def _plan(self, turn: Turn) -> ScheduleResult | Unschedulable | None:
-        """None for a Run that leaves the queue: it is invalid, or a plugin fails for it."""
+        """Return the result of planning the Run, or None if it is invalid or a plugin fails for it.
+
+        A plugin's error is raised instead for the Run of the question, and for a call that timed out. If the
+        plugins choose a Pod on which the Run does not fit, the Run is planned again without such Pods.
+        """
         excluded: set[str] = set()
         run, holds = turn.entry.run, turn.holds
         snapshot = self.snapshot if self._sees_all else replace(self.snapshot, pods=self._open)
@@ -168,7 +181,7 @@ class Replay:
         self._queue.allocated(allocation, sign, before, self.snapshot)
 
     def _changed(self, snapshot: Snapshot, name: str) -> None:
-        """Go on with another snapshot, in which this Pod differs."""
+        """Replace the snapshot with one in which the Pod `name` differs, and update the open Pods."""
         self.snapshot, pod = snapshot, snapshot.pods.get(name)
         is_open = pod is not None and self._is_open(pod)
         if is_open or name in self._open:
@@ -182,6 +195,7 @@ class Replay:
         return (name for name in names if name not in self.snapshot.pods)
 
     def _spend(self) -> None:
+        """Charge the budget for one plan and the visits since the last. Raise if it is used up."""
         plans, self._queue.looks = divmod(self._queue.looks + _LOOKS_A_PLAN, _LOOKS_A_PLAN)
         self._plans += plans
         self._shared.plans_left -= plans
@@ -198,5 +212,5 @@ def _competes(waiter: Waiter, snapshot: Snapshot, without: frozenset[str]) -> bo
 
 
 def runs_text(runs: Sequence[str]) -> str:
-    """The first of some Runs by name, and how many more there are."""
+    """Return the first of these names and the number of the others, as in `a and 2 other Runs`."""
     return runs[0] + (f" and {counted(len(runs) - 1, 'other Run')}" if len(runs) > 1 else "")

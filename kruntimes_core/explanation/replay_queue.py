@@ -1,6 +1,6 @@
 """The queue of a replay: a scheduling queue like the engine's, with copies of a Runtime's waiting Runs.
 
-So the order of Runs, the shares and the holds follow the engine's own code. Time stands still in this queue.
+It uses the engine's own code for the order of Runs, the shares and the holds. No time passes in this queue.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _CAUSE = WakeupSource.CAPACITY_RELEASED
 
 
 class Turn(NamedTuple):
-    """The Run to plan next. waiting: the class from which it was taken."""
+    """The Run to plan next. waiting: the equivalence class from which it was taken, if any."""
 
     entry: RunEntry
     waiting: EquivalenceClass | None
@@ -40,13 +40,16 @@ class Turn(NamedTuple):
 
 
 class ReplayQueue:
-    """Only the first Run of each line is queued. When it leaves or gets a hold, the next one enters."""
+    """A scheduling queue that has only the first Run of each line of the backlog.
+
+    When that Run leaves the queue or gets a hold, the next Run of its line enters.
+    """
 
     def __init__(self, profile: Profile, snapshot: Snapshot) -> None:
         profiles, clock = CurrentProfiles(Profiles((profile,))), EngineClock(Now(snapshot.now, 0))
         self.needs = profiles.dependencies(profile)
         self.looks = 0
-        """How many Runs, groups and Pods were visited."""
+        """How many Runs, groups and Pods were visited since the replay last charged its budget."""
         self._profile = profile
         self._watched = snapshot.watched
         self._runtime = (snapshot.namespace, snapshot.runtime)
@@ -64,12 +67,16 @@ class ReplayQueue:
     def fill(
         self, lines: Iterable[Line], standing: Standing, pods: Pods, started: Iterable[Allocation]
     ) -> Pausing[None]:
-        """Queue the lines. started: Runs that are on the Pods, but not yet in what the groups use."""
+        """Queue the first Run of each line, and restore the shares and the holds of `standing`.
+
+        started: Runs that are on the Pods, but are not yet counted in the usage of their groups.
+        """
         self._level = standing.shares.level
         for line in lines:
             self._join(line, 0)
             yield
-        # Before the Runs are queued, because each new charge would move a group in the queue.
+        # Restore the shares before the Runs are queued, because
+        # each new charge would move a group in the queue.
         if self.needs.group_label is not None:
             yield from self._restore_shares(standing, pods, started)
         for first in self._places:
@@ -82,7 +89,10 @@ class ReplayQueue:
                 self._wait_alone(entry)
 
     def rest(self, own: str) -> tuple[list[Line], Standing]:
-        """The lines that still wait, without that of the Run with the UID `own`, and the holds and shares."""
+        """Return the lines that still wait, and the present holds and shares.
+
+        The line of the Run with the UID `own` is left out.
+        """
         lines = [line[position:] for entry, (line, position) in self._places.items() if entry.run.uid != own]
         orders = {entry.run.uid: self.waiter(entry).order for entry in self._places if entry.holder}
         holds = self._queue.holds.of_runtime(*self._runtime).values()
@@ -92,14 +102,17 @@ class ReplayQueue:
         return lines, replace(standing, shares=shares.record(0)) if shares is not None else standing
 
     def waiter(self, entry: RunEntry) -> Waiter:
-        """The Run of which an entry is a copy."""
+        """Return the `Waiter` from which an entry was made."""
         line, position = self._places[entry]
         return line[position][1]
 
     # Turns
 
     def rank_groups(self) -> Pausing[None]:
-        """Call the plugin for the groups that have changed. Raises `PluginError` if a call is interrupted."""
+        """Call the plugin that orders groups for each group that has changed, and store its results.
+
+        Raises `PluginError` if a call is interrupted.
+        """
         while (due := self._queue.groups.take_due(NO_PROFILES)) is not None:
             work = GroupWork.of(due, self._watched)
             work.finish(self._queue.groups, work.call(self._profile))
@@ -107,7 +120,7 @@ class ReplayQueue:
             yield
 
     def pop(self) -> Turn | None:
-        """The next turn; None if all Runs sleep. End it with `sleep` or `leave`."""
+        """Return the next turn, or None if no Run is ready for one. End a turn with `sleep` or `leave`."""
         target = self._queue.pop(NO_PROFILES)
         waiting = target if isinstance(target, EquivalenceClass) else None
         entry = (
@@ -119,18 +132,21 @@ class ReplayQueue:
         return Turn(entry, waiting, self._queue.holds_view(entry, waiting) if self.needs.holds else None)
 
     def has_rank(self, turn: Turn) -> bool:
-        """False if the plugin that orders groups has failed for the group of the Run."""
+        """Return False if the plugin that orders groups has failed for the Run's group."""
         return self._queue.groups.error(turn.entry) is None
 
     def sleep(self, turn: Turn, outcome: Unschedulable) -> None:
-        """The Run found no Pod."""
+        """End the turn of a Run that found no Pod. It waits for a change, and may get a hold."""
         self._queue.add_unschedulable(turn.entry, self._profile, outcome, True, turn.holds)
         self._end(turn)
         if turn.entry.holder:
             self._wait_alone(turn.entry)
 
     def leave(self, turn: Turn, pod: RuntimePod | None) -> None:
-        """The Run is placed on a Pod, or gets no further try."""
+        """End a turn by removing the Run, and queue the next Run of its line.
+
+        pod: where the Run was placed, or None if it gets no further try.
+        """
         line, position = self._places.pop(turn.entry)
         self._enter(line, position + 1)
         if pod is not None:
@@ -141,14 +157,17 @@ class ReplayQueue:
     # Changes
 
     def pod_started(self, pod: RuntimePod, after: Snapshot) -> None:
-        """The Runtime has one more Pod."""
+        """Add a new Pod's capacity to the Runtime's total, and wake the Runs that it may help."""
         self._see(after.pods)
         if (capacity := offered_capacity(pod)) is not None:
             self._queue.groups.offered(*self._runtime, capacity, 1)
         self._queue.unschedulable.pod_changed(*self._runtime, pod.name, pod, WakeupSource.RUNTIME_POD)
 
     def allocated(self, allocation: Allocation, sign: int, before: Snapshot, after: Snapshot) -> None:
-        """A Run of the namespace has started (`sign` 1) or ended (-1)."""
+        """Record that a Run of the namespace has started (`sign` 1) or ended (-1).
+
+        This updates the usage of its group, and wakes the Runs that the change may help.
+        """
         self._see(after.pods)
         namespace, name, waiting = allocation.namespace, allocation.pod_name, self._queue.unschedulable
         if allocation.runtime == after.runtime:
@@ -199,13 +218,15 @@ class ReplayQueue:
         )
         self._places[entry] = line, position
         self._queue.groups.join(entry)
-        # A Run that is created again, or that comes out of its backoff, arrives at the present level.
+        # A Run that is created again, or that comes out of its backoff, arrives now. See
+        # `RunEntry.level_at_arrival`.
         level = waiter.level_at_arrival
         entry.note_level(self._level if level is None else min(level, self._level))
         self.looks += 5
         return entry
 
     def _wait_alone(self, holder: RunEntry) -> None:
+        """Give a Run with a hold a line of its own, and queue the next Run of its former line."""
         line, position = self._places[holder]
         self._places[holder] = [line[position]], 0
         self._enter(line, position + 1)

@@ -13,10 +13,10 @@ __all__ = ["Pausing", "Sliced"]
 
 
 class Sliced(ABC):
-    """The computation of one document."""
+    """The computation of one document, which a driver advances one slice at a time."""
 
     hurried = False
-    """Set by a driver that is short of time: from then on, no long replay of the queue is made."""
+    """A driver sets this when it is short of time. From then on, long replays are given up."""
     _begun: tuple[Profile, Pausing[dict[str, Any]]] | None = None
 
     def advance(self, instances: Profile, pause: Callable[[], bool]) -> dict[str, Any] | None:

@@ -1,7 +1,7 @@
 """What would help: the search for the smallest sets of changes after which the plugins place a Run.
 
-The search tries single changes, then pairs, and so on, each on the Pods that come nearest. It knows no rule
-of any plugin: a set of changes counts only if the Run gets a Pod in a replay of the queue.
+The search tries single changes, then pairs, and so on, each on the Pods that are closest to fitting the Run.
+It knows no rule of any plugin: a set of changes counts only if the Run gets a Pod in a replay of the queue.
 """
 
 from __future__ import annotations
@@ -61,10 +61,10 @@ MOST_SUGGESTIONS = 8
 _MOST_LONG_REPLAYS = 10
 """The search ends after this many replays that were given up."""
 _MOST_SHORT_REPLAYS = 100
-"""The same for the short replays of moves for which the queue has proved too long."""
+"""The same limit for short replays, which are used for moves whose full replay was given up before."""
 _NAMED_RUNS = 5
 _USUAL_SLOTS = 2
-"""Of a Pod that advertises none."""
+"""The capacity of `runs` that a Pod has if it advertises none."""
 _FURTHER_CHANGES = 2
 """A suggestion may have this many more changes than the smallest one."""
 
@@ -82,9 +82,11 @@ class Suggestion:
 
     @property
     def rank(self) -> tuple[int, ...]:
-        """Sort key: fewest changes, then waiting, repairs, least effort.
+        """The sort key, which puts the best suggestion first.
 
-        Requesting none of a resource comes after all that, and disabling a plugin last.
+        Suggestions that disable a plugin come last, and before them those that drop a request altogether.
+        Otherwise fewer changes come first. Among equally many, waiting comes first, then repairs, and then
+        the rest by effort.
         """
         kinds = set(map(type, self.changes))
         efforts = [list(Job).index(change.job) for change in self.changes]
@@ -94,7 +96,7 @@ class Suggestion:
         return WithoutPlugin in kinds, drastic, len(efforts), any(efforts), not repairs, max(efforts)
 
     def document(self) -> dict[str, Any]:
-        """The suggestion in an answer document."""
+        """Return the suggestion as it appears in an answer document."""
         first = f"; {counted(len(self.first), 'other Run')} would start before it" if self.first else ""
         return {
             "jobs": list(dict.fromkeys(change.job.value for change in self.changes)),
@@ -107,7 +109,10 @@ class Suggestion:
 
 @dataclass(frozen=True, slots=True)
 class _Move:
-    """A kind of change. on: returns the change for a named Pod, or None if it would have no effect."""
+    """A kind of change, which becomes a `Change` once a Pod is chosen.
+
+    on: takes a Pod's name and returns the change, or None if it would have no effect on that Pod.
+    """
 
     kind: type[Change]
     on: Callable[[str], Change | None]
@@ -118,7 +123,7 @@ class _Move:
 
 
 class HelpSearch:
-    """One search. `complete` says afterwards that no limit of Pods or trials cut it short."""
+    """One search for suggestions. Afterwards, `complete` is False if a limit cut the search short."""
 
     def __init__(
         self,
@@ -129,8 +134,11 @@ class HelpSearch:
         allocations: Sequence[Allocation],
         ended: Container[str],
     ) -> None:
-        """survey: of the situation as it is. allocations: what the Runs of the cluster hold. ended: the Pods
-        that have Failed or Succeeded.
+        """Prepare the search.
+
+        survey: the survey of the unchanged situation.
+        allocations: the capacity that each other Run of the cluster uses.
+        ended: the names of the Pods that have Failed or Succeeded.
         """
         self._ended = ended
         self._replays, self._surveyor, self._backlog = replays, replays.surveyor, backlog
@@ -152,7 +160,10 @@ class HelpSearch:
         return bool(self._too_long)
 
     def suggestions(self) -> Pausing[list[Suggestion]]:
-        """What helps, best first; one suggestion without changes if the plugins place the Run as it is."""
+        """Return the suggestions, the best one first.
+
+        If the plugins place the Run as it is, the result is one suggestion without changes.
+        """
         self._nearest = yield from self._nearest_pods()
         nearest = set(self._nearest)
         self._limit = self._free_limit()
@@ -181,7 +192,7 @@ class HelpSearch:
         harmless = [one for one in found if WithoutPlugin not in map(type, one.changes)]
         if any(StartTargets in map(type, one.changes) for one in harmless):
             found = harmless
-        # Of the two ways to make room on a Pod, the later one ends fewer Runs.
+        # Of the two ways to free capacity on a Pod, keep the later one, because it ends fewer Runs.
         distinct = {
             str([c.job if isinstance(c, IdlePod) else c.document() for c in one.changes]): one
             for one in found
@@ -191,7 +202,7 @@ class HelpSearch:
     # Trials
 
     def _try(self, moves: Sequence[_Move]) -> Pausing[Suggestion | None]:
-        """The suggestion that these moves make on the best Pod, if they help on any."""
+        """Return the suggestion that these moves make on the best Pod, or None if they help on none."""
         passing: list[Changes] = []
         names = deque(self._nearest or [""])
         while names or passing:
@@ -208,7 +219,10 @@ class HelpSearch:
         return None
 
     def _changes(self, moves: Sequence[_Move], pod: str) -> tuple[str, Changes]:
-        """The Pod that is to take the Run, and the changes. After `AddPod`, moves concern the new Pod."""
+        """Return the name of the Pod that is to take the Run, and the changes that the moves make for it.
+
+        The moves that follow an `AddPod` apply to the new Pod.
+        """
         changes: list[Change] = []
         for move in moves:
             # The ways to end Runs exclude each other.
@@ -220,7 +234,10 @@ class HelpSearch:
         return pod, tuple(changes)
 
     def _passes(self, changes: Changes, name: str, holds: tuple[Hold, ...] = ()) -> Pausing[bool]:
-        """Whether the Run would pass by itself. Holds count only if given: a change may end them."""
+        """Return whether the Run passes on one of `_takers` after the changes, ignoring other waiting Runs.
+
+        Only the given holds count, because a change may end the present ones. This uses up one trial.
+        """
         self._trials += 1
         yield
         situation = replace(self._situation, holds=holds).after(*changes)
@@ -239,13 +256,20 @@ class HelpSearch:
         return False
 
     def _takers(self, changed: Situation, name: str) -> list[RuntimePod]:
-        """The Pods that may take the Run after a change; once no target is left, affinity allows any."""
+        """Return the Pods that may take the Run after a change to the Pod `name`.
+
+        Usually this is that Pod alone. If the change affects the Run's affinity targets, all nearest Pods are
+        included, because affinity may allow any Pod once no target is left.
+        """
         other_targets = changed.snapshot.targets is not self._situation.snapshot.targets
         others = self._nearest if other_targets and changed.run.affinity.required else []
         return [changed.snapshot.pods[one] for one in dict.fromkeys([name, *others])]
 
     def _with_largest_requests(self, changes: Changes, pod: str) -> Pausing[Changes]:
-        """Raise each lowered request as far as a Pod still passes, by bisection from the free room."""
+        """Return the changes with each lowered request raised as far as the Run still passes.
+
+        The amount is found by bisection, starting from the free capacity.
+        """
         takers = self._takers(self._situation.after(*changes), pod)
         holds = self._backlog.holds_against(self._run, None, again=True)
         for place, change in enumerate(changes):
@@ -264,8 +288,11 @@ class HelpSearch:
         return changes
 
     def _confirmed(self, changes: Changes, moves: frozenset[_Move]) -> Pausing[Suggestion | None]:
-        """Confirm the changes with a replay: other Runs may take the room, or a plugin may fail."""
-        # The same long queue on Pod after Pod would leave no plans for other kinds of help.
+        """Return the suggestion if a replay confirms the changes, and otherwise None.
+
+        In the replay, other Runs may take the capacity, a plugin may fail, or the queue may be too long.
+        """
+        # Replaying the same long queue for Pod after Pod would leave no budget for other suggestions.
         short = any(known <= moves for known in self._too_long if known)
         replays = replace(self._replays, plans_left=0) if short else self._replays
         try:
@@ -280,7 +307,12 @@ class HelpSearch:
         return None
 
     def _replayed(self, changes: Changes, replays: Replays) -> Pausing[Suggestion | None]:
-        """Make the changes. While other Runs take the room, go on starting Pods, and then ending Runs."""
+        """Apply the changes and replay the queue. Return the suggestion, or None if it does not help.
+
+        While other Runs take the capacity first, this starts more Pods or ends more Runs, if the changes are
+        of those kinds. The suggestion says how many were needed. The result is also None if the changes were
+        to end Runs but no Run had to end.
+        """
         kinds, again = set(map(type, changes)), any(isinstance(one, RunChange) for one in changes)
         situation, backlog, first = (
             (yield from self._deleted(replays)) if again else (self._situation, self._backlog, [])
@@ -309,7 +341,10 @@ class HelpSearch:
         return Suggestion(tuple(made), replay.own_pod, tuple(one.run_name for one in replay.placed))
 
     def _deleted(self, replays: Replays) -> Pausing[tuple[Situation, Backlog, list[Allocation]]]:
-        """What follows if the Run is deleted: other Runs may take the room that is held for it."""
+        """Return the situation, the backlog and the newly placed Runs after the Run is deleted.
+
+        Deleting it makes a difference only if it has a hold, because other Runs may then take that capacity.
+        """
         now = self._situation
         if all(one.hold.run.uid != self._run.uid for one in self._backlog.standing.holds):
             return now, self._backlog, []
@@ -320,11 +355,15 @@ class HelpSearch:
     # What is tried
 
     def _nearest_pods(self) -> Pausing[list[str]]:
-        """The Pods to try: one held for the Run, the closest fit among similar rejections, then the next."""
+        """Return the names of the Pods on which to try changes, at most `MOST_PODS`.
+
+        A Pod that is held for the Run comes first. Among Pods that are rejected in the same way, the one that
+        lacks the least is taken, then the second of each such set, and so on.
+        """
         holds = (one.hold for one in self._backlog.standing.holds)
         held = {hold.pod.name for hold in holds if hold.run.uid == self._run.uid}
         lacks = {}
-        for name in self._survey.answers:
+        for name in self._survey.results:
             lacks[name] = self._lacks(self._pods[name])
             yield
         seen: Counter[object] = Counter()
@@ -333,7 +372,7 @@ class HelpSearch:
         sizes = {one: sorted(one.items()) for one in {pod.capacity for pod in self._pods.values()}}
         by_size = sorted(lacks, key=lambda name: sizes[self._pods[name].capacity], reverse=True)
         for name in sorted(by_size, key=lambda name: sum(lacks[name].values())):
-            reasons = [no.reason for no in self._survey.answers[name].values() if isinstance(no, Reject)]
+            reasons = [no.reason for no in self._survey.results[name].values() if isinstance(no, Reject)]
             alike = (self._pods[name].capacity, self._pods[name].unavailable, *reasons, *lacks[name])
             seen[alike] += 1
             ranks[name] = (name not in held, seen[alike], len(reasons))
@@ -341,7 +380,10 @@ class HelpSearch:
         return sorted(ranks, key=ranks.__getitem__)[:MOST_PODS]
 
     def _lacks(self, pod: RuntimePod) -> dict[str, float]:
-        """The share of each requested resource for which a Pod has no room. Requests are whole."""
+        """Return the fraction of each request that a Pod lacks. Resources that fit are left out.
+
+        The capacity is rounded down, because requests are whole numbers.
+        """
         return {
             name: lack / asked
             for name, asked in self._run.request.items()
@@ -385,31 +427,40 @@ class HelpSearch:
             return None
         has = self._pods[like].capacity if like else {"runs": 1}
         more = {name: asked for name, asked in sorted(self._run.request.items()) if asked > has.get(name, 0)}
-        if not like and self._backlog.lines:  # how many Pods it takes depends on their slots: say them
+        if not like and self._backlog.lines:  # the number of Pods depends on their slots, so state these
             more["runs"] = max(self._run.request.get("runs", 1), _USUAL_SLOTS)
         return (ReplacePod if like in self._ended else AddPod)(like or None, more)
 
     def _idle(self, name: str) -> Change | None:
-        """On a Pod without Runs, those may end that take its room first."""
-        held = self._held(name)
-        return IdlePod(tuple(held), name) if held or (name and self._backlog.lines) else None
+        """Return the change that ends all Runs on a Pod, or None if it would have no effect.
+
+        It can have an effect on an idle Pod too, because other waiting Runs may start there first.
+        """
+        active = self._runs_on(name)
+        return IdlePod(tuple(active), name) if active or (name and self._backlog.lines) else None
 
     def _free_limit(self) -> FreeLimit | None:
-        """End the Runs that count against the Run's limit, on all Runtimes."""
+        """Return the change that ends the Runs, on all Runtimes, that count against the Run's limit.
+
+        The result is None if no `admit` read any usage.
+        """
         if not (reads := self._survey.admission.reads):
             return None
         limit, namespace = FreeLimit((), tuple(sorted(reads))), self._run.namespace
         counting = [one for one in self._allocations if one.namespace == namespace and limit.covers(one)]
         return replace(limit, ending=tuple(sorted(counting, key=lambda one: one.run_name)))
 
-    def _held(self, name: str) -> list[Allocation]:
+    def _runs_on(self, name: str) -> list[Allocation]:
         pod = self._pods.get(name)
         return [one for one in self._allocations if pod is not None and one.is_on(pod)]
 
     def _idle_but_for_targets(self, name: str) -> Change | None:
-        """End the Pod's Runs, but keep the smallest target of each required affinity term."""
-        held = self._held(name)
-        held.sort(
+        """Return a change like `_idle` that keeps the smallest target of each required affinity term.
+
+        The result is None if the Pod has no such target, or if no Run could end.
+        """
+        active = self._runs_on(name)
+        active.sort(
             key=lambda one: (
                 sum(one.request.get(r, 0) / n for r, n in self._run.request.items()),
                 one.run_name,
@@ -418,12 +469,12 @@ class HelpSearch:
         keep: list[Allocation] = []
         for term in self._run.affinity.required:
             if not any(one.labels.satisfies(term.selector) for one in keep):
-                keep += [one for one in held if one.labels.satisfies(term.selector)][:1]
-        ending = tuple(one for one in self._held(name) if not any(one is kept for kept in keep))
+                keep += [one for one in active if one.labels.satisfies(term.selector)][:1]
+        ending = tuple(one for one in self._runs_on(name) if not any(one is kept for kept in keep))
         return IdlePod(ending, name, tuple(keep)) if keep and (ending or self._backlog.lines) else None
 
     def _start_targets(self) -> Callable[[str], Change | None]:
-        """Start a Run for each required term that no Pod of the Runtime meets."""
+        """Return a move's function that starts a Run for each required affinity term that no Pod meets."""
         selectors = dict.fromkeys(term.selector for term in self._run.affinity.required)
         missing = {one: labels_for(one) for one in selectors if self._is_unmet(one)}
         labels, texts = tuple(missing.values()), tuple(map(selector_text, missing))
@@ -442,7 +493,11 @@ class HelpSearch:
         return RepairPod(name, why.value) if why and why is not Unavailability.TERMINATING else None
 
     def _bind(self, name: str) -> Change | None:
-        """Bind the Run's workspace to this Pod, unless it is already bound: its data cannot move."""
+        """Return the change that binds the Run's workspace to this Pod.
+
+        The result is None if the Run has no workspace, if workspaces may not be read, or if the workspace is
+        bound to a Pod of the Runtime already, because its data cannot move.
+        """
         if self._run.workspace is None or self._situation.snapshot.workspaces_forbidden:
             return None
         known = self._situation.snapshot.workspaces.get(self._run.workspace)
@@ -450,13 +505,13 @@ class HelpSearch:
         return None if bound else BindWorkspace(self._run.workspace, name)
 
     def _wait(self, name: str) -> Change | None:
-        answers = self._survey.answers.get(name, {}).values()
-        times = [no.retry_at for no in answers if isinstance(no, Reject) and no.retry_at]
+        results = self._survey.results.get(name, {}).values()
+        times = [no.retry_at for no in results if isinstance(no, Reject) and no.retry_at]
         return WaitUntil(max(times)) if times else None
 
 
 def _end_runs(replay: Replay, idle: EndRuns) -> Pausing[int]:
-    """End Runs one by one until the Run is placed. Returns how many were not in `ending`."""
+    """End Runs one by one until the Run is placed or none is left. Return how many were not in `ending`."""
     ending, looked_at, ended = deque(idle.ending), 0, 0
     while replay.own_pod is None:
         ending.extend(filter(idle.covers, replay.placed[looked_at:]))
@@ -468,9 +523,10 @@ def _end_runs(replay: Replay, idle: EndRuns) -> Pausing[int]:
 
 
 def _outdoes(known: Suggestion, moves: Sequence[_Move]) -> bool:
-    """Whether a known suggestion makes these moves needless: the same people can help with fewer changes.
+    """Return whether a known suggestion makes these moves needless.
 
-    Disabling a plugin affects all Runs, so any smaller suggestion beats it, and it never beats another.
+    It does if it has fewer changes and needs no other `Job`. Disabling a plugin affects all Runs, so any
+    smaller suggestion beats that, and it never beats moves that disable none.
     """
     if len(known.changes) >= len(moves):
         return False
@@ -481,6 +537,10 @@ def _outdoes(known: Suggestion, moves: Sequence[_Move]) -> bool:
 
 
 def _given_up(changes: Changes) -> float:
-    """How much the changes ask for: the shares by which requests shrink, and resources to add to a Pod."""
+    """Return how much the changes ask for, where less is better.
+
+    This is the sum of the fractions by which requests shrink, plus 1 for each resource that a new Pod needs
+    more of.
+    """
     less = [1 - one.amount / one.before for one in changes if isinstance(one, SetRequest) and one.before]
     return sum(less) + sum(len(one.capacity) for one in changes if isinstance(one, AddPod))

@@ -1,8 +1,7 @@
-"""A survey: every filter on every Pod, and the scores of the Pods that pass.
+"""A survey: the result of every filter on every Pod, and the scores of the Pods that pass.
 
-A plan, in contrast, stops filtering a Pod at its first rejection.
-
-A survey pauses after each Pod, so that its driver can place Runs in between. It shares no cache with plans.
+A plan, in contrast, stops filtering a Pod at its first rejection. A survey pauses after each Pod, so that its
+driver can place Runs in between. It shares no cache with plans.
 """
 
 from __future__ import annotations
@@ -39,7 +38,7 @@ from kruntimes_core.framework.runtime.waiting_message import (
 from kruntimes_core.framework.runtime.watch_reads import NO_WATCHES, WatchedArgument, WatchReads
 from kruntimes_core.model.pod import RuntimePod, shortage
 
-FilterAnswer = Reject | PluginError | None
+FilterResult = Reject | PluginError | None
 
 
 @dataclass(slots=True)
@@ -49,35 +48,38 @@ class Survey:
     filters: tuple[ActivePlugin, ...] = ()
     """All filters in order, also those that were not called."""
     steps: tuple[ActivePlugin, ...] = ()
-    """The filters, after the plugins with `admit` and before the one that holds room."""
+    """The plugins that can reject a Pod, in order: those with `admit`, `filter`, and then `postfilter`."""
     admission: AdmissionResult = field(default_factory=AdmissionResult)
     without: frozenset[str] = frozenset()
-    answers: dict[str, dict[str, FilterAnswer]] = field(default_factory=dict)
-    """By Pod, and by filter in order."""
+    results: dict[str, dict[str, FilterResult]] = field(default_factory=dict)
+    """The result of each step on each Pod, by the Pod's name and then the plugin's, in order."""
     rejected: dict[str, PodRejection] = field(default_factory=dict)
-    """The rejection that counts for each Pod: of the first filter, else of a `reserve` or of the host."""
+    """The rejection that counts for each Pod that does not pass.
+
+    It is that of the first step, else a recorded one, else that of the scheduler's own capacity check.
+    """
     scoring: Profile = field(default_factory=Profile)
     scores: Mapping[str, PodScores] = field(default_factory=dict)
     invalid: InvalidRunResult | None = None
     watch_reads: WatchReads = field(default_factory=WatchReads)
-    """What was read of watches: by `prefilter` and `admit`, and by a filter for the Pods that it rejects."""
+    """The watched objects that `prefilter` and `admit` read, and that a filter read to reject a Pod."""
 
     @property
     def best(self) -> str | None:
-        """The Pod that a plan chooses."""
+        """The name of the Pod that a plan would choose, or None if no Pod passes."""
         return best_pod(self.scores)
 
     def complete_from(self, made: Decision) -> None:
-        """Add what stateful plugins answered in a decision: the Pods that they let pass, and the scores."""
+        """Add from a recorded decision the Pods that stateful filters accepted, and the scores."""
         stateful = [(place, plugin.name) for place, plugin in enumerate(self.filters) if plugin.stateful]
         for pod, no in (made.verdicts or {}).items() if stateful else ():
-            if pod in self.answers:
-                self.answers[pod].update({name: None for place, name in stateful if not no or place < no[0]})
+            if pod in self.results:
+                self.results[pod].update({name: None for place, name in stateful if not no or place < no[0]})
         if made.scores is not None and made.profile is not None:
             self.scoring, self.scores = made.profile, made.scores
 
     def waiting_message(self, runtime: str) -> WaitingMessage | None:
-        """Why the Run waits; None if a Pod passes all filters."""
+        """Return why the Run waits, or None if it is admitted and some Pod passes all steps."""
         if self.admission.rejection is not None:
             by, no = self.admission.rejection
             return WaitingMessage(
@@ -85,8 +87,8 @@ class Survey:
             )
         places = {plugin.name: place for place, plugin in enumerate(self.filters)}
         kinds, holding = [], None
-        for answers in self.answers.values():
-            plugin, reject = _first_no(answers.items())
+        for results in self.results.values():
+            plugin, reject = _first_no(results.items())
             if not isinstance(reject, Reject):
                 return None
             if reject.reason == ROOM_HELD and plugin == self.steps[-1].name:
@@ -96,19 +98,19 @@ class Survey:
         return holding or choose_waiting_message(self.filters, kinds, runtime)
 
     def funnel(self) -> Iterator[dict[str, Any]]:
-        """For each filter, how many Pods pass it alone, and how many pass it and all before it.
+        """Yield for each step how many Pods pass it alone, and how many pass it and all steps before it.
 
         `PluginError` counts the Pods for which a filter raises, even if an earlier filter would have
         rejected them first in a real cycle.
         """
-        left = set(self.answers)
+        left = set(self.results)
         for plugin in self.steps:
-            noes = {pod: no for pod, said in self.answers.items() if (no := said.get(plugin.name))}
+            noes = {pod: no for pod, said in self.results.items() if (no := said.get(plugin.name))}
             left -= noes.keys()
             reasons = Counter(no.reason if isinstance(no, Reject) else "PluginError" for no in noes.values())
             yield {
                 "plugin": plugin.name,
-                "alone": None if plugin.name in self.without else len(self.answers) - len(noes),
+                "alone": None if plugin.name in self.without else len(self.results) - len(noes),
                 "after": len(left),
                 "reasons": dict(reasons.most_common()),
             }
@@ -118,7 +120,7 @@ class Surveyor:
     """Asks the plugins of one profile about situations. It never calls `reserve` or `queue_key`."""
 
     def __init__(self, profile: Profile) -> None:
-        """profile: with the instances of the thread that runs the surveys."""
+        """profile: the profile with the plugin instances of the thread that runs the surveys."""
         self.profile = profile
         self._prefilters: dict[frozenset[str], PreFilters] = {}
         self._admissions: dict[frozenset[str], Admission] = {}
@@ -137,9 +139,12 @@ class Surveyor:
     def survey(
         self, situation: Situation, recorded: Mapping[str, PodRejection] = NONE_TURNED_DOWN
     ) -> Pausing[Survey]:
-        """Ask every filter about every Pod. Raises `PluginError` where a plan would fail.
+        """Call every filter on every Pod, and score the Pods that pass.
 
-        recorded: by Pod, rejections of the last cycle that a survey cannot reproduce.
+        Raises `PluginError` where a plan would fail. If a `prefilter` finds the Run invalid, the survey has
+        nothing but `invalid`.
+
+        recorded: for each Pod, a rejection from the last cycle that a survey cannot reproduce.
         """
         state = self.prefilter(situation)
         if isinstance(state, InvalidRunResult):
@@ -150,27 +155,28 @@ class Surveyor:
         admitted = dict(self._admitted(situation, admission))
         for name in sorted(situation.snapshot.pods):
             pod, kept = situation.snapshot.pods[name], recorded.get(name)
-            found.answers[name] = answers = admitted.copy()
+            found.results[name] = results = admitted.copy()
             reads = WatchReads()
             for plugin, no in chain(
-                self._answers(situation, state, pod, kept, reads), self._held(situation, pod, kept)
+                self._filter_results(situation, state, pod, kept, reads),
+                self._hold_results(situation, pod, kept),
             ):
-                answers[plugin] = answers.get(plugin) or no
-            plugin, no = _first_no(answers.items())
+                results[plugin] = results.get(plugin) or no
+            plugin, no = _first_no(results.items())
             if isinstance(no, PluginError):
                 raise no
             found.watch_reads.update({read: value for read, value in reads.items() if read[0] == plugin})
-            if rejection := (PodRejection(plugin, no) if no else kept or _no_room(situation, pod)):
+            if rejection := (PodRejection(plugin, no) if no else kept or _capacity_rejection(situation, pod)):
                 found.rejected[name] = rejection
             yield
         scorer = self._scorer(situation)
         found.scoring = scorer.profile
-        if len(found.rejected) < len(found.answers):
+        if len(found.rejected) < len(found.results):
             _, found.scores = scorer.explain(situation.run, situation.snapshot, found.rejected.keys())
         return found
 
     def runner(self, without: frozenset[str]) -> Runner:
-        """Makes plans without these plugins, with a result cache of its own."""
+        """Return a runner that makes plans without these plugins. It has a result cache of its own."""
         if without not in self._runners:
             self._runners[without] = Runner(
                 self._only(
@@ -180,7 +186,9 @@ class Surveyor:
         return self._runners[without]
 
     def prefilter(self, situation: Situation) -> PreFilterState | InvalidRunResult:
-        """The states of the plugins. Raises `PluginError`."""
+        """Call `prefilter`, and return the plugins' states or why the Run is invalid. May raise
+        `PluginError`.
+        """
         if situation.without not in self._prefilters:
             self._prefilters[situation.without] = PreFilters(
                 self._only(situation.without, "admit", "filter", "reserve")
@@ -188,20 +196,20 @@ class Surveyor:
         return self._prefilters[situation.without].run(situation.run, situation.snapshot)
 
     def admission(self, situation: Situation, state: PreFilterState) -> AdmissionResult:
-        """What `admit` says. Raises `PluginError`."""
+        """Call the `admit` hooks, and return their result. May raise `PluginError`."""
         if situation.without not in self._admissions:
             self._admissions[situation.without] = Admission(self._only(situation.without, "admit"))
         return self._admissions[situation.without].run(state, situation.snapshot)
 
     def passes(self, situation: Situation, state: PreFilterState, pod: RuntimePod) -> bool:
-        """Whether one Pod has room, is not held against the Run, and passes all filters."""
-        noes = chain(self._held(situation, pod), self._answers(situation, state, pod))
+        """Return whether the Run fits on a Pod, no hold keeps it off, and all filters accept it."""
+        noes = chain(self._hold_results(situation, pod), self._filter_results(situation, state, pod))
         return pod.fits(situation.run.request) and not any(no for _, no in noes)
 
     def _admitted(
         self, situation: Situation, admission: AdmissionResult
-    ) -> Iterator[tuple[str, FilterAnswer]]:
-        """The answers of `admit` up to the first rejection; they hold for all Pods."""
+    ) -> Iterator[tuple[str, FilterResult]]:
+        """Yield each plugin's result of `admit`, up to the first rejection. These apply to all Pods."""
         for plugin in self._admitting:
             if admission.rejection is not None and admission.rejection[0].name == plugin.name:
                 yield plugin.name, admission.rejection[1]
@@ -209,9 +217,9 @@ class Surveyor:
             if plugin.name not in situation.without:
                 yield plugin.name, None
 
-    def _held(
+    def _hold_results(
         self, situation: Situation, pod: RuntimePod, kept: PodRejection | None = None
-    ) -> Iterator[tuple[str, FilterAnswer]]:
+    ) -> Iterator[tuple[str, FilterResult]]:
         for plugin in self._holding:
             if kept is not None and (kept.plugin, kept.reject.reason) == (plugin.name, ROOM_HELD):
                 yield plugin.name, kept.reject
@@ -219,20 +227,20 @@ class Surveyor:
                 hold = situation.barring(pod)
                 yield plugin.name, held_rejection(hold) if hold else None
 
-    def _answers(
+    def _filter_results(
         self,
         situation: Situation,
         state: PreFilterState,
         pod: RuntimePod,
         kept: PodRejection | None = None,
         reads: WatchReads | None = None,
-    ) -> Iterator[tuple[str, FilterAnswer]]:
+    ) -> Iterator[tuple[str, FilterResult]]:
         for place, plugin, call in self._filters:
             if plugin.name in situation.without:
                 if kept is not None and kept.plugin == plugin.name:
                     yield plugin.name, kept.reject
                 continue
-            answer: FilterAnswer
+            result: FilterResult
             watched = (
                 WatchedArgument(plugin, situation.snapshot.watched, reads).value
                 if plugin.watches
@@ -240,10 +248,10 @@ class Surveyor:
             )
             try:
                 given = call(pod, state.states[place], situation.run, situation.snapshot, watched)
-                answer = plugin_calls.check_rejection(plugin, given)
+                result = plugin_calls.check_rejection(plugin, given)
             except BaseException as error:  # noqa: BLE001 - a filter may rely on those before it
-                answer = in_time(plugin_calls.plugin_error(plugin, "filter", error))
-            yield plugin.name, answer
+                result = in_time(plugin_calls.plugin_error(plugin, "filter", error))
+            yield plugin.name, result
 
     def _scorer(self, situation: Situation) -> Runner:
         if situation.without not in self._scorers:
@@ -252,7 +260,10 @@ class Surveyor:
         return self._scorers[situation.without]
 
     def _only(self, without: frozenset[str], *hooks: str) -> Profile:
-        """The profile with `prefilter` and these hooks alone. Plugins keep their places."""
+        """Return the profile reduced to `prefilter` and these hooks.
+
+        The plugins in `without` lose all their hooks, but stay in the profile so that no index changes.
+        """
 
         def reduced(plugin: ActivePlugin) -> ActivePlugin:
             wanted = () if plugin.name in without else ("prefilter", *hooks)
@@ -264,12 +275,15 @@ class Surveyor:
 
 
 def stateful_plugins(profile: Profile) -> list[str]:
-    """The plugins that no answer calls, because a call could change their state."""
+    """Return the names of the plugins that an answer does not call, because that could change their state."""
     return [one.name for one in profile.plugins if one.stateful and one.hooks.keys() - {"queue_key"}]
 
 
-def holding_back_unasked(profile: Profile, stateful: Iterable[str]) -> set[str]:
-    """The stateful plugins that do not judge capacity, so that a new or freed Pod may not satisfy them."""
+def unasked_blockers(profile: Profile, stateful: Iterable[str]) -> set[str]:
+    """Return those of the stateful plugins that do not check capacity.
+
+    A new or freed Pod may not satisfy such a plugin, so the Runs that it rejects are assumed to keep waiting.
+    """
     return set(stateful) - {one.name for one in profile.plugins if CAPACITY in one.provides}
 
 
@@ -280,14 +294,14 @@ def in_time(error: PluginError) -> PluginError:
     return error
 
 
-def _first_no(answers: Iterable[tuple[str, FilterAnswer]]) -> tuple[str, FilterAnswer]:
-    for plugin, no in answers:
+def _first_no(results: Iterable[tuple[str, FilterResult]]) -> tuple[str, FilterResult]:
+    for plugin, no in results:
         if no is not None:
             return plugin, no
     return "", None
 
 
-def _no_room(situation: Situation, pod: RuntimePod) -> PodRejection | None:
-    """The host's own check, which counts where no filter knows capacity."""
+def _capacity_rejection(situation: Situation, pod: RuntimePod) -> PodRejection | None:
+    """Return the rejection by the scheduler's own capacity check, or None if the Run fits on the Pod."""
     lack = shortage(pod, situation.run.request)
     return PodRejection(None, Reject(INSUFFICIENT_CAPACITY, lack)) if lack else None

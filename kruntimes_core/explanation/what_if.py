@@ -1,4 +1,4 @@
-"""What if: the changes that a user writes after `--if`, `--without` and `--add-pod`, read and checked."""
+"""Parses and checks the changes that a user writes after `--if`, `--without` and `--add-pod`."""
 
 from __future__ import annotations
 
@@ -37,11 +37,11 @@ class WhatIf:
 
     @property
     def changes(self) -> tuple[Change, ...]:
-        """All of them; none for a question about things as they are."""
+        """All the changes, in the order in which they are applied."""
         return (*self.of_run, *map(WithoutPlugin, self.without), *self.pods)
 
     def check(self, profiles: Collection[Profile], pods: Collection[str]) -> None:
-        """Raises `InputError` for an unknown plugin or Pod, or if no capacity filter would be left."""
+        """Raise `InputError` for an unknown plugin or Pod, or if no capacity filter would be left."""
         active = {plugin.name for profile in profiles for plugin in profile.plugins}
         for name in self.without:
             check_known(name, active, "--without: there is no active plugin")
@@ -55,7 +55,7 @@ class WhatIf:
 
 
 def check_known(name: str, known: Collection[str], problem: str) -> None:
-    """Raises `InputError` with `problem`, the name and a hint, unless the name is known."""
+    """Raise `InputError` with `problem`, the name and a hint, unless the name is in `known`."""
     if name not in known:
         raise InputError(f"{problem} {quoted(name)}{object_hint(name, known)}")
 

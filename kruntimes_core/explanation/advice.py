@@ -1,0 +1,253 @@
+"""Turns the cause and the suggestions of an answer document into instructions, with commands to copy."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Sequence
+from typing import Any, NamedTuple
+
+from kruntimes_core.engine.decisions import WRITE_FAILED, Outcome, Tier
+from kruntimes_core.engine.watches import FORBIDDEN, NOT_LISTED, NOT_SERVED
+from kruntimes_core.explanation.answer_reading import (
+    UNAVAILABLE_WORDS,
+    WAITS,
+    Document,
+    age_seconds,
+    amounts_text,
+    lacks_capacity,
+    time_until,
+    waiting_helps,
+    waiting_suggestion,
+)
+from kruntimes_core.explanation.changes import Job
+from kruntimes_core.explanation.question import QUEUED, BasisSource
+from kruntimes_core.model.messages import counted
+from kruntimes_core.model.metadata import UNSCHEDULABLE
+from kruntimes_core.model.run import Phase
+from kruntimes_core.model.watch import RBAC_COMMAND
+
+_LONG_WAIT_SECONDS = 60
+"""From this wait on, other ways are offered besides waiting."""
+_MOST_ACTIONS = 3
+_JOBS = {
+    Job.WAIT: "wait",
+    Job.TARGET: "start a Run",
+    Job.RUN: "edit the Run",
+    Job.FLEET: "add Pods",
+    Job.OPERATOR: "ask an operator",
+}
+
+
+class Facts(NamedTuple):
+    """What the sentences need to know besides the document."""
+
+    replicas: int
+    """How many Pods the Runtime has, without those that have ended or are being deleted."""
+    similar_runtime: str | None = None
+    """If the Run's Runtime has no Pods, a Runtime whose name the user may have meant."""
+    watched: str | None = None
+    """The result of `watched_cause` for the plugin that rejects the Run."""
+    limits_usage: bool = False
+    """Whether that plugin admits Runs by what they use. Other rules of `admit` are no limit to raise."""
+
+
+class _Action(NamedTuple):
+    text: str
+    """An instruction in lower case, without a full stop."""
+    command: str | None = None
+
+
+def advice(answer: Document, facts: Facts) -> list[dict[str, Any]]:
+    """Return what to do, the best action first. Each has a `text`, and a `command` or None."""
+    actions = []
+    for place, (text, command) in enumerate(list(dict.fromkeys(_actions(answer, facts)))[:_MOST_ACTIONS]):
+        start = f"Or {text}" if place else text[0].upper() + text[1:]
+        actions.append({"text": start + (":" if command else "."), "command": command})
+    return actions
+
+
+def action_label(answer: Document, suggestion: Document) -> str | None:
+    """Return a few words for what a suggestion asks of people, or None if it is not sensible advice.
+
+    It is not sensible to drop a request of a Run that only waits for its turn. The Run would then fit, but it
+    needs what it requests.
+    """
+    if waiting_helps(answer) and any(map(_drops_request, suggestion["changes"])):
+        return None
+    return ", ".join(_JOBS[job] for job in suggestion["jobs"])
+
+
+def _actions(answer: Document, facts: Facts) -> Iterator[_Action]:
+    """Yield the actions for the Run's kind of cause, the best one first. There may be duplicates."""
+    if answer["tier"] == Tier.ERROR:
+        yield from _for_error(answer)
+    elif answer["outcome"] == Outcome.FAILED and answer["reason"] != Phase.FAILED:
+        yield _Action("correct that, and create the Run again")
+    elif answer["outcome"] not in WAITS:
+        live = answer["basis"]["source"] == BasisSource.LIVE and not answer["whatIf"]
+        if live and answer["pod"] and answer["phase"] == Phase.PENDING:
+            yield _Action("if it stays Pending, check that a scheduler is running")
+    elif answer["limit"] and facts.limits_usage:
+        yield from _for_limit(answer, facts)
+    elif not answer["pods"]:
+        yield from _for_no_pods(answer, facts)
+    elif waiting_helps(answer):
+        yield from _for_waiting(answer, facts)
+    else:
+        yield from _for_blocked(answer, facts)
+
+
+def _for_error(answer: Document) -> Iterator[_Action]:
+    reason, plugin = answer["reason"], answer["plugin"]
+    if answer["error"]:
+        yield _Action(f"ask an operator to correct or upgrade the plugin {plugin}")
+    elif reason == WRITE_FAILED.reason:
+        yield _Action("ask an operator to let the API server accept the scheduler's writes of runs/status")
+    elif reason == FORBIDDEN and answer["basis"]["source"] == BasisSource.LIVE:
+        yield _Action("ask the scheduler instead, or get that permission")
+    elif reason == FORBIDDEN:
+        yield _Action("ask an operator to grant the scheduler the rules that this prints", RBAC_COMMAND)
+    elif reason == NOT_SERVED:
+        yield _Action("ask an operator to install the resource, or to correct the plugin's watch")
+    elif reason == NOT_LISTED:
+        yield _Action("wait a moment, and read the scheduler's log if this lasts")
+    if reason != NOT_LISTED and answer["help"]["suggestions"]:
+        yield _Action(f"have the plugin {plugin} disabled, which affects all Runs")
+
+
+def _for_limit(answer: Document, facts: Facts) -> Iterator[_Action]:
+    limit, never = answer["limit"], answer["tier"] == Tier.NEVER
+    whose = f"the tenant {limit['tenant']}" if limit["tenant"] else "its tenant"
+    if not never:
+        yield _Action(f"wait until other Runs of {whose} end; more Pods do not lift the limit")
+    yield _Action(f"ask an operator to raise the limit of {whose} in the plugin {limit['plugin']}")
+    if never:
+        smaller = (one for one in _mild(answer) if one["jobs"] == [Job.RUN])
+        yield from (_carry_out(answer, one["changes"], facts) for one in smaller)
+
+
+def _for_no_pods(answer: Document, facts: Facts) -> Iterator[_Action]:
+    if similar := facts.similar_runtime:
+        yield _Action(f"if you meant the Runtime {similar}, create the Run again with that name")
+    else:
+        yield _Action(
+            "check the name, and that the Runtime exists", _describe(answer, "runtime", answer["runtime"])
+        )
+    yield _Action(f"start a Pod of Runtime {answer['runtime']}", _scale(answer, 1))
+
+
+def _for_waiting(answer: Document, facts: Facts) -> Iterator[_Action]:
+    """Yield the advice to wait, and other ways as well if the wait is long."""
+    wait, found = waiting_suggestion(answer), answer["help"]
+    if answer["reason"] == QUEUED:
+        yield _Action("wait until the scheduler gets to it")
+    elif answer["plugin"] in found["leftOut"]:
+        yield _Action(f"wait for the plugin {answer['plugin']}, which decides by its own state")
+    elif wait and not lacks_capacity(answer):
+        yield _carry_out(answer, wait["changes"], facts)
+    else:
+        yield _Action("wait, because your Run starts by itself when enough Runs have ended")
+    expected = answer["expectedStartSeconds"]
+    long = (age_seconds(answer) if expected is None else expected) >= _LONG_WAIT_SECONDS
+    if not long and not (expected is None and found["queueTooLong"]):
+        return
+    others = [one for one in _mild(answer) if Job.WAIT not in one["jobs"]]
+    others = [one for one in others if all(change["kind"] != "SetRequest" for change in one["changes"])]
+    yield from (_carry_out(answer, one["changes"], facts) for one in others)
+    missing = answer["missingPods"]
+    counted_already = any(Job.FLEET in one["jobs"] for one in others)
+    if found["queueTooLong"] and not counted_already and missing and missing["pods"]:
+        effect = f"which would start {counted(missing['runs'], 'waiting Run')}"
+        yield _more_pods(answer, facts, missing["pods"], effect)
+
+
+def _for_blocked(answer: Document, facts: Facts) -> Iterator[_Action]:
+    """Yield the actions for a Run that does not start unless somebody changes something."""
+    suggestions, mild = answer["help"]["suggestions"], _mild(answer)
+    if not mild and answer["help"]["queueTooLong"]:
+        yield _Action("remove that cause; the queue is too long to work out what else the Run needs")
+    elif not mild and answer["funnel"]:
+        yield _Action(f"change the Run or the cluster to meet the rule of the plugin {answer['plugin']}")
+    # Each kind of change is offered once, so that there is only one size to scale to.
+    seen: set[str] = set()
+    for one in mild or suggestions[:1]:
+        changes = [change for change in one["changes"] if change["kind"] != "IdlePod"] or one["changes"]
+        kinds = {change["kind"] for change in changes}
+        if kinds.isdisjoint(seen):
+            yield _carry_out(answer, changes, facts)
+        seen |= kinds
+
+
+def _carry_out(answer: Document, changes: Sequence[Document], facts: Facts) -> _Action:
+    """Return the changes of one suggestion as one instruction, with the first command that any has."""
+    steps = [_step(answer, change, facts) for change in changes if change["job"] != Job.RUN]
+    if edits := " and ".join(change["text"] for change in changes if change["job"] == Job.RUN):
+        steps.insert(0, _Action(f"create the Run again so that {edits}"))
+    command = next((step.command for step in steps if step.command), None)
+    return _Action(", and ".join(step.text for step in steps), command)
+
+
+def _step(answer: Document, change: Document, facts: Facts) -> _Action:
+    pod, runtime = change.get("pod", ""), f"Runtime {answer['runtime']}"
+    action = _Action(f"wait until {change['text']}")
+    match change["kind"]:
+        case "WaitUntil":
+            action = _Action(f"wait {time_until(answer, change['time'])}, until {change['time']}")
+        case "StartTargets":
+            action = _Action(f"make sure that {change['text']}, as its affinity requires")
+        case "AddPod" if change["capacity"]:
+            action = _Action(f"add a Pod with {amounts_text(change['capacity'])} to {runtime}")
+        case "AddPod":
+            action = _more_pods(answer, facts, change["count"], "so that it need not wait")
+        case "ReplacePod":
+            text = f"replace the Pod {change['like']}, which has ended and does not start again"
+            action = _Action(text, _describe(answer, "pod", change["like"]))
+        case "RepairPod":
+            text = f"find out why {pod} is {UNAVAILABLE_WORDS[change['reason']]}"
+            action = _Action(text, _describe(answer, "pod", pod))
+        case "UndrainPod":
+            command = _command(answer, "kubectl", "annotate", "pod", pod, f"{UNSCHEDULABLE}-")
+            action = _Action(f"reopen the drained Pod {pod}, if it is not about to be removed", command)
+        case "BindWorkspace":
+            text = f"make sure that the workspace {change['workspace']} exists and is bound to a Pod"
+            action = _Action(text, _describe(answer, "persistentworkspace", change["workspace"]))
+        case "WithoutPlugin":
+            action = _Action(f"have the plugin {change['plugin']} disabled, which affects all Runs")
+    return action
+
+
+def _more_pods(answer: Document, facts: Facts, needed: int, effect: str) -> _Action:
+    """Return the advice to add the `needed` Pods, but at most to double a Runtime whose queue moves.
+
+    It can take dozens of Pods to start a long queue at once, and they would be idle soon afterwards.
+    """
+    if waiting_helps(answer) and needed > facts.replicas > 0:
+        return _Action("double the number of Pods, to shorten the wait", _scale(answer, 2 * facts.replicas))
+    return _Action(f"add {counted(needed, 'Pod')}, {effect}", _scale(answer, facts.replicas + needed))
+
+
+def _mild(answer: Document) -> list[Document]:
+    """Return the suggestions that neither disable a plugin nor drop a request."""
+    return [
+        one
+        for one in answer["help"]["suggestions"]
+        if not any(change["kind"] == "WithoutPlugin" or _drops_request(change) for change in one["changes"])
+    ]
+
+
+def _drops_request(change: Document) -> bool:
+    return change["kind"] == "SetRequest" and not change["amount"]
+
+
+def _scale(answer: Document, replicas: int) -> str | None:
+    """Return the command that scales the Runtime, or None in a what-if, whose Pods may not be real."""
+    words = ("kruntimes", "scale", answer["runtime"], "--replicas", str(replicas))
+    return None if answer["whatIf"] else _command(answer, *words)
+
+
+def _describe(answer: Document, kind: str, name: str) -> str:
+    return _command(answer, "kubectl", "describe", kind, name)
+
+
+def _command(answer: Document, *words: str) -> str:
+    return shlex.join([*words, "-n", answer["namespace"]])

@@ -1,0 +1,64 @@
+"""Functions that read an answer document, shared by `summary.py` and `advice.py`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Any
+
+from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY, Outcome, Tier
+from kruntimes_core.explanation.changes import Job
+from kruntimes_core.explanation.question import QUEUED
+from kruntimes_core.framework.runtime import ROOM_HELD
+from kruntimes_core.model.pod import Unavailability
+from kruntimes_core.model.quantity import format_amount
+from kruntimes_core.model.times import format_duration
+
+Document = Mapping[str, Any]
+WAITS = (Outcome.WAITING, Outcome.BACKOFF)
+UNAVAILABLE_WORDS = {
+    Unavailability.TERMINATING.value: "being deleted",
+    Unavailability.NOT_RUNNING.value: "not running",
+    Unavailability.NOT_READY.value: "not ready",
+    Unavailability.RUNTIMED_NOT_READY.value: "not ready",
+    Unavailability.HEARTBEAT_STALE.value: "not sending heartbeats",
+}
+
+
+def waiting_helps(answer: Document) -> bool:
+    """Return whether the Run is expected to start although nobody changes anything."""
+    if answer["outcome"] not in WAITS or answer["tier"] in (Tier.NEVER, Tier.ERROR):
+        return False
+    found = answer["help"]
+    if answer["reason"] == QUEUED or answer["plugin"] in found["leftOut"] or waiting_suggestion(answer):
+        return True
+    return bool(found["queueTooLong"] and (lacks_capacity(answer) or answer["limit"]))
+
+
+def waiting_suggestion(answer: Document) -> Document | None:
+    """Return the best suggestion that needs nothing but waiting, or None if there is none."""
+    return next((one for one in answer["help"]["suggestions"] if one["jobs"] == [Job.WAIT]), None)
+
+
+def lacks_capacity(answer: Document) -> bool:
+    """Return whether the Run waits because the Pods are full, or their free capacity is held."""
+    return answer["reason"] in (INSUFFICIENT_CAPACITY, ROOM_HELD)
+
+
+def amounts_text(amounts: Mapping[str, int]) -> str:
+    """Return amounts of resources in the form `cpu=2 and gpu=1`."""
+    return " and ".join(f"{name}={format_amount(amount)}" for name, amount in amounts.items())
+
+
+def age_seconds(answer: Document) -> float:
+    """Return the seconds since the document's `since`, or 0 if it has none."""
+    return _seconds(answer["since"] or answer["now"], answer["now"])
+
+
+def time_until(answer: Document, time: str) -> str:
+    """Return the duration from the document's `now` until `time`, as text. It is never negative."""
+    return format_duration(_seconds(answer["now"], time))
+
+
+def _seconds(start: str, end: str) -> float:
+    return max((datetime.fromisoformat(end) - datetime.fromisoformat(start)).total_seconds(), 0)
