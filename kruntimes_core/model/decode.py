@@ -1,4 +1,4 @@
-"""Decoding: JSON objects of the API become the values of this room, and no JSON makes it raise."""
+"""Decoding: JSON objects of the API become the values of this package. No JSON makes it raise."""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
 """What earlier releases offered to Python code under other names. It works as it did, and warns.
 
-The host uses none of it. Former names of metrics and checks are in `cluster.observability.former_names`.
+The scheduler uses none of it. Former names of metrics and checks are in
+`cluster.observability.former_names`.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ def renamed(former: str, now: str) -> Any:
 
 
 def differing(self: Mapping[Any, int], other: Mapping[Any, int]) -> list[Any]:
-    """Deprecated. The label sets that only one of two `Targets` holds."""
+    """Deprecated. The label sets that only one of two `Targets` has."""
     warn("Targets.differing", "a.keys() ^ b.keys()")
     return [*_only_in(other, self), *_only_in(self, other)]
 

@@ -1,4 +1,4 @@
-"""Immutable mappings, from which the values of this room are built, and interning, which shares equal ones.
+"""Immutable mappings, from which the model's values are built, and interning, which shares equal ones.
 
 A hundred thousand Runs carry a few hundred label sets, requests and affinities. One object for each
 keeps memory small, comparing cheap (`is` comes first) and remembered matches shared. What is shared must
@@ -116,10 +116,10 @@ _intern = _intern_recent if sys.version_info[:2] == (3, 12) else sys.intern
 
 
 class InternedMaps(Generic[V, M]):
-    """Immutable maps, one object for equal contents, held only while a Run or Pod holds it.
+    """Shares one immutable map among equal contents, and keeps it only while a Run or Pod refers to it.
 
     Items stand in the order of their keys, so that iteration does not depend on which of several
-    equal maps was decoded first. The empty map is held for good.
+    equal maps was decoded first. The empty map is always kept.
     """
 
     def __init__(self, build: Callable[[Mapping[str, V]], M]) -> None:

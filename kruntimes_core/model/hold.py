@@ -32,13 +32,14 @@ class Hold:
     moves: int = 0
     """How often it has moved from one Pod to another."""
     expected_duration: timedelta | None = None
-    """The value of the last `Nomination`: how long a Run without a timeout is expected to take at most."""
+    """How long a Run without a timeout is expected to take at most, as the last `Nomination` gave it."""
     renewed: datetime | None = None
     """When `postfilter` last nominated this Pod; None for a candidate."""
     start: datetime | None = field(init=False)
-    """When the Run fits at the latest, by the timeouts of the Pod's Runs; None if they give no such time.
+    """The latest time at which the Run fits, going by the timeouts of the Pod's Runs.
 
-    It is in the past if a Run has outlasted its timeout.
+    It is None if the Run fits already, or if the timeouts give no such time. It is in the past if a Run has
+    outlasted its timeout.
     """
     _expected_start: datetime | None = field(init=False, repr=False, compare=False)
     _usage: Mapping[str, int] = field(init=False, repr=False, compare=False)
@@ -55,24 +56,26 @@ class Hold:
         object.__setattr__(self, "_usage", added(usage, self.run.request))
 
     def allows(self, run: Run, now: datetime) -> bool:
-        """Whether another Run cannot delay the holder: it ends by the start, or fits beside the holder.
+        """Return whether another Run may use the Pod without delaying the Run for which it is held.
 
-        With an `expected_duration`, Runs without a timeout are taken to last that long, except functions.
+        It may if it is expected to end before that Run is expected to start, or if both fit at that time.
+        With an `expected_duration`, a Run without a timeout is assumed to last that long, unless it is a
+        function.
         """
         lasts = run.longest_stay or (None if run.function else self.expected_duration)
         return cannot_delay(self, run.request, lasts, now)
 
     def can_start(self, expected_duration: timedelta | None, now: datetime) -> bool:
-        """Whether the Run fits beside the Runs that are expected to stay on the Pod.
+        """Return whether the Run fits beside those Runs on the Pod that are not expected to end.
 
-        A function without a timeout is always expected to stay. With an `expected_duration`, so is a Run
-        without a timeout that has lasted longer than that, and a Run that is a minute past its timeout.
+        A function without a timeout is never expected to end. With an `expected_duration`, neither is a Run
+        without a timeout that has lasted longer than that, nor a Run that is a minute past its timeout.
         """
         return fits_beside_staying(self.pod, self.run.request, expected_duration, now)
 
 
 def cannot_delay(hold: Hold, request: Mapping[str, int], lasts: timedelta | None, now: datetime) -> bool:
-    """`Hold.allows` for a Run with this request, which is expected to last so long at most."""
+    """Return `Hold.allows` for a Run with this request. lasts: its longest expected duration, if known."""
     start = hold._expected_start
     if lasts is not None and start is not None and lasts <= start - now:
         return True
@@ -86,7 +89,7 @@ def allow_the_same(hold: Hold, other: Hold) -> bool:
 
 
 def stays_from(run: ActiveRun, expected_duration: timedelta | None) -> datetime:
-    """From when on a Run that has not ended is expected to stay."""
+    """Return the time from which a Run that has not ended is assumed to stay for ever."""
     if run.function and run.longest_stay is None:
         return run.started
     if expected_duration is None:

@@ -13,7 +13,7 @@ class InputError(Exception):
     """What a user gave cannot be used. `str()` is one line: what is wrong, where, and what to do.
 
     This is the base of every error that a user can cause and correct: a file that cannot be read, a
-    plugin that cannot be loaded, an unknown name. Each room raises its own subclass; the command
+    plugin that cannot be loaded, an unknown name. Each package raises its own subclass; the command
     catches this class, prints the line and exits with code 2. Any other exception is a defect of
     this program and keeps its traceback.
     """
@@ -26,7 +26,7 @@ class InputError(Exception):
 def quoted(value: object) -> str:
     """A JSON value that a user wrote, as a message shows it: one line, valid Unicode, at most 120 characters.
 
-    Strings are quoted and cut, numbers and words are shown as they are, objects and lists named.
+    Strings are quoted and cut, and numbers and words stay as they are. Objects and lists show their type.
     """
     if isinstance(value, str):
         text = repr(value[:_LONGEST_QUOTE])

@@ -10,7 +10,7 @@ from kruntimes_core.model.frozen import FrozenMap, InternedMaps, interned
 from kruntimes_core.model.selectors import LabelSet
 
 UNSCHEDULABLE = "kruntimes.io/unschedulable"
-"""The annotation that drains a Pod. A plugin keeps Runs away; the host only keeps and shows it."""
+"""The annotation that drains a Pod. A plugin keeps Runs away; the scheduler only stores and shows it."""
 _LONGEST_VERSION = 40
 """In digits, more than any store needs. Parsing a number with thousands of digits would be slow."""
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
@@ -78,7 +78,7 @@ def is_drained(annotations: Mapping[str, str]) -> bool:
 
 
 def kept_annotations(annotations: Mapping[str, str]) -> Mapping[str, str]:
-    """Limit the annotations of a `Run` or `RuntimePod`, so that no user can fill the host's memory.
+    """Limit the annotations of a `Run` or `RuntimePod`, so that no user can fill the scheduler's memory.
 
     kubectl's copy of the whole object is left out. Of the rest, whole entries are kept in the order
     of their keys, as long as all keys and values together take no more than 4 KiB of UTF-8; the
@@ -91,11 +91,11 @@ def kept_annotations(annotations: Mapping[str, str]) -> Mapping[str, str]:
     if characters * _MAX_UTF8 <= _MAX_ANNOTATION_BYTES:
         return annotations
     kept = {}
-    room = _MAX_ANNOTATION_BYTES
+    bytes_left = _MAX_ANNOTATION_BYTES
     drained = is_drained(annotations)
     for key in sorted(annotations, key=lambda key: (not (drained and key == UNSCHEDULABLE), key)):
-        room -= _size(key) + _size(annotations[key])
-        if room < 0:
+        bytes_left -= _size(key) + _size(annotations[key])
+        if bytes_left < 0:
             break
         kept[key] = annotations[key]
     return kept

@@ -1,4 +1,4 @@
-"""Runtime Pods: what they advertise and hold, whether they can take Runs, and their decoding."""
+"""Runtime Pods: what they advertise and use, whether they can take Runs, and their decoding."""
 
 from __future__ import annotations
 
@@ -20,16 +20,19 @@ from kruntimes_core.model.times import END_OF_TIME, after, parse_time
 from kruntimes_core.model.validation import amounts, check_optional_text, check_text, member
 
 RUNTIME_LABEL = "runtime"
-"""The label of a Pod that names its Runtime, and so makes it a Runtime Pod."""
+"""The label of a Pod whose value is its Runtime. It makes the Pod a Runtime Pod."""
 
 
 class Capacity(FrozenMap[str, int | Fraction]):
-    """What a Pod advertises: resource name to an exact positive amount (an int when whole)."""
+    """What a Pod advertises: a mapping from each resource to a positive amount.
+
+    An amount is an `int` if it is whole, and otherwise a `Fraction`.
+    """
 
     __slots__ = ()
 
     def __init__(self, items: Mapping[str, int | Fraction] | None = None) -> None:
-        """Raises: `TypeError`, `ValueError` for a value that is not an exact amount, such as a text or a
+        """Raises: `TypeError`, `ValueError` for a value that is not an exact amount, such as a string or a
         float.
         """
         super().__init__(items)
@@ -48,7 +51,7 @@ class Unavailability(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ActiveRun:
-    """A Run that uses a Pod now, or is assumed on it."""
+    """A Run that uses a Pod now, or for which the scheduler has reserved capacity there."""
 
     request: Request
     started: datetime
@@ -60,13 +63,16 @@ class ActiveRun:
 
     @property
     def latest_end(self) -> datetime:
-        """When its timeout ends it; `datetime.max` without a `longest_stay`."""
+        """The time at which its timeout ends it, or `datetime.max` if it has no `longest_stay`."""
         return END_OF_TIME if self.longest_stay is None else after(self.started, self.longest_stay)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RuntimePod:
-    """One warm Runtime Pod with what it offers and uses. `usage` and `targets` include assumed Runs."""
+    """One warm Runtime Pod, with its capacity and what its Runs use.
+
+    `usage` and `targets` include the assumed Runs, which the scheduler has placed but not yet seen bound.
+    """
 
     namespace: str
     name: str
@@ -81,32 +87,33 @@ class RuntimePod:
     capacity: Capacity = field(default_factory=lambda: Capacity({"runs": 2}))
     """What the Pod advertises; `runs` is 2 unless it advertises another number."""
     usage: FrozenMap[str, int] = field(default_factory=FrozenMap)
-    """What its Runs request, by resource."""
+    """The sum of the requests of its Runs, for each resource."""
     targets: Targets = field(default_factory=Targets)
-    """Its Runs, by label set."""
+    """Its Runs as targets of affinity, counted by their label sets."""
     unavailable: Unavailability | None = None
     """Why the Pod is not available, or None."""
     latest_ends: tuple[tuple[datetime, Request], ...] = ()
-    """When its Runs end at the latest, each with its request, the earliest first.
+    """The latest end and the request of each of its Runs, the earliest end first.
 
-    `datetime.max` for a Run without a `longest_stay`. Empty unless a plugin with `postfilter` is active.
+    The end is `datetime.max` for a Run without a `longest_stay`. The tuple is empty unless a plugin with
+    `postfilter` is active.
     """
     runs: tuple[ActiveRun, ...] = ()
     """Its Runs, in the order of `latest_ends`. Empty unless a plugin with `postfilter` is active."""
 
     def __post_init__(self) -> None:
         """Take plain mappings for all maps. Raises: `TypeError`, `ValueError`."""
-        # The host makes a new value for each change of a Pod, and gives it the right types: this check is
-        # cheap.
-        made_by_host = (
+        # The scheduler makes a new value with the right types for each change of a Pod, so this check must
+        # be cheap.
+        has_right_types = (
             (type(self.namespace), type(self.name), type(self.uid), type(self.runtime)) == _FOUR_TEXTS
             and (self.node is None or type(self.node) is str)
             and (type(self.labels), type(self.annotations), type(self.capacity)) == _MAP_TYPES
-            and (type(self.usage), type(self.targets)) == _HELD_TYPES
+            and (type(self.usage), type(self.targets)) == _USAGE_TYPES
             and (self.unavailable is None or type(self.unavailable) is Unavailability)
             and all(type(amount) is int and amount >= 0 for amount in self.usage.values())
         )
-        if not made_by_host:
+        if not has_right_types:
             self._convert()
 
     def _convert(self) -> None:
@@ -124,7 +131,7 @@ class RuntimePod:
 
     @property
     def available(self) -> bool:
-        """Running, ready, with a fresh heartbeat, and not being deleted."""
+        """Whether the Pod is running and ready, has a fresh heartbeat, and is not being deleted."""
         return self.unavailable is None
 
     @property
@@ -133,11 +140,14 @@ class RuntimePod:
         return is_drained(self.annotations)
 
     def free(self, resource: str) -> int | Fraction:
-        """Capacity minus usage of a resource; 0 where it is not advertised, or overcommitted."""
+        """Return capacity minus usage for a resource, or 0 if it is overcommitted or not advertised."""
         return max(self.capacity.get(resource, 0) - self.usage.get(resource, 0), 0)
 
     def fits(self, request: Request) -> bool:
-        """Whether usage + request <= capacity for every requested resource (exact)."""
+        """Return whether usage + request <= capacity for every requested resource.
+
+        This does not check whether the Pod is available or drained.
+        """
         return shortage(self, request) is None
 
 
@@ -147,7 +157,7 @@ def offers_capacity(pod: RuntimePod) -> bool:
 
 
 def typical_pods(pods: Collection[RuntimePod]) -> list[RuntimePod]:
-    """Those of a Runtime's Pods that tell what its Pods are like. Drained Pods count only if all are."""
+    """Return the Pods that are not drained, or all Pods if all are drained."""
     return [pod for pod in pods if not pod.drained] or list(pods)
 
 
@@ -158,7 +168,7 @@ def undrained(pod: RuntimePod) -> RuntimePod:
 
 
 def nameless_order(pod: RuntimePod) -> tuple[Any, ...]:
-    """A sort key of all that a copy of the Pod keeps, so that no choice of a Pod to copy depends on names."""
+    """Return a sort key of all that a copy of the Pod keeps, which does not include its name."""
     maps = (pod.capacity, pod.labels, pod.annotations)
     return (*(tuple(sorted(one.items())) for one in maps), pod.node or "")
 
@@ -201,10 +211,7 @@ def lacks_capacity(pod: RuntimePod, request: Request) -> bool:
 
 
 def shortage(pod: RuntimePod, request: Request) -> str | None:
-    """A text for the record about the first requested resource for which `pod` has no room, with figures.
-
-    None if the request fits.
-    """
+    """Return a message with figures about the first resource that `pod` lacks; None if the request fits."""
     for resource, amount in request.items():
         used, limit = pod.usage.get(resource, 0), pod.capacity.get(resource)
         if limit is None:
@@ -216,9 +223,9 @@ def shortage(pod: RuntimePod, request: Request) -> str | None:
 
 _FOUR_TEXTS = (str, str, str, str)
 _MAP_TYPES = (LabelSet, FrozenMap, Capacity)
-_HELD_TYPES = (FrozenMap, Targets)
+_USAGE_TYPES = (FrozenMap, Targets)
 _MAPS = tuple(
-    zip(("labels", "annotations", "capacity", "usage", "targets"), (*_MAP_TYPES, *_HELD_TYPES), strict=True)
+    zip(("labels", "annotations", "capacity", "usage", "targets"), (*_MAP_TYPES, *_USAGE_TYPES), strict=True)
 )
 RUNTIMED_READY = "kruntimes.io/RuntimedReady"
 CAPACITY_PREFIX = "kruntimes.io/capacity."

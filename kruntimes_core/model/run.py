@@ -1,8 +1,7 @@
-"""Runs: the value that plugins see, the observation of a Run object that only the host sees, and their
-decoding.
+"""Runs and their decoding. Plugins see a `Run`, and only the scheduler sees a `RunObservation`.
 
-Decoding never raises, whatever the types of the fields are. It does not read source, environment, outputs
-and managed fields, so the host keeps none of them.
+Decoding never raises, whatever the types of the fields are. It does not read source, environment, outputs and
+managed fields, so the scheduler keeps none of them.
 """
 
 from __future__ import annotations
@@ -65,12 +64,15 @@ DISCARDED_AFFINITY = Affinity()
 
 
 class Request(FrozenMap[str, int]):
-    """A complete logical request: resource name to a positive integer. It always contains `runs`."""
+    """What a Run requests: a mapping from each resource to a positive integer.
+
+    The request of a Run from the scheduler always contains `runs`.
+    """
 
     __slots__ = ()
 
     def __init__(self, items: Mapping[str, int] | None = None) -> None:
-        """Raises: `TypeError`, `ValueError` for a value that is not an amount, such as a text."""
+        """Raises: `TypeError`, `ValueError` for a value that is not an amount, such as a string."""
         super().__init__(items)
         self._items = amounts("Request", self._items)
 
@@ -90,7 +92,7 @@ class Run:
     """`spec.runtime`."""
     labels: LabelSet = field(default_factory=LabelSet)
     annotations: FrozenMap[str, str] = field(default_factory=FrozenMap)
-    """At most 4 KiB in all, without `last-applied-configuration`."""
+    """Its annotations, limited to 4 KiB in all, and without `last-applied-configuration`."""
     created: datetime | None = None
     """`metadata.creationTimestamp`, UTC."""
     request: Request = field(default_factory=lambda: Request({"runs": 1}))
@@ -108,7 +110,10 @@ class Run:
 
     @property
     def longest_stay(self) -> timedelta | None:
-        """How long the Run uses a Pod at most: its timeout. None for a Run that may be retried there."""
+        """The longest time for which the Run uses a Pod, which is its timeout.
+
+        It is None if the Run has no timeout, or if it may be retried on the Pod.
+        """
         return None if self.max_attempts > 1 else self.timeout
 
     def __post_init__(self) -> None:
@@ -174,7 +179,7 @@ def run_identity(run: Run) -> Run:
 
 
 class InvalidReason(StrEnum):
-    """The host's own reasons for which a Run ends as Failed (docs/reference/formats.md)."""
+    """The scheduler's own reasons for which a Run ends as Failed (docs/reference/formats.md)."""
 
     OBJECT = "InvalidObject"
     RESOURCES = "InvalidResources"
@@ -199,7 +204,7 @@ class InvalidInput:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunObservation:
-    """One version of a Run object: the Run, and the parts of its status that only the host needs."""
+    """One version of a Run object: the Run, and the parts of its status that only the scheduler needs."""
 
     run: Run
     version: str = ""
@@ -235,7 +240,7 @@ class RunObservation:
 
     @property
     def active(self) -> bool:
-        """Whether the Run holds room: an active phase, or an unknown one with a Pod."""
+        """Whether the Run uses capacity: it has a Pod, and its phase is active or unknown."""
         if self.assigned_pod is None:
             return False
         return self.phase in ACTIVE_PHASES or self.phase is Phase.UNKNOWN
@@ -460,7 +465,7 @@ def _amount(resource: object, value: object) -> int:
 
 
 def _readable(resource: object, value: object) -> int:
-    """What can be read of an amount that is not valid: an active Run must not hold less than that.
+    """What can be read of an amount that is not valid: an active Run must not use less than that.
 
     A fraction is rounded up, what is above 2^63-1 counts as that, all else as 0.
     """

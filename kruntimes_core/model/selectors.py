@@ -44,7 +44,7 @@ ANSWER_BYTES = 16 * MIB
 COMPILED_BYTES = 16 * MIB
 """The memory budget for compiled selectors."""
 # Estimated sizes: a cached match without its selector, and a compiled selector (fixed part, per byte).
-_ANSWER_ENTRY = 128
+_MATCH_ENTRY = 128
 _COMPILED_ENTRY = 256
 _COMPILED_FACTOR = 8
 
@@ -53,47 +53,47 @@ selector_size = bytes.__len__
 
 
 class LabelSet(FrozenMap[str, str]):
-    """The labels of one object. Objects with equal labels share one set, and the results that it caches."""
+    """The labels of one object, as an immutable mapping. Objects with equal labels share one `LabelSet`."""
 
-    __slots__ = ("_answers",)
+    __slots__ = ("_matches",)
 
     def __init__(self, items: Mapping[str, str] | None = None) -> None:
         super().__init__(items)
         check_texts("LabelSet", self._items)
-        self._answers: dict[LabelSelector, bool] = {}
+        self._matches: dict[LabelSelector, bool] = {}
 
     def satisfies(self, selector: LabelSelector) -> bool:
         """Whether `selector` matches these labels; the result is cached for a while."""
-        answer = self._answers.get(selector)
-        if answer is None:
-            answer = selector.matches(self)
-            _ANSWERS.remember(self._answers, selector, answer)
-        return answer
+        matched = self._matches.get(selector)
+        if matched is None:
+            matched = selector.matches(self)
+            _MATCHES.remember(self._matches, selector, matched)
+        return matched
 
 
-class _RememberedAnswers:
-    """The answers of all label sets, which share one budget: when it is spent, all of them are forgotten."""
+class _CachedMatches:
+    """The cached matches of all label sets. They share one budget, and are all cleared when it is spent."""
 
     def __init__(self) -> None:
         self._tables: dict[int, dict[LabelSelector, bool]] = {}
         """Those that are not empty, by identity."""
         self._size = 0
 
-    def remember(self, answers: dict[LabelSelector, bool], selector: LabelSelector, answer: bool) -> None:
-        """Add an answer to those of a label set, unless the selector is large."""
+    def remember(self, matches: dict[LabelSelector, bool], selector: LabelSelector, matched: bool) -> None:
+        """Add a result to the cache of one label set, unless the selector is large."""
         if selector_size(selector) > LARGE:
             return
         # In this order, because another thread may forget all of them meanwhile.
-        answers[selector] = answer
-        self._tables[id(answers)] = answers
-        self._size += selector_size(selector) + _ANSWER_ENTRY
+        matches[selector] = matched
+        self._tables[id(matches)] = matches
+        self._size += selector_size(selector) + _MATCH_ENTRY
         if self._size > ANSWER_BYTES:
             tables, self._tables, self._size = self._tables, {}, 0
             for table in list(tables.values()):
                 table.clear()
 
 
-_ANSWERS = _RememberedAnswers()
+_MATCHES = _CachedMatches()
 
 
 class Operator(StrEnum):
@@ -172,9 +172,10 @@ class LabelSelector(bytes):
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """A selector as `kubectl -l` takes it, without `<` and `>`: `app=web,tier in (a,b),!old`.
+        """Parse a selector as `kubectl -l` takes it, such as `app=web,tier in (a,b),!old`.
 
-        An empty text matches all labels. Raises `ValueError` with what to correct.
+        The operators `<` and `>` are not supported. An empty string matches all labels. Raises `ValueError`
+        with a message that says what to correct.
         """
         if "<" in text or ">" in text:
             raise ValueError("a selector cannot compare numbers: list the values, as in 'size in (2,3)'")
@@ -194,7 +195,7 @@ class LabelSelector(bytes):
 
     @property
     def requirements(self) -> frozenset[Requirement]:
-        """All that labels must meet."""
+        """The requirements, all of which the labels must meet."""
         return frozenset(
             Requirement(
                 _decoded(key),
@@ -280,7 +281,7 @@ class AffinityTerm:
 
 @dataclass(frozen=True, slots=True)
 class WeightedTerm:
-    """A preferred term and its weight, 1..100."""
+    """A preferred term and its weight, which is from 1 to 100."""
 
     weight: int
     term: AffinityTerm
@@ -293,7 +294,10 @@ class WeightedTerm:
 
 @dataclass(frozen=True, slots=True, weakref_slot=True)
 class Affinity:
-    """`spec.affinity` of a Run, compiled: required terms filter, preferred terms score. Empty when absent."""
+    """The `spec.affinity` of a Run. Required terms filter Pods, and preferred terms score them.
+
+    All four tuples are empty if the Run has no affinity.
+    """
 
     required: tuple[AffinityTerm, ...] = ()
     required_anti: tuple[AffinityTerm, ...] = ()

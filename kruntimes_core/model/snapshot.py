@@ -21,11 +21,11 @@ D = TypeVar("D")
 
 
 class Pods(Mapping[str, RuntimePod]):
-    """The Pods of one Runtime in one namespace by name, and which of them changed lately.
+    """The Pods of one Runtime in one namespace, as an immutable mapping from their names.
 
-    Every change makes a new `Pods`. The old and the new one share the unchanged Pods, and a log of
-    the names of changed Pods. If a reader remembers the `mark` of an earlier version,
-    `changed_since` tells which Pods changed after it, without comparing all Pods.
+    Every change makes a new `Pods`. The old and the new one share the unchanged Pods, and a log of the names
+    of changed Pods. If a reader remembers the `mark` of an earlier version, `changed_since` tells which Pods
+    changed after it, without comparing all Pods.
     """
 
     __slots__ = ("_by_name", "mark")
@@ -52,7 +52,7 @@ class Pods(Mapping[str, RuntimePod]):
         return changed
 
     def detached(self) -> Pods:
-        """The same Pods with a log of their own, so that changes to them reach no reader of this log."""
+        """Return a copy with a new, empty log, so that changes to the copy do not appear in this log."""
         copy = Pods.__new__(Pods)
         copy._by_name, copy.mark = self._by_name, ChangeMark([], 0)
         return copy
@@ -103,9 +103,9 @@ class Snapshot:
     usage: Usage = field(default_factory=lambda: NO_USAGE, compare=False, repr=False)
     """The namespace's usage; empty unless a plugin with `admit`, `group_key` or `group_cost` is active."""
     durations: Sequence[float] = field(default=(), compare=False, repr=False)
-    """How many seconds each of the last 200 Runs took that ended in the Runtime, the latest last."""
+    """The durations in seconds of the last 200 Runs that ended in the Runtime, the most recent last."""
     watched: Watched = field(default_factory=lambda: NOTHING_WATCHED, compare=False, repr=False)
-    """Opaque, and not for plugins. A hook takes the parameter `watched`, whose reads wake Runs."""
+    """Not for plugins. A hook takes the parameter `watched` instead, so that changes wake its Runs."""
 
     def __post_init__(self) -> None:
         """Raises: `TypeError` for values of other types, `ValueError` for a time without a zone."""
@@ -131,7 +131,10 @@ _USUAL_TYPES = (str, str, Pods, Targets, Map)
 
 
 def named_workspace(snapshot: Snapshot, name: str | None) -> Workspace | None:
-    """The workspace that a Run names: as known, else Missing or Forbidden. None if the Run names none."""
+    """Return the workspace with this name, or None if `name` is None.
+
+    For a workspace that the snapshot lacks, the result has the phase Missing or Forbidden.
+    """
     if name is None:
         return None
     known = snapshot.workspaces.get(name)

@@ -1,7 +1,7 @@
 """Status patches of a Run: JSON merge patches (RFC 7386) of the status subresource.
 
 A merge patch replaces a list as a whole, so every patch that touches conditions repeats all of them
-as they are, fields of other owners included; a field that a patch does not name survives by itself. A
+as they are, fields of other owners included; a field that a patch omits is left unchanged. A
 patch carries the resourceVersion that it was decided from: the API server refuses it in a conflict.
 """
 

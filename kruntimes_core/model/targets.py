@@ -105,7 +105,11 @@ class Targets(Mapping[LabelSet, int]):
         return False
 
     def count(self, selector: LabelSelector) -> int:
-        """How many targets have labels that match `selector`. Prefer `any`, which wakes fewer Runs."""
+        """Return how many targets have labels that match `selector`.
+
+        Prefer `any` where it is enough. Its result changes less often, so waiting Runs are retried less
+        often.
+        """
         counts = self._counts
         counted = counts.get(selector) if counts is not None else None
         if counted is None:
@@ -121,13 +125,13 @@ class Targets(Mapping[LabelSet, int]):
         return Targets({labels: n for labels, n in self._sets.items() if labels.satisfies(selector)})
 
     def total(self) -> int:
-        """How many targets there are, as `Counter.total`; `len` counts their distinct label sets."""
+        """Return the number of targets. `len`, in contrast, counts their distinct label sets."""
         return self.count(LabelSelector())
 
     differing = deprecated.differing
 
     def changed_by(self, labels: LabelSet, difference: int) -> Targets:
-        """The multiset with `difference` more (or, negative, fewer) targets that carry `labels`."""
+        """Return a copy with `difference` more targets that have `labels`, or fewer if it is negative."""
         if not difference:
             return self
         number = self._sets.get(labels, 0) + difference

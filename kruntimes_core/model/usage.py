@@ -33,9 +33,10 @@ class Usage:
         """By (label, value); by (label,) for any value that is not empty; by () for all Runs."""
 
     def of(self, label: str, value: str) -> Mapping[str, int]:
-        """The sum of the requests of the Runs whose `label` has this value; "" includes Runs without it.
+        """Return the sum of the requests of the Runs whose `label` has this value.
 
-        The result omits the resources that these Runs do not use.
+        The empty value includes the Runs without the label. The result omits the resources that these Runs
+        do not use.
         """
         totals = self._totals
         if value:
@@ -43,9 +44,9 @@ class Usage:
         return MappingProxyType(added(totals.get((), NO_AMOUNTS), totals.get((label,), NO_AMOUNTS), -1))
 
     def changed_by(self, labels: Mapping[str, str], request: Mapping[str, int], sign: int) -> Usage:
-        """The usage with one more (`sign` 1) or one fewer (-1) Run that has these labels and this request.
+        """Return a copy with one more (`sign` 1) or one fewer (-1) Run with these labels and this request.
 
-        What a plugin reads of the copy counts as read of the original.
+        If a plugin reads the copy, the scheduler records that as a read of the original.
         """
         totals = self._totals
         keys = [key for label, value in labels.items() if value for key in ((label,), (label, value))]

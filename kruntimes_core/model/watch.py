@@ -74,7 +74,8 @@ class Watch:
     """Objects of the cluster that a plugin reads, and what it keeps of each: an entry of its `watches`.
 
     In a hook, `watched[name][key]` is what `keep` returned for the object `key` of the watch `name`. An
-    `Object` is an API object as JSON. A wrong argument raises `TypeError` or `ValueError`, and so do Secrets.
+    `Object` is an API object as JSON. A wrong argument raises `TypeError` or `ValueError`. Secrets cannot be
+    watched.
     """
 
     resource: str
@@ -84,9 +85,10 @@ class Watch:
     """
     _: KW_ONLY
     keep: Callable[[Object], Any]
-    """A pure function from an object to the JSON value that the hooks need; None keeps nothing.
+    """A pure function that takes an object and returns the JSON value that the hooks need.
 
-    A change of the object that leaves this value equal causes no new plan.
+    If it returns None, nothing is kept of that object. A change of the object that leaves this value equal
+    causes no new plan.
     """
     version: str = _DefaultVersion("v1")
     """The version of the API group, without the group.
@@ -95,11 +97,12 @@ class Watch:
     prefers. The attribute is `v1` in both cases.
     """
     namespace: str | None = None
-    """None for all namespaces, and for a resource that has none."""
+    """The namespace to watch. Use None for all namespaces, and for a resource without namespaces."""
     selector: str = ""
     """A label selector, as for `kubectl -l`. There is no field selector: look an object up by its key."""
     kind: str | None = None
-    """Finds the objects in files and in the testing kit; needed only if the plural is irregular."""
+    """The objects' `kind`, by which files and the testing kit find them. Set it if the plural is irregular.
+    """
 
     def __post_init__(self) -> None:
         """Raises: `TypeError`, `ValueError`; the latter also for Secrets."""
@@ -123,7 +126,7 @@ class Watch:
         self._check_selector()
 
     def _check_core_resource(self) -> None:
-        """A cluster answers these mistakes with 404, and then every Run of the profile waits."""
+        """A cluster responds to these mistakes with 404, and then every Run of the profile waits."""
         known = CORE_WITH_NAMESPACE | CORE_WITHOUT_NAMESPACE
         if self.resource not in known:
             similar = similar_object(self.resource, known)
@@ -176,7 +179,7 @@ def wrong_version(watch: Watch, objects: Iterable[Object] = ()) -> str | None:
 
 
 def misspelt_resource(watch: Watch) -> str | None:
-    """The plural, if a watch names a resource of the platform in the singular."""
+    """The plural, if a watch specifies a resource of the platform in the singular."""
     source = source_of(watch)
     if source.group != _OWN_GROUP:
         return None

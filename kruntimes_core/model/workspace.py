@@ -39,7 +39,7 @@ class Workspace:
     """`spec.mode`."""
     phase: WorkspacePhase = WorkspacePhase.PENDING
     bound_pod: str | None = None
-    """`status.boundPod`. It is a name, and means the Pod that has this name now."""
+    """`status.boundPod`. It refers to whichever Pod has this name now."""
     binding_implemented: bool = True
     """False if the platform reports that it binds no workspace: the message of the condition `Accepted`
     contains "binding is not implemented". Since host API 1.2."""

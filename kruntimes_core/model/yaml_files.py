@@ -1,7 +1,7 @@
 """YAML and JSON that a user gives: files that are read up to a bound, and their text read into values.
 
 Whatever a file is (a device without end, tabs, binary junk, a recursive alias, a truncated dump), the result
-is a value or an error of one line that names the file and the line, never a traceback or a full memory.
+is a value or a one-line error that reports the file and the line, never a traceback or a full memory.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _BYTE_ORDER_MARKS = {b"\xff\xfe": "utf-16", b"\xfe\xff": "utf-16"}
 _LATER_MARK = re.compile(r"^\ufeff?(---[^\S\n]*(?:#[^\n]*)?\n)\ufeff|^\ufeff(?=---\s)", re.MULTILINE)
 
 SETTINGS_BYTES = 16 << 20
-"""Bound of a configuration or a kubeconfig: a ConfigMap holds 1 MB, a kubeconfig of 1,000 clusters 4 MB."""
+"""Bound of a configuration or a kubeconfig: a ConfigMap has 1 MB, a kubeconfig of 1,000 clusters 4 MB."""
 MANIFEST_BYTES = 2 << 30
 """Bound of manifests in one file: 100,000 Runs of twenty kilobytes each, ten times what such Runs have."""
 _STEP_BYTES = 1 << 20
@@ -119,7 +119,7 @@ def decode(text: str | bytes, source: str) -> str:
     """The characters of a YAML or JSON text, without byte order marks. Raises `YamlError` with `source`."""
     try:
         if isinstance(text, str):
-            text.encode()  # refuses halves of surrogate pairs, which no file can hold
+            text.encode()  # refuses halves of surrogate pairs, which no file can contain
             whole = text.removeprefix("\ufeff")
         else:
             whole = text.decode(_BYTE_ORDER_MARKS.get(text[:2], "utf-8-sig"))
@@ -240,7 +240,7 @@ def looks_like_json(text: str) -> bool:
 def read_json(text: str) -> list[tuple[int, object]]:
     """The documents of a JSON text, each with the offset of its first character.
 
-    One text may hold several documents, one after the other, as `kubectl` takes them. This reads
+    One text may have several documents, one after the other, as `kubectl` takes them. This reads
     seventy times faster than the same text as YAML. Raises `JsonError`: not JSON, a key twice
     in one object, NaN or Infinity, nested too deeply.
     """

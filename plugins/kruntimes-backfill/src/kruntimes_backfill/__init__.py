@@ -3,7 +3,7 @@
 Other Runs still use the held Pod if they are not expected to delay the holder. With one hold, given at once,
 and timeouts on all Runs, this is EASY backfill, as batch schedulers know it.
 
-The scheduler says which Pods a Run may hold, and keeps other Runs off them. This plugin has the choices: who
+The scheduler lists the Pods that a Run may hold, and keeps other Runs off them. This plugin decides which Run
 gets a hold, how long Runs are expected to take, which Pod is held, and when the hold moves.
 """
 
@@ -22,7 +22,7 @@ from kruntimes_core import ActiveRun, Hold, Nomination, Request, Run, hookimpl
 _ONE_SLOT = Request({"runs": 1})
 _YEAR = 365 * 86_400
 _LONG_RUNS = 10
-"""A duration counts as normal if so many recent Runs took that long, so that a few outliers do not."""
+"""A duration counts as normal if at least this many recent Runs took that long. This ignores outliers."""
 _FIRST_REVIEW_SECONDS = 10
 """The choice of the Pod is reviewed after this time, then after twice as long, and so on."""
 _MOVE_BELOW = 0.5
@@ -30,7 +30,7 @@ _MOVE_BELOW = 0.5
 
 
 def _durations_are_optional(hook: Callable[..., Nomination]) -> Callable[..., Nomination]:
-    """A subclass written for version 0.1 passes no `durations`, and a hook itself may have no default."""
+    """Let a subclass written for version 0.1 omit `durations`. A hook itself may not have a default."""
 
     @wraps(hook)
     def call(*arguments: Any, **named: Any) -> Nomination:
@@ -42,7 +42,7 @@ def _durations_are_optional(hook: Callable[..., Nomination]) -> Callable[..., No
 
 
 class Backfill:
-    """Who gets a hold, where, and for how long."""
+    """Decides which Run gets a hold, on which Pod, and for how long."""
 
     class Arguments(BaseModel):
         """Held capacity is idle unless short Runs fill it, so holds are few, and not given at once."""
@@ -54,7 +54,7 @@ class Backfill:
         max_holds: int = Field(default=1, ge=1, le=1_000)
         """How many Pods of one Runtime may be held at the same time."""
         give_up_seconds: float = Field(default=300, ge=1, le=_YEAR)
-        """A hold counts on the end of a Run without a timeout at least until that Run has lasted so long."""
+        """A hold expects a Run without a timeout to end, at least until that Run has lasted this long."""
 
     host_api: ClassVar[str] = ">=1.2,<2"
     on_by_default: ClassVar[bool] = False
@@ -73,7 +73,11 @@ class Backfill:
         now: datetime,
         durations: Sequence[float],
     ) -> Nomination:
-        """Keep or move the Run's hold, or give it the Pod that will probably be free first."""
+        """Keep or move the Run's hold, or give it one on the Pod that will probably be free first.
+
+        A Run gets no new hold if it is too young, if it requests only `runs=1`, if the Runtime has `maxHolds`
+        holds already, or if it cannot expect to start on any candidate.
+        """
         expected = self._expected_duration(run, now, durations)
         if hold is None:
             # No Run is smaller than one slot, so none can starve this one.
@@ -98,13 +102,16 @@ class Backfill:
     def _expected_duration(self, holder: Run, now: datetime, durations: Sequence[float]) -> timedelta:
         """How long a Run without a timeout is expected to take at most."""
         long_run = sorted(durations)[-_LONG_RUNS] if len(durations) >= _LONG_RUNS else 0
-        # The holder's patience grows as it waits, so that it outlasts any Run that ends at all.
+        # The estimate grows while the holder waits, so that in the end it covers any Run that ends at all.
         waited = (now - holder.created).total_seconds() if holder.created is not None else 0
         return timedelta(seconds=max(self._arguments.give_up_seconds, 2 * long_run, waited / 2))
 
 
 def _choose(own: Hold | None, possible: Sequence[Hold], now: datetime, usual: float) -> Hold | None:
-    """The hold with the shortest likely wait. usual: the median of the recent durations."""
+    """Return the hold with the shortest likely wait, but prefer `own` unless another is much shorter.
+
+    usual: the median of the recent durations.
+    """
     best = min(possible, key=lambda one: _likely_wait(one, now, usual), default=None)
     if own is None or best is None:
         return own or best
@@ -124,7 +131,10 @@ def _likely_wait(hold: Hold, now: datetime, usual: float) -> float:
 
 
 def _likely_rest(run: ActiveRun, now: datetime, usual: float) -> float:
-    """A young Run probably ends at the usual age. The further a Run is past that, the longer it goes on."""
+    """Return how many more seconds a Run will probably take.
+
+    A young Run probably ends at the usual age. The further a Run is past that age, the longer it goes on.
+    """
     age = (now - run.started).total_seconds()
     return max(min(max(abs(age - usual), 1), (run.latest_end - now).total_seconds()), 0)
 

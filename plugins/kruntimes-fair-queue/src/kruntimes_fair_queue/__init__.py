@@ -61,7 +61,10 @@ class VirtualTime:
 
 
 def _group_is_optional(hook: Callable[..., int]) -> Callable[..., int]:
-    """A subclass written for version 0.2 passes `last_of_runtime` and no group. A hook has no defaults."""
+    """Let a subclass written for version 0.2 pass `last_of_runtime` and no group.
+
+    A hook itself may not have defaults.
+    """
 
     @wraps(hook)
     def call(
@@ -79,7 +82,7 @@ def _group_is_optional(hook: Callable[..., int]) -> Callable[..., int]:
 
 
 class FairQueue:
-    """The order of the queue. Keys are whole numbers, so that equal shares are exactly equal."""
+    """Orders the queue. Its keys are whole numbers, so that equal shares are exactly equal."""
 
     class Arguments(BaseModel):
         """Which labels count, and how much."""
@@ -87,11 +90,11 @@ class FairQueue:
         model_config = ConfigDict(alias_generator=to_camel, use_attribute_docstrings=True)
 
         tenant_label: str = Field(default="tenant", pattern=_LABEL)
-        """The label of a Run that names its tenant. Runs without it are one tenant."""
+        """The label of a Run whose value is its tenant. Runs without it are one tenant."""
         shares: dict[str, PositiveInt] = {}
         """Shares by tenant; every other tenant has 1."""
         priority_label: str = Field(default="priority", pattern=_LABEL)
-        """The label of a Run that holds its priority, a whole number; anything else counts as 0."""
+        """The label of a Run whose value is its priority. Anything but a whole number counts as 0."""
         max_priority: int = Field(default=3, ge=0, le=100)
         """Higher priorities count as this one. 0 switches priorities off."""
         priority_factor: int = Field(default=10, ge=2, le=1_000_000)
@@ -114,7 +117,7 @@ class FairQueue:
     @hookimpl
     @_group_is_optional
     def queue_key(self, run: Run, now: datetime, last_of_group: int | None, group: str | None) -> int:
-        """The virtual time at which the Run is due."""
+        """Return the Run's virtual finish time, and advance its flow to that time."""
         arguments, time = self._arguments, self._time(run.namespace, run.runtime, group)
         time.reached = max(time.reached, last_of_group or 0)
         if arguments.aging_seconds is not None:
@@ -136,7 +139,10 @@ class FairQueue:
         return 0
 
     def _warn(self, run: Run) -> None:
-        """Name the Run, and not the label's value: not all who read the log may read Runs."""
+        """Log a warning about the Run's priority label, unless there were too many in this minute.
+
+        It reports the Run and not the label's value, because not everybody who reads the log may read Runs.
+        """
         # Real time, because a simulation passes a year in seconds.
         if (now := perf_counter()) >= self._minute_ends:
             self._warnings, self._minute_ends = 0, now + 60

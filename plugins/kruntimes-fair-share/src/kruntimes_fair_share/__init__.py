@@ -43,7 +43,7 @@ class Claim(NamedTuple):
 
 
 class _NoHook:
-    """A method that has the name of a hook and is none. The scheduler would refuse a plain one."""
+    """Wraps a method that has a hook's name but is not a hook, which the scheduler would otherwise refuse."""
 
     def __init__(self, method: Callable[..., float]) -> None:
         self._method = method
@@ -53,7 +53,7 @@ class _NoHook:
 
 
 class FairShare:
-    """The order between tenants, and their limits."""
+    """Orders the tenants by their use of a Runtime, and enforces their limits."""
 
     class Arguments(BaseModel):
         """In `weights` and `limits`, the tenant "" stands for the Runs without the label."""
@@ -61,7 +61,7 @@ class FairShare:
         model_config = ConfigDict(alias_generator=to_camel, use_attribute_docstrings=True)
 
         tenant_label: str = Field(default="tenant", pattern=_LABEL)
-        """The label of a Run that names its tenant. Runs without it are one tenant."""
+        """The label of a Run whose value is its tenant. Runs without it are one tenant."""
         weights: dict[str, Weight] = {}
         """Weights by tenant; every other tenant has 1."""
         limits: dict[str, dict[str, Amount]] = {}
@@ -70,7 +70,7 @@ class FairShare:
         @field_validator("weights", "limits")
         @classmethod
         def _name_tenants(cls, given: dict[str, object]) -> dict[str, object]:
-            # A limit for "*" would limit nobody, in silence.
+            # A limit for "*" would silently apply to nobody.
             for tenant in given:
                 if tenant and not re.fullmatch(_NAME, tenant):
                     raise ValueError(f"{tenant!r} is no label value, so no Run has this tenant")
@@ -79,7 +79,7 @@ class FairShare:
         @field_validator("limits")
         @classmethod
         def _name_resources(cls, given: dict[str, dict[str, int]]) -> dict[str, dict[str, int]]:
-            # Nor would a name that is copied from a ResourceQuota.
+            # A name in the form of a ResourceQuota, such as `requests.cpu`, would silently limit nothing.
             for resource in (name for limits in given.values() for name in limits):
                 if found := re.fullmatch(r"(?:requests|limits)\.(.+)", resource):
                     raise ValueError(f"name {resource!r} as Runs request it: {found[1]}")
@@ -124,7 +124,7 @@ class FairShare:
 
     @hookimpl
     def admit(self, state: tuple[Claim, ...], usage: Usage) -> Reject | None:
-        """None, or the first limit that the Run would exceed."""
+        """Reject the Run if it would exceed a limit, and permanently if it exceeds one on its own."""
         for _, resource, amount, limit in state:
             if amount > limit:
                 return Reject(
@@ -148,7 +148,7 @@ def _subjects(arguments: FairShare.Arguments) -> dict[str, dict[str, object]]:
         return LabelSelector.of({label: tenant}) if tenant else without_label
 
     subjects: dict[str, dict[str, object]] = {}
-    # A limit for the Runs without a tenant is of use even if no Run has one.
+    # A limit for the Runs without a tenant is useful even if no Run has the label.
     if "" not in arguments.limits:
         subjects["tenantLabel"] = {"runs": LabelSelector([Requirement(label, Operator.EXISTS)])}
     for tenant in arguments.weights:

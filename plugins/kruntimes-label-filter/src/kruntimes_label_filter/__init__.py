@@ -25,7 +25,10 @@ def _key(text: str) -> str:
 
 
 class LabelRule(BaseModel):
-    """Runs that match `runs` go only to Pods that match `pods`, on `nodes`; all as for `kubectl -l`."""
+    """Runs that match `runs` go only to Pods that match `pods`, on Nodes that match `nodes`.
+
+    All three are selectors as for `kubectl -l`.
+    """
 
     runs: Annotated[str, AfterValidator(_selector)] = Field(default="", description="Empty: all Runs.")
     pods: Annotated[str, AfterValidator(_selector)] | None = None
@@ -47,7 +50,7 @@ class Pool(NamedTuple):
 
     @classmethod
     def of(cls, rule: LabelRule) -> Self:
-        """With parsed selectors."""
+        """Return the pool of a rule, with its selectors parsed."""
         parse = LabelSelector.parse
         return cls(parse(rule.pods or ""), None if rule.nodes is None else parse(rule.nodes))
 
@@ -60,7 +63,7 @@ class PodSelectors(NamedTuple):
 
 
 class LabelFilter:
-    """The filter."""
+    """Rejects the Pods that a rule or `matchLabelKeys` does not allow for the Run."""
 
     class Arguments(BaseModel):
         """Without rules and keys, every Pod passes."""
@@ -118,7 +121,7 @@ class LabelFilter:
     def filter(
         self, pod: RuntimePod, state: PodSelectors, watched: Mapping[str, Mapping[str, Any]]
     ) -> Reject | None:
-        """None, or the first selector that the Pod or its Node fails."""
+        """Reject the Pod for the first selector that it or its Node fails. Return None if it fails none."""
         for pods, nodes in state.required:
             if not pod.labels.satisfies(pods):
                 return Reject("PodLabelsMismatch", f"needs {pods!s}")

@@ -26,7 +26,7 @@ class Spare(NamedTuple):
 
 
 def spare(pod: RuntimePod, request: Request) -> Spare:
-    """The raw score of `pod` with `request` added to what it holds."""
+    """The raw score of `pod` with `request` added to its usage."""
     return _spare(pod.capacity, pod.usage, request)
 
 
@@ -64,7 +64,7 @@ def by_place(scores: Sequence[Spare]) -> list[int]:
 
 
 class LeastLoaded:
-    """The scorer."""
+    """Scores Pods so that the least loaded one is the best."""
 
     host_api: ClassVar[str] = ">=1,<2"
     # Every place but the first has s >= 1, and (n-1-s) * 100 // (n-1) is then 99 at most.
@@ -82,5 +82,5 @@ class LeastLoaded:
 
     @hookimpl
     def normalize(self, scores: Sequence[Spare]) -> list[int]:
-        """0..100 by place among the feasible Pods."""
+        """Return a score from 0 to 100 for each feasible Pod, by its rank among them."""
         return by_place(scores)

@@ -23,7 +23,7 @@ class Load(NamedTuple):
 
 
 class MostLoaded:
-    """The scorer."""
+    """Scores Pods so that the most loaded one is the best."""
 
     class Arguments(BaseModel):
         """How much each resource counts."""
@@ -48,7 +48,7 @@ class MostLoaded:
 
     @hookimpl
     def score(self, pod: RuntimePod, state: Request) -> Load:
-        """The load over all advertised resources; an oversold resource counts as full."""
+        """The load over all advertised resources; an overcommitted resource counts as full."""
         load, weights = Fraction(), 0
         for resource, limit in pod.capacity.items():
             weight = self._weights.get(resource, 1)

@@ -33,7 +33,7 @@ def share_of_highest(scores: Sequence[int]) -> list[int]:
 
 
 class PreferredRunAffinity:
-    """The scorer."""
+    """Scores Pods by the weights of the Run's preferred terms that they meet."""
 
     host_api: ClassVar[str] = ">=1,<2"
     # raw * 100 // highest is 100 only for the highest score: any lower one rounds down to 99 or less.

@@ -20,7 +20,7 @@ _CONFLICT = Reject(ANTI_AFFINITY_CONFLICT)
 
 @dataclass(frozen=True, slots=True)
 class Required:
-    """What a Pod must hold, and must not, for the Runs that share this state."""
+    """The selectors that must match a Run on the Pod (`present`), and those that must not (`absent`)."""
 
     present: frozenset[LabelSelector] = frozenset()
     absent: frozenset[LabelSelector] = frozenset()
@@ -32,7 +32,10 @@ _UNMET = Required(unmet=True)
 
 
 class RunAffinity:
-    """The filter. Its state holds what is asked of a Pod and no Run's name, so equal Runs share it."""
+    """Rejects the Pods that fail a required term.
+
+    Its state contains only what a Pod must meet, and no Run's name, so equal Runs share it.
+    """
 
     host_api: ClassVar[str] = ">=1,<2"
     # The first of these that rejected a Pod becomes the Run's reason. A Pod that is rejected for

@@ -1,4 +1,4 @@
-"""RuntimePodAvailability: a Run goes only to a Pod that is available and has room for all of it.
+"""RuntimePodAvailability: a Run goes only to a Pod that is available and has capacity for all its requests.
 
 The rule (docs/concepts.md): the Pod runs, is ready, is not drained, its runtimed
 has a fresh heartbeat, and usage + request <= capacity for every requested resource, exactly.
@@ -12,7 +12,7 @@ from typing import ClassVar
 
 from kruntimes_core import Reject, Request, RuntimePod, Unavailability, hookimpl
 
-# The base text, which is all that a Run shows when Pods are merely full.
+# The base message, which is all that a Run shows when Pods are merely full.
 _TEXT = 'available runtime pods for runtime "{runtime}"'
 INSUFFICIENT_CAPACITY = "InsufficientCapacity"
 POD_TOO_SMALL = "PodTooSmall"
@@ -24,9 +24,10 @@ _UNAVAILABLE = MappingProxyType({why: Reject(why.value) for why in Unavailabilit
 
 
 def fit(pod: RuntimePod, request: Request) -> Reject | None:
-    """Why `request` finds no room on `pod`, or None. Exact.
+    """Return why `request` does not fit on `pod`, or None if it fits.
 
-    It names the first resource that an idle Pod would lack too, else the first that lacks room now.
+    The rejection reports the first resource that an idle Pod would lack too, or else the first that the Pod
+    lacks now.
     """
     usage, capacity, full = pod.usage, pod.capacity, None
     for resource, asked in request.items():
@@ -38,7 +39,7 @@ def fit(pod: RuntimePod, request: Request) -> Reject | None:
     return full
 
 
-# Rejections are remembered: a Runtime's Pods are alike, and texts cost time.
+# Rejections are remembered: a Runtime's Pods are alike, and formatting a message takes time.
 @lru_cache(maxsize=1024)
 def _full(resource: str, used: int, asked: int, limit: int | Fraction) -> Reject:
     return Reject(INSUFFICIENT_CAPACITY, f"{resource}: {used} in use + {asked} requested > {limit}")
@@ -52,12 +53,12 @@ def _too_small(resource: str, asked: int, limit: int | Fraction | None) -> Rejec
 
 
 class RuntimePodAvailability:
-    """The filter that knows capacity; by default, a host without one refuses to start."""
+    """Rejects Pods that are full or unavailable. By default, the scheduler needs such a filter to start."""
 
     host_api: ClassVar[str] = ">=1,<2"
     provides: ClassVar[frozenset[str]] = frozenset({"capacity"})
     # The first of these that rejected a Pod becomes the Run's reason, so the last to be checked comes
-    # first: a Pod that lacks only room explains more than one that is being deleted.
+    # first: a Pod that is merely full explains more than one that is being deleted.
     reasons: ClassVar[Mapping[str, str]] = MappingProxyType(
         {
             INSUFFICIENT_CAPACITY: _TEXT,
@@ -73,17 +74,20 @@ class RuntimePodAvailability:
 
     @hookimpl
     def prefilter(self, request: Request) -> Request:
-        """The request itself is the state: Runs with equal requests share all answers."""
+        """The request itself is the state: Runs with equal requests share all results."""
         return request
 
     @hookimpl
     def filter(self, pod: RuntimePod, state: Request) -> Reject | None:
-        """Reject a Pod that is too small, not ready, drained, silent or full, with the first of these."""
-        no_room = fit(pod, state)
+        """Reject a Pod that is too small, not ready, drained, without a fresh heartbeat, or full.
+
+        If several of these apply, the first one is the reason.
+        """
+        shortage = fit(pod, state)
         # Size comes first: a Pod that is too small does not help the Run by becoming available.
-        if no_room is not None and no_room.reason == POD_TOO_SMALL:
-            return no_room
+        if shortage is not None and shortage.reason == POD_TOO_SMALL:
+            return shortage
         why = pod.unavailable
         if pod.annotations.get(_UNSCHEDULABLE) == "true" and why in (None, Unavailability.HEARTBEAT_STALE):
             return _DRAINED
-        return no_room if why is None else _UNAVAILABLE[why]
+        return shortage if why is None else _UNAVAILABLE[why]

@@ -1,8 +1,8 @@
-"""WorkspacePlacement: a Run that names a PersistentWorkspace goes to the Pod that holds it.
+"""WorkspacePlacement: a Run that uses a PersistentWorkspace goes to the Pod to which that is bound.
 
-The rule (README.md): only `boundPod`, only while the workspace is Bound, only
-with the Run's own Runtime. In any other case the Run waits; it never fails. The
-argument `unbound` says whether a Run also waits for a workspace that was never bound.
+The Run goes to `boundPod` if the workspace is Bound and has the Run's own Runtime (see README.md). In any
+other case the Run waits, and it never fails. The argument `unbound` says whether a Run also waits for a
+workspace that was never bound.
 """
 
 from collections.abc import Mapping
@@ -56,7 +56,7 @@ class WorkspaceBinding:
 
 
 class WorkspacePlacement:
-    """The filter, third of the supplied ones."""
+    """Rejects every Pod except the one to which the Run's workspace is bound."""
 
     host_api: ClassVar[str] = ">=1.2,<2"
     reasons: ClassVar[Mapping[str, str]] = _REASONS
@@ -75,7 +75,7 @@ class WorkspacePlacement:
 
     @hookimpl
     def prefilter(self, workspace: Workspace | None) -> WorkspaceBinding | None:
-        """Where the workspace stands; None for a Run that names none."""
+        """Return the state of the Run's workspace, or None if the Run has no workspace."""
         if workspace is None:
             return None
         return WorkspaceBinding(
@@ -84,7 +84,9 @@ class WorkspacePlacement:
 
     @hookimpl
     def filter(self, pod: RuntimePod, state: WorkspaceBinding | None) -> Reject | None:
-        """None on the workspace's Pod, and for Runs without a workspace; else what is missing.
+        """Reject the Pod unless it is the workspace's, or the Run has no workspace.
+
+        If the workspace was never bound, the argument `unbound` may let every Pod pass.
 
         `pod.runtime` is the Run's Runtime: a Run is offered the Pods of its Runtime only. A mismatch comes
         before the phase, because no change of phase would help.
