@@ -1,13 +1,14 @@
-"""kruntimes: places Runs on warm Runtime Pods, by rules that anybody can install.
+"""kruntimes places Runs on warm Runtime Pods, by rules that anybody can install.
 
-Everything a plugin author needs is here; nothing else in this package is a promise. The names come from
-`kruntimes_core.framework.public` when the first of them is asked for. The command is in this package too, and
-must have begun before so much is imported: until then, nobody ends it quietly at Ctrl-C.
+This module exports everything that a plugin needs. Its submodules are internal, except for the testing kit,
+`kruntimes_core.testing`. The names are imported from `kruntimes_core.framework.public` only on first use.
+That is because the `kruntimes` command is in this package too, and it must start before any slow import, so
+that it can exit quietly at Ctrl-C.
 """
 
 __version__ = "0.2.0"
 
-# As in `typing`, whose import would be a tenth of the command's start.
+# This replaces `typing.TYPE_CHECKING`, because importing `typing` would take a tenth of the start-up time.
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:

@@ -1,12 +1,12 @@
-"""The hooks. Their docstrings are the contract between this host and every plugin.
+"""The hooks. Their docstrings are the contract between the scheduler and every plugin.
 
-An implementation names only the arguments that it needs, and **its answer holds until one of those
-changes**. It is a plain function: no defaults, no `*args`, no keyword-only arguments, no coroutine,
-no generator, no pluggy wrapper, no `tryfirst` or `trylast`. It must not change its arguments, talk to
-Kubernetes, or read a clock (`snapshot.now` is the time).
+An implementation declares only the parameters that it needs, and **its result is reused until one of those
+arguments changes**. It must be a plain function: no defaults, no `*args`, no keyword-only arguments, no
+coroutine, no generator, no pluggy wrapper, no `tryfirst` or `trylast`. It must not change its arguments, talk
+to Kubernetes, or read a clock (`snapshot.now` is the time).
 
-Any exception but `InvalidRun` from `prefilter` is a plugin error: the cycle ends, the host assumes and writes
-nothing, and it tries the Run again with backoff.
+Any exception other than `InvalidRun` from `prefilter` is a plugin error. The cycle then ends, the scheduler
+reserves and writes nothing, and it tries the Run again after a backoff.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ hookimpl = pluggy.HookimplMarker(PROJECT)
 
 @dataclass(frozen=True, slots=True, init=False)
 class Reject:
-    """A plugin's result that one Pod cannot take the Run or, from `admit`, that none may.
+    """A plugin's result that a Pod cannot take the Run. From `admit`, it means that no Pod may.
 
     reason: a CamelCase name from the plugin's own `reasons`.
     detail: free text for the record of the decision only, never in a status or a metric.
@@ -87,7 +87,7 @@ class Nomination:
     """The result of `postfilter`.
 
     pod: the name of the Pod that is held for the Run from now on; None for no hold.
-    retry_at: a time with a time zone, at which the plugin wants to be asked again even if nothing changes.
+    retry_at: a time with a time zone, at which the plugin wants to be called again even if nothing changes.
     expected_duration: how long a Run without a timeout is expected to take at most. Such a Run may use the
     held Pod if it would then end in time, and once it has lasted longer, it is expected to stay. Give it also
     without a Pod, because it decides which Pods the Run waits for. With None, only timeouts count.
@@ -126,7 +126,7 @@ class SchedulerHooks:
         durations: Sequence[float],
         watched: Mapping[str, Mapping[str, Any]],
     ) -> Any:
-        """Give the place of a Run in the queue: smaller keys leave it first.
+        """Return a Run's sort key in the queue. Runs with smaller keys leave the queue first.
 
         Called once for each attempt of a Run, when the attempt first becomes eligible, in order of arrival,
         on one thread; called again only if the Run's labels change. The Run keeps its key while it waits, and
@@ -152,9 +152,9 @@ class SchedulerHooks:
         capacity: Capacity,
         watched: Mapping[str, Mapping[str, Any]],
     ) -> float:
-        """Give the place of a group of Runs in the queue of one Runtime: a smaller key always goes first.
+        """Return the sort key of a group in one Runtime's queue. A smaller key always goes first.
 
-        The plugin's attribute `group_label` names the label whose value is a Run's group; Runs without it are
+        The plugin's attribute `group_label` is the label whose value is a Run's group. Runs without it are in
         the group "". Called while Runs wait in the Runtime, for each group whose arguments have changed.
         Between equal keys, the charge decides (see `group_cost`). Within a group, Runs go by `queue_key` or
         in order of arrival. At most one plugin may implement this hook and `group_cost`. Their results are
@@ -176,9 +176,9 @@ class SchedulerHooks:
         capacity: Capacity,
         watched: Mapping[str, Mapping[str, Any]],
     ) -> float:
-        """Say what the present use of a group costs per second, so that groups share a Runtime over time.
+        """Return the cost per second of what a group uses now, so that groups share a Runtime over time.
 
-        While Runs wait in the Runtime, the scheduler adds the cost up to the group's charge, and the group
+        While Runs wait in the Runtime, the scheduler adds up this cost as the group's charge, and the group
         with the smallest charge goes first. So a group whose use costs half as much gets twice the time.
         Called as `group_key` is, with the same arguments, but never for a group that uses nothing.
 
@@ -224,7 +224,7 @@ class SchedulerHooks:
     def admit(
         self, state: Any, usage: Usage, watched: Mapping[str, Mapping[str, Any]], namespace: str, runtime: str
     ) -> Reject | None:
-        """Say whether a Run may be placed now, on whichever Pod: the hook for quotas.
+        """Decide whether a Run may be placed now, regardless of the Pod. This is the hook for quotas.
 
         Called in each plan before the filters, in the configured order of plugins, until the first rejection.
         A Run that is rejected here gets no hold.
@@ -245,7 +245,7 @@ class SchedulerHooks:
         snapshot: Snapshot,
         watched: Mapping[str, Mapping[str, Any]],
     ) -> Reject | None:
-        """Say whether a Run may be placed on a Pod.
+        """Decide whether a Run may be placed on a Pod.
 
         Called for each Pod of the Runtime, ready or not, in the configured order of plugins, until
         the first rejection.
@@ -266,7 +266,7 @@ class SchedulerHooks:
         durations: Sequence[float],
         watched: Mapping[str, Mapping[str, Any]],
     ) -> Nomination | None:
-        """Say which Pod is to be held for a Run that was admitted, but found no Pod.
+        """Choose a Pod to hold for a Run that was admitted, but found no Pod.
 
         Another Run goes to a held Pod only if it cannot delay the holder, or if it is before the holder in
         the queue of the same group. Otherwise it waits with the reason `RoomHeld`. At most one plugin may
@@ -276,14 +276,15 @@ class SchedulerHooks:
         queue are planned again, until every Pod has a Run that waits for it. A holder is planned again when
         its Pod changes, and after any change if the last call read `candidates`.
 
-        hold: the Run's own, if its Pod can still be held. holds: those of the Runtime's other Runs.
+        hold: the Run's own hold, or None if it has none or its Pod can no longer be held.
+        holds: the holds of the Runtime's other Runs.
         candidates: the holds that the Run could have now. There is one for each Pod that no other Run holds,
         that lacks capacity, and that would pass the filters if its Runs had ended. Unless the Run has a hold
         already, the Pods that an earlier Run waits for are left out. The earliest start comes first, and then
         the Pod that lacks least. They are computed only if they are read, and have no length or index.
         durations: as for `queue_key`. watched: as for `prefilter`.
-        Returns: a `Nomination`, or None for no hold. A hold lasts only as long as each call names its Pod,
-        and `can_start` is true for it.
+        Returns: a `Nomination`, or None for no hold. A hold lasts only as long as each call nominates its
+        Pod, and `can_start` is true for it.
         """
 
     @hookspec
@@ -295,7 +296,7 @@ class SchedulerHooks:
         snapshot: Snapshot,
         watched: Mapping[str, Mapping[str, Any]],
     ) -> Any:
-        """Say how good a feasible Pod is; more is better. Never removes a Pod.
+        """Return a score for a feasible Pod. Higher is better, and no score rules a Pod out.
 
         pod: a Pod that passed every filter.
         state: what this plugin's `prefilter` returned.
@@ -305,7 +306,7 @@ class SchedulerHooks:
 
     @hookspec
     def normalize(self, scores: Sequence[Any], state: Any, run: Run, snapshot: Snapshot) -> Sequence[int]:
-        """Turn this plugin's raw scores of all feasible Pods into 0..100, more is better.
+        """Scale this plugin's raw scores of all feasible Pods to 0..100, where higher is better.
 
         Called once in a plan, when all raw scores are known. A cycle may plan again, for example after a
         `reserve` rejected the best Pod. The scheduler may skip the call if it cannot change which Pod is
@@ -317,7 +318,7 @@ class SchedulerHooks:
 
     @hookspec
     def reserve(self, pod: RuntimePod, state: Any, run: Run, dry_run: bool) -> Reject | None:
-        """Take something for the short time from the choice of a Run's Pod to the end of its bind.
+        """Reserve something of the plugin's own, from the choice of a Run's Pod to the end of its bind.
 
         Called in the configured order of plugins, after the scheduler has reserved capacity. `unreserve`
         follows at the bind, and no hook is called when the Run ends. Use `admit` to limit what Runs use while
@@ -333,7 +334,7 @@ class SchedulerHooks:
 
     @hookspec
     def unreserve(self, pod: RuntimePod, state: Any, run: Run, bound: bool, dry_run: bool) -> None:
-        """Give back what `reserve` took.
+        """Release what `reserve` reserved.
 
         Called when the reservation ends, in reverse order of plugins, exactly once for each `reserve` that
         was called, even if that `reserve` rejected the Pod or raised. It must be idempotent. A plugin that
@@ -349,11 +350,11 @@ class SchedulerHooks:
 
 GROUP_HOOKS = ("group_key", "group_cost")
 SINGLE_HOOKS = {("queue_key",): "order the queue", GROUP_HOOKS: "order groups", ("postfilter",): "hold Pods"}
-"""The hooks that only one plugin may implement, and what it then does."""
+"""The hooks that only one plugin may implement, each with the words that errors use for its job."""
 HOST_APIS = ("1.0", "1.1", "1.2")
 """The versions of the host API. Each only adds to the one before."""
 NEWER_HOOKS = {"group_key": "1.1", "admit": "1.1", "postfilter": "1.1", "group_cost": "1.2"}
-"""The version that added a hook. An older plugin may use these names for functions of its own."""
+"""The version that added each hook. An older plugin may use these names for functions of its own."""
 NEWER_ARGUMENTS = {"watched": "1.1", "durations": "1.2", "last_of_group": "1.2", "dry_run": "1.2"}
 NEWER_USES = dict.fromkeys(
     [(hook, name) for hook in ("prefilter", "admit") for name in ("namespace", "runtime")]
@@ -361,14 +362,14 @@ NEWER_USES = dict.fromkeys(
     + [("queue_key", "group")],
     "1.2",
 )
-"""By hook and argument: the version since which this hook takes it, if that is not in `NEWER_ARGUMENTS`."""
+"""For a (hook, argument), the version that added it to that hook, if `NEWER_ARGUMENTS` does not tell."""
 
 
 def hook_names() -> tuple[str, ...]:
-    """The hooks, in the order in which they are declared."""
+    """Return the names of all hooks, in the order in which they are declared."""
     return tuple(name for name in vars(SchedulerHooks) if not name.startswith("_"))
 
 
 def argument_names(hook: str) -> tuple[str, ...]:
-    """The arguments that an implementation of `hook` may name."""
+    """Return the names of the parameters that an implementation of `hook` may take."""
     return tuple(inspect.signature(getattr(SchedulerHooks, hook)).parameters)[1:]

@@ -1,7 +1,7 @@
-"""Profiles: the plugins that decide for a set of Runs, in order, their hooks resolved to plain functions.
+"""Profiles. A profile is the ordered list of plugins that place the Runs of some Runtimes.
 
-pluggy finds and checks the plugins; a cycle calls them directly, thirty times faster than through
-pluggy's hook relay.
+pluggy finds and checks the hooks of a plugin. They are stored here as plain functions, because a direct call
+is thirty times faster than one through pluggy's hook relay.
 """
 
 from __future__ import annotations
@@ -18,22 +18,24 @@ T = TypeVar("T")
 
 
 class InterruptedCallError(BaseException):
-    """Raised inside a call that took too long. Not an `Exception`, which a plugin might catch."""
+    """Raised inside a call that took too long. It is not an `Exception`, which a plugin might catch."""
 
     def __str__(self) -> str:
         return "interrupted: it took longer than the time limit"
 
 
 class PluginError(Exception):
-    """A plugin is broken: it raised, or returned what its hook may not. Never read as a rejection."""
+    """A plugin raised, or returned a value that its hook does not allow. This is never a rejection."""
 
     def __init__(
         self, plugin: str, origin: str, hook: str, problem: str, overtime: bool = False, place: str = ""
     ) -> None:
-        """plugin: its name; origin: distribution and version; hook: where; problem: one line.
+        """Describe a failure of the plugin with the name `plugin` in `hook`.
 
-        overtime: whether it was interrupted; calls before it may have used the time up. place: the file and
-        line of the plugin's own code that raised, as in `acme/rules.py:12`; empty if none did.
+        origin: the plugin's distribution and version.
+        problem: what went wrong, in one line.
+        overtime: whether the call was interrupted at the time limit, which earlier calls may have used up.
+        place: the line of the plugin's own code that raised, as in `acme/rules.py:12`, or empty if none did.
         """
         super().__init__(f"plugin {plugin} ({origin}) failed in {hook}: {problem}")
         self.plugin = plugin
@@ -43,17 +45,17 @@ class PluginError(Exception):
         self.overtime = overtime
         self.place = place
         self.traceback = ""
-        """The whole traceback of what the plugin raised, where `KRUNTIMES_DEBUG` is set."""
+        """The full traceback of the plugin's exception if `KRUNTIMES_DEBUG` is set, and otherwise empty."""
 
     @property
     def with_place(self) -> str:
-        """The error with the place in the plugin's code, where that is known."""
+        """The error's message, followed by the file and line in the plugin's code if they are known."""
         return f"{self}, at {self.place}" if self.place else str(self)
 
 
 @dataclass(frozen=True, slots=True)
 class Hook:
-    """One implementation: a bound function and the names of its arguments, in its own order."""
+    """One implementation of a hook: the function, and the names of its parameters in their order."""
 
     function: Callable[..., Any]
     names: tuple[str, ...]
@@ -64,7 +66,7 @@ class Subject(NamedTuple):
 
     A plugin declares this in its attribute `applies_to`, which maps the name of an argument to a mapping with
     some of these fields: `{"limits.ci.cpu": {"runs": LabelSelector.of({"tenant": "ci"}), "request": "cpu"}}`.
-    A simulation warns of each argument whose subject it lacks. No decision depends on it.
+    A simulation warns about each argument whose subject its workload lacks. No decision depends on it.
     """
 
     runs: LabelSelector = LabelSelector()
@@ -94,28 +96,28 @@ class ActivePlugin:
 
     @property
     def origin(self) -> str:
-        """Distribution and version, as errors name them."""
+        """The plugin's distribution and version, as errors show them."""
         return f"{self.distribution} {self.version}"
 
     @property
     def called(self) -> tuple[str, ...]:
-        """The names under which errors and metrics show calls of it: its hooks, and `keep` if it watches."""
+        """The names under which errors and metrics show its calls: its hooks, and `keep` if it watches."""
         return (*self.hooks, "keep") if self.watches else tuple(self.hooks)
 
     def error(self, hook: str, problem: str, overtime: bool = False, place: str = "") -> PluginError:
-        """The error that names this plugin. overtime, place: see `PluginError`."""
+        """Return, without raising it, a `PluginError` for this plugin. See that class for the arguments."""
         return PluginError(self.name, self.origin, hook, problem, overtime, place)
 
 
 @dataclass(frozen=True, slots=True)
 class LoadingStep:
-    """A step of the loading of a plugin that runs code of that plugin."""
+    """A step in loading a plugin during which the plugin's own code runs."""
 
     plugin: str
     origin: str
     """Distribution and version."""
     step: str
-    """`import` or `constructor`; errors show it in place of a hook's name."""
+    """Either `import` or `constructor`. Errors show it in place of a hook's name."""
 
 
 class CurrentCall:
@@ -125,9 +127,9 @@ class CurrentCall:
         self.number = 0
         """The serial number of the last call."""
         self.plugins: Sequence[ActivePlugin] = ()
-        """Those whose hooks the current call may run; none between two calls."""
+        """The plugins whose hooks the current call may run. It is empty between two calls."""
         self.loading: LoadingStep | None = None
-        """What is being imported or built."""
+        """The plugin that is being imported or built, if any."""
 
     @property
     def calling(self) -> bool:
@@ -135,7 +137,10 @@ class CurrentCall:
         return bool(self.plugins) or self.loading is not None
 
     def call(self, plugins: Sequence[ActivePlugin], action: Callable[[], T]) -> T:
-        """Run `action`, and record for its duration that it calls hooks of these plugins."""
+        """Return `action()`, and record while it runs that it may call hooks of these plugins.
+
+        If `action` raises, the record is not cleared.
+        """
         self.number += 1
         self.plugins = plugins
         result = action()
@@ -144,7 +149,7 @@ class CurrentCall:
 
     @contextmanager
     def load(self, plugin: str, origin: str, step: str) -> Iterator[None]:
-        """Note that the block imports or builds a plugin; see `LoadingStep`."""
+        """Record, while the block runs, that it imports or builds a plugin. See `LoadingStep`."""
         self.number += 1
         self.loading = LoadingStep(plugin, origin, step)
         try:
@@ -155,43 +160,45 @@ class CurrentCall:
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False, weakref_slot=True)
 class Profile:
-    """The active plugins in their order; `runtimes` is None for the profile of all other Runs.
+    """The active plugins for some Runtimes, in order. `runtimes` is None for the default profile.
 
-    Two profiles are the same only if they were built together: each has instances of its own.
+    Profiles are compared by identity, because each has plugin instances of its own.
     """
 
     name: str = "default"
     plugins: tuple[ActivePlugin, ...] = ()
     runtimes: frozenset[str] | None = None
     build: Callable[[CurrentCall], tuple[ActivePlugin, ...]] | None = None
-    """Builds the plugins again, with new instances; None where they are functions without state.
+    """A function that builds new instances of the plugins, or None if they are functions without state.
 
-    Raises `PluginError` for a constructor that fails.
+    It raises `PluginError` if a constructor fails.
     """
 
     def implementing(self, hook: str) -> tuple[ActivePlugin, ...]:
-        """The plugins with an implementation of `hook`, in order."""
+        """Return the plugins that implement `hook`, in order."""
         return tuple(plugin for plugin in self.plugins if hook in plugin.hooks)
 
     @property
     def repeatable(self) -> bool:
-        """Whether a plan can be made again with the same answers: no stateful plugin takes part in it."""
+        """Whether repeating a plan gives the same results, because no stateful plugin admits, filters, scores
+        or has a prefilter.
+        """
         planning = ("prefilter", "admit", "filter", "score")
         return not any(plugin.stateful for hook in planning for plugin in self.implementing(hook))
 
 
 @dataclass(frozen=True, slots=True)
 class Profiles:
-    """The profiles of a host; the first is the default one, for every Runtime that no other names."""
+    """All profiles of a scheduler. The first is the default, for every Runtime that has no other."""
 
     all: tuple[Profile, ...]
     queue_plugin: ActivePlugin | None = field(init=False, repr=False, compare=False)
-    """The plugin that orders the host's one queue, or None for the order of arrival.
+    """The plugin that orders the scheduler's one queue, or None for the order of arrival.
 
     The instance of the first profile that has it serves all Runs, because all keys must be comparable.
     """
     queue_profile: Profile | None = field(init=False, repr=False, compare=False)
-    """The profile whose instance that is."""
+    """The profile to which `queue_plugin` belongs."""
     _by_runtime: Mapping[str, Profile] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -204,12 +211,12 @@ class Profiles:
 
     @property
     def sources(self) -> set[Source]:
-        """What their plugins watch."""
+        """The sources of the objects that the plugins of all profiles watch."""
         plugins = (plugin for profile in self.all for plugin in profile.plugins)
         return {source_of(watch) for plugin in plugins for watch in plugin.watches.values()}
 
     def of(self, runtime: str) -> Profile:
-        """The profile that places the Runs of `runtime`."""
+        """Return the profile that places the Runs of `runtime`: the default one, unless another lists it."""
         return self._by_runtime.get(runtime, self.all[0])
 
 
@@ -217,10 +224,12 @@ HookWrapper = Callable[[ActivePlugin, str, Hook], Callable[..., Any]]
 
 
 def wrap_hooks(profiles: Profiles, wrap: HookWrapper, *, keep: bool = False) -> Profiles:
-    """The same profiles with something around every hook, to watch, count or time the calls.
+    """Return copies of the profiles in which every hook is wrapped, to observe, count or time its calls.
 
-    wrap: gives the function that the host calls in the place of a hook's own, with the same arguments.
-    keep: whether the `keep` of each watch counts as a hook.
+    Plugins that a profile builds again later are wrapped too.
+
+    wrap: returns the function that is called in place of a hook, with the same arguments.
+    keep: whether to wrap the `keep` function of each watch too.
     """
 
     def wrapped(plugin: ActivePlugin) -> ActivePlugin:

@@ -1,4 +1,4 @@
-"""The names that a plugin may rely on. `kruntimes_core` hands them out; there is no other list of them."""
+"""The only list of the names that a plugin may rely on. The package `kruntimes_core` exports them."""
 
 from kruntimes_core.framework.hookspecs import InvalidRun, Nomination, Reject, hookimpl
 from kruntimes_core.model.frozen import FrozenMap

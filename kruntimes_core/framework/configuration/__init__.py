@@ -1,4 +1,4 @@
-"""The operator's side: which plugins decide, in which order, with what weight and which arguments."""
+"""The configuration: which plugins are active, in which order, with which weights and arguments."""
 
 from kruntimes_core.framework.configuration.active_plugins import (
     SUPPLIED,

@@ -1,6 +1,7 @@
-"""The plugins of each profile: which installed ones are active, in which order, and why the others are not.
+"""Builds the plugins of each profile, and reports why the other installed plugins are not active.
 
-The order comes from the configuration, then `SUPPLIED`, then the alphabet; never from installation order.
+The order is that of `SUPPLIED`, then of the `enabled` list, then of the alphabet. With `disabled: ["*"]`, it
+is the order of `enabled`. The order of installation never matters.
 """
 
 from __future__ import annotations
@@ -53,7 +54,7 @@ SUPPLIED = (
 """The default plugins in their order: cheap and informative filters first, then the scorers."""
 
 _CONSTRAINTS = {"RunAffinity": "their required affinity", "WorkspacePlacement": "their workspace"}
-"""What Runs demand and only a plugin enforces. A profile goes without that plugin only if it says so."""
+"""The plugins that enforce a constraint of Runs. A profile may lack one only if it disables it explicitly."""
 
 _DOCUMENT_VERSION = "kruntimes.io/plugins/v1"
 BuildAttempts = dict[tuple[str, str], ActivePlugin | InputError]
@@ -68,7 +69,7 @@ _PROBLEMS = {"missing": "is required: add it", "extra_forbidden": "unknown argum
 
 @dataclass(frozen=True, slots=True)
 class ConfiguredPlugin:
-    """A plugin that a profile does not disable. path: its entry in `enabled`; None when no entry names it."""
+    """A plugin that a profile does not disable. `path` is its entry in `enabled`, or None without one."""
 
     name: str
     weight: int = 1
@@ -77,7 +78,7 @@ class ConfiguredPlugin:
 
 
 class ActivationState(StrEnum):
-    """Whether a host calls a plugin, and why not."""
+    """Whether the scheduler calls a plugin, and if not, why."""
 
     ACTIVE = "active"
     OFF_BY_DEFAULT = "off by default"
@@ -87,17 +88,18 @@ class ActivationState(StrEnum):
     SHADOWED = "shadowed"
     """Another version of its distribution is used instead, or an installed plugin replaces a bundled one."""
     UNKNOWN = "unknown"
-    """The configuration cannot be read, so the plugin may be disabled: it was not imported."""
+    """The configuration cannot be read. The plugin was not imported, because it may be disabled."""
 
 
 @dataclass(frozen=True, slots=True)
 class PluginState:
-    """One claim of a distribution to a plugin name, in one profile, as `kruntimes plugins list` shows it.
+    """One row of `kruntimes plugins list`: the state of one distribution's plugin in one profile.
 
-    profile: the profile that this state applies to; None when the configuration cannot be read. hooks: in the
-    order of a cycle; empty where the plugin was not or could not be imported. weight: of an active scorer;
-    None for a plugin that does not score. why: why it is not active, in one line; empty when it is. bundled:
-    this is the copy that comes with kruntimes-core, which pip does not list.
+    profile: the profile's name, or None if the configuration cannot be read.
+    hooks: the plugin's hooks in the order of a cycle, or empty if it was not or could not be imported.
+    weight: the weight of an active scorer, and otherwise None.
+    why: one line that says why the plugin is not active, or empty if it is.
+    bundled: whether this is the copy that comes with kruntimes-core, which pip does not list.
     """
 
     profile: str | None
@@ -112,9 +114,9 @@ class PluginState:
 
 
 def configured_plugins(profile: ConfiguredProfile, registry: PluginRegistry) -> tuple[ConfiguredPlugin, ...]:
-    """The installed plugins that `profile` does not disable, in order; imports none of them.
+    """Return the installed plugins that `profile` does not disable, in order, without importing them.
 
-    Those that no entry names are active only if they are on by default: see `is_active`.
+    The result includes plugins that are off by default. Use `is_active` to leave those out.
     """
     entries = {
         entry.name: ConfiguredPlugin(
@@ -132,9 +134,10 @@ def configured_plugins(profile: ConfiguredProfile, registry: PluginRegistry) -> 
 
 
 def is_active(plugin: ConfiguredPlugin, registry: PluginRegistry) -> bool:
-    """Whether the plugin is named, comes from a file, or is on by default.
+    """Load the plugin, and return whether it is in `enabled`, comes from a file, or is on by default.
 
-    Raises `LoadError` when it is active and cannot be loaded.
+    Raises `LoadError` if it cannot be loaded, unless it is known to be off by default and is not in
+    `enabled`.
     """
     try:
         loaded = registry.load(plugin.name)
@@ -151,19 +154,20 @@ def build_profiles(
     build_on: Callable[[Callable[[], Profile]], Profile] = lambda build: build(),
     attempts: BuildAttempts | None = None,
 ) -> Profiles:
-    """Load and build every plugin that is active in `configuration`.
+    """Load and build every plugin that is active in `configuration`, and return the profiles.
 
-    build_on: builds each profile, on the thread that will call its plugins. attempts: filled with the result
-    for each plugin, up to the first that cannot be built. Raises `ConfigurationError` for names, arguments
-    and combinations that are not valid, and `LoadError` for an active plugin that is broken; no plugin is
-    silently skipped.
+    build_on: runs the function that builds a profile, on the thread that will call its plugins.
+    attempts: is filled with the result for each plugin, up to the first that cannot be built.
+
+    Raises `ConfigurationError` for invalid names, arguments and combinations, and `LoadError` for an active
+    plugin that is broken. No plugin is skipped silently.
     """
     check_consistency(configuration)
     builders = _builders(configuration, registry, attempts)
     for builder in builders:
         builder.check_names()
     profiles = Profiles(tuple(build_on(builder.build) for builder in builders))
-    _check_queue(profiles, configuration.origin)
+    _check_single_hooks(profiles, configuration.origin)
     for builder, built in zip(builders, profiles.all, strict=True):
         if not configuration.allow_no_capacity_filter:
             builder.check_capacity(built)
@@ -177,13 +181,15 @@ def describe_plugins(
     attempts: BuildAttempts | None = None,
     decides: Profiles | None = None,
 ) -> list[PluginState]:
-    """The state of every installed plugin in each profile; works when the host would not start.
+    """Return the state of every installed plugin in each profile, even if the scheduler would not start.
 
-    configuration: None when it cannot be read; then there are no profiles. attempts: of `build_profiles` with
-    the same configuration; each active plugin that is not among them is built, to prove that it works.
-    decides: the profiles built from it, in a running host: then nothing is imported or built here. Returns,
-    for each profile, the active plugins in call order, then the rest by name. Raises nothing, and imports no
-    plugin that every profile disables by its name.
+    For each profile, the active plugins come first in call order, and then the others by name. This raises
+    nothing, and imports no plugin that every profile disables by its name.
+
+    configuration: None if it cannot be read. Each plugin's state is then `UNKNOWN`.
+    attempts: the results of `build_profiles` for the same configuration. An active plugin that is not among
+    them is built here, to prove that it works.
+    decides: the profiles of a running scheduler. If they are given, nothing is imported or built.
     """
     if configuration is None:
         why = "the configuration cannot be read: correct it first"
@@ -199,7 +205,7 @@ def describe_plugins(
 
 
 def plugins_document(states: Sequence[PluginState]) -> dict[str, Any]:
-    """The list for other programs; keys in the order of the table's columns."""
+    """Return the states as a JSON document, with the keys in the order of the table's columns."""
     plugins = [
         asdict(state) | {"state": state.state.value, "hooks": list(state.hooks), "why": state.why or None}
         for state in states
@@ -208,9 +214,9 @@ def plugins_document(states: Sequence[PluginState]) -> dict[str, Any]:
 
 
 def to_install(*names: str) -> str:
-    """What to do about supplied plugins that are missing, which means that the host's files are incomplete.
+    """Return the advice for missing supplied plugins, which mean that the installation is incomplete.
 
-    No pip command line: the distributions are not on PyPI, and others may own their names there.
+    It has no pip command, because the distributions are not on PyPI and others may own their names there.
     """
     owners = ["kruntimes" + re.sub(r"([A-Z])", r"-\1", name).lower() for name in names]
     return f"reinstall kruntimes-core from its checkout or wheel, which includes {', '.join(owners)}"
@@ -226,7 +232,7 @@ def _builders(
 
 @dataclass(frozen=True, slots=True)
 class _ProfileBuilder:
-    """One profile as configured, and the installed plugins that it is built of."""
+    """Checks, builds and describes the plugins of one configured profile."""
 
     profile: ConfiguredProfile
     registry: PluginRegistry
@@ -234,7 +240,10 @@ class _ProfileBuilder:
     attempts: BuildAttempts
 
     def check_names(self) -> None:
-        """Raises `ConfigurationError` for a plugin that is named and not installed."""
+        """Raise `ConfigurationError` if `enabled` or `disabled` lists a plugin that is not installed.
+
+        A supplied plugin may be disabled even if it is missing.
+        """
         path, plugins = self.profile.path, self.profile.plugins
         named = [((*path, "disabled", at), name) for at, name in enumerate(plugins.disabled)]
         named += [((*path, "enabled", at), entry.name) for at, entry in enumerate(plugins.enabled)]
@@ -249,7 +258,10 @@ class _ProfileBuilder:
             raise self.origin.error(place, f"no plugin {name!r} is installed{hint}")
 
     def build(self) -> Profile:
-        """Build the plugins that are active. Raises as `build_profiles`."""
+        """Build the active plugins, and return the profile. Raises the same errors as `build_profiles`.
+
+        Also logs hooks that would never be called, and bundled plugins that an installed one replaces.
+        """
         active, plugins = [], []
         for plugin in configured_plugins(self.profile, self.registry):
             try:
@@ -272,7 +284,7 @@ class _ProfileBuilder:
         )
 
     def check_capacity(self, built: Profile) -> None:
-        """Raises `ConfigurationError` where no plugin of the profile that was built provides capacity."""
+        """Raise `ConfigurationError` if no plugin of the built profile provides capacity."""
         if any(CAPACITY in plugin.provides for plugin in built.plugins):
             return
         supplied = "RuntimePodAvailability"
@@ -284,7 +296,7 @@ class _ProfileBuilder:
         )
 
     def check_constraints(self, built: Profile) -> None:
-        """Raises `ConfigurationError` where a plugin of `_CONSTRAINTS` is neither active nor disabled."""
+        """Raise `ConfigurationError` if a plugin of `_CONSTRAINTS` is neither active nor disabled."""
         decided = {*self.profile.plugins.disabled, *(plugin.name for plugin in built.plugins)}
         for name, constraint in _CONSTRAINTS.items():
             if decided & {name, EVERY}:
@@ -306,7 +318,7 @@ class _ProfileBuilder:
                 logging.getLogger(name).log(level, "%s", _why_shadowed(claim))
 
     def states(self, imports: bool) -> list[PluginState]:
-        """See `describe_plugins`. imports: import what is not active, to know its hooks."""
+        """Return this profile's part of `describe_plugins`. With `imports`, it may load and build plugins."""
         configured = {plugin.name: plugin for plugin in configured_plugins(self.profile, self.registry)}
         if imports:
             self._build_what_was_not_tried(configured.values())
@@ -319,7 +331,7 @@ class _ProfileBuilder:
         return active + sorted(rest, key=lambda state: state.name)
 
     def _attempt(self, plugin: ConfiguredPlugin) -> ActivePlugin:
-        """Build a plugin, and record the result. Raises as `_build`."""
+        """Build a plugin and return it. The plugin, or the error that is raised, is stored in `attempts`."""
         key = (self.profile.name, plugin.name)
         try:
             loaded = self.registry.load(plugin.name)
@@ -332,7 +344,10 @@ class _ProfileBuilder:
         return built
 
     def _check_single(self, loaded: LoadedPlugin) -> None:
-        """Raises `LoadError` if a profile uses one class twice, or if two profiles share one object."""
+        """Raise `LoadError` if this profile has the same plugin under another name.
+
+        Also raise it if another profile uses the same object or module, and that cannot be shared.
+        """
         for (other_profile, name), built in self.attempts.items():
             if isinstance(built, InputError) or self.registry.load(name).value is not loaded.value:
                 continue
@@ -421,7 +436,7 @@ class _ProfileBuilder:
 def _build_again(
     active: Iterable[ConfiguredPlugin], registry: PluginRegistry, current: CurrentCall
 ) -> tuple[ActivePlugin, ...]:
-    """New instances of the plugins of a profile. Raises `PluginError` for one that cannot be built now."""
+    """Return new instances of a profile's plugins. Raises `PluginError` if one cannot be built now."""
     plugins = []
     for plugin in active:
         loaded = registry.load(plugin.name)
@@ -434,7 +449,8 @@ def _build_again(
     return tuple(plugins)
 
 
-def _check_queue(profiles: Profiles, origin: Origin) -> None:
+def _check_single_hooks(profiles: Profiles, origin: Origin) -> None:
+    """Raise `ConfigurationError` if two different plugins, in any profiles, have one of `SINGLE_HOOKS`."""
     for hooks, job in SINGLE_HOOKS.items():
         plugins = [one for profile in profiles.all for one in profile.plugins if one.hooks.keys() & hooks]
         origins = {one.name: f"{one.name} ({one.origin})" for one in plugins}

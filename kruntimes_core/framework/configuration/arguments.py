@@ -1,7 +1,7 @@
 """Checks a plugin's configured arguments against its model, and masks the secrets among them.
 
-The walk follows the types of the model. Where these cannot be followed (a union, a validator that takes
-another shape), the whole subtree counts as secret if any part of it may be secret.
+The functions walk through a value along the types of the model. Where the types cannot be followed (a union,
+or a validator that accepts another shape), the whole subtree counts as secret if any part of it may be.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from pydantic.fields import FieldInfo
 from pydantic_core import to_jsonable_python
 
 MASK = "**********"
-"""What is shown in the place of a secret, as pydantic shows it."""
+"""The text that is shown in place of a secret. pydantic uses the same."""
 
 _SECRETS = (Secret, SecretBytes, SecretStr)
 _SEQUENCES = (list, tuple, set, frozenset, Sequence)
@@ -31,7 +31,11 @@ _EMPTY = (dict, list, set, frozenset, tuple)
 
 
 def unusual_value(value: object, path: Path = ()) -> tuple[Path, str] | None:
-    """The first part that JSON cannot represent, with advice; None if `config show` can print it all."""
+    """Return the path of the first part that `config show` could not print faithfully, with advice.
+
+    That is a part that JSON cannot represent, or a secret that was replaced by `MASK`. Returns None if there
+    is no such part.
+    """
     if isinstance(value, dict | list):
         for key, item in value.items() if isinstance(value, dict) else enumerate(value):
             if isinstance(value, dict) and not isinstance(key, str):
@@ -52,7 +56,10 @@ def unusual_value(value: object, path: Path = ()) -> tuple[Path, str] | None:
 
 
 def unknown_argument(model: Any, value: object) -> Path | None:
-    """The first key that matches no field. Models that set `extra` handle such keys themselves."""
+    """Return the path of the first key, at any depth, that matches no field, or None.
+
+    The keys of a model are checked only if `refuses_unknown` is true for it.
+    """
     model = _unwrapped(model)
     if _is_model(model) and isinstance(value, Mapping) and refuses_unknown(model):
         fields = model.model_fields.items()
@@ -67,12 +74,12 @@ def unknown_argument(model: Any, value: object) -> Path | None:
 
 
 def refuses_unknown(model: type[BaseModel]) -> bool:
-    """Whether `unknown_argument` looks at the keys of that model itself."""
+    """Return whether unknown keys are an error: not if the model sets `extra` or accepts other shapes."""
     return "extra" not in model.model_config and not _takes_other_shapes(model)
 
 
 def known_arguments(model: Any, path: Path, value: object) -> list[str]:
-    """The field names of the model that contains the key at `path`."""
+    """Return the valid keys beside the key at `path`, or an empty list if that is not inside a model."""
     for step in path[:-1]:
         model, value = _below(model, value, step) or (None, None)
     model = _unwrapped(model)
@@ -81,14 +88,15 @@ def known_arguments(model: Any, path: Path, value: object) -> list[str]:
 
 
 def describe_arguments(model: type[BaseModel], above: tuple[type, ...] = ()) -> list[dict[str, Any]]:
-    """Name, type, default (secrets masked) and description of each argument, as JSON has them.
+    """Return the name, type, default and description of each argument as JSON, with secrets masked.
 
-    The fields of a nested model follow their argument, as `limits.cpu` or `rules[].label`.
+    The fields of a nested model follow their argument, as `limits.cpu` or `rules[].label`. `above` has the
+    enclosing models, and ends the recursion for a model that contains itself.
     """
     described = []
     for name, field in model.model_fields.items():
         key, kind = _names(model, name, field)[0], _unwrapped(field.annotation)
-        # A factory is code of the plugin, which may read a secret; only those of empty collections are run.
+        # A factory is plugin code that may read a secret, so only those for empty collections are called.
         factory: Any = field.default_factory
         default = field.default if factory is None else factory() if factory in _EMPTY else "(computed)"
         plain = _as_json(default)
@@ -111,9 +119,9 @@ def describe_arguments(model: type[BaseModel], above: tuple[type, ...] = ()) -> 
 
 
 def with_defaults(model: type[BaseModel], given: Mapping[str, Any]) -> dict[str, Any]:
-    """Valid arguments with their defaults written out. Calls the validators of the plugin.
+    """Return the valid arguments `given` with their defaults added. This calls the plugin's validators.
 
-    Left out is a default that is secret or computed, or that means something else when it is written.
+    A default is left out if it is secret or computed, or if writing it down would change the result.
     """
     meaning, again = _meaning(model, given), _meaning(model, given)
     steady = {key: value for key, value in meaning.items() if again.get(key) == value}
@@ -128,11 +136,12 @@ def with_defaults(model: type[BaseModel], given: Mapping[str, Any]) -> dict[str,
 
 
 def _meaning(model: type[BaseModel], arguments: Mapping[str, Any]) -> dict[str, Any]:
+    """Validate a copy of the arguments, and return the value of each field as JSON."""
     return {name: _as_json(value) for name, value in model.model_validate(deepcopy(dict(arguments)))}
 
 
 def _defaults(annotation: Any, value: object, path: Path = ()) -> Iterator[tuple[Path, Any]]:
-    """Each field that `value` leaves out, with its default."""
+    """Yield the path and the default of each field that `value` omits, unless it is secret or computed."""
     model = _unwrapped(annotation)
     if _is_model(model) and isinstance(value, Mapping) and not _hides(model):
         for name, field in model.model_fields.items():
@@ -150,7 +159,7 @@ def _defaults(annotation: Any, value: object, path: Path = ()) -> Iterator[tuple
 
 
 def _with(value: Any, path: Path, part: Any) -> Any:
-    """A copy of `value` that has `part` at `path`."""
+    """Return a copy of `value` that has `part` at `path`."""
     if not path:
         return part
     changed = copy(value)
@@ -178,7 +187,7 @@ def _type_name(annotation: Any) -> str:
 
 
 def masked(model: Any, value: Any) -> Any:
-    """The arguments as they may be shown: secrets, and all that a model hides, are `MASK`."""
+    """Return the arguments with `MASK` in place of each secret and each value that a model hides."""
     if not may_be_secret(model):
         return value
     parts = _parts(model, value)
@@ -191,7 +200,7 @@ def masked(model: Any, value: Any) -> Any:
 
 
 def hides(model: Any, path: Path, value: object) -> bool:
-    """Whether the value at `path`, which pydantic names in an error, may be secret, or hold a secret."""
+    """Return whether the value at `path`, the location of a pydantic error, may be or contain a secret."""
     for step in path:
         below = _below(model, value, step)
         if below is None:
@@ -201,13 +210,13 @@ def hides(model: Any, path: Path, value: object) -> bool:
 
 
 def _below(model: Any, value: object, step: str | int) -> tuple[Any, Any] | None:
-    """The part at `step` with its type; None where the type does not tell."""
+    """Return the type and the value of the part at `step`, or None if the type does not describe it."""
     parts = _parts(model, value) or ()
     return next(((annotation, part) for at, annotation, part in parts if at == step), None)
 
 
 def may_be_secret(annotation: Any, seen: frozenset[int] = frozenset()) -> bool:
-    """Whether a value of that type is a secret, or may hold one."""
+    """Return whether a value of this type may be or contain a secret, or a model that hides its input."""
     if id(annotation) in seen:
         return False
     seen |= {id(annotation)}
@@ -219,7 +228,7 @@ def may_be_secret(annotation: Any, seen: frozenset[int] = frozenset()) -> bool:
 
 
 def _inside(annotation: Any) -> Iterator[Any]:
-    """The types inside a type: those of its fields, its type arguments, or the target of an alias."""
+    """Yield the types inside a type: those of its fields, its type arguments, or the target of an alias."""
     if _is_model(annotation):
         yield from (field.annotation for field in annotation.model_fields.values())
     elif isinstance(annotation, type) and (
@@ -236,7 +245,10 @@ def _inside(annotation: Any) -> Iterator[Any]:
 
 
 def _parts(annotation: Any, value: object) -> list[tuple[str | int, Any, Any]] | None:
-    """The parts of a value with the type of each; None where the type does not tell."""
+    """Return (key or index, type, value) for each part of `value` that the type describes.
+
+    Returns None if the type cannot be followed, or is a model that hides its input.
+    """
     annotation = _unwrapped(annotation)
     if _hides(annotation):
         return None
@@ -256,7 +268,7 @@ def _parts(annotation: Any, value: object) -> list[tuple[str | int, Any, Any]] |
 
 
 def _unwrapped(annotation: Any) -> Any:
-    """The type without `Annotated` and `Optional` around it."""
+    """Return the type without `Annotated` and `Optional` around it."""
     origin, arguments = typing.get_origin(annotation), typing.get_args(annotation)
     if origin is typing.Annotated:
         return _unwrapped(arguments[0])
@@ -265,7 +277,7 @@ def _unwrapped(annotation: Any) -> Any:
 
 
 def _names(model: type[BaseModel], name: str, field: FieldInfo) -> list[str]:
-    """The keys under which a field may be given, the documented one first."""
+    """Return the keys under which a field may be given, with the documented one first."""
     alias = field.validation_alias
     choices = alias.choices if isinstance(alias, AliasChoices) else [] if alias is None else [alias]
     names = [str(one.path[0]) if isinstance(one, AliasPath) else str(one) for one in choices]
@@ -274,7 +286,7 @@ def _names(model: type[BaseModel], name: str, field: FieldInfo) -> list[str]:
 
 
 def _takes_other_shapes(model: type[BaseModel]) -> bool:
-    """Whether a validator of the whole model, or a root model, may read keys that are not fields."""
+    """Return whether the model may read keys that are not fields, as a root model or in a validator."""
     validators = model.__pydantic_decorators__.model_validators.values()
     return issubclass(model, RootModel) or any(one.info.mode != "after" for one in validators)
 
@@ -288,7 +300,7 @@ def _is_model(annotation: Any) -> bool:
 
 
 def _origin(annotation: type) -> type:
-    """The class behind a generic alias, such as `list` for `list[int]`."""
+    """Return the class behind a generic alias, such as `list` for `list[int]`."""
     origin = typing.get_origin(annotation)
     return origin if isinstance(origin, type) else annotation
 

@@ -1,7 +1,7 @@
 """The configuration with every default filled in, and the file and line that set each value.
 
-`effective_document` is an equivalent configuration file. A host that starts with it makes the same decisions
-even after defaults change or more plugins are installed.
+`effective_document` returns an equivalent configuration file. A scheduler that starts with it makes the same
+decisions even after defaults change or more plugins are installed.
 """
 
 from __future__ import annotations
@@ -34,7 +34,10 @@ DEFAULT = "default"
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """One field outside of the profiles. field: as `backoff.maxSeconds`. origin: `FILE:LINE` or `default`."""
+    """One setting outside of the profiles.
+
+    `field` is a path such as `backoff.maxSeconds`, and `origin` is `FILE:LINE` or `default`.
+    """
 
     field: str
     value: Any
@@ -45,9 +48,10 @@ class Setting:
 class ActiveEntry:
     """One active plugin of one profile.
 
-    runtimes: None for all that no other profile names. weight: None for a plugin that does not score.
-    arguments: as configured, without secrets; None where the plugin's own defaults hold. origin: as in
-    `Setting`.
+    runtimes: the profile's Runtimes, or None for the default profile.
+    weight: None for a plugin that does not score.
+    arguments: the arguments with secrets masked, or None if there are none to show.
+    origin: `FILE:LINE` of its entry in `enabled`, or `default`.
     """
 
     profile: str
@@ -59,21 +63,21 @@ class ActiveEntry:
     arguments: Mapping[str, Any] | None
     origin: str
     masked: bool = False
-    """Whether `MASK` replaces a secret in the arguments. The host refuses to load a masked value."""
+    """Whether `MASK` replaces a secret in the arguments. The scheduler refuses to load a masked value."""
 
 
 def effective_settings(configuration: Configuration) -> Iterator[Setting]:
-    """Every single value, in the order of the file."""
+    """Yield every setting except the plugins and profiles, in the order in which the models declare them."""
     yield from _settings(configuration, (), configuration.origin)
 
 
 def active_entries(
     configuration: Configuration, registry: PluginRegistry, *, defaults: bool = False
 ) -> Iterator[ActiveEntry]:
-    """The active plugins, profile by profile, in the order in which they are called.
+    """Yield the active plugins of each profile, in the order in which they are called.
 
-    defaults: write out those of arguments too. That calls code of plugins, which a scheduler's loop must not.
-    Raises `LoadError` for one that cannot be loaded.
+    With `defaults`, the defaults of their arguments are filled in. That runs plugin code, which the
+    scheduler's event loop must not do. Raises `LoadError` for a plugin that cannot be loaded.
     """
     for profile in configured_profiles(configuration):
         for plugin in configured_plugins(profile, registry):
@@ -84,7 +88,10 @@ def active_entries(
 def effective_document(
     configuration: Configuration, registry: PluginRegistry, *, defaults: bool = False
 ) -> dict[str, Any]:
-    """All of it as a configuration file. Takes `defaults`, and raises, as `active_entries`."""
+    """Return a configuration document that lists every setting and active plugin, with secrets masked.
+
+    See `active_entries` for `defaults` and for the errors.
+    """
     entries = list(active_entries(configuration, registry, defaults=defaults))
     whole = _plain(configuration.model_dump(mode="json", by_alias=True))
     sections = {section["name"]: section for section in whole["profiles"]}
@@ -134,13 +141,13 @@ def _entry(
 
 
 def _written(entry: ActiveEntry) -> dict[str, Any]:
-    """An entry of `enabled` that spells out every setting of the plugin."""
+    """Return an entry of `enabled` that spells out every setting of the plugin."""
     said = {"name": entry.name, "weight": entry.weight, "arguments": entry.arguments}
     return {key: value for key, value in said.items() if value is not None}
 
 
 def _plain(value: Any) -> Any:
-    """The value with whole numbers as people write them: 15, not 15.0."""
+    """Return the value with each whole float turned into an int, so that it prints as 15 and not 15.0."""
     if isinstance(value, dict):
         return {key: _plain(item) for key, item in value.items()}
     if isinstance(value, list):

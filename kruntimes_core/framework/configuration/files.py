@@ -1,4 +1,4 @@
-"""Reading a configuration file: a consistent `Configuration`, or one line that says what to correct."""
+"""Reads a configuration file into a `Configuration`, or raises an error that says what to correct."""
 
 from __future__ import annotations
 
@@ -38,10 +38,10 @@ S = TypeVar("S", bound=Section)
 
 
 def configuration_from(path: str | None) -> Configuration:
-    """The configuration in the file at `path`; the defaults when None.
+    """Return the configuration in the file at `path`, or the defaults if `path` is None.
 
-    Raises `ConfigurationError` for a file that cannot be opened, and what `read_file` and
-    `load_configuration` raise.
+    Raises `ConfigurationError` if the file cannot be opened, and passes on the errors of `read_file` and
+    `load_configuration`.
     """
     if path is None:
         return Configuration()
@@ -56,10 +56,10 @@ def configuration_from(path: str | None) -> Configuration:
 
 
 def load_configuration(text: str | bytes, source: str) -> Configuration:
-    """Read and check a configuration; an empty text means all defaults.
+    """Parse and check a configuration, and return it. An empty text gives the defaults.
 
-    source: what errors call the file. Raises `YamlError` for a text that is not YAML, `ConfigurationError`
-    for every other mistake that shows without the installed plugins.
+    `source` is the file's name in errors. Raises `YamlError` if the text is not YAML, and
+    `ConfigurationError` for any other mistake that can be found without the installed plugins.
     """
     origin = Origin(source, text)
     configuration = load_section(Configuration, origin, Configuration().api_version).read_from(origin)
@@ -68,7 +68,10 @@ def load_configuration(text: str | bytes, source: str) -> Configuration:
 
 
 def load_section(model: type[S], origin: Origin, api_version: str) -> S:
-    """The one document of a file, as this model of this format. Raises as `load_configuration` does."""
+    """Parse the file's only YAML document as `model`, whose format has the version `api_version`.
+
+    Raises `YamlError` or `ConfigurationError`, as `load_configuration` does.
+    """
     documents = list(load_documents(origin.text, origin.source))
     if len(documents) > 1:
         where = f"{origin.source}:{documents[1][0]}"
@@ -83,7 +86,7 @@ def load_section(model: type[S], origin: Origin, api_version: str) -> S:
 
 
 def check_consistency(configuration: Configuration) -> None:
-    """Raises `ConfigurationError` for the first mistake that no single field shows."""
+    """Raise `ConfigurationError` for the first mistake that the checks of single fields cannot find."""
     for profile in configured_profiles(configuration):
         _check_plugins(configuration, profile)
     _check_profiles(configuration)
@@ -109,15 +112,15 @@ def _first_mistake(error: ValidationError, origin: Origin, model: type[Section])
 
 
 def worded(message: str, value: object, kind: str = "", *, hidden: bool = False) -> str:
-    """Reword a message of pydantic to follow a field path, and add the offending value.
+    """Reword a message of pydantic so that it can follow a field's path, and add the offending value.
 
-    kind: pydantic's name of the error; ours, which name the value themselves, stay as they are. hidden: the
-    value may be secret, and a validator may quote it in its message: neither is shown.
+    kind: pydantic's name for the error. Our own errors show the value already, so it is not added again.
+    hidden: the value may be secret. It is not added then, and a message that quotes it is replaced.
     """
     if hidden and isinstance(value, str | bytes | int | float) and _quotes(message, value):
         message = "is not valid"
     if message.startswith(_OF_VALIDATOR):
-        # A validator's own words. A mapping's validator says itself which entry is wrong.
+        # The message is from a validator. One for a mapping says itself which entry is wrong.
         message = message.removeprefix(_OF_VALIDATOR)
         complete = hidden or isinstance(value, list | dict) or message.startswith(what(value))
         return message if complete else f"{message}, not {what(value)}"
@@ -135,7 +138,7 @@ def _quotes(message: str, value: str | bytes | float) -> bool:
 
 
 def _known_keys(section: type[Section], path: Path) -> list[str]:
-    """The keys of the section at `path` below `section`, as written in the file."""
+    """Return the valid keys of the section at `path` below `section`, as they are written in a file."""
     for step in path:
         for name, field in section.model_fields.items():
             if step == (field.alias or name):

@@ -1,6 +1,6 @@
-"""The configuration file as typed models: what each field accepts, its default, and where a mistake is.
+"""The typed models of the configuration file, and the errors that point to a field in it.
 
-`kruntimes config schema` prints them.
+The models define what each field accepts, and its default. `kruntimes config schema` prints them.
 """
 
 from __future__ import annotations
@@ -25,10 +25,10 @@ from kruntimes_core.model.messages import InputError, quoted
 from kruntimes_core.model.yaml_files import locate
 
 EVERY = "*"
-"""In `disabled`: every plugin that `enabled` does not name."""
+"""In `disabled`, this stands for every plugin that is not in `enabled`."""
 
 DEFAULT_PROFILE = "default"
-"""The profile of every Run whose Runtime no other profile names."""
+"""The name of the profile for every Runtime that no other profile lists."""
 
 Path = tuple[str | int, ...]
 
@@ -41,30 +41,30 @@ class ConfigurationError(InputError):
 class Origin:
     """Where a configuration was read from. The text is kept to find the line of a mistake.
 
-    All origins are equal: two files that say the same are the same configuration.
+    All origins compare equal, so that two files with the same settings are the same configuration.
     """
 
     source: str = field(default="", compare=False)
     text: str | bytes = field(default="", compare=False, repr=False)
 
     def error(self, path: Path, problem: str) -> ConfigurationError:
-        """The error for the field at `path`, which is the subject of `problem`."""
+        """Return, without raising it, the error `FILE:LINE: path: problem` for the field at `path`."""
         return ConfigurationError(
             ": ".join(part for part in (self.place(path), dotted(path), problem) if part)
         )
 
     def place(self, path: Path) -> str:
-        """Where the field at `path` stands, as `FILE:LINE`; empty without a file."""
+        """Return `FILE:LINE` for the field at `path`, only `FILE` if no line is found, or "" if no file."""
         line = locate(self.text, path) if self.source else None
         return f"{self.source}:{line}" if line is not None else self.source
 
     def complaint(self, path: Path, problem: str) -> ConfigurationError:
-        """The error for a problem that is a whole sentence. It shows the path only if there is a file."""
+        """Like `error`, for a problem that is a whole sentence. Without a file, the path is left out."""
         return self.error(path if self.source else (), problem)
 
 
 def dotted(path: Sequence[str | int]) -> str:
-    """A path as people write it: `plugins.enabled[0].weight`."""
+    """Return a path as people write it: `plugins.enabled[0].weight`."""
     written = ""
     for step in path:
         if isinstance(step, int):
@@ -113,7 +113,7 @@ class Section(BaseModel):
 
 
 def what(value: object) -> str:
-    """A value as an error shows it, with YAML's word for its type where the value would be long."""
+    """Return a value for an error message: quoted, or only "a list" or "a mapping" for a collection."""
     if isinstance(value, list | tuple | dict):
         kind = "mapping" if isinstance(value, dict) else "list"
         return f"a {kind}" if value else f"an empty {kind}"
@@ -121,7 +121,7 @@ def what(value: object) -> str:
 
 
 def _listed(value: Any) -> Any:
-    """Pass a list through, but refuse a bare string, which would be read as a list of letters."""
+    """Return a list as a tuple. Refuse anything else, above all a string, which would become its letters."""
     if isinstance(value, list | tuple):
         return tuple(value)
     shown = value if isinstance(value, str) else "Name"
@@ -134,7 +134,7 @@ Listed = BeforeValidator(_listed)
 
 
 def named(value: Any) -> Any:
-    """A bare name stands for the mapping that has only this name."""
+    """Turn a bare string into the mapping `{"name": string}`, and return any other value unchanged."""
     return {"name": value} if isinstance(value, str) else value
 
 
@@ -290,18 +290,18 @@ class Configuration(Section):
 
     @property
     def sets_nothing(self) -> bool:
-        """Whether every value is a default, because the file is empty or only names its kind."""
+        """Whether the file sets nothing but, at most, `apiVersion` and `kind`."""
         return self.model_fields_set <= {"api_version", "kind"}
 
     def read_from(self, origin: Origin) -> Configuration:
-        """Remember where this configuration was read from; returns itself."""
+        """Record where this configuration was read from, and return the same object."""
         self._origin = origin
         return self
 
 
 @dataclass(frozen=True, slots=True)
 class ConfiguredProfile:
-    """One profile as configured: its name, its Runtimes (None: all others), its plugins, and where."""
+    """One profile as configured. `runtimes` is None for the default one, and `path` leads to `plugins`."""
 
     name: str
     runtimes: frozenset[str] | None
@@ -310,7 +310,7 @@ class ConfiguredProfile:
 
 
 def configured_profiles(configuration: Configuration) -> Iterator[ConfiguredProfile]:
-    """The default profile, and then the others as they stand in the file."""
+    """Yield the default profile, and then the others in the order of the file."""
     yield ConfiguredProfile(DEFAULT_PROFILE, None, configuration.plugins, ("plugins",))
     for index, section in enumerate(configuration.profiles):
         path = ("profiles", index, "plugins")

@@ -37,7 +37,10 @@ class ConfigurationSchema:
 
 
 def configuration_schema(registry: PluginRegistry) -> ConfigurationSchema:
-    """The schema of what this host takes. Imports every installed plugin, and raises nothing."""
+    """Return the JSON Schema of the configuration file. This imports every installed plugin.
+
+    A plugin that cannot be loaded or described is reported in `problems`, and nothing is raised.
+    """
     document = section_schema(Configuration)
     definitions = document["$defs"]
     rules, problems = [], []
@@ -51,7 +54,7 @@ def configuration_schema(registry: PluginRegistry) -> ConfigurationSchema:
 
 
 def section_schema(model: type[Section]) -> Schema:
-    """The schema of a file that `load_section` reads as this model."""
+    """Return the JSON Schema of a file that `load_section` reads as this model."""
     document = {"$schema": DIALECT, **model.model_json_schema()}
     for section in (document, *document["$defs"].values()):
         _tidy(section)
@@ -60,7 +63,7 @@ def section_schema(model: type[Section]) -> Schema:
 
 
 def _tidy(section: Schema) -> None:
-    """Drop the titles that pydantic makes of names, and the line breaks of docstrings."""
+    """Remove the titles that pydantic generates, and the line breaks in descriptions, in place."""
     for part in (section, *section["properties"].values()):
         part.pop("title", None)
         if "description" in part:  # a Python without docstrings (-OO) has none
@@ -68,7 +71,7 @@ def _tidy(section: Schema) -> None:
 
 
 def _accept_nulls(section: Schema) -> None:
-    """Let null stand for a key that is absent, as the reader does."""
+    """Allow null for each optional key of the section, because the reader treats null as absent."""
     for key, field in section["properties"].items():
         if key in section.get("required", ()):
             continue
@@ -84,7 +87,10 @@ def _accept_nulls(section: Schema) -> None:
 
 
 def _arguments(loaded: LoadedPlugin, definitions: Schema) -> Schema:
-    """The schema of a plugin's arguments, which is put among the definitions. Raises `InvalidPlugin`."""
+    """Return the schema for a plugin's `arguments` key, and add its models to `definitions`.
+
+    Raises `InvalidPlugin` if the plugin's model has no JSON Schema.
+    """
     model = loaded.declaration.arguments
     if model is None:
         return {"type": ["object", "null"], "maxProperties": 0}
@@ -110,7 +116,7 @@ def _schema_of(model: type[BaseModel], loaded: LoadedPlugin) -> Schema:
 
 
 def _rule(name: str, arguments: Mapping[str, Any]) -> Schema:
-    """The schema rule for the arguments of the entry with this name."""
+    """Return the if/then rule that applies the schema `arguments` to the entry with this name."""
     then: Schema = {"properties": {"arguments": arguments}}
     if "$ref" in arguments:
         then["required"] = ["arguments"]
@@ -118,7 +124,7 @@ def _rule(name: str, arguments: Mapping[str, Any]) -> Schema:
 
 
 def _name_plugins(definitions: Schema, rules: list[Schema], installed: tuple[str, ...]) -> None:
-    """Add the plugin names to every field that takes one, with the rules for their arguments."""
+    """Limit each field for a plugin's name to the installed ones, and add the rules for their arguments."""
     entry, plugins = definitions["EnabledPlugin"], definitions["PluginSet"]["properties"]
     entry["properties"]["name"] |= {"enum": list(installed)}
     if rules:

@@ -1,4 +1,8 @@
-"""From entry points to plugins that this host can safely call: discovered, imported, checked and built."""
+"""Discovers, imports, checks and builds plugins, so that the scheduler can call them safely.
+
+A "claim" in this package is one entry point: a distribution's statement that it provides the plugin with a
+certain name. Several distributions may claim the same name.
+"""
 
 from kruntimes_core.framework.plugin_registry.checks import (
     CAPACITY,

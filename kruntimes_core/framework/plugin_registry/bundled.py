@@ -1,6 +1,6 @@
-"""The copies of the supplied plugins that come with the host: the last place where discovery looks.
+"""The copies of the supplied plugins that come with kruntimes-core. Discovery looks at them last.
 
-The wheel holds the packages of `plugins/` in a folder that is not on the import path, so pip does not know
+The wheel contains the packages of `plugins/` in a folder that is not on the import path. So pip does not know
 them, and each can still be installed and upgraded as a distribution of its own.
 """
 
@@ -25,14 +25,14 @@ from kruntimes_core.framework.plugin_registry.source_tree import SourceTree
 from kruntimes_core.model.messages import InputError
 
 _BESIDE_HOST = Path(__file__).parents[3]
-# Where the wheel has them (see pyproject.toml), and where the checkout of an editable install has.
+# The folder of the bundled plugins in a wheel (see pyproject.toml), and in an editable install.
 _FOLDERS = ("kruntimes_core.bundled", "plugins")
 
 
 def with_bundled(installed: Sequence[DiscoveredPlugin]) -> tuple[DiscoveredPlugin, ...]:
-    """The claims of installed distributions, and then those of the bundled ones.
+    """Return the claims of the installed distributions, followed by those of the bundled ones.
 
-    An installed plugin or distribution of the same name shadows a bundled one. If the two are the same in
+    An installed plugin or distribution of the same name shadows a bundled one. If the two have the same
     version and code, the bundled one is left out.
     """
     counting = [claim for claim in installed if claim.shadowed_by is None]
@@ -53,7 +53,10 @@ def with_bundled(installed: Sequence[DiscoveredPlugin]) -> tuple[DiscoveredPlugi
 
 
 def make_importable(entry_point: EntryPoint) -> None:
-    """Put the modules of a bundled plugin on the path: first, so that no stray module is taken for them."""
+    """Put the folder of a bundled plugin on `sys.path`, and do nothing for an installed plugin.
+
+    The folder goes first, so that no stray module of the same name is imported instead.
+    """
     if isinstance(entry_point.dist, SourceTree) and str(entry_point.dist.modules) not in sys.path:
         sys.path.insert(0, str(entry_point.dist.modules))
 
@@ -70,7 +73,7 @@ def _bundled() -> Iterator[DiscoveredPlugin]:
 
 
 def _is_newer(claim: DiscoveredPlugin, other: DiscoveredPlugin) -> bool:
-    """The versions of different distributions say nothing about each other."""
+    """Return whether both claims are of the same distribution, and `claim` has the higher version."""
     try:
         return owner_key(claim) == owner_key(other) and Version(claim.version) > Version(other.version)
     except InvalidVersion:
@@ -78,7 +81,10 @@ def _is_newer(claim: DiscoveredPlugin, other: DiscoveredPlugin) -> bool:
 
 
 def _is_installed_code(claim: DiscoveredPlugin) -> bool:
-    """Whether `import` finds the code of this bundled plugin. Builds of a checkout all have one version."""
+    """Return whether `import` finds files that are identical to those of this bundled plugin.
+
+    The version is not enough to tell, because all builds of a checkout have the same one.
+    """
     if claim.entry_point is None or not isinstance(claim.entry_point.dist, SourceTree):
         return False
     package = claim.entry_point.module.partition(".")[0]

@@ -1,8 +1,8 @@
-"""The checks that a plugin must pass before it is called for a Run: of its hooks, their signatures and
-annotations, and of what it declares by plain attributes.
+"""Checks a plugin before it is called: its hooks, their signatures and annotations, and its attributes.
 
-pluggy accepts what a direct call cannot honour: wrappers, an order of its own, arguments with defaults that
-are never passed. Type checkers say nothing about a `hookimpl`. So the host checks, and tells the author.
+pluggy accepts features that a direct call cannot honour: wrappers, `tryfirst` and `trylast`, and parameters
+with defaults, which it never passes. Type checkers do not compare a `hookimpl` with its hook either. So the
+scheduler checks all this, and tells the author what to change.
 """
 
 from __future__ import annotations
@@ -42,10 +42,10 @@ from kruntimes_core.model.selectors import LabelSelector
 from kruntimes_core.model.watch import Watch
 
 CAPACITY = "capacity"
-"""What a filter provides that rejects Pods without room for the Run."""
+"""The name that a plugin lists in `provides` if its filter rejects Pods that lack capacity for the Run."""
 
 _REASON = re.compile(r"[A-Z][A-Za-z0-9]*")
-# metav1.Condition takes a reason of 1,024 characters; a text of that length fits every message.
+# metav1.Condition allows a reason of 1,024 characters, and a message of that length fits everywhere too.
 _LONGEST = 1_024
 _RETURN = "return"
 _SUBJECT_TYPES = {"runs": LabelSelector, "request": str, "capacity": str}
@@ -81,11 +81,11 @@ class HookImplementation:
     hook: str
     function: Callable[..., Any]
     options: frozenset[str]
-    """The marker's options that are not at their default, as `tryfirst`."""
+    """The marker's options that are set, such as `tryfirst`."""
 
 
 def _marked(plugin: object) -> list[HookImplementation]:
-    """What a plugin (a class, a module or an object) marked, by hook name."""
+    """Return the functions that a class, module or object marked with `hookimpl`, sorted by hook name."""
     # A manager without specifications accepts everything, so that we can explain a misspelt hook name better
     # than pluggy would.
     manager = pluggy.PluginManager(PROJECT)
@@ -103,10 +103,11 @@ def _marked(plugin: object) -> list[HookImplementation]:
 
 
 def check_plugin(plugin: object) -> tuple[Declaration, dict[str, Hook]]:
-    """What a class, a module or an object declares, and its hooks; those of a class take `self` first.
+    """Check a class, module or object, and return its declaration and its hooks.
 
-    Raises `InvalidPlugin` for the first problem. Inspecting the plugin may run its code (a `__dir__`, a
-    property, a mapping), and a failure there counts too.
+    The functions of a class are unbound, and so still take `self`. Raises `InvalidPlugin` for the first
+    problem. Inspecting the plugin may run its code (a `__dir__`, a property, a mapping), and an exception
+    there is such a problem too.
     """
     with plugin_code("inspecting it raises an error", advice="correct it"):
         hooks = _check_hooks(plugin)
@@ -127,7 +128,7 @@ def check_specification(plugin: object) -> None:
 
 
 def never_called(hooks: Mapping[str, Hook]) -> Iterator[tuple[str, str, str]]:
-    """The hooks that no host would ever call: each with the problem, and what to do about it.
+    """Yield (hook, problem, advice) for each hook that the scheduler would never call.
 
     Such a plugin still loads, because its other hooks work.
     """
@@ -137,7 +138,10 @@ def never_called(hooks: Mapping[str, Hook]) -> Iterator[tuple[str, str, str]]:
 
 
 def unmarked(plugin: object, hooks: Mapping[str, Hook]) -> Iterator[tuple[str, Callable[..., Any]]]:
-    """The functions that are named like a newer hook, and are none. An older plugin loads with them."""
+    """Yield the name and function of each unmarked function that is named like one of `NEWER_HOOKS`.
+
+    A plugin for an older host API loads even if it has such functions.
+    """
     for name in sorted(NEWER_HOOKS.keys() - hooks.keys()):
         attribute = inspect.getattr_static(plugin, name, None)
         if isinstance(attribute, staticmethod | classmethod):
@@ -147,13 +151,13 @@ def unmarked(plugin: object, hooks: Mapping[str, Hook]) -> Iterator[tuple[str, C
 
 
 def used_names(hooks: Mapping[str, Hook]) -> list[str]:
-    """The hooks of a plugin and their arguments, alone and as in `watched in queue_key`."""
+    """Return the names of a plugin's hooks and parameters, and each pair as in `watched in queue_key`."""
     uses = [(hook, name) for hook, implementation in hooks.items() for name in implementation.names]
     return sorted({*hooks, *(name for _, name in uses)}) + sorted(f"{name} in {hook}" for hook, name in uses)
 
 
 def lowest_host_api(names: Iterable[str]) -> str:
-    """The first version of the host API that has all of these hooks and arguments. See `used_names`."""
+    """Return the first version of the host API that has all these names, which come from `used_names`."""
     added = (
         NEWER_HOOKS
         | NEWER_ARGUMENTS
@@ -163,19 +167,22 @@ def lowest_host_api(names: Iterable[str]) -> str:
 
 
 def host_api_range(names: Iterable[str]) -> str:
-    """What a plugin with these hooks and arguments declares as its `host_api`."""
+    """Return the `host_api` range that a plugin should declare if it uses these hooks and parameters."""
     return f">={lowest_host_api(names).removesuffix('.0')},<2"
 
 
 def accepts(plugin: object, version: str) -> bool:
-    """Whether a plugin's `host_api` includes a version; without one it does. Raises `InvalidPlugin`."""
+    """Return whether a plugin's `host_api` includes `version`, or True if it declares none.
+
+    Raises `InvalidPlugin` if the range is malformed, or includes no version that this scheduler has.
+    """
     declared = _attribute(plugin, "host_api", None)
     _check_host_api(declared)
     return SpecifierSet(declared or "").contains(version)
 
 
 def is_off_by_default(plugin: object) -> bool:
-    """Whether a plugin is active only where a configuration names it. Runs none of its code."""
+    """Return whether a plugin sets `on_by_default = False`, without running any of its code."""
     return inspect.getattr_static(plugin, "on_by_default", True) is False
 
 
@@ -210,6 +217,7 @@ def _check_declared(plugin: object, declaration: Declaration, hooks: Mapping[str
 
 
 def _check_marks(plugin: object, found: Sequence[HookImplementation]) -> None:
+    """Raise `InvalidPlugin` for a misspelt hook, a hook that lacks its marker, or no hooks at all."""
     known = hook_names()
     for implementation in found:
         if implementation.hook not in known:
@@ -226,13 +234,13 @@ def _check_marks(plugin: object, found: Sequence[HookImplementation]) -> None:
 
 
 def _may_predate(plugin: object, hook: str) -> bool:
-    """Whether a plugin may have been written before this hook existed."""
+    """Return whether a plugin accepts a version of the host API from before this hook existed."""
     earlier = HOST_APIS[: HOST_APIS.index(lowest_host_api([hook]))]
     return any(accepts(plugin, version) for version in earlier)
 
 
 def _check_unmarked(name: str, attribute: object) -> None:
-    """Refuse what looks like a hook and would never be called."""
+    """Raise `InvalidPlugin` if an unmarked attribute with a hook's name is callable or a property."""
     if isinstance(attribute, functools.partial | functools.partialmethod):
         raise InvalidPlugin(f"{name} is a functools.partial, which cannot be a hook: write a function")
     is_function = inspect.isfunction(attribute) or inspect.isbuiltin(attribute)
@@ -257,9 +265,9 @@ def _check_together(hooks: Mapping[str, Hook]) -> None:
 
 
 def _check_function(implementation: HookImplementation, owner: object) -> tuple[str, ...]:
-    """The names of the arguments that an implementation takes, in its order, without `self`.
+    """Check a hook's function, and return the names of its parameters in order, without `self`.
 
-    owner: the plugin; a class when it is not built yet. Raises `InvalidPlugin`.
+    `owner` is the plugin, or its class if it is not built yet. Raises `InvalidPlugin`.
     """
     hook, function = implementation.hook, implementation.function
     for option in sorted(implementation.options):
@@ -294,7 +302,7 @@ def _parameters(hook: str, function: Callable[..., Any]) -> list[inspect.Paramet
 
 
 def _is_method(owner: object, hook: str) -> bool:
-    """Whether a function of an unbuilt class will receive `self`."""
+    """Return whether `owner` is a class in which the hook is an ordinary method that takes `self`."""
     return inspect.isclass(owner) and inspect.isfunction(inspect.getattr_static(owner, hook, None))
 
 
@@ -326,9 +334,9 @@ def _check_parameter(hook: str, parameter: inspect.Parameter) -> None:
 
 
 def _check_annotations(hook: str, function: Callable[..., Any], *, normalized: bool) -> None:
-    """Compare `function`'s annotations with those of `hook`; raises `InvalidPlugin`.
+    """Raise `InvalidPlugin` if an annotation of `function` contradicts the specification of `hook`.
 
-    normalized: the plugin has a `normalize`, so that its `score` may be of any type.
+    `normalized` says that the plugin has a `normalize`, so that its `score` may return any type.
     """
     expected = typing.get_type_hints(getattr(SchedulerHooks, hook))
     if hook in GROUP_HOOKS:
@@ -344,7 +352,7 @@ def _check_annotations(hook: str, function: Callable[..., Any], *, normalized: b
 
 
 def _resolved_annotations(function: Callable[..., Any]) -> Mapping[str, Any]:
-    """The annotations that can be resolved now; `None` stands for its type."""
+    """Return the function's annotations as types, without those that cannot be resolved now."""
     plain = inspect.unwrap(function)
     namespace = getattr(plain, "__globals__", {})
     resolved = {}
@@ -358,12 +366,12 @@ def _resolved_annotations(function: Callable[..., Any]) -> Mapping[str, Any]:
 
 
 def _overlap(expected: Any, annotation: Any) -> bool:
-    """Whether a value can be of both types, as far as classes tell."""
+    """Return whether some value could have both types. The result is True if that cannot be decided."""
     return any(_may_be_both(one, other) for one in _members(expected) for other in _members(annotation))
 
 
 def _members(annotation: Any) -> tuple[Any, ...]:
-    """The classes that an annotation names: those of a union, the origin of a generic."""
+    """Return the classes in an annotation: the members of a union, each without its type arguments."""
     origin = typing.get_origin(annotation)
     if origin in (typing.Union, types.UnionType):
         return tuple(member for part in typing.get_args(annotation) for member in _members(part))
@@ -386,7 +394,7 @@ def _type_name(annotation: Any) -> str:
 
 
 def _read_declaration(plugin: object, hooks: Mapping[str, Hook]) -> Declaration:
-    """The declaration of a class, a module or an object. Raises `InvalidPlugin` naming the attribute."""
+    """Read and check a plugin's attributes. Raises `InvalidPlugin`, which says which one is wrong."""
     _check_host_api(_attribute(plugin, "host_api", None))
     return Declaration(
         reasons=_reasons(_attribute(plugin, "reasons", {})),
@@ -403,7 +411,11 @@ def _read_declaration(plugin: object, hooks: Mapping[str, Hook]) -> Declaration:
 
 
 def _applies_to(plugin: object) -> Mapping[str, Subject]:
-    """See `Subject`. A plugin for an earlier host API may use the name for something else."""
+    """Return the plugin's `applies_to` (see `Subject`). Raises `InvalidPlugin` if it is malformed.
+
+    If the plugin accepts host API 1.0 or 1.1, a malformed value is ignored instead, because such a plugin may
+    use the name for something else.
+    """
     try:
         return _subjects(_attribute(plugin, "applies_to", {}))
     except InvalidPlugin:
@@ -427,7 +439,7 @@ def _subjects(value: Any) -> Mapping[str, Subject]:
 
 
 def _watches(plugin: object) -> Mapping[str, Watch]:
-    """Of a class they may be unknown yet, as `group_label`."""
+    """Return the plugin's `watches`. A class may lack them, because its constructor may set them."""
     watches = _attribute(plugin, "watches", {} if inspect.isclass(plugin) else None)
     if not isinstance(watches, Mapping) or not all(
         type(name) is str and type(watch) is Watch for name, watch in watches.items()
@@ -438,7 +450,7 @@ def _watches(plugin: object) -> Mapping[str, Watch]:
 
 
 def _group_label(plugin: object) -> str | None:
-    """Of a class it may be unknown yet: the constructor often takes it from the arguments."""
+    """Return the plugin's `group_label`, or None for a class that leaves it to its constructor."""
     label = _attribute(plugin, "group_label", None)
     if label is None and inspect.isclass(plugin):
         return None
@@ -448,7 +460,7 @@ def _group_label(plugin: object) -> str | None:
 
 
 def _best_stays_best(plugin: object) -> bool:
-    """The former name of `normalize_keeps_best`."""
+    """Return `best_stays_best`, the deprecated name of `normalize_keeps_best`, and warn if it is set."""
     if _attribute(plugin, "best_stays_best", None) is None:
         return False
     warn("the plugin attribute best_stays_best", "normalize_keeps_best")
@@ -456,7 +468,7 @@ def _best_stays_best(plugin: object) -> bool:
 
 
 def _attribute(plugin: object, name: str, default: Any) -> Any:
-    """The attribute's value; a property of a class is known when the plugin is built, not before."""
+    """Return the plugin's attribute, or `default` if it is missing or is a property of an unbuilt class."""
     with plugin_code(f"its attribute {name} cannot be read"):
         value = getattr(plugin, name, default)
     return default if isinstance(value, property) else value
@@ -479,11 +491,11 @@ def _reasons(value: Any) -> Mapping[str, str]:
             raise InvalidPlugin(
                 f"the reason {_short(reason)} is not a CamelCase name of up to {_LONGEST} letters and digits"
             )
-        _check_text(reason, text)
+        _check_message(reason, text)
     return dict(value)
 
 
-def _check_text(reason: str, text: Any) -> None:
+def _check_message(reason: str, text: Any) -> None:
     if not isinstance(text, str) or not text.strip():
         raise InvalidPlugin(f"the reason {reason} has no message: say what completes 'waiting for ...'")
     if len(text) > _LONGEST:

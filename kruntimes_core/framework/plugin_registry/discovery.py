@@ -1,8 +1,8 @@
-"""The claims of installed distributions to plugin names, read from their metadata without an import.
+"""Reads from the metadata of installed distributions which plugins they claim, without importing them.
 
-The environment is full of other people's distributions, some of them broken. Broken metadata never stops
-discovery: a distribution that cannot contain a plugin is skipped, and one that might becomes a claim whose
-problem names its folder.
+The environment is full of other people's distributions, and some of them are broken. Broken metadata never
+stops discovery. A distribution that cannot contain a plugin is skipped, and one that might becomes a claim
+with a `problem` that mentions its folder.
 """
 
 from __future__ import annotations
@@ -32,9 +32,11 @@ _LEFTOVER = "~"
 class DiscoveredPlugin:
     """One claim of a distribution to a plugin name.
 
-    problem: why the metadata makes it unloadable, or None. entry_point: None only with a problem, or for a
-    `PluginFile`. shadowed_by: the distribution that counts instead of this one. bundled: this is the copy
-    that comes with the host. newer: than the version that shadows it; known for a bundled copy only.
+    entry_point: None only if there is a problem, or the plugin does not come from a distribution.
+    problem: why the metadata prevents loading the plugin, or None.
+    shadowed_by: the distribution that is used instead of this one, or None.
+    bundled: whether this is the copy that comes with kruntimes-core.
+    newer: whether this version is newer than the one that shadows it. It is set only for a bundled copy.
     """
 
     name: str
@@ -48,14 +50,14 @@ class DiscoveredPlugin:
 
     @property
     def origin(self) -> str:
-        """Distribution, version and what the entry point names, for errors."""
+        """The distribution, its version and the entry point's target, as errors show them."""
         owner = f"{self.distribution} {self.version}"
         return owner if self.entry_point is None else f"{owner}, entry point {self.entry_point.value}"
 
 
 @dataclass(frozen=True, slots=True)
 class _Metadata:
-    """A distribution's metadata. problem: why it is unusable; `name` then comes from the folder."""
+    """A distribution's metadata. If it is unusable, `problem` says why and `name` comes from the folder."""
 
     distribution: Distribution
     folder: str
@@ -65,11 +67,12 @@ class _Metadata:
 
 
 def discover(installed: Iterable[Distribution] | None = None) -> tuple[DiscoveredPlugin, ...]:
-    """Every claim in the group `kruntimes.plugins`, by plugin name and then by distribution.
+    """Return every claim in the entry point group `kruntimes.plugins`, sorted by plugin and distribution.
 
-    installed: the distributions to look at; all of this environment when None. If several have the same name,
-    the first on the path wins, as for `import`; within a folder the newest version wins. Extra or different
-    claims of the losers are `shadowed_by` the winner. Distributions without a name all count as distinct.
+    `installed` has the distributions to search, by default all in this environment. If several have the same
+    name, the first on the path wins, as for `import`, and within one folder the newest version wins. The
+    claims of a loser are marked as `shadowed_by` the winner, or left out if its version and entry points are
+    the same. Distributions without a name all count as different.
     """
     found: list[DiscoveredPlugin] = []
     counting: dict[str, tuple[_Metadata, list[DiscoveredPlugin]]] = {}
@@ -87,9 +90,10 @@ def discover(installed: Iterable[Distribution] | None = None) -> tuple[Discovere
 
 
 def changed_owners(before: Iterable[DiscoveredPlugin], after: Iterable[DiscoveredPlugin]) -> dict[str, str]:
-    """What was installed, upgraded or removed between two discoveries, by distribution: `1.0 -> 1.1`.
+    """Return the distributions that were installed, upgraded or removed between two discoveries.
 
-    Shadowed claims were never imported, so they do not count.
+    Each name maps to a description such as `1.0 -> 1.1`. Shadowed claims do not count, because they were
+    never imported.
     """
     then, now = _owners(before), _owners(after)
     return {
@@ -100,10 +104,10 @@ def changed_owners(before: Iterable[DiscoveredPlugin], after: Iterable[Discovere
 
 
 def other_owner(entry_point: EntryPoint, installed: Iterable[Distribution] | None = None) -> str | None:
-    """The other distribution whose module of the same name was imported for `entry_point`, if any.
+    """Describe the other distribution whose module Python imports in place of this entry point's.
 
-    This compares their file lists. If the owner of the entry point lists no such module (it is an editable
-    install, or names what another package exports), the result is None.
+    This compares their lists of files. It returns None if there is no such distribution, or if the entry
+    point's owner lists no such module (it is an editable install, or points into another package).
     """
     owner, path = entry_point.dist, _imported_file(entry_point.module)
     if owner is None or path is None:
@@ -125,11 +129,11 @@ OTHER_FILES = " with other files"
 """The suffix in the description of a distribution that changed but kept its version."""
 
 _Owner = tuple[str, frozenset[tuple[str, str | None]]]
-"""The version of a distribution, and what it names in its entry points."""
+"""The version of a distribution, and the name and target of each of its entry points."""
 
 
 def owner_key(claim: DiscoveredPlugin) -> str:
-    """The normalized name of a claim's distribution."""
+    """Return the normalized name of a claim's distribution."""
     return str(canonicalize_name(claim.distribution))
 
 
@@ -150,7 +154,10 @@ def _change(then: _Owner | None, now: _Owner | None) -> str:
 
 
 def _in_order(installed: Iterable[Distribution]) -> Iterator[_Metadata]:
-    """In the order of the path; in one folder the newest version of a distribution first."""
+    """Return the metadata in the order of the path, and within one folder with the newest version first.
+
+    Folders that an interrupted pip left behind are skipped.
+    """
     known = [_metadata(one) for one in installed]
     places = {parent: number for number, parent in reversed(list(enumerate(map(_parent, known))))}
     known.sort(key=_version, reverse=True)
@@ -159,7 +166,7 @@ def _in_order(installed: Iterable[Distribution]) -> Iterator[_Metadata]:
 
 
 def _metadata(distribution: Distribution) -> _Metadata:
-    # No public attribute has the folder. A distribution without a folder goes by its class name.
+    # No public attribute gives the folder. For a distribution without one, use the name of its class.
     folder = str(getattr(distribution, "_path", type(distribution).__name__))
     name, version, problem = "", "", None
     try:
@@ -170,7 +177,7 @@ def _metadata(distribution: Distribution) -> _Metadata:
     except UnicodeDecodeError:
         problem = "its METADATA is not UTF-8"
     except FileNotFoundError:
-        # Python 3.15 raises it where earlier ones give no headers.
+        # Python 3.15 raises this where earlier versions return no headers.
         name = ""
     except Exception as error:  # noqa: BLE001 - broken metadata can raise anything
         problem = f"its METADATA cannot be read ({error})"
@@ -222,9 +229,10 @@ def _claims(metadata: _Metadata) -> Iterator[DiscoveredPlugin]:
 
 
 def _entry_points_text(metadata: _Metadata) -> str:
-    """The text of the file, or empty if it is missing. Raises if it cannot be read.
+    """Return the text of `entry_points.txt`, or "" if the file is missing. Raises if it is unreadable.
 
-    A file that is not UTF-8 and does not mention our group declares no plugin, so that is not an error.
+    A file that is not UTF-8 and does not mention our entry point group declares no plugin, so that is not an
+    error either.
     """
     try:
         text = metadata.distribution.read_text(_ENTRY_POINTS)
@@ -238,7 +246,7 @@ def _entry_points_text(metadata: _Metadata) -> str:
 
 
 def _check_absent(metadata: _Metadata) -> None:
-    """Raises `OSError` for an unreadable file, which the standard library reports as missing."""
+    """Raise `OSError` if `entry_points.txt` is unreadable, which the standard library reports as missing."""
     folder = getattr(metadata.distribution, "_path", None)
     if isinstance(folder, Path) and folder.is_dir():
         try:
@@ -254,7 +262,7 @@ def _named(claims: Iterable[DiscoveredPlugin]) -> set[tuple[str, str | None]]:
 
 
 def _why_unreadable(error: Exception) -> str:
-    """What is wrong with the file. Python versions differ in how they report a line without `=`."""
+    """Say why `entry_points.txt` is unreadable. Python versions differ in their error for a bad line."""
     if isinstance(error, OSError):
         return error.strerror or type(error).__name__
     return "it is not UTF-8" if isinstance(error, UnicodeError) else "a line of it is not `name = value`"
@@ -264,7 +272,7 @@ def _why_unreadable(error: Exception) -> str:
 
 
 def module_changed_at(module: str) -> int | None:
-    """When the file of an imported module was last changed, in nanoseconds; None where there is none."""
+    """Return the modification time of an imported module's file in nanoseconds, or None if unknown."""
     file = getattr(sys.modules.get(module), "__file__", None)
     try:
         return Path(file).stat().st_mtime_ns if isinstance(file, str) else None
@@ -273,7 +281,10 @@ def module_changed_at(module: str) -> int | None:
 
 
 def _imported_file(module: str) -> tuple[Path, tuple[str, ...]] | None:
-    """The file of the outermost package or module with one (a namespace has none), and its dotted parts."""
+    """Return the file of the outermost package or module on this dotted path, and the parts of its name.
+
+    Namespace packages have no file and are skipped. Returns None if no file is found.
+    """
     parts = tuple(module.split("."))
     for length in range(1, len(parts) + 1):
         file = getattr(sys.modules.get(".".join(parts[:length])), "__file__", None)
@@ -288,7 +299,7 @@ def _imported_file(module: str) -> tuple[Path, tuple[str, ...]] | None:
 
 
 def _located(distribution: Distribution, prefix: tuple[str, ...]) -> frozenset[Path]:
-    """The files of a module or package that a distribution lists, as they lie on the disk."""
+    """Return the resolved paths of the files that a distribution lists for the module or package `prefix`."""
     try:
         return frozenset(
             Path(str(distribution.locate_file(file))).resolve()

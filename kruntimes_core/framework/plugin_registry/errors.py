@@ -1,4 +1,4 @@
-"""The errors of a plugin that cannot be loaded: one line with its owner, its version and the cause."""
+"""The errors for a plugin that cannot be loaded. Each is one line with its owner, version and cause."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ HOST_API = HOST_APIS[-1]
 """The version of the hooks and value types. A plugin may restrict it: `host_api = ">=1,<2"`."""
 
 HOST = f"kruntimes-core {__version__}"
-"""What this host is called in errors about plugins."""
+"""The scheduler's distribution and version, as errors about plugins show them."""
 
 
-class InvalidPlugin(Exception):  # noqa: N818 - as `InvalidRun`: an answer, not an error of the host
-    """Why a plugin cannot be used, in words that do not name it. Becomes a `LoadError`."""
+class InvalidPlugin(Exception):  # noqa: N818 - as `InvalidRun`: a verdict, not an error of the scheduler
+    """Why a plugin cannot be used. The caller adds the plugin's name, and turns it into a `LoadError`."""
 
     def __init__(self, problem: str | None, function: Callable[..., object] | None = None) -> None:
-        """function: the hook that the problem is about, if any."""
+        """`function` is the hook that the problem is about, if there is one."""
         super().__init__(problem)
         self.code: CodeType | None = getattr(function and inspect.unwrap(function), "__code__", None)
 
@@ -32,8 +32,10 @@ class InvalidPlugin(Exception):  # noqa: N818 - as `InvalidRun`: an answer, not 
 class LoadError(InputError):
     """A plugin cannot be loaded.
 
-    name: the plugin's. origin: its distribution and version. cause: what is wrong. off_by_default: the plugin
-    declared this before it failed, so it is needed only where a configuration names it.
+    name: the plugin's name.
+    origin: its distribution and version.
+    cause: what is wrong.
+    off_by_default: whether it is known to be off by default, and so is needed only if it is in `enabled`.
     """
 
     def __init__(
@@ -46,7 +48,7 @@ class LoadError(InputError):
         self.off_by_default = off_by_default
 
     def advising(self, advice: str) -> LoadError:
-        """The same error, with advice that fits the caller's context."""
+        """Return a copy of this error that ends with `advice`."""
         return LoadError(
             self.name, self.origin, self.cause, advice=f"; {advice}", off_by_default=self.off_by_default
         )
@@ -62,8 +64,8 @@ def plugin_code(
 ) -> Iterator[None]:
     """Turn whatever a plugin's code raises in the block, `SystemExit` included, into `InvalidPlugin`.
 
-    The text is `problem: what was raised and where: advice`. passes: an exception to let through unchanged,
-    in addition to `InvalidPlugin` and the user's `KeyboardInterrupt`.
+    The message is `problem: what was raised and where: advice`. `InvalidPlugin`, `KeyboardInterrupt` and
+    exceptions of the type `passes` are raised unchanged.
     """
     try:
         yield
@@ -75,7 +77,7 @@ def plugin_code(
 
 
 def _described(error: BaseException) -> str:
-    """One line: the exception's type and text, and the place in the plugin's code that raised it."""
+    """Return one line with the exception's type and message, and the place in the plugin that raised it."""
     described = describe(error)
     if isinstance(error, SyntaxError):
         return described
@@ -84,7 +86,7 @@ def _described(error: BaseException) -> str:
 
 
 def _is_foreign(filename: str) -> bool:
-    """Whether a frame is neither the import system's nor this host's own."""
+    """Return whether a file may be a plugin's: it is not of the import system, this package or the model."""
     dotted = filename.replace("\\", "/").replace("/", ".")
     own = __package__ in dotted or ".kruntimes_core.model." in dotted  # a value type refuses its arguments
     return not filename.startswith("<") and "importlib" not in filename and not own

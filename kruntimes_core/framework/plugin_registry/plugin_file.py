@@ -1,6 +1,7 @@
-"""A plugin in a Python file that no distribution has installed: `--plugin FILE.py[:NAME]`.
+"""A plugin in a Python file that is not installed: `--plugin FILE.py[:NAME]`.
 
-As with an entry point, the name is known before any code runs, so that an import that hangs can be named.
+As with an entry point, the plugin's name is known before any of its code runs, so that an import that hangs
+can be reported with that name.
 """
 
 from __future__ import annotations
@@ -30,10 +31,12 @@ _DIGEST_LENGTH = 7
 
 @dataclass(frozen=True, slots=True)
 class PluginFile:
-    """The text of a file at one moment, and which plugin of it is wanted.
+    """The contents of a plugin's file at one moment, and which object in it is the plugin.
 
-    argument: `FILE.py[:NAME]` as the user wrote it, and file: its first part. path: absolute, because a
-    plugin may change the working directory. attribute: the class or object; None for the module itself.
+    argument: `FILE.py[:NAME]` as the user wrote it.
+    file: the part `FILE.py` of the argument.
+    path: the file's absolute path, because a plugin may change the working directory.
+    attribute: the name of the class or object, or None if the module itself is the plugin.
     """
 
     argument: str
@@ -44,9 +47,9 @@ class PluginFile:
 
     @classmethod
     def read(cls, argument: str, path: Path | None = None) -> PluginFile:
-        """Read `FILE.py[:NAME]`, and run none of it. path: where an earlier reading found the file.
+        """Read and parse `FILE.py[:NAME]` without running it. `path` is where it was found earlier, if so.
 
-        Without a name the plugin is the one class with hooks, or else the module. Raises `InputError`.
+        Without a NAME, the plugin is the only class with hooks, or else the module. Raises `InputError`.
         """
         parts = _ARGUMENT.fullmatch(argument)
         if parts is None:
@@ -68,7 +71,7 @@ class PluginFile:
         return cls(argument, file, path, attribute, source)
 
     def again(self) -> PluginFile:
-        """The file as it is now. Raises as `read` does."""
+        """Read the file again, and return this same object if it is unchanged. Raises `InputError`."""
         with suppress(OSError):
             if read_file(self.path, SETTINGS_BYTES) == self.source:
                 return self
@@ -88,10 +91,10 @@ class PluginFile:
         return hashlib.sha256(self.source).hexdigest()[:_DIGEST_LENGTH]
 
     def load(self) -> object:
-        """Run the text as a new module; returns the class, module or object. Raises `InvalidPlugin`."""
+        """Run the source as a new module, and return the plugin in it. Raises `InvalidPlugin`."""
         module = self._new_module()
         try:
-            # Not by Python's loader: its cache of bytecode misses a second save within one second.
+            # Avoid Python's loader, because its bytecode cache misses a second save within one second.
             exec(compile(self.source, self.path, "exec", dont_inherit=True), vars(module))  # noqa: S102
         except KeyboardInterrupt:
             raise
@@ -105,7 +108,10 @@ class PluginFile:
         return vars(module)[self.attribute]
 
     def place(self, invalid: InvalidPlugin) -> str:
-        """The file, with the line that raised or the line of the hook that was refused: `rule.py:12`."""
+        """Return where `invalid` arose, as `rule.py:12`, or only the file if no line of it is involved.
+
+        The line is that of the hook that was refused, or else the one that raised.
+        """
         raised = invalid.__cause__.__traceback__ if invalid.__cause__ is not None else None
         places = [(frame.f_code, line) for frame, line in traceback.walk_tb(raised)]
         if invalid.code is not None:
@@ -114,22 +120,25 @@ class PluginFile:
         return f"{self.file}:{lines[-1]}" if lines else self.file
 
     def _new_module(self) -> ModuleType:
-        # Not the file's own name: a `queue.py` would take the place of Python's.
+        # Do not use the file's own name, because a `queue.py` would then replace Python's module.
         name = f"plugin_{self.name}"
         spec = spec_from_file_location(name, self.path)
         assert spec is not None
-        # A script may import the modules beside it. Last on the path, they hide no others.
+        # A script may import the modules beside it. Its folder goes last, so that they hide no others.
         if spec.submodule_search_locations is None and str(self.path.parent) not in sys.path:
             sys.path.append(str(self.path.parent))
         # dataclasses and pydantic look the module up while it runs.
         module = sys.modules[name] = module_from_spec(spec)
-        # For messages that name the plugin of a running function.
+        # This lets an error message find the plugin to which a running function belongs.
         vars(module)["__plugin_file__"] = self
         return module
 
 
 def _only_plugin(tree: ast.Module, file: str) -> str | None:
-    """The class that is the plugin; None where the module is. Raises `InputError` for several classes."""
+    """Return the name of the plugin's class, or None if the module itself is the plugin.
+
+    Raises `InputError` if several classes could be the plugin.
+    """
     classes = [] if any(map(_is_marked, tree.body)) else _plugin_classes(tree)
     if len(classes) > 1:
         raise InputError(f"{file} has the plugins {', '.join(classes)}: name one, as in {file}:{classes[0]}")
@@ -137,11 +146,11 @@ def _only_plugin(tree: ast.Module, file: str) -> str | None:
 
 
 def _plugin_classes(tree: ast.Module) -> list[str]:
-    """The classes that have or inherit hooks, without their bases.
+    """Return the names of the classes that define or inherit hooks, except for the bases of such classes.
 
-    If no class has a marked function, take those with a function named like a hook, so that the checks can
-    report the missing marker. The names of newer hooks count last, and only if the module is no plugin: in a
-    file for host API 1.0, a helper class may have a method `admit`.
+    If no class has a marked function, functions that are named like a hook count, so that the checks can
+    report the missing marker. The names of newer hooks count last, and only if the module itself is not a
+    plugin, because a helper class in a file for host API 1.0 may have a method `admit`.
     """
     classes = [node for node in tree.body if isinstance(node, ast.ClassDef)]
     older = frozenset(hook_names() - NEWER_HOOKS.keys())
@@ -162,7 +171,7 @@ def _is_named(names: frozenset[str], node: ast.stmt) -> bool:
 
 
 def _has_name(tree: ast.Module, names: frozenset[str]) -> bool:
-    """Whether the module itself may define or import one of these names."""
+    """Return whether the module, outside of its classes, may define or import one of these names."""
     bound: set[str] = set()
     for node in (one for top in tree.body if not isinstance(top, ast.ClassDef) for one in ast.walk(top)):
         if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):

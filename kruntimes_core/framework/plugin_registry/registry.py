@@ -1,8 +1,7 @@
-"""The registry of plugins: each one that an installed distribution names in its entry points is imported when
-first needed and at most once, and built for each profile from there.
+"""The registry of plugins, which imports each one when it is first needed, and builds its instances.
 
-pluggy would import the first claim to a name and silently skip a second one. The registry keeps every claim
-with its owner, so that the host can refuse both and `plugins list` can show them.
+If two distributions claim a name, pluggy would import the first and silently skip the second. The registry
+keeps every claim with its owner, so that the scheduler can refuse both and `plugins list` can show them.
 """
 
 from __future__ import annotations
@@ -44,10 +43,10 @@ from kruntimes_core.model.messages import InputError
 
 @dataclass(frozen=True, slots=True)
 class LoadedPlugin:
-    """A plugin that was imported and checked, not yet built.
+    """A plugin that has been imported and checked, but not built yet.
 
-    value: the class, module or object that its entry point names. origin: distribution, version and entry
-    point, for errors.
+    value: the class, module or object that its entry point refers to.
+    origin: its distribution, version and entry point, as errors show them.
     """
 
     name: str
@@ -58,35 +57,37 @@ class LoadedPlugin:
     declaration: Declaration
     hooks: Mapping[str, Hook]
     code_changed_at: int | None
-    """See `module_changed_at`."""
+    """The modification time of its module's file when it was loaded. See `module_changed_at`."""
     file: PluginFile | None = None
-    """Where it comes from, if not from a distribution."""
+    """The file that it comes from, or None if it comes from a distribution."""
 
     @property
     def keeps_state(self) -> bool:
-        """Whether the contract lets it remember something between calls."""
+        """Whether it may keep state between calls: it is `stateful`, or has `queue_key` or `reserve`."""
         return self.declaration.stateful or not self.hooks.keys().isdisjoint(("queue_key", "reserve"))
 
     @property
     def serves_several_profiles(self) -> bool:
-        """Each profile builds its own instance of a class, and they share a module that keeps no state.
+        """Whether several profiles may use it: it is a class, or a module that keeps no state.
 
-        They cannot share an object, because any plugin may keep a cache in `self` without a lock.
+        Each profile builds its own instance of a class. Profiles cannot share an object, because any plugin
+        may keep a cache in `self` without a lock.
         """
         return inspect.isclass(self.value) or (inspect.ismodule(self.value) and not self.keeps_state)
 
 
 class PluginRegistry:
-    """What is installed, by plugin name. It reads all entry points at once and imports a plugin by `load`."""
+    """The installed plugins by name. It reads all entry points at once, but imports only in `load`."""
 
     def __init__(
         self, distributions: Iterable[Distribution] | None = None, files: Iterable[PluginFile] = ()
     ) -> None:
-        """distributions: where to look; when None, this environment and then the bundled plugins.
+        """Discover the plugins in `distributions`, or by default in this environment and the bundled ones.
 
-        files: each replaces an installed plugin of the same name. Raises `InputError` for duplicate names.
+        Each of `files` replaces an installed plugin of the same name. Raises `InputError` if two files have
+        the same plugin name.
         """
-        # The path as it is now: a plugin may change it.
+        # Copy the path now, because a plugin may change it.
         self._path = list(sys.path)
         self._given = None if distributions is None else tuple(distributions)
         self._discovered: dict[str, tuple[DiscoveredPlugin, ...]] = {}
@@ -98,12 +99,12 @@ class PluginRegistry:
         for name, file in self._files.items():
             self._discovered[name] = (DiscoveredPlugin(name, file.file, file.version),)
         self.shadowed = tuple(plugin for plugin in claims if plugin.shadowed_by is not None)
-        """Claims that do not count: another distribution, or another version, comes first."""
+        """The claims that are not used, because another distribution or version comes first."""
         self._loaded: dict[str, LoadedPlugin | LoadError] = {}
         self.current = CurrentCall()
         """What is being imported or built now, for the thread that enforces the time limit."""
         self.changed: Mapping[str, str] = {}
-        """Distributions that a restart would load differently: `1.0 -> 1.1` by name. See `again`."""
+        """The distributions that changed on disk since the start, each as `1.0 -> 1.1`. `again` sets this."""
 
     @property
     def _installed(self) -> Iterable[Distribution]:
@@ -114,18 +115,19 @@ class PluginRegistry:
         return with_bundled(claims) if self._given is None else claims
 
     def version_of(self, distribution: str) -> str:
-        """The version of a distribution on disk now; `none` if it cannot be read."""
+        """Return the version of a distribution that is on disk now, or "none" if it cannot be read."""
         try:
             return next(iter(Distribution.discover(name=distribution, path=self._path))).version
         except Exception:  # noqa: BLE001 - not installed, or with broken metadata
             return "none"
 
     def again(self) -> PluginRegistry:
-        """The same plugins for a reload, and which distributions changed on the disk meanwhile.
+        """Return a copy of this registry for a reload, whose `changed` says what has changed on disk.
 
-        Python does not load a module twice. So what is loaded stays, under the version that it had; what
-        failed is tried again; and a plugin of a changed distribution that is not loaded yet is refused: it
-        would report the wrong version, or mix modules of two versions.
+        Python does not load a module twice, so loaded plugins stay, with the versions that they had. A plugin
+        that failed to load is tried again, unless its distribution has changed. A plugin of a changed
+        distribution that is not loaded yet is refused, because it would report the wrong version or mix
+        modules of two versions.
         """
         invalidate_caches()
         claims = [claim for claims in self._discovered.values() for claim in claims]
@@ -140,7 +142,7 @@ class PluginRegistry:
         return again
 
     def _edited(self) -> dict[str, str]:
-        """The distributions of loaded plugins whose files were changed, as those of an editable install."""
+        """Return the distributions in which a loaded plugin's module was edited, in the form of `changed`."""
         return {
             owner_key(claim): f"{claim.version} -> {claim.version}{OTHER_FILES}"
             for name, loaded in self._loaded.items()
@@ -151,7 +153,7 @@ class PluginRegistry:
         }
 
     def _change_of(self, name: str) -> str | None:
-        """The change of the first distribution with a claim to `name` that changed."""
+        """Return a message that asks for a restart if a distribution that claims `name` has changed."""
         for claim in self.discovered(name):
             if (change := self.changed.get(owner_key(claim))) is not None:
                 return f"{claim.distribution} changed since the start ({change}): restart to load it"
@@ -159,7 +161,7 @@ class PluginRegistry:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The names of all installed plugins, sorted; broken and doubly claimed ones included."""
+        """The sorted names of all known plugins, including broken ones, duplicates and those from files."""
         return tuple(sorted(self._discovered))
 
     @property
@@ -168,17 +170,18 @@ class PluginRegistry:
         return tuple(self._files)
 
     def discovered(self, name: str) -> tuple[DiscoveredPlugin, ...]:
-        """The claims to `name`: one where all is well, none where the name is unknown."""
+        """Return the claims to `name` that are not shadowed: normally one, and none for an unknown name."""
         return self._discovered.get(name, ())
 
     def is_duplicate(self, name: str) -> bool:
-        """Whether more than one distribution claims `name`, so that it is unknown which one is wanted."""
+        """Return whether more than one distribution claims `name`, so that neither plugin can be used."""
         return len(self.discovered(name)) > 1
 
     def load(self, name: str) -> LoadedPlugin:
-        """Import and check the plugin `name`, which must be among `names`; remembers the outcome.
+        """Import, check and return the plugin `name`, which must be in `names`.
 
-        Raises `LoadError`: claimed twice, not importable, or refused by a check.
+        The plugin, or its error, is remembered for later calls. Raises `LoadError` if the name is claimed
+        twice, the import or a check fails, or the distribution has changed since the start.
         """
         if name not in self._loaded:
             first = self._discovered[name][0]
@@ -207,7 +210,7 @@ class PluginRegistry:
         )
 
     def error(self, name: str) -> LoadError | None:
-        """Why `name` cannot be loaded, or None. Loads it."""
+        """Try to load `name`, and return the `LoadError`, or None if it loads."""
         try:
             self.load(name)
         except LoadError as error:
@@ -221,11 +224,11 @@ def build_plugin(
     weight: int = 1,
     current: CurrentCall | None = None,
 ) -> ActivePlugin:
-    """Build one plugin for one profile, and resolve its hooks.
+    """Build and check an instance of a plugin for one profile, and return it with its hooks bound.
 
-    arguments: as configured; None when nothing is. current: records which plugin is being built. Raises
-    `pydantic.ValidationError` for arguments that the plugin's `Arguments` refuses, and `LoadError` for
-    everything else.
+    A module or an object is used as it is. `arguments` are the configured ones, if any, and `current` records
+    which plugin is being built. Raises `pydantic.ValidationError` if the plugin's `Arguments` refuses the
+    arguments, and `LoadError` for any other failure.
     """
     noting = current or CurrentCall()
     try:
@@ -268,7 +271,11 @@ def _by_name(files: Iterable[PluginFile]) -> dict[str, PluginFile]:
 
 @contextmanager
 def _interpreter_kept() -> Iterator[None]:
-    """Undo changes by a plugin that would break the host: to warning filters, and to `sys.path`."""
+    """After the block, undo the changes by a plugin that would break the scheduler.
+
+    The warning filters are restored. If `sys.path` lost an entry of the Python installation, all lost entries
+    are appended again.
+    """
     path = list(sys.path)
     try:
         with warnings.catch_warnings():
@@ -280,9 +287,9 @@ def _interpreter_kept() -> Iterator[None]:
 
 
 def _import(discovered: DiscoveredPlugin, installed: Iterable[Distribution] | None) -> object:
-    """What the entry point names: a class, a module or an object.
+    """Import and return the class, module or object that the entry point refers to.
 
-    Raises `InvalidPlugin`, including when another distribution's module of the same name was imported.
+    Raises `InvalidPlugin` if that fails, or if another distribution's module of the same name was imported.
     """
     entry_point = discovered.entry_point
     if discovered.problem is not None or entry_point is None:

@@ -1,4 +1,4 @@
-"""The folder of a Python package as a distribution, without a build or an installation."""
+"""Presents the source folder of a Python package as a distribution, without building or installing it."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ class SourceTree(Distribution):
     """The metadata that a folder with a `pyproject.toml` would have if it were installed."""
 
     def __init__(self, folder: Path) -> None:
-        """Raises `InputError` if the folder names no plugin."""
+        """Read the folder's `pyproject.toml`. Raises `InputError` if that fails or it lists no plugin."""
         self._folder = folder
         self.modules = (folder / "src" if (folder / "src").is_dir() else folder).absolute()
         """The folder from which its modules are imported."""
@@ -42,9 +42,9 @@ class SourceTree(Distribution):
         }
 
     def read_text(self, filename: str) -> str | None:
-        """The text of a file of the metadata."""
+        """Return the text of a metadata file, or None if there is no such file."""
         return self._files.get(filename)
 
     def locate_file(self, path: str | os.PathLike[str]) -> Path:
-        """Where a file of the distribution lies."""
+        """Return the path of one of the distribution's files."""
         return self._folder / path

@@ -1,11 +1,11 @@
-"""Running a profile's plugins on a snapshot: prefilter, admit, filter, postfilter, score, normalize, choose.
+"""Runs a profile's plugins on a snapshot: prefilter, admit, filter, postfilter, score and normalize.
 
-Pure: nothing here knows of queues, binds or clocks. What makes it fast is the result cache, whose one rule is
-that an answer holds until an argument of its hook changes.
+This package does no I/O, and knows nothing about queues, binds or clocks. It is fast because of the result
+cache, which reuses the result of a hook until one of the hook's arguments changes.
 
-Start at `runner.py`, which plans one Run and calls a file for each step. `result_cache.py` keeps the results
-for each Pod, and belongs to the one worker that owns the `Runner`. Every call of a plugin goes through
-`plugin_calls.py`, which refuses results that break the contract of the hook.
+Start at `runner.py`, which plans one Run and uses one module for each step. `result_cache.py` keeps the
+results for each Pod, and belongs to the one worker that owns the `Runner`. `plugin_calls.py` checks what the
+hooks return, and turns their failures into a `PluginError`.
 """
 
 from kruntimes_core.framework.runtime.holds_view import NO_PODS, Held, HoldsView

@@ -1,7 +1,7 @@
-"""Admission: the plugins' `admit` says whether a Run may be placed at all now, by what other Runs use.
+"""Calls the `admit` hooks, which decide from the usage of other Runs whether a Run may be placed now.
 
-The sums that a plugin read are recorded. A waiting class is woken only when one of them changes, so a freed
-slot does not cost a plan for each waiting Run.
+The sums that a plugin reads are recorded. A change of the usage wakes a class of waiting Runs only if one of
+those sums differs, so a freed slot does not cost a plan for each waiting Run.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ from kruntimes_core.model.usage import Usage
 
 
 class UsageReads(dict[tuple[str, str], Mapping[str, int]]):
-    """What hooks read of the usage, by label and value."""
+    """The usage that `admit` hooks read: for each (label, value), the amounts that they saw."""
 
     def hold(self, usage: Usage) -> bool:
-        """Whether the same would be read in `usage`."""
+        """Return whether `usage` has the same amounts for every label and value that was read."""
         for key, known in self.items():
             if (current := usage.of(*key)) is not known and current != known:
                 return False
@@ -30,7 +30,7 @@ class UsageReads(dict[tuple[str, str], Mapping[str, int]]):
 
 
 class ReadUsage(Usage):
-    """The usage as `admit` sees it: what is read is noted."""
+    """The `usage` argument of `admit`, which records in `reads` what the plugin reads."""
 
     __slots__ = ("_actual", "reads")
 
@@ -40,21 +40,21 @@ class ReadUsage(Usage):
         self.reads = UsageReads()
 
     def of(self, label: str, value: str) -> Mapping[str, int]:
-        """See `Usage.of`."""
-        # Plain texts, because the engine hashes them on its own thread.
+        """Return what `Usage.of` returns, and record the real usage for this label and value."""
+        # Convert subclasses of str, so that no plugin code runs when the engine hashes the key.
         key = (str.__str__(label), str.__str__(value))
         self.reads[key] = actual = self._actual.of(*key)
         return actual if self._totals is self._actual._totals else super().of(*key)
 
     def changed_by(self, labels: Mapping[str, str], request: Mapping[str, int], sign: int) -> Usage:
-        """See `Usage.changed_by`. What is read of the copy is noted too."""
+        """Return a changed copy, as `Usage.changed_by` does. Reads of the copy are recorded here too."""
         changed = ReadUsage(super().changed_by(labels, request, sign))
         changed._actual, changed.reads = self._actual, self.reads
         return changed
 
 
 class AdmissionResult(NamedTuple):
-    """The first rejection with its plugin, if there is one, and what the plugins read."""
+    """The first rejection with its plugin, or None if the Run is admitted, and what the plugins read."""
 
     rejection: tuple[ActivePlugin, Reject] | None = None
     reads: UsageReads | None = None
@@ -62,7 +62,7 @@ class AdmissionResult(NamedTuple):
 
 
 class Admission:
-    """The `admit` hooks of one profile. They are called once for a plan, so no answer is kept."""
+    """The `admit` hooks of one profile. They run only once in a plan, so their results are not cached."""
 
     def __init__(self, profile: Profile) -> None:
         self._calls = [
@@ -72,7 +72,7 @@ class Admission:
         ]
 
     def run(self, state: PreFilterState, snapshot: Snapshot) -> AdmissionResult:
-        """Call the plugins until one rejects. Raises `PluginError`."""
+        """Call each `admit` in order until one rejects, and return the result. Raises `PluginError`."""
         if not self._calls:
             return _ADMITTED
         usage, watch_reads, rejection = ReadUsage(snapshot.usage), WatchReads(), None
@@ -80,8 +80,8 @@ class Admission:
             watched = WatchedArgument(plugin, snapshot.watched, watch_reads) if plugin.watches else None
             try:
                 values = watched.value if watched else NO_WATCHES
-                answer = call(state.states[place], usage, values, snapshot.namespace, snapshot.runtime)
-                reject = plugin_calls.check_rejection(plugin, answer, "admit")
+                result = call(state.states[place], usage, values, snapshot.namespace, snapshot.runtime)
+                reject = plugin_calls.check_rejection(plugin, result, "admit")
             except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
                 raise plugin_calls.plugin_error(plugin, "admit", error) from None
             finally:

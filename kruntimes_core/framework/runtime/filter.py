@@ -1,4 +1,4 @@
-"""Filter: the Pods go through the filters in order, and what each rejects is left out.
+"""Passes the Pods through the filters in order, and leaves out those that a filter rejects.
 
 A filter is called for a Pod only if every filter before it let the Pod pass.
 """
@@ -14,23 +14,24 @@ from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime import plugin_calls
 from kruntimes_core.framework.runtime.plan_results import Verdict
 from kruntimes_core.framework.runtime.pod_set import PodSet, bits_of, members
-from kruntimes_core.framework.runtime.result_cache import HookCache, PlanInputs, PodAnswers
+from kruntimes_core.framework.runtime.result_cache import HookCache, PlanInputs, PodResults
 from kruntimes_core.framework.runtime.waiting_message import (
     RejectionKind,
     WaitingMessage,
     choose_waiting_message,
 )
 
-# How many answers of one filter are kept, over all states and Pods: at most about 20 MB as bits, or 25 MB if
-# whole answers are kept.
+# The most results of one filter that are cached, over all states and Pods. They take at most about 20 MB as
+# bits, or 25 MB if each `Reject` is kept.
 KEPT_ANSWERS = 40_000_000
 KEPT_WHOLE = 250_000
 
 
-class FilterAnswers(PodAnswers):
-    """One filter's answers for one state, as sets: a few hundred bytes for a thousand Pods.
+class FilterAnswers(PodResults):
+    """One filter's cached results for one state, stored as one set of Pods for each kind of result.
 
-    So a hundred thousand waiting Runs with thousands of different requests each keep their answers.
+    That takes a few hundred bytes for a thousand Pods, so the results for a hundred thousand waiting Runs
+    with thousands of different requests all fit into the cache.
     """
 
     __slots__ = ("_last", "_rejected", "passed", "version")
@@ -40,40 +41,40 @@ class FilterAnswers(PodAnswers):
     def __init__(self) -> None:
         super().__init__()
         self.passed = 0
-        """The set of the Pods that it lets pass."""
+        """The set of the Pods that the filter accepted."""
         self._rejected: dict[RejectionKind, int] = {}
         self._last: Reject | None = None
-        """The last answer: plugins often reject many Pods with one object."""
+        """The result that was stored last. Plugins often reject many Pods with the same object."""
         self.version = 0
-        """Grows with each change of one of the sets."""
+        """A counter that increases whenever one of the sets changes."""
 
     def rejected(self, among: int) -> Iterator[tuple[RejectionKind, int]]:
-        """The kinds of rejection in the set `among`, with how many Pods each."""
+        """Yield each kind of rejection that occurs in the set `among`, with its number of Pods there."""
         for kind, rejected in self._rejected.items():
             if common := rejected & among:
                 yield kind, common.bit_count()
 
     @staticmethod
-    def check(plugin: ActivePlugin, answers: list[Reject | None]) -> list[Reject | None]:
-        """See `PodAnswers`. Filters often give one and the same rejection."""
+    def check(plugin: ActivePlugin, results: list[Reject | None]) -> list[Reject | None]:
+        """See `PodResults.check`. Consecutive results that are the same object are checked only once."""
         last = good = None
-        for place, answer in enumerate(answers):
-            if answer is not last:
-                last, good = answer, plugin_calls.check_rejection(plugin, answer)
-            if good is not answer:
-                answers[place] = good
-        return answers
+        for place, result in enumerate(results):
+            if result is not last:
+                last, good = result, plugin_calls.check_rejection(plugin, result)
+            if good is not result:
+                results[place] = good
+        return results
 
-    def knows(self, position: int, answer: Reject | None) -> bool:
-        """See `PodAnswers`. An answer that was not checked yet counts as unknown."""
-        if answer is None:
+    def knows(self, position: int, result: Reject | None) -> bool:
+        """See `PodResults.knows`. Of the rejections, only the last object is known to have been checked."""
+        if result is None:
             return bool(self.passed >> position & 1)
-        return answer is self._last and self._has(_kind(answer), 1 << position)
+        return result is self._last and self._has(_kind(result), 1 << position)
 
-    def learn(self, positions: Sequence[int], taken: int, answers: list[Reject | None]) -> None:
-        """See `PodAnswers`."""
-        self._last = answers[-1]
-        alike = _alike(positions, taken, answers)
+    def learn(self, positions: Sequence[int], taken: int, results: list[Reject | None]) -> None:
+        """See `PodResults.learn`. Increases `version` if any Pod moves to another set."""
+        self._last = results[-1]
+        alike = _alike(positions, taken, results)
         if all([self._has(kind, pods) for kind, pods in alike.items()]):  # noqa: C419 - faster
             return
         self.version += 1
@@ -87,7 +88,7 @@ class FilterAnswers(PodAnswers):
                 self._put(kind, self._rejected.get(kind, 0) | pods)
 
     def _has(self, kind: RejectionKind | None, pods: int) -> bool:
-        """Whether these Pods are in the set of this kind already."""
+        """Return whether all of `pods` are already in the set for this kind of rejection (None: passed)."""
         known = self.passed if kind is None else self._rejected.get(kind, 0)
         return known & pods == pods
 
@@ -98,21 +99,24 @@ class FilterAnswers(PodAnswers):
             del self._rejected[kind]
 
 
-def _kind(answer: Reject | None) -> RejectionKind | None:
-    return None if answer is None else (answer.reason, answer.pinned_elsewhere, answer.retry_at)
+def _kind(result: Reject | None) -> RejectionKind | None:
+    return None if result is None else (result.reason, result.pinned_elsewhere, result.retry_at)
 
 
 def _alike(
-    positions: Sequence[int], taken: int, answers: list[Reject | None]
+    positions: Sequence[int], taken: int, results: list[Reject | None]
 ) -> dict[RejectionKind | None, int]:
-    """Group positions by kind of rejection (None: passed). Fast if most answers are the same object."""
-    usual = answers[len(answers) // 2]
-    others = [place for place, answer in enumerate(answers) if answer is not usual]
+    """Return the set of Pods for each kind of rejection, with the key None for the Pods that passed.
+
+    `taken` is `positions` as a set. This is fast if most results are the same object.
+    """
+    usual = results[len(results) // 2]
+    others = [place for place, result in enumerate(results) if result is not usual]
     if not others:
         return {_kind(usual): taken}
     kinds: dict[RejectionKind | None, list[int]] = {}
     for place in others:
-        kinds.setdefault(_kind(answers[place]), []).append(positions[place])
+        kinds.setdefault(_kind(results[place]), []).append(positions[place])
     alike = {kind: bits_of(found) for kind, found in kinds.items()}
     for pods in list(alike.values()):
         taken ^= pods
@@ -120,8 +124,8 @@ def _alike(
     return alike
 
 
-class WholeFilterAnswers(FilterAnswers):
-    """`FilterAnswers` that also keeps each Pod's rejection, for the record of a decision."""
+class DetailedVerdicts(FilterAnswers):
+    """Cached results that also keep each Pod's `Reject` with its detail, for the record of a decision."""
 
     __slots__ = ("rejections",)
 
@@ -131,100 +135,104 @@ class WholeFilterAnswers(FilterAnswers):
         super().__init__()
         self.rejections: dict[int, Reject] = {}
 
-    def knows(self, position: int, answer: Reject | None) -> bool:
-        """See `PodAnswers`. A rejection of the same kind may have another detail."""
-        return position not in self.rejections and super().knows(position, answer)
+    def knows(self, position: int, result: Reject | None) -> bool:
+        """See `PodResults.knows`. Always False for a rejected Pod, because the detail may have changed."""
+        return position not in self.rejections and super().knows(position, result)
 
-    def learn(self, positions: Sequence[int], taken: int, answers: list[Reject | None]) -> None:
-        """See `PodAnswers`."""
-        super().learn(positions, taken, answers)
-        for position, answer in zip(positions, answers, strict=True):
-            if answer is not None:
-                self.rejections[position] = answer
+    def learn(self, positions: Sequence[int], taken: int, results: list[Reject | None]) -> None:
+        """See `PodResults.learn`."""
+        super().learn(positions, taken, results)
+        for position, result in zip(positions, results, strict=True):
+            if result is not None:
+                self.rejections[position] = result
             else:
                 self.rejections.pop(position, None)
 
 
 @dataclass(slots=True)
 class Rejecting:
-    """A filter that rejected some of the Pods that came to it."""
+    """A filter that rejected some of the Pods that reached it."""
 
     place: int
     """The index of the plugin among the filters."""
-    answers: FilterAnswers
+    results: FilterAnswers
     came: int
-    """The set of the Pods that all filters before it had let pass."""
+    """The set of the Pods that reached this filter, because all earlier filters accepted them."""
 
 
 @dataclass(slots=True)
 class FilterResult:
-    """The Pods that passed all filters, and where the others were rejected."""
+    """The set of the Pods that passed all filters, and the filters that rejected the others."""
 
     feasible: int
     rejecting: list[Rejecting]
 
     def verdicts(self, pods: PodSet) -> dict[str, Verdict]:
-        """Each Pod's first rejection, or None, by name. Needs `WholeFilterAnswers`."""
+        """Return each Pod's first rejection by the Pod's name, with None for a Pod that passed.
+
+        This works only if `Filters` was created with `whole=True`.
+        """
         verdicts: dict[str, Verdict] = dict.fromkeys(
             [pods.pod(position).name for position in members(pods.present)]
         )
         for step in self.rejecting:
-            rejections = step.answers.rejections if isinstance(step.answers, WholeFilterAnswers) else {}
-            for position in members(step.came & ~step.answers.passed):
+            rejections = step.results.rejections if isinstance(step.results, DetailedVerdicts) else {}
+            for position in members(step.came & ~step.results.passed):
                 verdicts[pods.pod(position).name] = (step.place, rejections[position])
         return verdicts
 
     def made_from(self) -> tuple[Hashable, ...]:
-        """A cache key: for the same Pods, equal keys mean equal counts and reasons of rejections."""
-        return (self.feasible, *[(step.place, step.answers.version) for step in self.rejecting])
+        """Return a cache key. For the same Pods, equal keys mean equal counts and reasons of rejections."""
+        return (self.feasible, *[(step.place, step.results.version) for step in self.rejecting])
 
 
 class Filters:
     """The filters of one profile."""
 
     def __init__(self, profile: Profile, reuse: bool = True, whole: bool = False) -> None:
-        """whole: keep each rejection, for `FilterResult.verdicts`."""
-        new = WholeFilterAnswers if whole else FilterAnswers
+        """With `whole`, each Pod's `Reject` is kept, which `FilterResult.verdicts` needs."""
+        new = DetailedVerdicts if whole else FilterAnswers
         self._plugins = profile.implementing("filter")
         self.caches = tuple(HookCache(profile, plugin, "filter", new, reuse) for plugin in self._plugins)
 
     def run(self, inputs: PlanInputs, filters: Sequence[FilterAnswers], among: int) -> FilterResult:
-        """Let the Pods in the set `among` through the filters. Raises `PluginError`.
+        """Pass the Pods in the set `among` through the filters, and return which of them passed.
 
-        filters: the answers for this Run's states.
+        `filters` has the cached results of each filter for this Run. A filter is called only for the Pods
+        without a valid result, and its new results are stored there. Raises `PluginError`.
         """
         rejecting = []
-        for place, answers in enumerate(filters):
+        for place, results in enumerate(filters):
             if not among:
                 break
-            self.caches[place].update(answers, inputs, among)
-            passed = among & answers.passed
+            self.caches[place].update(results, inputs, among)
+            passed = among & results.passed
             if passed != among:
-                rejecting.append(Rejecting(place, answers, among))
+                rejecting.append(Rejecting(place, results, among))
                 among = passed
         return FilterResult(among, rejecting)
 
     def counted(self, result: FilterResult) -> dict[tuple[str, str], int]:
-        """(plugin, reason) -> how many Pods; an answer of the cache counts like a new one."""
+        """Return the number of rejected Pods for each (plugin, reason), including cached rejections."""
         counts: dict[tuple[str, str], int] = {}
         for step in result.rejecting:
             name = self._plugins[step.place].name
-            for (reason, _, _), number in step.answers.rejected(step.came):
+            for (reason, _, _), number in step.results.rejected(step.came):
                 counts[name, reason] = counts.get((name, reason), 0) + number
         return counts
 
     def retry_times(self, result: FilterResult) -> list[tuple[datetime, str]]:
-        """When rejections may expire, each with the plugin that names the time."""
+        """Return the `retry_at` times of the rejections, past ones included, each with its plugin's name."""
         return [
             (retry_at, self._plugins[step.place].name)
             for step in result.rejecting
-            for (_, _, retry_at), _ in step.answers.rejected(step.came)
+            for (_, _, retry_at), _ in step.results.rejected(step.came)
             if retry_at is not None
         ]
 
     def waiting_message(self, result: FilterResult, runtime: str) -> WaitingMessage:
-        """Why the Run waits, where no Pod passed."""
+        """Return the reason and the message for a Run that no Pod accepted."""
         rejections = [
-            (step.place, kind) for step in result.rejecting for kind, _ in step.answers.rejected(step.came)
+            (step.place, kind) for step in result.rejecting for kind, _ in step.results.rejected(step.came)
         ]
         return choose_waiting_message(self._plugins, rejections, runtime)

@@ -1,7 +1,7 @@
-"""The holds of a Runtime as a plan sees them: whom each hold binds, and where the Run may begin one.
+"""The holds of a Runtime as one plan sees them: which Pods they block, and where a new hold may begin.
 
-A hold is not a filter, because its result depends on the time and on the Run's place in the queue, and the
-result cache knows neither.
+Holds are not enforced by a filter, because their effect depends on the time and on the Run's place in the
+queue, and the result cache knows neither.
 """
 
 from __future__ import annotations
@@ -20,36 +20,43 @@ NO_PODS: frozenset[str] = frozenset()
 
 
 class Held(NamedTuple):
-    """A hold, with the place of its Run in the queue."""
+    """A hold, with the group and the sort key that its Run has in the queue."""
 
     hold: Hold
     group: str | None
     order: tuple[Any, ...]
 
     def binds(self, group: str | None, order: tuple[Any, ...]) -> bool:
-        """Whether a Run must respect the hold. Only one that is before the holder in its group need not."""
+        """Return whether a Run with this group and sort key must respect the hold.
+
+        Every Run must, except one that is in the holder's group and ahead of the holder in the queue.
+        """
         return group != self.group or not order < self.order
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HoldsView:
-    """The holds of a Runtime for one Run at one moment. Making it costs the same for any number."""
+    """The holds of a Runtime as one Run sees them at one moment.
+
+    `group` and `order` are that Run's group and sort key, and `own` is its hold, if it has one. The cost of
+    creating a view does not depend on the number of holds.
+    """
 
     run: Run
     group: str | None
     order: tuple[Any, ...]
     now: datetime
     version: int
-    """Of the holds. It differs after any hold has changed."""
+    """The version of the Runtime's holds, which changes whenever any hold does."""
     held: Mapping[str, Held]
     """All holds, by the name of their Pod."""
     own: Hold | None = None
     may_hold: frozenset[str] | None = NO_PODS
-    """The Pods on which the Run may begin a hold, because no Run before it waits for them; None for all."""
+    """The Pods on which the Run may begin a hold, because no earlier Run waits for them. None means all."""
 
     @property
     def asked(self) -> bool:
-        """Whether it is the Run's turn to begin a hold."""
+        """Whether it is the Run's turn to begin a hold, that is, `may_hold` is not an empty set."""
         return self.may_hold is None or bool(self.may_hold)
 
     @property
@@ -63,7 +70,10 @@ class HoldsView:
         return {pod: held.hold for pod, held in self.held.items() if self.bars(pod)}
 
     def bars(self, pod: str) -> bool:
-        """Whether a hold keeps the Run off this Pod."""
+        """Return whether another Run's hold keeps this Run off the Pod with this name.
+
+        It does not if this Run is ahead of the holder in the same group, or cannot delay the holder.
+        """
         held = self.held.get(pod)
         if held is None or held.hold is self.own or not held.binds(self.group, self.order):
             return False
@@ -71,5 +81,5 @@ class HoldsView:
 
 
 def held_rejection(hold: Hold) -> Reject:
-    """What a record or an explanation says of a Pod that a hold keeps from a Run."""
+    """Return the `RoomHeld` rejection that records and explanations show for a Pod with this hold."""
     return Reject(ROOM_HELD, f"held for {hold.run.name}")

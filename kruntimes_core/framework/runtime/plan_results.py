@@ -1,4 +1,4 @@
-"""The results of a plan. Rejected, invalid and failed are three different things."""
+"""The outcomes of a plan: a Pod was chosen, no Pod fits, the Run is invalid, or a plugin failed."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.pod import RuntimePod
 
 Verdict = tuple[int, Reject] | None
-"""A Pod's first rejection with the place of its filter; None for a Pod that all let pass."""
+"""The index of the first filter that rejected a Pod, with its rejection. None means that the Pod passed."""
 
 
 @dataclass(frozen=True, slots=True)
 class PodScores:
-    """The scores of one Pod, one of each scorer in order."""
+    """The scores of one Pod: a raw and a normalized one for each scorer in order, and the weighted total."""
 
     raw: tuple[Any, ...]
     normalized: tuple[int, ...]
@@ -30,7 +30,10 @@ class PodScores:
 
 
 def best_pod(scores: Mapping[str, PodScores]) -> str | None:
-    """The Pod that a plan chooses by these scores."""
+    """Return the name of the Pod with the highest total, or None if `scores` is empty.
+
+    As in a plan, a tie goes to the smallest name.
+    """
     return min(scores, key=lambda pod: (-scores[pod].total, pod), default=None)
 
 
@@ -40,43 +43,45 @@ class PlanResult:
 
     prefilter_state: PreFilterState
     rejections: Mapping[tuple[str, str], int] = field(default_factory=dict)
-    """(plugin, reason) -> how many Pods it rejected; answers of the cache count like new ones."""
+    """The number of rejected Pods for each (plugin, reason), including cached rejections."""
     verdicts: Mapping[str, Verdict] | None = None
-    """Each Pod's rejection with the place of its plugin; kept only where a plugin is stateful."""
+    """Each Pod's verdict, by name. It is kept only if a plugin is stateful, or the `Runner` has `records`."""
     scores: Mapping[str, PodScores] | None = None
-    """The scores of the feasible Pods; kept only where a scorer is stateful."""
+    """The scores of the feasible Pods. They are kept only if a scorer is stateful."""
     usage_reads: UsageReads | None = None
-    """What `admit` read: the result holds only as long as that does."""
+    """The usage that `admit` read. The plan's result is valid only while that is unchanged."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ScheduleResult(PlanResult):
-    """The best feasible Pod."""
+    """The result of a plan that chose a Pod."""
 
     pod: RuntimePod
 
 
 @dataclass(frozen=True, slots=True)
 class HoldResult:
-    """What came of `postfilter`."""
+    """The outcome of calling `postfilter` for a Run."""
 
     hold: Hold | None = None
-    """The hold that the Run is to have from now on."""
+    """The hold that the Run has from now on, or None for no hold."""
     read_candidates: bool = False
-    """Whether the plugin looked at other Pods for that hold, so that their changes may move it."""
+    """Whether the plugin read `candidates` to choose this hold. If so, a change of any Pod may move it."""
     left: frozenset[str] | None = frozenset()
-    """Of the Pods on which the Run could have begun a hold, those that it does not wait for; None for all."""
+    """The Pods that are left for later Runs: this Run could have begun a hold there, but does not wait for
+    them. None means all Pods.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Unschedulable(PlanResult):
-    """No feasible Pod: the Run waits."""
+    """The result of a plan that found no feasible Pod, or did not admit the Run. The Run waits."""
 
     waiting_message: WaitingMessage
     retry_at: datetime | None = None
-    """The earliest time at which a rejection may expire without any other change."""
+    """The earliest time at which a rejection may expire, or at which `postfilter` must be called again."""
     retry_by: str | None = None
-    """The plugin that named this time."""
+    """The plugin whose `admit` or `filter` gave `retry_at`. It is None if the time concerns a hold."""
     held: tuple[str, ...] = ()
     """The Pods that passed the filters, but are held for other Runs."""
     postfilter: HoldResult | None = None
@@ -87,7 +92,9 @@ class Unschedulable(PlanResult):
 
 @dataclass(frozen=True, slots=True)
 class PluginFailure:
-    """A plugin failed: nothing is assumed, nothing is written, the Run is tried again later."""
+    """The outcome of a plan in which a plugin failed. Nothing is reserved or written, and the Run is tried
+    again later.
+    """
 
     error: PluginError
 

@@ -1,7 +1,8 @@
-"""Calling a plugin: its arguments made positional, its answers checked, and every failure named.
+"""Helpers for calling a plugin: they pass its arguments, check its results, and describe its failures.
 
-A plugin may do anything: raise `SystemExit`, recurse without end, raise a class of its own below
-`BaseException`. All of it is that plugin's error. A `KeyboardInterrupt` is the operator's.
+A plugin may do anything: raise `SystemExit`, recurse without end, or raise its own subclass of
+`BaseException`. All of that becomes a `PluginError` for that plugin. Only `KeyboardInterrupt` is passed on,
+because it comes from the operator.
 """
 
 from __future__ import annotations
@@ -32,11 +33,11 @@ _LONGEST_PROBLEM = 500
 _OF_SIGNALS = "only works in main thread"
 # Types whose values can always be ordered.
 _ORDERED = frozenset({int, str, Ratio})
-# A reason: what a metav1.Condition accepts as one, in the CamelCase that Kubernetes uses.
+# The form of a reason: CamelCase as in Kubernetes, and no longer than a metav1.Condition allows.
 CAMEL_CASE = re.compile(r"[A-Z][A-Za-z0-9]{0,1023}")
 
-# The canonical arguments of each hook, in the order in which the host hands them over; those of score
-# are those of filter, and the arguments of prefilter are looked up by name.
+# All arguments of each hook, in the order in which the scheduler passes them to `positional`. `score` has the
+# same as `filter`. The arguments of `prefilter` are looked up by name instead.
 FILTER = ("pod", "state", "run", "snapshot", "watched")
 NORMALIZE = ("scores", "state", "run", "snapshot")
 RESERVE = ("pod", "state", "run", "dry_run")
@@ -48,13 +49,17 @@ QUEUE_KEY = ("run", "now", "last", "last_of_runtime", "group", "last_of_group", 
 
 
 def positional(hook: Hook, canonical: Sequence[str]) -> Callable[..., Any]:
-    """A function of all `canonical` arguments that hands on those which `hook` names."""
+    """Return a function that takes all `canonical` arguments, and calls `hook` with those that it takes."""
     places = [canonical.index(name) for name in hook.names]
     return lambda *arguments: hook.function(*[arguments[place] for place in places])
 
 
 def plugin_error(plugin: ActivePlugin, hook: str, error: BaseException) -> PluginError:
-    """The error that names `plugin` for what it raised; a `PluginError` stays as it is."""
+    """Return a `PluginError` that attributes `error` to this plugin and hook.
+
+    An error that is a `PluginError` already is returned unchanged, and a `KeyboardInterrupt` is raised again.
+    The full traceback is attached if `KRUNTIMES_DEBUG` is set.
+    """
     if isinstance(error, PluginError):
         return error
     if isinstance(error, KeyboardInterrupt):
@@ -67,9 +72,9 @@ def plugin_error(plugin: ActivePlugin, hook: str, error: BaseException) -> Plugi
 
 
 def place_in_code(error: BaseException, function: Callable[..., Any]) -> str:
-    """The innermost line of a plugin's own package that an exception came through: `acme/rules.py:12`.
+    """Return the innermost line of the traceback that is in the plugin's package, as `acme/rules.py:12`.
 
-    function: a function of the plugin. Empty if the exception came through none of its lines.
+    `function` is any function of that package. The result is empty if the traceback has no such line.
     """
     module = str(getattr(function, "__module__", None) or "").partition(".")[0]
     place = ""
@@ -81,14 +86,17 @@ def place_in_code(error: BaseException, function: Callable[..., Any]) -> str:
 
 
 def _short_path(filename: str, module: str) -> str:
-    """The path of a module's file from the folder of its top-level package."""
+    """Return the path of a module's file, beginning with its top-level package."""
     path = PurePath(filename)
     depth = module.count(".") + (path.name == "__init__.py")
     return "/".join(path.parts[-depth - 1 :])
 
 
 def check_invalid_run(plugin: ActivePlugin, invalid: InvalidRun) -> tuple[str, str]:
-    """The reason and the message of what a prefilter raised, as plain strings."""
+    """Return the reason and the message of an `InvalidRun` as plain strings.
+
+    Raises `PluginError` if the reason is not a CamelCase name, or the message is not a string.
+    """
     try:
         reason, message = invalid.reason, invalid.message
     except BaseException as error:  # noqa: BLE001 - a subclass may have left them out
@@ -100,48 +108,52 @@ def check_invalid_run(plugin: ActivePlugin, invalid: InvalidRun) -> tuple[str, s
     return str.__str__(reason), str.__str__(message)
 
 
-def check_rejection(plugin: ActivePlugin, answer: Any, hook: str = "filter") -> Reject | None:
-    """A filter's or reserve's answer: None, or a `Reject` with a declared reason.
+def check_rejection(plugin: ActivePlugin, result: Any, hook: str = "filter") -> Reject | None:
+    """Check the result of `filter`, `admit` or `reserve`, and return it as None or a plain `Reject`.
 
-    The host compares, counts and prints its parts later, where a failure would not name the plugin. So they
-    are converted to plain types here: an enum to its string, a time to UTC.
+    Raises `PluginError` for any other value, a reason that the plugin did not declare, or an invalid field.
+    The scheduler compares, counts and prints the fields later, where a failure could not be traced to the
+    plugin. So they are converted to plain types here: an enum to its string, and a time to UTC.
     """
-    if answer is None:
+    if result is None:
         return None
-    if not isinstance(answer, Reject):
-        raise plugin.error(hook, f"returned {safe_repr(answer)}; return None or Reject(reason)")
-    reason, detail, retry_at = answer.reason, answer.detail, answer.retry_at
+    if not isinstance(result, Reject):
+        raise plugin.error(hook, f"returned {safe_repr(result)}; return None or Reject(reason)")
+    reason, detail, retry_at = result.reason, result.detail, result.retry_at
     if not isinstance(reason, str) or reason not in plugin.reasons:
         raise plugin.error(hook, f"gave reason {safe_repr(reason)}; declare it in `reasons`")
     if not isinstance(detail, str | None):
         raise plugin.error(hook, f"gave detail {safe_repr(detail)}; use a string")
-    if not isinstance(answer.pinned_elsewhere, bool):
+    if not isinstance(result.pinned_elsewhere, bool):
         raise plugin.error(
-            hook, f"gave pinned_elsewhere {safe_repr(answer.pinned_elsewhere)}; use True or False"
+            hook, f"gave pinned_elsewhere {safe_repr(result.pinned_elsewhere)}; use True or False"
         )
-    if answer.permanent is not False and (hook != "admit" or answer.permanent is not True):
-        raise plugin.error(hook, f"gave permanent {safe_repr(answer.permanent)}; only admit may give True")
+    if result.permanent is not False and (hook != "admit" or result.permanent is not True):
+        raise plugin.error(hook, f"gave permanent {safe_repr(result.permanent)}; only admit may give True")
     if retry_at is not None:
         retry_at = _plain_time(plugin, hook, retry_at)
-    if type(answer) is Reject and type(reason) is str and type(detail) in (str, type(None)) and not retry_at:
-        return answer
+    if type(result) is Reject and type(reason) is str and type(detail) in (str, type(None)) and not retry_at:
+        return result
     return Reject(
         str.__str__(reason),
         str.__str__(detail) if detail is not None else None,
         retry_at,
-        answer.pinned_elsewhere,
-        permanent=answer.permanent,
+        result.pinned_elsewhere,
+        permanent=result.permanent,
     )
 
 
-def check_nomination(plugin: ActivePlugin, answer: Any) -> Nomination:
-    """The result of a postfilter, with plain values."""
-    if answer is None:
+def check_nomination(plugin: ActivePlugin, result: Any) -> Nomination:
+    """Check the result of `postfilter`, and return it as a `Nomination` with plain values.
+
+    None becomes an empty `Nomination`. Raises `PluginError` for an invalid result.
+    """
+    if result is None:
         return Nomination()
-    if not isinstance(answer, Nomination) or not isinstance(answer.pod, str | None):
-        problem = f"returned {safe_repr(answer)}; return None, or a Nomination with the name of a Pod"
+    if not isinstance(result, Nomination) or not isinstance(result.pod, str | None):
+        problem = f"returned {safe_repr(result)}; return None, or a Nomination with the name of a Pod"
         raise plugin.error("postfilter", problem)
-    pod, retry_at, expected = answer.pod, answer.retry_at, answer.expected_duration
+    pod, retry_at, expected = result.pod, result.retry_at, result.expected_duration
     if expected is not None and not (isinstance(expected, timedelta) and expected > timedelta(0)):
         problem = f"gave expected_duration {safe_repr(expected)}; use a positive timedelta"
         raise plugin.error("postfilter", problem)
@@ -152,41 +164,54 @@ def check_nomination(plugin: ActivePlugin, answer: Any) -> Nomination:
     )
 
 
-def check_group_key(plugin: ActivePlugin, answer: Any) -> float:
-    """The key of a group as a float, so that the queue compares keys without running a plugin's code."""
-    if isinstance(answer, bool) or not isinstance(answer, Real) or answer != answer:
-        raise plugin.error("group_key", f"returned {safe_repr(answer)}; return an int, a float or a Fraction")
-    return float(answer)
+def check_group_key(plugin: ActivePlugin, result: Any) -> float:
+    """Return the result of `group_key` as a float, so that comparing keys runs no code of the plugin.
+
+    Raises `PluginError` for a bool, for `nan`, and for anything but a real number.
+    """
+    if isinstance(result, bool) or not isinstance(result, Real) or result != result:
+        raise plugin.error("group_key", f"returned {safe_repr(result)}; return an int, a float or a Fraction")
+    return float(result)
 
 
-def check_group_cost(plugin: ActivePlugin, answer: Any) -> float:
-    """The cost of a group as a float. It is bounded, so that no sum of costs becomes infinite."""
-    if isinstance(answer, bool) or not isinstance(answer, Real) or not 0 <= float(answer) <= _GREATEST_COST:
-        raise plugin.error("group_cost", f"returned {safe_repr(answer)}; return a number from 0 to 1e100")
-    return float(answer)
+def check_group_cost(plugin: ActivePlugin, result: Any) -> float:
+    """Return the result of `group_cost` as a float.
+
+    Raises `PluginError` unless it is a real number from 0 to 1e100. The limit keeps sums of costs finite.
+    """
+    if isinstance(result, bool) or not isinstance(result, Real) or not 0 <= float(result) <= _GREATEST_COST:
+        raise plugin.error("group_cost", f"returned {safe_repr(result)}; return a number from 0 to 1e100")
+    return float(result)
 
 
-def check_scores(plugin: ActivePlugin, answers: list[Any]) -> list[Any]:
-    """The scores of a plugin: 0..100 as ints, or with a normalize any values that can be ordered."""
+def check_scores(plugin: ActivePlugin, results: list[Any]) -> list[Any]:
+    """Check the results of `score`, and return them. Raises `PluginError` for an invalid one.
+
+    Without a `normalize`, they must be integers from 0 to 100, and are returned as plain ints. With one, they
+    may be any values that can be ordered, except bools.
+    """
     if "normalize" not in plugin.hooks:
-        return _scores(plugin, "score", answers, "returned {}; return an int from 0 to 100")
-    # There are thousands of Pods: their types are looked at together, and values only if that is not enough.
-    kinds = set(map(type, answers))
+        return _scores(plugin, "score", results, "returned {}; return an int from 0 to 100")
+    # There may be thousands of Pods, so check the set of types first, and each value only if necessary.
+    kinds = set(map(type, results))
     if all(issubclass(kind, tuple) for kind in kinds):
-        kinds = set(map(type, chain.from_iterable(answers)))
+        kinds = set(map(type, chain.from_iterable(results)))
     if not kinds <= _ORDERED:
-        for answer in answers:
-            if isinstance(answer, bool) or not can_be_ordered(answer):
-                problem = f"returned {safe_repr(answer)}; return a value that can be ordered"
+        for result in results:
+            if isinstance(result, bool) or not can_be_ordered(result):
+                problem = f"returned {safe_repr(result)}; return a value that can be ordered"
                 raise plugin.error("score", problem)
-    return answers
+    return results
 
 
-def check_normalized_scores(plugin: ActivePlugin, answer: Any, expected: int) -> list[int]:
-    """The answer of normalize: one number 0..100 for each raw score, as ints."""
-    if not isinstance(answer, Sequence) or isinstance(answer, str | bytes):
-        raise plugin.error("normalize", f"returned {safe_repr(answer)}; return a sequence of ints")
-    values = list(answer)
+def check_normalized_scores(plugin: ActivePlugin, result: Any, expected: int) -> list[int]:
+    """Check the result of `normalize`, and return it as a list of ints.
+
+    Raises `PluginError` unless it is a sequence of `expected` integers from 0 to 100.
+    """
+    if not isinstance(result, Sequence) or isinstance(result, str | bytes):
+        raise plugin.error("normalize", f"returned {safe_repr(result)}; return a sequence of ints")
+    values = list(result)
     if len(values) != expected:
         problem = f"returned {counted(len(values), 'value')} for {counted(expected, 'score')}"
         raise plugin.error("normalize", problem)
@@ -194,7 +219,10 @@ def check_normalized_scores(plugin: ActivePlugin, answer: Any, expected: int) ->
 
 
 def _scores(plugin: ActivePlugin, hook: str, values: list[Any], problem: str) -> list[int]:
-    """Scores 0..100 by their values (an `IntEnum`, an integer of numpy), as ints. Raises `PluginError`."""
+    """Return the values as plain ints. Other integer types, such as `IntEnum` or numpy's, are converted.
+
+    Raises `PluginError` with the message `problem` for a value that is not an integer from 0 to 100.
+    """
     if all([type(value) is int and 0 <= value <= MAX_SCORE for value in values]):  # noqa: C419 - faster
         return values
     scores = []
@@ -207,14 +235,17 @@ def _scores(plugin: ActivePlugin, hook: str, values: list[Any], problem: str) ->
 
 
 def can_be_ordered(value: Any) -> bool:
-    """Whether a raw score or queue key is free of None and `nan`, which cannot be ordered."""
+    """Return False if a raw score or queue key is None or `nan`, or has one inside a tuple or list."""
     if value is None or value != value:
         return False
     return not isinstance(value, (tuple, list)) or all(map(can_be_ordered, value))
 
 
 def _plain_time(plugin: ActivePlugin, hook: str, value: Any) -> datetime:
-    """An aware time in UTC. A library's own "not a time" is a `datetime` that is not equal to itself."""
+    """Return `value` as a plain `datetime` in UTC. Raises `PluginError` unless it is an aware datetime.
+
+    A library's "not a time" value is a `datetime` that is not equal to itself, and is refused too.
+    """
     if isinstance(value, datetime) and value == value and value.utcoffset() is not None:
         with suppress(OverflowError):  # for example the year 1 in a zone east of Greenwich
             moment = value.astimezone(UTC)
@@ -224,9 +255,10 @@ def _plain_time(plugin: ActivePlugin, hook: str, value: Any) -> datetime:
 
 
 def describe(error: BaseException) -> str:
-    """One bounded line about an exception, whatever its `__str__` does.
+    """Return the type and the message of an exception as one short line, even if its `__str__` fails.
 
-    For pydantic errors it omits the refused values, which may be secrets.
+    For a pydantic error, the line omits the refused value, which may be a secret. Python's error about
+    setting a signal handler outside of the main thread is replaced by advice for the plugin's author.
     """
     if isinstance(error, ValidationError):
         first = error.errors(include_url=False, include_context=False, include_input=False)[0]
@@ -234,24 +266,24 @@ def describe(error: BaseException) -> str:
         return one_line(": ".join(part for part in (_name(error), place, first["msg"]) if part))
     text = _text(str, error, "its message cannot be read")
     if _OF_SIGNALS in text:
-        # Plugins live on threads of their own, so that a hook that hangs can be left behind.
+        # Plugins run on threads of their own, so that a hook that hangs can be abandoned.
         return "it handles signals, which belong to the scheduler: remove that"
     name = _name(error)
     return one_line(f"{name}: {text}" if text else name)
 
 
 def safe_repr(value: object) -> str:
-    """One bounded line about a value out of contract, whatever its `__repr__` does."""
+    """Return `repr(value)` as one short line, or a line about its type if its `__repr__` fails."""
     return one_line(_text(repr, value, f"a {_name(value)} that cannot be shown"))
 
 
 def safe_str(value: object) -> str:
-    """One bounded line for a record that says what `value` is, whatever its `__str__` does."""
+    """Return `str(value)` as one short line, or a line about its type if its `__str__` fails."""
     return one_line(_text(str, value, f"a {_name(value)} that cannot be shown"))
 
 
 def _text(show: Callable[[object], str], value: object, otherwise: str) -> str:
-    """Call a plugin's `__str__` or `__repr__`, which can fail like any other plugin code."""
+    """Return `show(value)`, or `otherwise` if the plugin's `__str__` or `__repr__` raises."""
     try:
         return str.__str__(show(value))
     except KeyboardInterrupt:
@@ -261,11 +293,11 @@ def _text(show: Callable[[object], str], value: object, otherwise: str) -> str:
 
 
 def _name(value: object) -> str:
-    """The name of a value's type; not by way of its metaclass, which may be a plugin's."""
+    """Return the name of a value's type without running its metaclass, which may be a plugin's code."""
     return str(type.__dict__["__name__"].__get__(type(value)))
 
 
 def one_line(text: str) -> str:
-    """`text` without line breaks and within bounds."""
+    """Return `text` with all whitespace reduced to single spaces, and cut to 500 characters."""
     text = " ".join(text.split())
     return text if len(text) <= _LONGEST_PROBLEM else text[: _LONGEST_PROBLEM - 1] + "…"

@@ -1,7 +1,8 @@
-"""The Pods of one Runtime, each at a position, and when each of them changed last.
+"""Numbers the Pods of one Runtime, and records when each of them last changed.
 
-A position stands for one Pod until that is gone, and is then given to another. So a set of Pods is the bits
-of one int: a thousand Pods are 128 bytes, and an intersection is one `&`.
+Each Pod has a position, a small integer that it keeps until it is removed. The position is then reused for
+another Pod. A "set of Pods" in this package is an int with one bit for each position: 0b101 is the Pods at
+positions 0 and 2. So a thousand Pods take 128 bytes, and an intersection is one `&`.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ _FLAGS = bytes.maketrans(b"01", b"\0\1")
 
 
 def bits_of(positions: Iterable[int]) -> int:
-    """The set with these members."""
+    """Return the set of Pods, as an int, that has these positions."""
     bits = 0
     for position in positions:
         bits |= 1 << position
@@ -27,7 +28,7 @@ def bits_of(positions: Iterable[int]) -> int:
 
 
 def members(bits: int) -> list[int]:
-    """The members of a set in ascending order."""
+    """Return the positions in a set of Pods, in ascending order."""
     length, number = bits.bit_length(), bits.bit_count()
     if number == 1:  # the usual case: one Pod changed
         return [length - 1]
@@ -41,12 +42,19 @@ def members(bits: int) -> list[int]:
 
 
 def _flags(bits: int, length: int) -> bytes:
-    """A byte for each of `length` positions: 1 for a member, else 0. `bits` has no members beyond."""
+    """Return one byte for each of `length` positions: 1 if it is in `bits`, and else 0.
+
+    `bits` must not have a position at or beyond `length`.
+    """
     return f"{bits:0{length}b}"[::-1].encode().translate(_FLAGS)
 
 
 class PodSet:
-    """One Runtime's Pods by position. `turn` grows with each change of one of them."""
+    """One Runtime's Pods by position.
+
+    `turn` is a counter that increases whenever a Pod is added, replaced or removed. A cache remembers its
+    value, and later calls `changed_after` to learn which Pods have changed since.
+    """
 
     __slots__ = (
         "__weakref__",
@@ -63,28 +71,31 @@ class PodSet:
 
     def __init__(self) -> None:
         self.pods: list[RuntimePod | None] = []
-        """By position; None where there is no Pod now."""
+        """The Pod at each position, or None if the position is free."""
         self.present = 0
         """The set of all Pods."""
         self.turn = 0
         self._changed_at: dict[int, int] = {}
-        """The turn of the last change, by position, the latest at the end."""
+        """The `turn` of each position's last change. The most recently changed position is last."""
         self._positions: dict[str, int] = {}
         self._free: list[int] = []
         self._by_name: list[int] = []
         """All positions, in order of the names of their Pods."""
         self._ascending = True
-        """Whether that is the order of positions too, as it is until Pods come and go."""
+        """Whether `_by_name` is in ascending order. It usually is until Pods are replaced."""
         self._followed: Pods | None = None
 
     def __len__(self) -> int:
         return len(self._positions)
 
     def follow(self, pods: Pods) -> None:
-        """Update the positions to match a snapshot's Pods. Any snapshot of this Runtime will do."""
+        """Add, replace and remove Pods so that this set matches `pods`.
+
+        `pods` may come from any snapshot of this Runtime, even an older one.
+        """
         if pods is self._followed:
             return
-        for name in self._to_look_at(pods):
+        for name in self._possibly_changed(pods):
             pod = pods.get(name)
             position = self._positions.get(name)
             if pod is None:
@@ -97,7 +108,10 @@ class PodSet:
         self._followed = pods
 
     def mirror(self, other: PodSet, changed: Mapping[int, RuntimePod]) -> None:
-        """Take the positions of another set, with these values for the Pods that changed there."""
+        """Give this set the same positions as `other`, and store the Pods in `changed` at theirs.
+
+        Pods that `other` no longer has are removed. The tables of names are shared with `other`, not copied.
+        """
         for position in members(self.present & ~other.present):
             self.pods[position] = None
             self._changed_at.pop(position)
@@ -109,19 +123,19 @@ class PodSet:
             self._put(position, pod)
 
     def pod(self, position: int) -> RuntimePod:
-        """The Pod at a position. Raises `LookupError` where there is none."""
+        """Return the Pod at a position. Raises `LookupError` if there is none."""
         pod = self.pods[position]
         if pod is None:
             raise LookupError(f"no pod at position {position}")
         return pod
 
     def named(self, names: Set[str]) -> int:
-        """The set of the Pods with these names; unknown names are left out."""
+        """Return the set of the Pods with these names. Unknown names are ignored."""
         positions = self._positions
         return bits_of([positions[name] for name in names if name in positions])
 
     def changed_after(self, turn: int) -> int:
-        """The set of the Pods that came or changed after `turn`."""
+        """Return the set of the current Pods that were added or changed after `turn`."""
         if turn == 0:
             return self.present
         changed = 0
@@ -132,20 +146,21 @@ class PodSet:
         return changed
 
     def first_by_name(self, among: int) -> int:
-        """The position of the Pod with the smallest name, in the set `among`, which is not empty."""
+        """Return the position of the Pod with the smallest name in the set `among`, which is not empty."""
         if self._ascending:
             return (among & -among).bit_length() - 1
         flags = _flags(among, len(self.pods))
         return next(position for position in self._by_name if flags[position])
 
     def ordered_by_name(self, among: int) -> list[int]:
-        """The positions in the set `among` in order of names. Not to be changed."""
+        """Return the positions in the set `among`, sorted by Pod name. Do not modify the list."""
         if among == self.present:
             return self._by_name
         flags = _flags(among, len(self.pods))
         return [position for position in self._by_name if flags[position]]
 
-    def _to_look_at(self, pods: Pods) -> Iterable[str]:
+    def _possibly_changed(self, pods: Pods) -> Iterable[str]:
+        """Return the names of the Pods that may have changed: all of them, if the changes are unknown."""
         changed = pods.changed_since(self._followed.mark) if self._followed is not None else None
         if changed is None:
             return sorted({*pods, *self._positions})

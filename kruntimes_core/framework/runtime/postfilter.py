@@ -1,4 +1,4 @@
-"""PostFilter: a Run found no Pod, and a plugin chooses among the Pods that could be held for it."""
+"""Calls `postfilter`, in which a plugin chooses a Pod to hold for a Run that found no Pod."""
 
 from __future__ import annotations
 
@@ -28,16 +28,22 @@ from kruntimes_core.model.times import END_OF_TIME, after
 _LACKING_BYTES = 8 * MIB
 _IDLE: FrozenMap[str, int] = FrozenMap()
 _SHORTEST_PAUSE = timedelta(seconds=1)
-"""The expected duration may grow while the holder waits, and would then be reached in ever smaller steps."""
+"""The shortest wait in `_review_time`. The expected duration may grow while the holder waits, and without a
+minimum the plugin would be called at ever shorter intervals.
+"""
 
 
 class PostFilter:
-    """The `postfilter` of one profile. It visits only the Pods that changed to find those to hold."""
+    """The `postfilter` hook of one profile, and the search for the Pods that a Run could hold.
+
+    What the search learns about Pods is cached, and is computed again only for the Pods that changed.
+    """
 
     def __init__(self, profile: Profile, reuse: bool = True) -> None:
         self.plugin = profile.implementing("postfilter")[0]
         self._call = plugin_calls.positional(self.plugin.hooks["postfilter"], plugin_calls.POSTFILTER)
-        # A stateful filter is never asked about a Pod that does not exist.
+        # The search calls filters with emptied copies of Pods. Stateful filters are left out, so that they
+        # never see a Pod that does not exist.
         pure = Profile(plugins=tuple(replace(p, hooks={}) if p.stateful else p for p in profile.plugins))
         self._filters = Filters(pure, reuse)
         self._cache: ResultCache[FilterAnswers, Any] = ResultCache(self._filters.caches, ())
@@ -45,16 +51,19 @@ class PostFilter:
         self._lacking: BoundedCache[tuple[PodSet, Request], tuple[int, int]] = BoundedCache(
             _LACKING_BYTES, _LACKING_BYTES
         )
-        """For each request: the `turn` of the Pods, and the set of those that lacked capacity for it then."""
+        """For each request, a `turn` of the Pods and the set of those that lacked capacity at that turn."""
 
     def run(self, inputs: PlanInputs, view: HoldsView) -> tuple[HoldResult, datetime | None]:
-        """What becomes of the Run's hold, and when to call the plugin again. Raises `PluginError`."""
+        """Call the plugin, and return the Run's hold from now on with the time of the next call, if any.
+
+        The plugin is not shown a hold whose Pod can no longer be held. Raises `PluginError`.
+        """
         now, own = inputs.snapshot.now, view.own
         if own is not None and not self._is_valid(inputs, own):
             own = None
         candidates = _Candidates(self, inputs, view, own)
         try:
-            result = self._ask(inputs, own, view, candidates)
+            result = self._call_plugin(inputs, own, view, candidates)
             nomination = plugin_calls.check_nomination(self.plugin, result)
         except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
             raise plugin_calls.plugin_error(self.plugin, "postfilter", error) from None
@@ -66,7 +75,11 @@ class PostFilter:
         return HoldResult(left=self._not_waited_for(inputs, view, nomination.expected_duration)), retry_at
 
     def open_to(self, inputs: PlanInputs, view: HoldsView) -> int:
-        """The set of the Pods on which the queue lets the Run have a hold."""
+        """Return the set of the Pods on which the queue allows the Run to have a hold.
+
+        They are available, not drained, and not held for another Run. A Run that has no hold yet is also
+        limited to `view.may_hold`.
+        """
         pods, facts = inputs.pods, self._facts_of(inputs)
         may_hold = None if view.own is not None else view.may_hold
         among = facts.usable if may_hold is None else facts.usable & pods.named(may_hold)
@@ -74,7 +87,11 @@ class PostFilter:
         return among & ~pods.named(taken) if among else 0
 
     def holdable(self, inputs: PlanInputs, among: int, expected_duration: timedelta | None) -> int:
-        """Of the set `among`, the Pods that lack only capacity that will be freed there."""
+        """Return the Pods in the set `among` on which the Run only needs other Runs to end.
+
+        Such a Pod lacks capacity now, would pass the filters if it were empty, and has enough capacity beside
+        the Runs that are expected to stay on it.
+        """
         pods, request, now = inputs.pods, inputs.run.request, inputs.snapshot.now
         among &= self._lacking_capacity(inputs) if among else 0
         among = self._passing_idle(inputs, among) if among else 0
@@ -84,7 +101,9 @@ class PostFilter:
                 among ^= 1 << position
         return among
 
-    def _ask(self, inputs: PlanInputs, own: Hold | None, view: HoldsView, candidates: _Candidates) -> object:
+    def _call_plugin(
+        self, inputs: PlanInputs, own: Hold | None, view: HoldsView, candidates: _Candidates
+    ) -> object:
         snapshot, reads = inputs.snapshot, WatchReads()
         arguments = (inputs.run, own, view.others, candidates, snapshot.now, snapshot.durations)
         if not self.plugin.watches:
@@ -95,7 +114,10 @@ class PostFilter:
         return result
 
     def _is_valid(self, inputs: PlanInputs, hold: Hold) -> bool:
-        """Whether the Pod can still be held. The plugin judges the Runs there by its expected duration."""
+        """Return whether the hold's Pod still exists and is `holdable`.
+
+        No expected duration is applied here, because the plugin supplies that with its nomination.
+        """
         pod = inputs.snapshot.pods.get(hold.pod.name)
         if pod is None or pod.uid != hold.pod.uid:
             return False
@@ -104,26 +126,33 @@ class PostFilter:
     def _hold(
         self, inputs: PlanInputs, view: HoldsView, candidates: _Candidates, nomination: Nomination
     ) -> Hold | None:
-        """The hold on the nominated Pod; None if the Run may not have one there now."""
+        """Return the hold on the nominated Pod, or None if there is no nomination or no hold is allowed.
+
+        Raises `PluginError` if the Pod is unknown, is held for another Run, or fails `_may_nominate`.
+        """
         name, expected, now = nomination.pod, nomination.expected_duration, inputs.snapshot.now
         if name is None:
             return None
         pod, named = inputs.snapshot.pods.get(name), inputs.pods.named({name})
         taken = name in view.held and view.held[name].hold is not view.own
-        if pod is None or taken or pod.fits(inputs.run.request) or not self._may_name(inputs, pod, named):
+        if pod is None or taken or not self._may_nominate(inputs, pod, named):
             problem = f"nominated {plugin_calls.safe_repr(name)}; name the Pod of one of the candidates"
             raise self.plugin.error("postfilter", problem)
         if not self.holdable(inputs, named & self.open_to(inputs, view), expected):
             return None
         return replace(candidates.on(pod), expected_duration=expected, renewed=now)
 
-    def _may_name(self, inputs: PlanInputs, pod: RuntimePod, named: int) -> bool:
+    def _may_nominate(self, inputs: PlanInputs, pod: RuntimePod, named: int) -> bool:
+        """Return whether the Pod lacks capacity for the Run now, but would pass the filters if empty."""
         return lacks_capacity(pod, inputs.run.request) and bool(self._passing_idle(inputs, named))
 
     def _not_waited_for(
         self, inputs: PlanInputs, view: HoldsView, expected_duration: timedelta | None
     ) -> frozenset[str] | None:
-        """See `HoldResult.left`."""
+        """Return the value of `HoldResult.left`: the Pods that are open to the Run, but not `holdable`.
+
+        If some Pods are open and none is holdable, the result is all of `view.may_hold`.
+        """
         among = self.open_to(inputs, view)
         waited_for = self.holdable(inputs, among, expected_duration)
         if among and not waited_for:
@@ -131,6 +160,7 @@ class PostFilter:
         return frozenset([inputs.pods.pod(position).name for position in members(among ^ waited_for)])
 
     def _lacking_capacity(self, inputs: PlanInputs) -> int:
+        """Return the set of the available Pods on which the request would fit only if their Runs ended."""
         pods, request = inputs.pods, inputs.run.request
         turn, lacking = self._lacking.get((pods, request)) or (0, 0)
         if turn != pods.turn:
@@ -141,7 +171,10 @@ class PostFilter:
         return lacking
 
     def _passing_idle(self, inputs: PlanInputs, among: int) -> int:
-        """Of the set `among`, the Pods that would pass the filters if their Runs had ended."""
+        """Return the Pods in the set `among` that would pass the filters if their Runs had ended.
+
+        Also adds the retry times of the rejections, and the watched keys that were read, to `inputs`.
+        """
         idle = self._facts_of(inputs)
         emptied = PlanInputs(inputs.run, replace(inputs.snapshot, pods=idle.pods), inputs.state, idle.set)
         filtered = self._filters.run(emptied, self._cache.of(emptied).filters, among)
@@ -156,7 +189,7 @@ class PostFilter:
 
 
 class _Candidates:
-    """The argument `candidates`. Most calls do not read it, so it is computed when it is read."""
+    """The `candidates` argument of `postfilter`. It is computed only when read, which most calls do not."""
 
     __slots__ = ("_inputs", "_own", "_postfilter", "_view", "read")
 
@@ -165,7 +198,7 @@ class _Candidates:
         self.read = False
 
     def on(self, pod: RuntimePod) -> Hold:
-        """The hold that the Run would have on a Pod."""
+        """Return the hold that the Run would have on a Pod: its present one if it is there, or a new one."""
         own, inputs = self._own, self._inputs
         if own is not None and own.pod.name == pod.name:
             return own
@@ -176,11 +209,11 @@ class _Candidates:
         postfilter, inputs = self._postfilter, self._inputs
         holdable = postfilter.holdable(inputs, postfilter.open_to(inputs, self._view), None)
         holds = [self.on(inputs.pods.pod(position)) for position in members(holdable)]
-        return iter(sorted(holds, key=lambda hold: _prospect(hold, inputs.snapshot.now)))
+        return iter(sorted(holds, key=lambda hold: _candidate_order(hold, inputs.snapshot.now)))
 
 
 class _Oldest(NamedTuple):
-    """The times from which it follows whether any Run on a Pod is expected to stay."""
+    """A summary of a Pod's Runs that is enough to tell whether any of them is expected to stay."""
 
     function: bool
     """Whether the Pod has a function without a timeout."""
@@ -191,10 +224,13 @@ class _Oldest(NamedTuple):
 
 @dataclass(slots=True, eq=False)
 class _PodFacts:
-    """What holds need to know of a Runtime's Pods for any Run. Pods have the same positions as in plans."""
+    """What the search for holds knows about a Runtime's Pods, independent of any Run.
+
+    `set` has the emptied Pods, at the same positions as the real Pods have in plans.
+    """
 
     pods: Pods = field(default_factory=Pods)
-    """The Pods without usage. Targets stay, because a hold keeps capacity and does nothing for affinity."""
+    """Copies of the Pods without usage. They keep their targets, because a hold does not help affinity."""
     set: PodSet = field(default_factory=PodSet)
     usable: int = 0
     """The set of the Pods that are available and not drained."""
@@ -202,7 +238,7 @@ class _PodFacts:
     _turn: int = 0
 
     def follow(self, pods: PodSet) -> None:
-        """Look again at the Pods that changed."""
+        """Update the facts about the Pods that were added, changed or removed since the last call."""
         if self._turn == pods.turn:
             return
         changed = pods.changed_after(self._turn)
@@ -220,7 +256,11 @@ class _PodFacts:
         self._turn = pods.turn
 
     def with_staying_runs(self, expected_duration: timedelta | None, now: datetime) -> int:
-        """The set of the Pods that have a Run that is expected to stay."""
+        """Return the set of the Pods that have a Run that is expected to stay.
+
+        A function without a timeout always counts. With an `expected_duration`, so does an overdue Run, and a
+        Run without a timeout that has lasted at least that long.
+        """
         oldest: Mapping[int, _Oldest] = self._oldest
         if expected_duration is None:
             return bits_of([position for position, one in oldest.items() if one.function])
@@ -243,7 +283,11 @@ def _oldest(pod: RuntimePod) -> _Oldest:
 
 
 def _review_time(hold: Hold, asked_for: datetime | None, now: datetime) -> datetime | None:
-    """The time that the plugin asked for, or the earlier one from which another Run is expected to stay."""
+    """Return when `postfilter` should be called again for this hold, or None if no time is needed.
+
+    That is `asked_for`, or the next time at which a Run on the held Pod begins to count as staying, if that
+    is earlier or `asked_for` is not in the future. The latter is never less than one second from now.
+    """
     moments = [stays_from(run, hold.expected_duration) for run in hold.pod.runs]
     staying = min([moment for moment in moments if now < moment < END_OF_TIME], default=None)
     if staying is None:
@@ -252,8 +296,11 @@ def _review_time(hold: Hold, asked_for: datetime | None, now: datetime) -> datet
     return min(staying, asked_for) if asked_for is not None and asked_for > now else staying
 
 
-def _prospect(hold: Hold, now: datetime) -> tuple[bool, datetime, float, str]:
-    """The place of a candidate: by its start, then by how much it lacks. A Pod with a stuck Run is last."""
+def _candidate_order(hold: Hold, now: datetime) -> tuple[bool, datetime, float, str]:
+    """Return the sort key of a candidate: its expected start, how much capacity it lacks, and the name.
+
+    A Pod whose start is overdue has a stuck Run, and sorts last.
+    """
     pod, start = hold.pod, hold.start or END_OF_TIME
     needed = [
         (pod.usage.get(name, 0) + amount) / pod.capacity[name] for name, amount in hold.run.request.items()

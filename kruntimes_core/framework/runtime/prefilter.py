@@ -1,4 +1,7 @@
-"""PreFilter: turns a Run into one state per plugin. Runs with equal inputs share their states."""
+"""Calls the `prefilter` hooks, which turn a Run into one state for each plugin.
+
+Runs with equal inputs share their states.
+"""
 
 from __future__ import annotations
 
@@ -22,25 +25,27 @@ from kruntimes_core.model.snapshot import Snapshot, named_workspace
 from kruntimes_core.model.targets import SelectorCounts, Targets
 from kruntimes_core.model.workspace import Workspace
 
-# The hooks whose answers decide whether a waiting Run may be placed.
+# The hooks whose results decide whether a waiting Run may be placed.
 _DECIDING = ("prefilter", "admit", "filter", "reserve")
-# The arguments of which only the parts count that a prefilter reads.
+# The arguments that count as changed only if a part that the prefilter read has changed.
 _TRACKED = ("targets", "watched")
 ANSWER_BYTES = 8 * MIB
-"""The memory budget for the cached answers of one prefilter, including their inputs."""
+"""The memory budget for the cached results of one prefilter, including their inputs."""
 STATE_BYTES = 16 * MIB
 """The memory budget for a profile's cached states that no Run uses now."""
 LARGEST_RUN = 16 * KIB
-"""Bytes. What prefilters answered for a larger Run is kept with the Run alone."""
+"""The size in bytes of the largest Run whose prefilter results are cached. Those of a larger Run are kept
+only as long as the Run is.
+"""
 _ENTRY_BYTES = 1 * KIB
 
 
 class TargetReads:
-    """What prefilters read of the namespace's targets: their answers hold until that changes.
+    """What prefilters read of the namespace's targets. Their results are valid until that changes.
 
-    Most Runs have no affinity, and a prefilter that names `targets` does not look at them. So the cache
+    Most Runs have no affinity, and for them a prefilter that takes `targets` does not read it. So the cache
     records what a prefilter read rather than the whole argument, and a placement wakes only the Runs for
-    which those reads would now differ.
+    which those reads would now differ. `whole` is set if the result may depend on all targets.
     """
 
     __slots__ = ("any_of", "count_of", "whole")
@@ -54,7 +59,7 @@ class TargetReads:
         return bool(self.any_of or self.count_of or self.whole is not None)
 
     def hold(self, targets: Targets) -> bool:
-        """Whether the same would be read in `targets`."""
+        """Return whether every recorded read would give the same value in `targets`."""
         for selector, known in self.any_of.items():
             if targets.any(selector) != known:
                 return False
@@ -65,7 +70,7 @@ class TargetReads:
 
     @classmethod
     def together(cls, several: Iterable[TargetReads]) -> TargetReads:
-        """What several prefilters of one cycle read."""
+        """Return a new object that combines the reads of several prefilters in one cycle."""
         whole = cls()
         for reads in several:
             whole.any_of.update(reads.any_of)
@@ -76,7 +81,7 @@ class TargetReads:
 
 
 class ReadTargets(Targets):
-    """The namespace's targets as one call of a prefilter sees them: what is read is noted."""
+    """The `targets` argument for one call of a prefilter, which records in `reads` what is read."""
 
     __slots__ = ("__weakref__", "_targets", "reads")
 
@@ -86,19 +91,19 @@ class ReadTargets(Targets):
 
     def any(self, selector: LabelSelector) -> bool:
         """See `Targets.any`."""
-        answer = self._targets.any(selector)
-        self.reads.any_of[selector] = answer
-        return answer
+        result = self._targets.any(selector)
+        self.reads.any_of[selector] = result
+        return result
 
     def count(self, selector: LabelSelector) -> int:
         """See `Targets.count`."""
-        answer = self._targets.count(selector)
-        self.reads.count_of[selector] = answer
-        return answer
+        result = self._targets.count(selector)
+        self.reads.count_of[selector] = result
+        return result
 
     @property
     def _sets(self) -> Map[LabelSet, int]:  # type: ignore[override]
-        """The underlying sets; all other methods read the targets through this."""
+        """The underlying sets. All other methods use them, so they count as a read of all targets."""
         self.reads.whole = self._targets
         return self._targets._sets
 
@@ -109,37 +114,40 @@ class ReadTargets(Targets):
 
 @dataclass(frozen=True, slots=True, weakref_slot=True)
 class PreFilterState:
-    """A Run after prefilter: each plugin's state, and what the states were made from.
+    """The results of all prefilters for a Run: each plugin's state, and the inputs that it depends on.
 
-    It outlives a cycle: Runs with equal inputs share it, and a waiting Run reuses it when retried.
+    It outlives a cycle: Runs with equal inputs share it, and a waiting Run reuses it when it is retried.
     """
 
     states: tuple[Any, ...]
-    """One for each plugin of the profile, in order; None without a prefilter."""
+    """One state for each plugin of the profile, in order. It is None for a plugin without a prefilter."""
     keys: tuple[StateKey | None, ...]
-    """Equal keys, equal states (see `state_key`)."""
+    """A key for each state. States with equal keys are interchangeable (see `share_key`)."""
     key: StateKey
-    """All of the keys as one."""
+    """One key that combines all of `keys`."""
     class_key: StateKey
-    """Equal for Runs of one Runtime that every filter answers alike."""
+    """A key that is equal for those Runs of a Runtime that `admit`, `filter` and `reserve` treat alike."""
     workspace: Workspace | None = None
     reads_by_plugin: tuple[TargetReads, ...] = field(default=(), compare=False, repr=False)
-    """What each prefilter read of the targets: all of them, if it kept them for later hooks."""
+    """What each prefilter read of the targets. One that kept them for later hooks counts as reading all."""
     watch_reads: WatchReads | None = field(default=None, compare=False, repr=False)
     """What the prefilters read of `watched`."""
     inputs: tuple[Any, ...] = field(default=(), compare=False, repr=False)
-    """The parts of the Run and the workspace that it was made from, if other Runs may share it."""
+    """The parts of the Run and the workspace that it was computed from. Empty if it cannot be shared."""
     own_results: dict[Any, Any] = field(default_factory=dict, compare=False, repr=False)
-    """The results of the Runs with this state, where it is too large for the result cache to keep."""
+    """The filter and score results for these states, if the states are too large for the result cache."""
 
     @property
     def reads(self) -> TargetReads:
-        """What all prefilters read."""
+        """What all prefilters together read of the targets."""
         return TargetReads.together(self.reads_by_plugin)
 
-    def holds(self, snapshot: Snapshot) -> bool:
-        """Whether the prefilters would read in this snapshot what they read before."""
-        # A plain loop, for speed: this is called for each class of waiting Runs and each change.
+    def is_valid_for(self, snapshot: Snapshot) -> bool:
+        """Return whether the targets and watched values that the prefilters read are unchanged.
+
+        The caller must check that the Run and its workspace are the same.
+        """
+        # A plain loop is faster than `all`, and almost every plan calls this.
         for reads in self.reads_by_plugin:
             if not reads.hold(snapshot.targets):
                 return False
@@ -155,15 +163,15 @@ class InvalidRunResult:
     message: str
     reads: TargetReads = field(default_factory=TargetReads, compare=False)
     workspace: Workspace | None = None
-    """What the plugin was given: its answer is final only if that has not changed."""
+    """The workspace that the plugin was given. The result is final only if that has not changed."""
 
 
 class PreFilters:
-    """The prefilters of one profile, with the answers that still hold.
+    """The prefilters of one profile, with a cache of their results.
 
-    The whole state is cached by the identity of its inputs. That works because the decoder makes equal parts
-    of Runs the same object; for other Runs the lookup just misses. A state stays cached while a Run uses it,
-    and the latest states are also kept for future Runs.
+    The whole `PreFilterState` is cached by the identity of its inputs. That works because the decoder makes
+    equal parts of Runs the same object; for other Runs the lookup just misses. A state stays cached while a
+    Run uses it, and the latest states are also kept for future Runs.
     """
 
     def __init__(self, profile: Profile, reuse: bool = True) -> None:
@@ -186,19 +194,20 @@ class PreFilters:
     def run(
         self, run: Run, snapshot: Snapshot, before: PreFilterState | None = None
     ) -> PreFilterState | InvalidRunResult:
-        """Call every prefilter, if no earlier answers hold. Raises `PluginError` for a broken one.
+        """Return the states of all plugins for a Run, or the first result that declares the Run invalid.
 
-        before: the state that this very Run had.
+        Only prefilters without a valid cached result are called. `before` is the state that this same Run had
+        earlier, and is returned if it is still valid. Raises `PluginError` if a prefilter fails.
         """
         workspace = named_workspace(snapshot, run.workspace)
         if not self._reusable:
             return self._call(run, snapshot, workspace)
-        if before is not None and before.workspace == workspace and before.holds(snapshot):
+        if before is not None and before.workspace == workspace and before.is_valid_for(snapshot):
             return before
         inputs = (*self._of_the_run(run), workspace)
         key = tuple(map(id, inputs))
         known = self._known.get(key)
-        if known is not None and known.holds(snapshot):
+        if known is not None and known.is_valid_for(snapshot):
             return known
         result = self._call(run, snapshot, workspace, inputs)
         if isinstance(result, PreFilterState):
@@ -209,24 +218,24 @@ class PreFilters:
     def _call(
         self, run: Run, snapshot: Snapshot, workspace: Workspace | None, inputs: tuple[Any, ...] = ()
     ) -> PreFilterState | InvalidRunResult:
-        answers: list[_Answer | None] = []
+        results: list[_PreFilterResult | None] = []
         for prefilter in self._prefilters:
-            answer = prefilter.call(run, snapshot, workspace) if prefilter is not None else None
-            if isinstance(answer, InvalidRunResult):
-                return answer
-            answers.append(answer)
-        keys = tuple([answer.key if answer is not None else None for answer in answers])
+            result = prefilter.call(run, snapshot, workspace) if prefilter is not None else None
+            if isinstance(result, InvalidRunResult):
+                return result
+            results.append(result)
+        keys = tuple([result.key if result is not None else None for result in results])
         # A scorer cannot make a Pod feasible, so Runs that differ only in scorer states share a class.
         deciding = tuple([key for key, decides in zip(keys, self._deciding, strict=True) if decides])
-        watched = [answer.watch_reads for answer in answers if answer is not None and answer.watch_reads]
+        watched = [result.watch_reads for result in results if result is not None and result.watch_reads]
         return PreFilterState(
-            states=tuple([answer.state if answer is not None else None for answer in answers]),
+            states=tuple([result.state if result is not None else None for result in results]),
             keys=keys,
             key=StateKey(keys),
             class_key=StateKey((run.uid, *deciding) if self._own_class else deciding),
             workspace=workspace,
             reads_by_plugin=tuple(
-                [answer.reads for answer in answers if answer is not None and answer.reads is not None]
+                [result.reads for result in results if result is not None and result.reads is not None]
             ),
             watch_reads=WatchReads(read for reads in watched for read in reads.items()) if watched else None,
             inputs=inputs,
@@ -234,23 +243,26 @@ class PreFilters:
 
 
 @dataclass(frozen=True, slots=True)
-class _Answer:
-    """One plugin's state, its key, and what was read of the targets; None where they are not named."""
+class _PreFilterResult:
+    """The result of one prefilter: its state, the state's key, and what it read.
+
+    `reads` is None if the hook does not take `targets`, and `watch_reads` if it does not take `watched`.
+    """
 
     state: Any
     key: StateKey
     reads: TargetReads | None
     watch_reads: WatchReads | None
 
-    def holds(self, snapshot: Snapshot) -> bool:
-        """As `PreFilterState.holds`."""
+    def is_valid_for(self, snapshot: Snapshot) -> bool:
+        """Return whether the targets and watched values that the prefilter read are unchanged."""
         if self.reads is not None and not self.reads.hold(snapshot.targets):
             return False
         return self.watch_reads is None or self.watch_reads.hold(snapshot.watched)
 
 
 class _PluginPreFilter:
-    """One plugin's prefilter, with the answers that may still hold, by the arguments that it names."""
+    """One plugin's prefilter, with its results cached by the arguments that it takes."""
 
     def __init__(self, plugin: ActivePlugin, hook: Hook, reuse: bool) -> None:
         self._plugin = plugin
@@ -258,24 +270,28 @@ class _PluginPreFilter:
         self._names = hook.names
         self.of_the_run = [name for name in hook.names if name not in (*_TRACKED, "snapshot", "workspace")]
         self.reusable = reuse and not plugin.stateful and "snapshot" not in hook.names
-        self._answers: BoundedCache[Hashable, _Answer] = BoundedCache(ANSWER_BYTES, LARGEST_RUN)
+        self._results: BoundedCache[Hashable, _PreFilterResult] = BoundedCache(ANSWER_BYTES, LARGEST_RUN)
 
-    def call(self, run: Run, snapshot: Snapshot, workspace: Workspace | None) -> _Answer | InvalidRunResult:
-        """The state for a Run: the kept one while it holds, else that of a new call."""
+    def call(
+        self, run: Run, snapshot: Snapshot, workspace: Workspace | None
+    ) -> _PreFilterResult | InvalidRunResult:
+        """Return the cached result for a Run if it is still valid, and otherwise call the prefilter."""
         given = {name: run if name == "run" else getattr(run, name) for name in self.of_the_run}
         given["workspace"] = workspace
         if not self.reusable:
             return self._call(run, given | {"snapshot": snapshot}, snapshot)
         key = tuple([given[name] for name in self._names if name not in _TRACKED])
-        known = self._answers.get(key)
-        if known is not None and known.holds(snapshot):
+        known = self._results.get(key)
+        if known is not None and known.is_valid_for(snapshot):
             return known
-        answer = self._call(run, given, snapshot)
-        if isinstance(answer, _Answer):
-            self._answers.keep(key, answer, run_size(run) + answer.key.size + _ENTRY_BYTES)
-        return answer
+        result = self._call(run, given, snapshot)
+        if isinstance(result, _PreFilterResult):
+            self._results.keep(key, result, run_size(run) + result.key.size + _ENTRY_BYTES)
+        return result
 
-    def _call(self, run: Run, given: dict[str, Any], snapshot: Snapshot) -> _Answer | InvalidRunResult:
+    def _call(
+        self, run: Run, given: dict[str, Any], snapshot: Snapshot
+    ) -> _PreFilterResult | InvalidRunResult:
         targets = snapshot.targets
         watched = WatchedArgument(self._plugin, snapshot.watched) if "watched" in self._names else None
         given["watched"] = watched and watched.value
@@ -289,7 +305,7 @@ class _PluginPreFilter:
                 # The plugin kept the targets for a later hook, which may read any of them.
                 key, reads = (key, targets), TargetReads(whole=targets)
             target_reads = reads if "targets" in self._names else None
-            return _Answer(
+            return _PreFilterResult(
                 state, StateKey(key, run_size(run)), target_reads, watched.reads if watched else None
             )
         except InvalidRun as invalid:
@@ -303,7 +319,10 @@ class _PluginPreFilter:
 
 
 def _own_class(profile: Profile) -> bool:
-    """Whether each waiting Run gets its own class, because some answer may depend on the Run itself."""
+    """Return whether each waiting Run needs an equivalence class of its own.
+
+    That is so if one of the `_DECIDING` hooks takes `run` or belongs to a stateful plugin.
+    """
     return any(
         plugin.stateful or "run" in hook.names
         for plugin in profile.plugins

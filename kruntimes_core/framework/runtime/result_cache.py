@@ -1,16 +1,29 @@
-"""The result cache: the answers of filters and scorers about Pods, for each state of their plugin.
+"""The result cache, which remembers what each filter and scorer returned for each Pod.
 
-One rule: an answer holds until an argument that the hook names changes. So for one state, a hook is called
-again only for Pods that changed, once for each Pod, however many states other plugins have. See
-docs/design/scheduling.md.
+Most Runs look alike to a plugin, and few Pods change between two plans. So results are stored by the state
+that the plugin's own `prefilter` returned, and a hook is called again only for the Pods that changed. These
+invariants always apply:
 
-The calls are made when a Run with that state is next planned, and only for Pods that the earlier filters let
-pass. So ten changes of a Pod between two plans cause one call. Any change of a Pod counts, whichever part of
-it the hook reads. If the hook takes `run`, the Run is part of the key. If it takes `watched`, a result is
-also invalid once a key that it read has changed.
+- A result is used only while the arguments that the hook takes are unchanged. Any change of a Pod counts,
+  whichever part of it the hook reads. If the hook takes `run`, the Run is part of the key. If it takes
+  `watched`, only changes of the keys that it read for that Pod count.
+- A hook that takes `snapshot`, or belongs to a stateful plugin, is called again in every plan.
+- A hook is called only when a plan needs its result, and so only for Pods that the earlier filters accepted.
+  Ten changes of a Pod between two plans cause one call.
+- A call that raises or returns an invalid result is not cached, and the next plan repeats it.
+- The cache is bounded. Discarding results causes more calls, but never changes a decision.
 
-The results of `admit`, `postfilter` and `normalize` are never cached. A plan that found no Pod is reused for
-Runs with the same states, until a filter gives another result for some Pod.
+For example, a Runtime has the Pods a, b and c, and a filter's state is the Run's request. For the first Run
+that requests one CPU, the filter is called three times. The Run is placed on a, which changes that Pod. For
+the next Run that requests one CPU, the filter is called only for a, even if other plugins have different
+states for the two Runs. A Run that requests two CPUs has a new state, and needs three calls.
+
+`PodResults` has the results of one hook for one state and Runtime, and `HookCache` has all of these for one
+hook. `ResultCache` finds those of all hooks for a Run with one lookup.
+
+The results of `admit`, `postfilter` and `normalize` are never cached. If a plan finds no Pod, its message and
+its counts of rejections can be reused for Runs with the same states, until a filter's result for some Pod
+changes. See also docs/design/scheduling.md.
 """
 
 from __future__ import annotations
@@ -32,22 +45,24 @@ from kruntimes_core.model.bounded import KIB, MIB
 from kruntimes_core.model.run import Run, run_size
 from kruntimes_core.model.snapshot import Snapshot
 
-# The number of states for which the answers of one hook are kept.
+# The most states for which the results of one hook are cached.
 KEPT_STATES = 32_768
 STATE_BYTES = 16 * MIB
-"""The size of the states for which the answers of one hook are kept."""
+"""The total size of the states for which the results of one hook are cached."""
 LARGEST_STATE = 4 * KIB
-"""Bytes. Answers for a larger state belong to the Runs that have this state, and are freed with them."""
+"""The size in bytes of the largest state that is cached. The results for a larger one belong to the Runs that
+have this state, and are freed with them.
+"""
 KEPT_COMBINATIONS = 65_536
-# How many keys of `watched` are noted for one hook, over all states: some 100 MB with 1,000 Pods.
+# The most keys of `watched` that are recorded for one hook, over all states: about 100 MB with 1,000 Pods.
 KEPT_READS = 300_000
-# The cache checks after this number of plans whether it keeps too much.
-_LOOKED_AFTER = 256
+# Even if no new state arrives, the cache checks its limits after this many plans.
+_CHECK_INTERVAL = 256
 
 
 @dataclass(slots=True)
 class PlanInputs:
-    """The inputs of one plan."""
+    """The inputs of one plan, and what its steps record along the way."""
 
     run: Run
     snapshot: Snapshot
@@ -56,35 +71,41 @@ class PlanInputs:
     calls: int = 0
     """How many per-Pod hook calls this plan made."""
     watch_reads: tuple[Container[ReadKey], ...] = ()
-    """The keys of `watched` on which the answers so far depend, beside those that prefilters read."""
+    """The keys of `watched` that the hooks after `prefilter` have read so far."""
     idle_retry_times: tuple[datetime, ...] = ()
-    """When the rejections may expire that keep the Run from holding a Pod."""
+    """The `retry_at` times of the rejections that keep the Run from holding a Pod."""
 
 
-class PodAnswers(ABC):
-    """One hook's answers about the Pods of one Runtime for one state, and which of them no longer hold."""
+class PodResults(ABC):
+    """One hook's results for the Pods of one Runtime, for one state.
+
+    A Pod is "due" if it has no valid result, so that the hook must be called before the result is used.
+    """
 
     __slots__ = ("_due", "_turn", "last_used", "reads", "shared", "size")
 
     most: ClassVar[int]
-    """How many answers one hook of a plugin keeps, over all states and Pods."""
+    """The most results that are cached for one hook of a plugin, over all states and Pods."""
 
     def __init__(self) -> None:
         self._due = 0
-        """The Pods that are new, or changed since the hook answered about them."""
+        """The set of the Pods that are new, or have changed since the hook was called for them."""
         self._turn = 0
         """The turn of the Pod set at which `_due` was last updated."""
         self.size = 0
-        """The number of positions that there is room for."""
+        """The number of positions for which space is allocated."""
         self.shared = False
-        """Whether the hook's cache keeps these answers, for all Runs with the state."""
+        """Whether a `HookCache` keeps this object, so that it counts towards that cache's limits."""
         self.last_used = 0
-        """The number of the plan that last used these answers."""
+        """The number of the plan that last used these results."""
         self.reads: PodReads | None = None
-        """Only for a hook that names `watched`."""
+        """The keys of `watched` that were read for each Pod. None unless the hook takes `watched`."""
 
     def take_due(self, pods: PodSet, among: int) -> int:
-        """The due Pods in the set `among`, for which the hook must be called now. The others stay due."""
+        """Return the due Pods in the set `among`, and mark them as no longer due.
+
+        The caller must call the hook for them now, or else `put_back`. Due Pods outside of `among` stay due.
+        """
         if self._turn != pods.turn:
             self._due |= pods.changed_after(self._turn)
             self._turn = pods.turn
@@ -93,37 +114,40 @@ class PodAnswers(ABC):
         return taken
 
     def put_back(self, taken: int) -> None:
-        """Mark these Pods as due again: the call for them failed, or what it read has changed."""
+        """Mark these Pods as due again, because the call for them failed or what it read has changed."""
         self._due |= taken
 
     @staticmethod
     @abstractmethod
-    def check(plugin: ActivePlugin, answers: list[Any]) -> list[Any]:
-        """The answers, if all keep the contract. Raises `PluginError` if one does not."""
+    def check(plugin: ActivePlugin, results: list[Any]) -> list[Any]:
+        """Return the results, converted to plain values. Raises `PluginError` if one is invalid."""
 
     @abstractmethod
-    def knows(self, position: int, answer: Any) -> bool:
-        """Whether this answer about the Pod is kept already, so that there is nothing to do."""
+    def knows(self, position: int, result: Any) -> bool:
+        """Return True only if this result is stored for the Pod already, and needs no check.
+
+        False is always safe: the result is then checked and stored again.
+        """
 
     @abstractmethod
-    def learn(self, positions: Sequence[int], taken: int, answers: list[Any]) -> None:
-        """Keep the answers about the Pods at these positions; `taken` is the same positions as a set."""
+    def learn(self, positions: Sequence[int], taken: int, results: list[Any]) -> None:
+        """Store the results for the Pods at these positions. `taken` is the same positions as a set."""
 
     def grow(self, size: int) -> None:
-        """Make room for answers about more positions."""
+        """Allocate space for the results of `size` positions in all."""
         self.size = size
 
 
-A = TypeVar("A", bound=PodAnswers)
+A = TypeVar("A", bound=PodResults)
 
 
 class HookCache(Generic[A]):
-    """The answers of one hook of one plugin, by state."""
+    """The cached results of one hook of one plugin, by Runtime and state."""
 
     def __init__(
         self, profile: Profile, plugin: ActivePlugin, hook: str, new: type[A], reuse: bool = True
     ) -> None:
-        """new: the kind of answers that the hook gives."""
+        """`new` is the class that stores this hook's results. With `reuse=False`, nothing is cached."""
         self.plugin = plugin
         self.place = profile.plugins.index(plugin)
         """The index of the plugin in its profile, and so of its state in `PreFilterState.states`."""
@@ -136,65 +160,75 @@ class HookCache(Generic[A]):
         self._watching = "watched" in names and bool(plugin.watches)
         self._reusable = reuse and not plugin.stateful and "snapshot" not in names
         self.shared = self._reusable and not self._by_run
-        """Whether all Runs with equal states share answers."""
+        """Whether all Runs with equal states share their results."""
         self._kept: dict[tuple[PodSet, StateKey | None, Run | None], A] = {}
         self._size = 0
         self._state_bytes = 0
         self._reads = 0
 
     def __len__(self) -> int:
-        """The number of states with kept answers."""
+        """Return the number of cached entries, each of which is for one state on one Runtime."""
         return len(self._kept)
 
     def of(self, inputs: PlanInputs) -> A:
-        """The kept answers for this Run's state, or a new, empty object for them."""
+        """Return the cached results for this Run's state, or a new, empty object for them.
+
+        The new object is added to the cache, unless the hook's results cannot be reused or the state is too
+        large.
+        """
         if not self._reusable:
             return self._new()
         state = inputs.state.keys[self.place] if self._by_state else None
         key = (inputs.pods, state, inputs.run if self._by_run else None)
-        answers = self._kept.get(key)
-        if answers is None:
-            answers = self._new()
+        results = self._kept.get(key)
+        if results is None:
+            results = self._new()
             size = _state_bytes(key)
             if size <= LARGEST_STATE:
-                answers.shared = True
-                self._kept[key] = answers
+                results.shared = True
+                self._kept[key] = results
                 self._state_bytes += size
-        return answers
+        return results
 
-    def update(self, answers: A, inputs: PlanInputs, among: int) -> None:
-        """Call the hook for the due Pods in the set `among`, so that all answers about `among` hold."""
+    def update(self, results: A, inputs: PlanInputs, among: int) -> None:
+        """Call the hook for the due Pods in the set `among`, and store what it returns in `results`.
+
+        Also records the number of calls and the watched keys in `inputs`. Raises `PluginError` if a call
+        fails, and all of these Pods then stay due.
+        """
         pods = inputs.pods
         if self._watching:
-            if answers.reads is None:
-                answers.reads = PodReads(inputs.snapshot.watched)
-            answers.put_back(answers.reads.take_outdated(self.plugin, inputs.snapshot.watched))
-            inputs.watch_reads += (answers.reads,)
-        taken = answers.take_due(pods, among)
+            if results.reads is None:
+                results.reads = PodReads(inputs.snapshot.watched)
+            results.put_back(results.reads.take_outdated(self.plugin, inputs.snapshot.watched))
+            inputs.watch_reads += (results.reads,)
+        taken = results.take_due(pods, among)
         if not taken:
             return
         due = members(taken)
         inputs.calls += len(due)
         try:
             state = inputs.state.states[self.place]
-            if answers.reads is None:
+            if results.reads is None:
                 given = self._call(pods.pods, due, state, inputs.run, inputs.snapshot)
             else:
-                given = self._call_noting(answers, answers.reads, inputs, due)
-            if len(due) == 1 and answers.knows(due[0], given[0]):
+                given = self._call_recording(results, results.reads, inputs, due)
+            if len(due) == 1 and results.knows(due[0], given[0]):
                 return
-            given = answers.check(self.plugin, given)
-            if answers.size < len(pods.pods):
-                if answers.shared:
-                    self._size += len(pods.pods) - answers.size
-                answers.grow(len(pods.pods))
-            answers.learn(due, taken, given)
+            given = results.check(self.plugin, given)
+            if results.size < len(pods.pods):
+                if results.shared:
+                    self._size += len(pods.pods) - results.size
+                results.grow(len(pods.pods))
+            results.learn(due, taken, given)
         except BaseException as error:  # noqa: BLE001 - whatever a plugin's code raises is its own error
-            answers.put_back(taken)
+            results.put_back(taken)
             raise plugin_calls.plugin_error(self.plugin, self._hook, error) from None
 
-    def _call_noting(self, answers: A, reads: PodReads, inputs: PlanInputs, due: Sequence[int]) -> list[Any]:
-        """Call a hook that names `watched`, and note what it reads for each Pod."""
+    def _call_recording(
+        self, results: A, reads: PodReads, inputs: PlanInputs, due: Sequence[int]
+    ) -> list[Any]:
+        """Call a hook that takes `watched` for each due Pod, record its reads, and return its results."""
         call = plugin_calls.positional(self.plugin.hooks[self._hook], plugin_calls.FILTER)
         watched, known = WatchedArgument(self.plugin, inputs.snapshot.watched), len(reads)
         state, given = inputs.state.states[self.place], []
@@ -206,27 +240,27 @@ class HookCache(Generic[A]):
                 watched.reads.clear()
         finally:
             watched.close()
-            self._reads += len(reads) - known if answers.shared else 0
+            self._reads += len(reads) - known if results.shared else 0
         return given
 
     @property
     def overfull(self) -> bool:
-        """Whether a bound of this cache is exceeded."""
+        """Whether this cache exceeds one of its limits."""
         if self._reads > KEPT_READS:
             return True
         return self._size > self._new.most or self._state_bytes > STATE_BYTES or len(self._kept) > KEPT_STATES
 
     def evict(self) -> None:
-        """Discard the least recently used answers."""
+        """Discard the least recently used results, until the cache is well below all of its limits."""
         by_use = sorted(self._kept.items(), key=lambda kept: kept[1].last_used, reverse=True)
         self._kept.clear()
         self._size = self._state_bytes = self._reads = 0
-        for key, answers in by_use[: KEPT_STATES // 2]:
-            size, state_bytes = self._size + answers.size, self._state_bytes + _state_bytes(key)
-            reads = self._reads + len(answers.reads or ())
+        for key, results in by_use[: KEPT_STATES // 2]:
+            size, state_bytes = self._size + results.size, self._state_bytes + _state_bytes(key)
+            reads = self._reads + len(results.reads or ())
             if max(size / self._new.most, state_bytes / STATE_BYTES, reads / KEPT_READS) > 3 / 4:
                 break
-            self._kept[key] = answers
+            self._kept[key] = results
             self._size, self._state_bytes, self._reads = size, state_bytes, reads
 
 
@@ -239,8 +273,10 @@ _ForEachPod = Callable[[Sequence[Any], Sequence[int], Any, Run, Snapshot], list[
 
 
 def _for_each_pod(hook: Hook) -> _ForEachPod:
-    """A function that calls a hook for many Pods. Common signatures get a loop of their own: for thousands of
-    Pods, passing arguments through one more function costs as much as a simple filter.
+    """Return a function that calls a hook for the Pods at many positions, and returns the results.
+
+    Common signatures get a loop of their own: for thousands of Pods, passing the arguments through one more
+    function costs as much as a simple filter.
     """
     function = hook.function
     if hook.names == ("pod", "state"):
@@ -253,12 +289,12 @@ def _for_each_pod(hook: Hook) -> _ForEachPod:
     ]
 
 
-F = TypeVar("F", bound=PodAnswers)
-S = TypeVar("S", bound=PodAnswers)
+F = TypeVar("F", bound=PodResults)
+S = TypeVar("S", bound=PodResults)
 
 
 class CachedResults(Generic[F, S]):
-    """All answers for one Run's states on one Runtime's Pods: one `PodAnswers` for each filter and scorer."""
+    """All results for one Run's states on one Runtime: one `PodResults` for each filter and scorer."""
 
     __slots__ = ("filters", "last_used", "pods", "scores", "unschedulable")
 
@@ -269,20 +305,21 @@ class CachedResults(Generic[F, S]):
         self.last_used = 0
         """The number of the plan that last used these results."""
         self.unschedulable: tuple[Hashable, Mapping[tuple[str, str], int], WaitingMessage] | None = None
-        """Why the last plan found no Pod: a key for its answers, the counts of rejections, and the message.
+        """Why the last plan found no Pod: a key for its results, the counts of rejections, and the message.
 
-        Not its state: a large one holds these results, and such a cycle would outlive the Run.
+        The plan's `PreFilterState` is left out on purpose. A large one refers to this object, and that
+        reference cycle would outlive the Run.
         """
 
     def mark_used(self) -> None:
-        """Note in all answers when they were last used."""
-        answers: tuple[PodAnswers, ...] = (*self.filters, *self.scores)
-        for one in answers:
+        """Pass `last_used` on to the results of each hook, where eviction reads it."""
+        results: tuple[PodResults, ...] = (*self.filters, *self.scores)
+        for one in results:
             one.last_used = max(one.last_used, self.last_used)
 
 
 class ResultCache(Generic[F, S]):
-    """The caches of all hooks of one profile, and an index from a Run's states to all of its answers."""
+    """The caches of all filters and scorers of a profile, and an index from a Run's states into them."""
 
     def __init__(self, filters: Sequence[HookCache[F]], scores: Sequence[HookCache[S]]) -> None:
         self._filters = filters
@@ -294,7 +331,10 @@ class ResultCache(Generic[F, S]):
         self._plans = 0
 
     def of(self, inputs: PlanInputs) -> CachedResults[F, S]:
-        """The answers for this Run's states."""
+        """Return the results of all hooks for this Run's states, and mark them as used.
+
+        No hook is called, so Pods may still be due. Old results are evicted if a cache is too large.
+        """
         self._plans += 1
         state = inputs.state
         if state.key.size > LARGEST_STATE:
@@ -307,17 +347,17 @@ class ResultCache(Generic[F, S]):
                 self._known[key] = found
                 self._state_bytes += state.key.size
             self._evict()
-        elif self._plans % _LOOKED_AFTER == 0:
-            self._evict()  # the answers grow when Runtimes get more Pods
+        elif self._plans % _CHECK_INTERVAL == 0:
+            self._evict()  # the results grow when Runtimes get more Pods
         found.last_used = self._plans
         return found
 
     def _of_large(self, inputs: PlanInputs) -> CachedResults[F, S]:
-        """The answers for large states, which belong to the Runs with these states."""
+        """Return the results for states that are too large to cache. They are kept in `own_results`."""
         known = inputs.state.own_results
         found: CachedResults[F, S] | None = known.get(self) if self._shared else None
         if found is None or found.pods is not inputs.pods:
-            known.clear()  # the answers of a former worker
+            known.clear()  # drop the results of a former worker
             found = known[self] = self._new(inputs)
             self._evict()
         found.last_used = self._plans
@@ -335,6 +375,7 @@ class ResultCache(Generic[F, S]):
         return results
 
     def _evict(self) -> None:
+        """If any limit is exceeded, clear the index and shrink each hook's cache that is too large."""
         overfull = [cache for cache in self._hooks if cache.overfull]
         full = len(self._known) > KEPT_COMBINATIONS or self._state_bytes > STATE_BYTES
         if not overfull and not full:

@@ -1,7 +1,7 @@
-"""One profile's plan for one Run: prefilter, admit, filter, and then postfilter, or score and choose.
+"""Plans one Run with one profile: prefilter, admit, filter, and then either postfilter or score.
 
-A `Runner` belongs to one worker thread, because no lock guards the answers that it keeps. When a call is
-abandoned, its `Runner` is discarded with the worker.
+A `Runner` belongs to one worker thread, because no lock guards its caches. When a call is abandoned, its
+`Runner` is discarded with the worker.
 """
 
 from __future__ import annotations
@@ -33,21 +33,22 @@ from kruntimes_core.model.snapshot import Snapshot
 
 Results = CachedResults[FilterAnswers, ScoreAnswers]
 
-# The number of Runtimes for which one runner keeps answers.
+# The most Runtimes for which one runner caches results.
 KEPT_POD_SETS = 4_096
 _NO_STATE = PreFilterState(states=(), keys=(), key=StateKey(None), class_key=StateKey(None))
-"""Of the Runs for which no prefilter was called."""
+"""The state in the result for a Run whose prefilters were not called."""
 
 
 class Runner:
-    """Runs the plugins of one profile, and calls them only if an argument changed since the last call.
+    """Runs the plugins of one profile, and reuses their results while their arguments are unchanged.
 
     With `reuse=False` every plugin is called each time. The decisions must be the same; a test checks that.
     """
 
     def __init__(self, profile: Profile, reuse: bool = True, records: bool = False) -> None:
-        """records: keep each rejection, for `explain`. Always so with a stateful plugin, which may answer
-        differently when it is called again.
+        """With `records`, each Pod's rejection is kept, which `explain` needs.
+
+        That is always done if a plugin is stateful, because a second call might give another result.
         """
         self.profile = profile
         self._reuse = reuse
@@ -72,11 +73,14 @@ class Runner:
         before: PreFilterState | None = None,
         holds: HoldsView | None = None,
     ) -> ScheduleResult | Unschedulable | InvalidRunResult:
-        """Find the best Pod for `run`, without the Pods named in `excluded`, which were rejected before.
+        """Return the best Pod for `run`, the reason why it must wait, or the reason why it is invalid.
 
-        before: the state that the prefilters returned for this Run last time, to be reused if it still holds.
-        holds: those of the Runtime; without them `postfilter` is not called.
-        Raises `PluginError` if a plugin raised, or if its answer breaks the contract.
+        If watched objects are missing, the Run waits and no plugin is called. Raises `PluginError` if a
+        plugin raises, or returns a result that its hook does not allow.
+
+        excluded: the names of Pods that were rejected earlier, and must not be chosen.
+        before: the state that the prefilters returned for this Run last time. It is reused if still valid.
+        holds: the Runtime's holds. `postfilter` is called only if they are given and no Pod is excluded.
         """
         if snapshot.watched.missing is not None:
             return _without_objects(snapshot.watched.missing, run)
@@ -121,10 +125,10 @@ class Runner:
         )
 
     def check(self, run: Run, snapshot: Snapshot, pod_name: str) -> ScheduleResult | None:
-        """Call prefilter, admit and filter again for one Pod, before it is reserved.
+        """Run prefilter, admit and filter again for one Pod, and return a result if the Pod still passes.
 
-        None if the Pod does not exist any more, a plugin rejects it now, or a prefilter now calls the Run
-        invalid. Raises `PluginError`.
+        Returns None if the Pod is gone, a plugin rejects it or the Run, the Run is now invalid, or watched
+        objects are missing. Holds are not checked. Raises `PluginError`.
         """
         if snapshot.watched.missing is not None:
             return None
@@ -142,7 +146,10 @@ class Runner:
         return ScheduleResult(prefilter_state=inputs.state, pod=pod, usage_reads=reads)
 
     def not_admitted(self, run: Run, snapshot: Snapshot) -> tuple[ActivePlugin, Reject] | None:
-        """For a record: the rejection by `admit`, with its plugin. Raises `PluginError`."""
+        """Return the plugin whose `admit` rejects the Run, and its rejection, for a decision's record.
+
+        Returns None if the Run is admitted or invalid, or watched objects are missing. Raises `PluginError`.
+        """
         state = self._prefilters.run(run, snapshot) if snapshot.watched.missing is None else None
         if not isinstance(state, PreFilterState):
             return None
@@ -151,15 +158,16 @@ class Runner:
     def explain(
         self, run: Run, snapshot: Snapshot, excluded: Set[str] = frozenset()
     ) -> tuple[dict[str, Verdict], Mapping[str, PodScores]]:
-        """For a record: the first rejection of each Pod, and the scores of the feasible Pods.
+        """Return each Pod's verdict, and the scores of the feasible Pods that are not `excluded`.
 
-        The place in a verdict is an index into the filters of the profile. Raises `PluginError`.
+        This is for a decision's record, and ignores `admit` and holds. Both mappings are empty if the Run is
+        invalid or watched objects are missing. Raises `PluginError`.
         """
         if snapshot.watched.missing is not None:
             return {}, {}
         if not self._records:
-            # Another runner, because the record may be of an older snapshot, and this cache is for the
-            # latest.
+            # Use a second runner, because the record may be about an older snapshot, and this runner's cache
+            # follows the latest one.
             self._recorder = self._recorder or Runner(self.profile, self._reuse, records=True)
             return self._recorder.explain(run, snapshot, excluded)
         inputs = self._prefilter(run, snapshot)
@@ -173,8 +181,9 @@ class Runner:
     def scores(
         self, run: Run, snapshot: Snapshot, verdicts: Mapping[str, Verdict], excluded: Set[str]
     ) -> Mapping[str, PodScores]:
-        """For a record whose verdicts were kept: the scores of the Pods that passed. Calls only scorers.
+        """Return the scores of the Pods that passed according to `verdicts`, and are not `excluded`.
 
+        This is for a record whose verdicts were kept. Only plugins that score are called, and no filter is.
         Raises `PluginError`.
         """
         passed = {name for name, rejection in verdicts.items() if rejection is None} - set(excluded)
@@ -214,7 +223,11 @@ class Runner:
     def _with_hold(
         self, inputs: PlanInputs, outcome: Unschedulable, holds: HoldsView, held: int
     ) -> Unschedulable:
-        """The outcome after `postfilter`. held: the Pods that only holds keep from the Run."""
+        """Call `postfilter`, if the profile has one, and return `outcome` with its hold and retry time.
+
+        `held` is the set of the Pods that passed the filters but are held for other Runs. If there are any,
+        the reason becomes `RoomHeld`.
+        """
         if self._postfilter is None:
             return outcome
         name = self._postfilter.plugin.name
@@ -227,14 +240,18 @@ class Runner:
             names = tuple([inputs.pods.pod(position).name for position in members(held)])
             outcome = replace(outcome, held=names, waiting_message=message)
         if retry_at and retry_at <= (outcome.retry_at or retry_at):
-            # Without `retry_by`: a time that is near is no sign of polling here.
+            # Clear `retry_by`, because an early time for a hold does not mean that a plugin polls.
             return replace(outcome, postfilter=result, retry_at=retry_at, retry_by=None)
         return replace(outcome, postfilter=result)
 
     def _unschedulable(
         self, inputs: PlanInputs, results: Results, filtered: FilterResult, reads: UsageReads | None
     ) -> Unschedulable:
-        """The outcome of a plan that found no Pod: the last plan's reasons, if no answer changed."""
+        """Return the outcome of a plan that found no Pod.
+
+        Its counts and message are cached in `results`, and reused while no filter's result changes. They are
+        not cached if a rejection has a `retry_at`, or if verdicts are kept.
+        """
         made_from = (inputs.pods.present, *filtered.made_from())
         if results.unschedulable is not None and results.unschedulable[0] == made_from:
             _, rejections, message = results.unschedulable
@@ -260,7 +277,7 @@ class Runner:
         return outcome
 
     def _pod_set(self, snapshot: Snapshot) -> PodSet:
-        """The Pods of the snapshot, by position."""
+        """Return the `PodSet` of the snapshot's Runtime, after updating it to the snapshot's Pods."""
         key = (snapshot.namespace, snapshot.runtime)
         pods = self._pod_sets.get(key) if self._reuse else None
         if pods is None:
@@ -274,13 +291,14 @@ class Runner:
 
 
 def _barred(pods: PodSet, feasible: int, holds: HoldsView) -> int:
-    """Of the feasible Pods, the set of those that holds keep from the Run."""
+    """Return the Pods in the set `feasible` that the Run may not use because of other Runs' holds."""
     few = feasible.bit_count() <= len(holds.held)
     suspects = members(feasible if few else feasible & pods.named(holds.held.keys()))
     return bits_of([position for position in suspects if holds.bars(pods.pod(position).name)])
 
 
 def _without_objects(missing: MissingObjects, run: Run) -> Unschedulable:
+    """Return the outcome for a Run that waits because the objects that a plugin watches are missing."""
     text = waiting_text(missing.completion, run.runtime)
     message = WaitingMessage(missing.reason, text, missing.plugin, broken=True)
     return Unschedulable(prefilter_state=_NO_STATE, waiting_message=message)

@@ -1,7 +1,7 @@
-"""When two plugin states are the same state, so that Runs may share cached answers.
+"""Decides whether two states of a plugin are interchangeable, so that Runs may share cached results.
 
-Equal is not enough: `1 == True` and `(1,) == (1.0,)`, but a plugin may tell them apart. A state is
-shared if its type defines equality and hash by value, and equal values have equal types throughout.
+Equality is not enough: `1 == True` and `(1,) == (1.0,)`, but a plugin may tell them apart. A state is shared
+if its type defines equality and hash by value, and equal values have equal types throughout.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ from kruntimes_core.model.selectors import AffinityTerm, LabelSelector, Weighted
 
 # Types whose equal values are indistinguishable. A float is not one of them: 0.0 == -0.0.
 _PLAIN = (str, bytes, int, bool, type(None))
-# Built-in types whose equal values can differ (zeros, ranges, time zones): compared by their repr.
-_SEEN = (float, complex, range, date, datetime, time, timedelta, timezone)
+# Built-in types whose equal values can differ (zeros, ranges, time zones). They are compared by repr.
+_COMPARED_BY_REPR = (float, complex, range, date, datetime, time, timedelta, timezone)
 # Values of this project that are compared by value, and whose parts have one type each.
 _OURS = (LabelSelector, AffinityTerm, WeightedTerm)
 # The estimated size of an object, and of each further member of a tuple or set.
@@ -27,12 +27,12 @@ _MEMBER_BYTES = 16
 
 
 class StateKey:
-    """A key whose hash is taken once: each decision looks it up in the result cache."""
+    """A wrapper for a key that computes its hash only once, because each decision looks it up."""
 
     __slots__ = ("_hash", "_key", "size")
 
     def __init__(self, key: Hashable, unknown: int = _OBJECT_BYTES) -> None:
-        """unknown: the size in bytes to assume for a part whose size cannot be estimated."""
+        """`unknown` is the size in bytes to assume for a part whose size cannot be estimated."""
         self._key = key
         self._hash = hash(key)
         self.size = _size(key, unknown)
@@ -46,16 +46,16 @@ class StateKey:
 
 
 class Unshared:
-    """The key of a state that belongs to its Run: equal to nothing but itself."""
+    """The key of a state that cannot be shared. It is equal only to itself."""
 
     __slots__ = ()
 
 
 class _Declared:
-    """The key of a state whose own type says what is equal.
+    """The key of a state whose type defines its own equality.
 
-    The host looks keys up in many tables, on more than one thread, where an error of a plugin must not be
-    raised: the hash is taken once, and what cannot be compared is not equal.
+    The scheduler looks keys up in many tables and on several threads, where a plugin's error must not be
+    raised. So the hash is computed once, and states whose comparison raises count as different.
     """
 
     __slots__ = ("_hash", "_state")
@@ -81,7 +81,7 @@ class _Declared:
 
 
 def share_key(state: Any) -> Hashable:
-    """A key that is equal for states that may be shared, and for those alone."""
+    """Return a key that is equal for two states only if Runs with these states may share results."""
     kind = type(state)
     if kind in _PLAIN or kind in _OURS:
         return (kind, state)
@@ -95,7 +95,7 @@ def share_key(state: Any) -> Hashable:
             return (kind, plain, state)
         return (kind, frozenset([(share_key(key), share_key(value)) for key, value in state.items()]))
     if isinstance(state, Enum):
-        # A combination of flags, or a member that `_missing_` made, may have no name or that of another.
+        # A combination of flags, or a member that `_missing_` created, may have no name or another member's.
         return (kind, state.name if kind.__members__.get(state.name) is state else share_key(state.value))
     if is_dataclass(state) and _by_value(kind):
         return (kind, tuple([share_key(getattr(state, part.name)) for part in fields(state)]))
@@ -103,7 +103,10 @@ def share_key(state: Any) -> Hashable:
 
 
 def _members(state: Any, made: Callable[[Iterable[Hashable]], Hashable]) -> tuple[Hashable, ...]:
-    """The members of a tuple or a set: as they are where all have one type, which saves memory."""
+    """Return the part of a key for the members of a tuple or frozenset. `made` is that collection's type.
+
+    Members that all have the same plain type are used directly, which saves memory.
+    """
     plain = _plain_type(state)
     if plain is not None:
         return (plain, made(state))
@@ -111,13 +114,13 @@ def _members(state: Any, made: Callable[[Iterable[Hashable]], Hashable]) -> tupl
 
 
 def _plain_type(values: Iterable[object]) -> type | None:
-    """The common type of the values, if equal values of that type are indistinguishable."""
+    """Return the type that all values have, if its equal values are indistinguishable, and else None."""
     kinds = set(map(type, values))
     return kinds.pop() if len(kinds) == 1 and not kinds.isdisjoint((*_PLAIN, *_OURS)) else None
 
 
 def _size(key: object, unknown: int) -> int:
-    """About how many bytes a key takes, as `share_key` makes them."""
+    """Estimate the bytes that a key from `share_key` takes, with `unknown` for each opaque part."""
     if isinstance(key, AffinityTerm):
         return 2 * _OBJECT_BYTES + selector_size(key.selector)
     if isinstance(key, WeightedTerm):
@@ -139,20 +142,20 @@ def _size(key: object, unknown: int) -> int:
 
 
 def _by_value(kind: type) -> bool:
-    """Whether a dataclass is frozen and compares all that it holds."""
+    """Return whether a dataclass is frozen, and its `==` compares all of its fields."""
     parameters = getattr(kind, "__dataclass_params__")  # noqa: B009 - typeshed hides it
     compared = all(part.compare for part in fields(kind))
     return bool(parameters.frozen and parameters.eq and compared)
 
 
 def _declared(state: Any) -> Hashable:
-    """The key of a state whose type defines equality; otherwise a key that is not shared."""
+    """Return a key that uses the state's own equality and hash, or an `Unshared` if it lacks either."""
     kind = type(state)
     own_hash = getattr(kind, "__hash__", None)
     own_equality = getattr(kind, "__eq__", None)
     if own_hash in (None, object.__hash__) or own_equality is object.__eq__:
         return Unshared()
-    if kind in _SEEN:
+    if kind in _COMPARED_BY_REPR:
         return (kind, repr(state))
     try:
         return _Declared(state, hash(state))

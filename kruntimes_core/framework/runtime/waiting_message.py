@@ -1,4 +1,4 @@
-"""The message that a waiting Run shows in its status (docs/design/scheduling.md)."""
+"""Chooses the message that a waiting Run shows in its status. See docs/design/scheduling.md."""
 
 from __future__ import annotations
 
@@ -10,44 +10,45 @@ from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.model.status_patches import status_message
 
 BASE_COMPLETION = 'available runtime pods for runtime "{runtime}"'
-"""The base text of a waiting Run; the texts of RuntimePodAvailability begin with it."""
+"""The usual words after "waiting for". The messages of RuntimePodAvailability begin with them."""
 
-# The reason of a Run whose Runtime has no Pods at all: no plugin was there to give one.
+# The reason of a Run whose Runtime has no Pods, so that no filter could give a reason.
 NO_RUNTIME_PODS = "NoRuntimePods"
-# The reason of a Run that only holds keep off the Pods with capacity.
+# The reason of a Run for which every feasible Pod is held for another Run.
 ROOM_HELD = "RoomHeld"
 HELD_COMPLETION = f"{BASE_COMPLETION}: the free capacity is held for another run"
 
 RejectionKind = tuple[str, bool, datetime | None]
-"""Reason, whether the Run is pinned elsewhere, and when the rejection may expire."""
+"""A rejection without its detail: (reason, pinned_elsewhere, retry_at)."""
 
 
 @dataclass(frozen=True, slots=True)
 class WaitingMessage:
-    """Why a waiting Run waits: the rejection of the Pods that got furthest."""
+    """The reason why a Run waits, the message for its status (`text`), and the plugin that gave them."""
 
     reason: str
     text: str
     plugin: str | None = None
     place: int = -1
-    """How far in the order of filters the Pods got; -1 when there are no Pods, or `admit` rejects."""
+    """The index of the filter that gave the reason: -1 if none was called, past the last for `RoomHeld`."""
     permanent: bool = False
     """See `Reject.permanent`."""
     broken: bool = False
-    """The host lacks the objects that the plugin watches, so that no plugin was asked."""
+    """Whether the scheduler lacks the objects that the plugin watches, so that no plugin was called."""
     limit: str | None = None
-    """The `detail` of a rejection by `admit`, which may be empty; None for any other reason."""
+    """The `detail` of a rejection by `admit`, which may be empty. It is None for any other reason."""
 
 
 def choose_waiting_message(
     filters: Sequence[ActivePlugin], rejections: Sequence[tuple[int, RejectionKind]], runtime: str
 ) -> WaitingMessage:
-    """The rejection that a waiting Run shows: of the Pods that got furthest in the order of filters.
+    """Return the message for the rejection of the Pods that got furthest through the filters.
 
-    Pods that the Run is not tied to (`pinned_elsewhere`) count only if there are no others; among the reasons
-    of one plugin the first declared one wins, so that the text does not change with Pod counts.
+    `rejections` has each kind of rejection that occurred, with the index of its filter. If it is empty, the
+    message says that the Runtime has no Pods.
 
-    rejections: the kinds that occurred, each with the place of its filter; none: there are no Pods.
+    Rejections with `pinned_elsewhere` count only if there are no others. Among the reasons of one plugin, the
+    first declared one wins, so that the message does not change with the numbers of Pods.
     """
     here = [(place, kind) for place, kind in rejections if not kind[1]] or rejections
     if not here:
@@ -60,8 +61,8 @@ def choose_waiting_message(
 
 
 def waiting_text(completion: str, runtime: str) -> str:
-    """The status message for a reason's `completion` of "waiting for ...", cut to the API's limit.
+    """Return the message "waiting for <completion>", with `{runtime}` filled in, cut to the API's limit.
 
-    It never names a Pod or a Run, so that it stays the same while nothing changes for the Run.
+    It never mentions a Pod or a Run, so that it stays the same while nothing changes for the Run.
     """
     return status_message("waiting for " + completion.replace("{runtime}", runtime))

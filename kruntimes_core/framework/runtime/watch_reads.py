@@ -1,4 +1,6 @@
-"""The argument `watched`: it notes which keys a hook reads, so that only their changes void its answer."""
+"""The `watched` argument of hooks. It records which keys a hook reads, so that only a change of those keys
+invalidates the hook's result.
+"""
 
 from __future__ import annotations
 
@@ -12,11 +14,11 @@ from kruntimes_core.model.kept_values import NO_VALUES, KeepFailure, KeptValues,
 from kruntimes_core.model.messages import did_you_mean
 
 ReadKey = tuple[str, str, str | None]
-"""The names of a plugin and of its watch, and the key of an object; None if the hook went through all."""
+"""(plugin name, watch name, object key). The key is None if the hook iterated over or counted all objects."""
 
 
 class _ByName(dict[str, Mapping[str, Any]]):
-    """The values of each watch of a plugin."""
+    """The values of each watch of a plugin, by the watch's name. An unknown name gets a helpful error."""
 
     __slots__ = ()
 
@@ -29,10 +31,13 @@ NO_WATCHES: Mapping[str, Mapping[str, Any]] = MappingProxyType(_ByName())
 
 
 class WatchReads(dict[ReadKey, Any]):
-    """What hooks read, also of absent keys: a value, None, or for all keys the `KeptValues` themselves."""
+    """The value that hooks saw for each key that they read.
+
+    It is None for an absent object, and the whole `KeptValues` if a hook read all objects of a watch.
+    """
 
     def hold(self, watched: Watched) -> bool:
-        """Whether the same would be read now."""
+        """Return whether every recorded read would give the same value in `watched`."""
         for (plugin, watch, key), known in self.items():
             kept = watched.values.get((plugin, watch), NO_VALUES)
             if not (kept is known if key is None else same_value(kept.by_key.get(key), known)):
@@ -41,12 +46,12 @@ class WatchReads(dict[ReadKey, Any]):
 
 
 class WatchedArgument:
-    """The argument for some calls of one plugin. Close it after them."""
+    """Provides the `watched` argument, in `value`, for calls of one plugin. Close it after the calls."""
 
     __slots__ = ("open", "plugin", "reads", "value")
 
     def __init__(self, plugin: ActivePlugin, watched: Watched, reads: WatchReads | None = None) -> None:
-        """reads: where reads are noted; by default in a new table."""
+        """Reads are recorded in `reads`, or in a new table if that is None."""
         self.plugin = plugin
         self.reads = reads if reads is not None else WatchReads()
         self.open = True
@@ -58,7 +63,7 @@ class WatchedArgument:
         )
 
     def close(self) -> None:
-        """Refuse later reads, which nobody would note."""
+        """Make later reads raise an error, because nobody would record them."""
         self.open = False
         self.value = NO_WATCHES  # ends the cycle of references, which would keep old values in memory
 
@@ -67,7 +72,7 @@ class WatchedArgument:
 def reading(
     plugin: ActivePlugin, watched: Watched, reads: WatchReads
 ) -> Iterator[Mapping[str, Mapping[str, Any]]]:
-    """The argument for the calls in a block. reads: where their reads are noted."""
+    """Provide the `watched` argument for the calls in a block, and record their reads in `reads`."""
     argument = WatchedArgument(plugin, watched, reads)
     try:
         yield argument.value
@@ -76,7 +81,10 @@ def reading(
 
 
 class _Values(Mapping[str, Any]):
-    """The values of one watch."""
+    """The values of one watch by object key. Each read is recorded.
+
+    Reading an object for which the plugin's `keep` failed raises `PluginError`.
+    """
 
     __slots__ = ("_argument", "_kept", "_name")
 
@@ -84,7 +92,7 @@ class _Values(Mapping[str, Any]):
         self._argument, self._name, self._kept = argument, name, kept
 
     def __getitem__(self, key: str) -> Any:
-        if not isinstance(key, str):  # as the `node` of a Pod that has none
+        if not isinstance(key, str):  # for example None, from a Pod that has no `node`
             raise KeyError(key)
         key = str.__str__(key)
         value = self._kept.by_key.get(key)
@@ -112,10 +120,10 @@ class _Values(Mapping[str, Any]):
 
 
 class PodReads(dict[ReadKey, int]):
-    """For each key, the set of the Pods for which a filter or scorer read it.
+    """For each key of `watched`, the set of the Pods for which a filter or scorer read it.
 
-    The engine looks keys up here while the worker changes it. That is safe: a key leaves only after its
-    change has woken the Runs, and comes back before they sleep again.
+    The engine looks keys up here while the worker changes the table. That is safe, because a key is removed
+    only after its change has woken the Runs, and is added again before they go back to waiting.
     """
 
     __slots__ = ("_followed",)
@@ -125,7 +133,10 @@ class PodReads(dict[ReadKey, int]):
         self._followed = watched
 
     def take_outdated(self, plugin: ActivePlugin, watched: Watched) -> int:
-        """The set of the Pods whose answers depend on something that is different in `watched`."""
+        """Return the set of the Pods for which a key was read that has changed since the previous call.
+
+        The changed keys are removed, and `watched` is remembered for the next call.
+        """
         former, self._followed, outdated = self._followed, watched, 0
         for name in plugin.watches if watched is not former else ():
             before, now = (one.values.get((plugin.name, name), NO_VALUES) for one in (former, watched))
