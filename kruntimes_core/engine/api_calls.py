@@ -1,7 +1,8 @@
-"""API calls: what the engine wants written and read, the answers, and the queue in which calls wait.
+"""API calls: the writes and reads that the engine needs, their responses, and the queue in which they wait.
 
-A pending call waits in the call queue; a `Write` or `Read` is what the driver is handed; an answer says
-whether it was applied, refused, or has an unknown outcome (docs/design/scheduling.md).
+A write first waits in the `CallQueue` as a `Pending...` value. When its turn comes, the driver gets it as a
+`Write`; a read is handed out as a `Read`. The response to a write says whether it was applied, was refused,
+or has an unknown outcome (docs/design/scheduling.md).
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from kruntimes_core.engine.clock import Timers
 from kruntimes_core.engine.runs import Assumption, RunEntry, Runs, Stage
 from kruntimes_core.model.run import Phase, RunObservation
 
-# A queue drops its stale entries once it holds this many, plus two for each Run that has calls.
+# A queue drops its stale entries once it has more than this many, plus two for each Run that has calls.
 _CLEANED_AT = 1024
 
 
@@ -23,9 +24,9 @@ class CallPriority(Enum):
     """How urgent a call is, most urgent first. The driver shares out its requests by priority."""
 
     PLACEMENT = "placement"
-    """Binds, take-backs, and what ends a reservation or a conflict: a read of the Run, a withdrawal."""
+    """Binds, take-backs, withdrawals, and reads that end a reservation or resolve a conflict."""
     OTHER = "other"
-    """Terminal statuses, waiting texts, and reads that no placement waits for."""
+    """Terminal statuses, waiting messages, and reads that no placement waits for."""
 
 
 class WriteKind(Enum):
@@ -33,7 +34,7 @@ class WriteKind(Enum):
 
     BIND = "bind"
     WITHDRAW = "withdraw"
-    """Changes the Run's text and thus its version, so that an earlier bind can no longer be applied."""
+    """Changes the Run's message and thus its version, so that an earlier bind can no longer be applied."""
     TAKE_BACK = "take_back"
     """Makes a stranded Run Pending again."""
     TERMINAL = "terminal"
@@ -41,7 +42,10 @@ class WriteKind(Enum):
 
     @property
     def priority(self) -> CallPriority:
-        """Whether a placement waits for such a write; a withdrawal frees the room that the Run holds."""
+        """Return `PLACEMENT` for a bind, a withdrawal or a take-back, and `OTHER` for any other write.
+
+        A placement may wait for a withdrawal, because that frees the capacity reserved for the Run.
+        """
         placement = self in (WriteKind.BIND, WriteKind.WITHDRAW, WriteKind.TAKE_BACK)
         return CallPriority.PLACEMENT if placement else CallPriority.OTHER
 
@@ -51,7 +55,7 @@ class WriteKind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class PendingBind:
-    """Bind an assumed Run."""
+    """A queued write that assigns a Run to the Pod on which it is reserved."""
 
     assumption: Assumption
 
@@ -60,7 +64,7 @@ class PendingBind:
 
 @dataclass(frozen=True, slots=True)
 class PendingTerminal:
-    """End a Pending Run as Cancelled or Failed."""
+    """A queued write that ends a Pending Run as Cancelled or Failed."""
 
     phase: Phase
     reason: str
@@ -71,7 +75,7 @@ class PendingTerminal:
 
 @dataclass(frozen=True, slots=True)
 class PendingText:
-    """Write why a Run waits."""
+    """A queued write of the message that says why a Run waits."""
 
     message: str
 
@@ -80,7 +84,10 @@ class PendingText:
 
 @dataclass(frozen=True, slots=True)
 class PendingWithdrawal:
-    """Write another text, so that an unwanted bind with an unknown outcome can never be applied."""
+    """A queued write that cancels an unwanted bind whose outcome is unknown.
+
+    It changes the Run's message and thus its version, so the earlier bind can no longer be applied.
+    """
 
     assumption: Assumption
     message: str
@@ -90,7 +97,10 @@ class PendingWithdrawal:
 
 @dataclass(frozen=True, slots=True)
 class PendingTakeBack:
-    """Take a stranded Run off its Pod. conditions: those of the Run in the version that was read."""
+    """A queued write that takes a stranded Run off its Pod and makes it Pending again.
+
+    conditions: the conditions of the Run in the version that was read.
+    """
 
     conditions: tuple[object, ...]
     pod_name: str
@@ -106,7 +116,7 @@ Pending = PendingBind | PendingTakeBack | PendingTerminal | PendingText | Pendin
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Write:
-    """One merge patch of the status subresource, guarded by resourceVersion `guard`."""
+    """A merge patch of a Run's status. It applies only while the Run's resourceVersion is `guard`."""
 
     namespace: str
     name: str
@@ -118,7 +128,7 @@ class Write:
 
     @property
     def priority(self) -> CallPriority:
-        """See `CallPriority`."""
+        """Return the priority of this kind of write."""
         return self.kind.priority
 
 
@@ -147,44 +157,50 @@ class Applied:
 
 @dataclass(frozen=True, slots=True)
 class Refused:
-    """The patch did not take effect, and never will: a 4xx answer (not 408), or a 200 with a Run that lacks
-    the change.
+    """The patch did not take effect, and never will.
+
+    The response was a 4xx other than 408, or a 200 with a Run that lacks the change, or nothing was sent.
     """
 
     status: int
-    """0 for a write that was not sent."""
+    """The HTTP status, or 0 if the write was not sent."""
     retry_after: float | None = None
-    """In seconds, if given."""
+    """How many seconds the server asked the client to wait, if it did."""
     message: str = ""
-    """The server's words, or what is wrong with its answer."""
+    """The server's error message, or what is wrong with its response."""
     stored: RunObservation | None = None
-    """The Run in a 200."""
+    """The Run that the server returned, if the status was 200."""
 
     @property
     def conflict(self) -> bool:
-        """Whether the Run's resourceVersion no longer matched the guard."""
+        """Return whether the status is 409, which usually means that the Run's version has changed."""
         return self.status == 409
 
     @property
     def may_be_race(self) -> bool:
-        """Whether the Run may have been changed or deleted meanwhile. Only a read tells: a webhook may answer
-        with any status, and a missing subresource gets the same 404 as a missing Run.
+        """Return whether the status is 404 or 409, so that the Run may have been deleted or changed.
+
+        Only a read can confirm this, because a webhook may respond with any status, and a missing subresource
+        gives the same 404 as a missing Run.
         """
         return self.status in (404, 409)
 
     @property
     def headline(self) -> str:
-        """What happened, without the server's words."""
+        """Return a short description of the failure, without the server's error message."""
         return f"the API server answers {self.status}" if self.status else "the request cannot be sent"
 
 
 @dataclass(frozen=True, slots=True)
 class OutcomeUnknown:
-    """5xx, 408, timeout, broken connection, unreadable answer: the patch may have been applied."""
+    """The request failed in such a way that a patch may or may not have been applied.
+
+    The cause is a 5xx or 408, a timeout, a broken connection, or an unreadable response.
+    """
 
     retry_after: float | None = None
     message: str = ""
-    """The server's words, or what is wrong with its answer; empty if there was no answer."""
+    """The server's error message, or what is wrong with its response; empty if there was no response."""
 
     headline = "the API server gives no clear answer"
 
@@ -208,7 +224,7 @@ ReadAnswer = Found | NotFound | OutcomeUnknown
 
 
 def failure_text(answer: Refused | OutcomeUnknown) -> str:
-    """Why a request failed, in one line for an operator."""
+    """Return one line that tells an operator why a request failed, with the server's message if any."""
     return f"{answer.headline}: {answer.message}" if answer.message else answer.headline
 
 
@@ -217,7 +233,7 @@ def failure_text(answer: Refused | OutcomeUnknown) -> str:
 
 @dataclass(slots=True, eq=False)
 class _DelayedText:
-    """A text that is not due yet. A newer text replaces it and keeps its due time."""
+    """A waiting message that is not due yet. A newer message replaces it and keeps its due time."""
 
     message: str
 
@@ -230,24 +246,24 @@ class _RunCalls:
     """The write that is queued or delayed."""
     in_flight: Write | None = None
     reading: bool = False
-    """A read waits for its turn, or is in flight (`read_sent`)."""
+    """Whether a read waits for its turn, or is in flight (`read_sent`)."""
     read_urgent: bool = False
-    """A placement waits for the read."""
+    """Whether a placement waits for the read."""
     read_sent: bool = False
     read_again: bool = False
-    """Another read is needed: the one in flight may miss a later change."""
+    """Whether another read is needed, because the one in flight may miss a later change."""
 
     @property
     def idle(self) -> bool:
-        """Whether there is nothing to keep."""
+        """Return whether the Run has no write and no read, so that this record can be deleted."""
         return self.pending is None and self.in_flight is None and not self.reading
 
 
 class CallQueue:
-    """Writes and reads that wait for a place among those in flight.
+    """Writes and reads that wait until the driver can send them.
 
     A Run has at most one pending write, and a new one replaces it: for example, a bind replaces an unsent
-    text. While a write is in flight, the next one waits and then uses the resulting version. Within a
+    message. While a write is in flight, the next one waits and then uses the resulting version. Within a
     priority, reads go first, because they resolve unknown outcomes; writes follow by kind.
     """
 
@@ -264,26 +280,29 @@ class CallQueue:
     # Writes
 
     def pending(self, entry: RunEntry) -> Pending | None:
-        """The write of this Run that waits for its turn."""
+        """Return the Run's queued write, or None if it has none or has only a message that is not due yet."""
         calls = self._calls.get(entry)
         if calls is None or isinstance(calls.pending, _DelayedText):
             return None
         return calls.pending
 
     def pending_text(self, entry: RunEntry) -> str | None:
-        """The text of this Run that is queued or delayed."""
+        """Return the Run's unsent waiting message, queued or delayed, or None if it has none."""
         calls = self._calls.get(entry)
         if calls is not None and isinstance(calls.pending, PendingText | _DelayedText):
             return calls.pending.message
         return None
 
     def in_flight(self, entry: RunEntry) -> Write | None:
-        """The write of this Run that was handed out and is not answered yet: never more than one."""
+        """Return the Run's write that was sent and has no response yet, or None. There is at most one."""
         calls = self._calls.get(entry)
         return calls.in_flight if calls is not None else None
 
     def put(self, entry: RunEntry, pending: Pending) -> None:
-        """Queue a write, replacing any pending write of this Run."""
+        """Queue a write, replacing any unsent write of this Run.
+
+        If the Run has a write in flight, the new one joins the queue only after the response to that.
+        """
         calls = self._calls[entry]
         calls.pending = pending
         if calls.in_flight is None:
@@ -293,9 +312,10 @@ class CallQueue:
                 self._writes[pending.kind] = deque(one for one in waiting if self._stands(*one))
 
     def delay(self, entry: RunEntry, text: str, until: int) -> None:
-        """Queue a text at the time `until`, in ticks. Until then another write may replace it.
+        """Queue a waiting message at the tick `until`, replacing any unsent write of this Run.
 
-        Replacing a delayed text keeps its due time, so a text that keeps changing still gets written.
+        If the Run already has a delayed message, the new one takes over its due time, and if it has a queued
+        message, the new one is queued at once. A message that keeps changing is therefore still written.
         """
         calls = self._calls[entry]
         if isinstance(calls.pending, _DelayedText):
@@ -311,14 +331,18 @@ class CallQueue:
             )
 
     def drop(self, entry: RunEntry) -> None:
-        """The pending write of this Run is not wanted any more."""
+        """Discard the Run's queued or delayed write, if any. A write in flight and reads are not affected."""
         calls = self._calls.get(entry)
         if calls is not None:
             calls.pending = None
             self._tidy(entry, calls)
 
     def next_write(self, priority: CallPriority) -> tuple[RunEntry, Pending] | None:
-        """The most urgent write that is still wanted; it stays pending until it is `sent` or dropped."""
+        """Take the most urgent write of this priority from the queue, and return it with its Run.
+
+        Return None if there is none. Writes that were replaced or dropped are skipped. The write remains the
+        Run's `pending` write until the caller calls `sent` or `drop`.
+        """
         for kind, waiting in self._writes.items():
             while waiting and kind.priority is priority:
                 entry, pending = waiting.popleft()
@@ -327,13 +351,13 @@ class CallQueue:
         return None
 
     def sent(self, entry: RunEntry, write: Write) -> None:
-        """Note that the pending write was handed to the driver."""
+        """Record that the Run's pending write was handed to the driver, and is now in flight as `write`."""
         calls = self._calls[entry]
         calls.pending = None
         calls.in_flight = write
 
     def answered(self, entry: RunEntry) -> None:
-        """The write in flight was answered: the next one of this Run may go, if its time has come."""
+        """Record that the write in flight has ended, and queue the Run's next write unless it is delayed."""
         calls = self._calls[entry]
         calls.in_flight = None
         if calls.pending is not None and not isinstance(calls.pending, _DelayedText):
@@ -343,7 +367,11 @@ class CallQueue:
     # Reads
 
     def read(self, entry: RunEntry) -> None:
-        """Queue a consistent read, unless one is already queued and not yet sent."""
+        """Queue a consistent read of the Run.
+
+        If a read is already queued, no second one is added, but its priority is raised if necessary. If a
+        read is in flight, another one is queued when that ends.
+        """
         calls = self._calls[entry]
         if calls.read_sent:
             calls.read_again = True
@@ -356,11 +384,11 @@ class CallQueue:
             self._reads[priority].append(entry)
 
     def read_later(self, entry: RunEntry, at: int) -> None:
-        """Read the Run at a time, in ticks, if it is still known then."""
+        """Set a timer that queues a read of the Run at the tick `at`, unless the Run is deleted before."""
         self._timers.at(at, lambda: self._runs.get(entry.key) is entry, lambda: self.read(entry))
 
     def next_read(self, priority: CallPriority) -> RunEntry | None:
-        """The Run that is to be read next."""
+        """Mark the next queued read of this priority as sent and return its Run, or None if there is none."""
         waiting = self._reads[priority]
         while waiting:
             entry = waiting.popleft()
@@ -371,7 +399,10 @@ class CallQueue:
         return None
 
     def was_read(self, entry: RunEntry) -> bool:
-        """The read in flight was answered. False if it began before the last call of `read`."""
+        """Record that the Run's read has ended, and return whether its result is recent enough.
+
+        If `read` was called again while it was in flight, queue another read and return False.
+        """
         calls = self._calls[entry]
         again, calls.read_again = calls.read_again, False
         calls.reading = calls.read_urgent = calls.read_sent = False
@@ -381,13 +412,13 @@ class CallQueue:
         return not again
 
     def waits(self, priority: CallPriority) -> bool:
-        """Whether a call of this priority may be waiting; stale queue entries count too."""
+        """Return whether a call of this priority may be waiting; stale queue entries count too."""
         return bool(self._reads[priority]) or any(
             waiting for kind, waiting in self._writes.items() if kind.priority is priority
         )
 
     def waits_for_turn(self, entry: RunEntry) -> bool:
-        """Whether a read or a write of this Run is queued, and waits only for the calls of other Runs."""
+        """Return whether a read or write of this Run is queued, and waits only for other Runs' calls."""
         calls, pending = self._calls.get(entry), self.pending(entry)
         if calls is None:
             return False
@@ -398,7 +429,7 @@ class CallQueue:
     # Inside
 
     def forget(self, entry: RunEntry) -> None:
-        """The Run does not exist any more: all of its calls are dropped."""
+        """Discard all calls of a deleted Run, including the record of those in flight."""
         self._calls.pop(entry, None)
 
     def _stands(self, entry: RunEntry, pending: Pending | _DelayedText) -> bool:
@@ -411,7 +442,11 @@ class CallQueue:
 
 
 def _read_priority(entry: RunEntry) -> CallPriority:
-    """Whether a placement waits for a read: the Run holds room, or its bind was refused for a conflict."""
+    """Return the priority of a read of this Run.
+
+    It is `PLACEMENT` if the Run has a reservation, or if it awaits a read and is neither cancelled nor
+    invalid, as after a conflict of its bind. Otherwise it is `OTHER`.
+    """
     seen = entry.observation
     ending = seen.cancel_requested or seen.invalid is not None
     if entry.assumption is not None or (entry.stage is Stage.AWAITING_READ and not ending):

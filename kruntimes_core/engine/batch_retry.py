@@ -5,8 +5,9 @@ costs only a few lookups in the result cache. The Run gets a cycle of its own wh
 plugin fails, or when it changed meanwhile.
 
 A batch has classes of one namespace, Runtime and profile, followed by the next Run of the queue if that has
-the same profile. A class is tried by itself if any change in the namespace wakes it, if the sweep tries it,
-or if its first Run is cancelled, invalid or in a retry delay.
+the same profile. A class is tried by itself if it depends on everything, so that any change in the namespace
+wakes it. It is also tried by itself if the sweep tries it, or if its first Run is cancelled, invalid or in a
+retry delay.
 
 The cluster may change during a batch. The plan of a Run that changed is then ignored, a chosen Pod that
 changed is filtered again, and the whole batch is discarded if the Lease was lost. A plugin error backs off
@@ -45,9 +46,11 @@ class BatchRetry:
     # Take
 
     def take(self, first: EquivalenceClass) -> BatchRetryWork | None:
-        """Retry a class, and those that are next in the queue, on one snapshot.
+        """Return work that retries the class `first`, and the next classes in the queue, on one snapshot.
 
-        None where the class cannot be part of a batch: its first Run gets a cycle at once.
+        The further classes are removed from the active queue. If a single Run of the same profile follows
+        them, it may be removed too, and its plan ends the batch. Return None if `first` cannot be part of a
+        batch; the caller then gives its first Run an ordinary cycle.
         """
         retry = self._retry(first)
         if retry is None:
@@ -65,9 +68,11 @@ class BatchRetry:
         )
 
     def _retry(self, waiting: EquivalenceClass, like: Cycle | None = None) -> Cycle | None:
-        """Prepare a cycle for the first Run of a class; None if the class cannot join a batch.
+        """Mark a class as being in a cycle, and return a cycle for its first Run that has not begun.
 
-        like: the first cycle of the batch. All cycles share its snapshot.
+        Return None and change nothing if the class is empty or has to be tried by itself.
+
+        like: an earlier cycle of the batch, whose snapshot the new cycle shares.
         """
         entry = waiting.first()
         if entry is None or waiting.swept or waiting.retry_alone or waiting.dependencies.any_change:
@@ -78,22 +83,34 @@ class BatchRetry:
         return self._cycle.cycle(entry, waiting, like)
 
     def _to_plan(self, entry: RunEntry) -> bool:
-        """Whether a Run is to be planned, and not to be cancelled, delayed or failed."""
+        """Return whether the Run can be planned now.
+
+        It cannot if it is to be ignored, cancelled, delayed or failed, if it needs a queue key, or if a
+        plugin failed for its group.
+        """
         queue = self._queue
         return queue.eligible(entry) and not queue.needs_key(entry) and queue.groups.error(entry) is None
 
     def _ends_batch(self, last: Cycle) -> bool:
-        """Whether the result of this retry decides which Run comes next, or what that Run may do."""
+        """Return whether nothing may follow the retry `last` in its batch.
+
+        That is so if its result decides which Run comes next, or which Pods that Run may use.
+        """
         waiting, holds = last.equivalence_class, last.holds
         if waiting is None or last.may_change_holds or self._queue.unschedulable.ends_offer(waiting):
             return True
         if holds is None:
             return False
-        # A later Run of the class may pass a hold. A class that is admitted now may be next to begin one.
+        # A later Run of the class may be allowed on a held Pod, although the first is not. A class that was
+        # not admitted before may be admitted now, and be the next to begin a hold.
         return (bool(holds.held) and waiting.size > 1) or waiting.wakes_at is WakesAt.POD_ITSELF
 
     def _next_class(self, like: Cycle) -> Cycle | None:
-        """The retry of the class that is next in the queue, if it is of the same Runtime and profile."""
+        """Take the next class from the active queue, and return the cycle that retries it.
+
+        Return None and leave it queued if the batch ends with `like`, or if the next item is not a class of
+        the same namespace, Runtime and profile that can join a batch.
+        """
         if self._ends_batch(like):
             return None
         waiting, first = self._queue.active.peek(), like.equivalence_class
@@ -105,7 +122,11 @@ class BatchRetry:
         return retry
 
     def _next_run(self, last: Cycle) -> PlanWork | None:
-        """The plan of the Run that is next in the queue, if it has the same profile."""
+        """Take the next Run from the active queue, begin its cycle, and return its plan.
+
+        Return None and leave it queued if the batch ends with `last`, or if the next item is not a Run of the
+        same profile that can be planned now.
+        """
         entry = None if self._ends_batch(last) else self._queue.active.peek()
         if not isinstance(entry, RunEntry) or self._profiles.of(entry.run) is not last.profile:
             return None
@@ -117,7 +138,11 @@ class BatchRetry:
     # Finish
 
     def finish(self, work: BatchRetryWork, result: list[PlanOutcome] | PluginFailure) -> None:
-        """Handle the results of a batch. Classes that the batch did not reach are retried later."""
+        """Handle the result of each plan in a batch.
+
+        The classes that the batch did not reach are retried later. If it did not reach the Run of
+        `next_plan`, that Run is queued again.
+        """
         outcomes = self._abandoned(work, result) if isinstance(result, PluginFailure) else result
         # Only the last retry can reserve a Pod, so one check of the snapshot covers all retries.
         current = bool(outcomes) and self._cycle.still_current(work.retries[0])
@@ -137,7 +162,11 @@ class BatchRetry:
             self._queue.requeue(next_plan.cycle.entry)
 
     def _abandoned(self, work: BatchRetryWork, broken: PluginFailure) -> list[PlanOutcome]:
-        """Handle a plugin call that hung. Any class may be the cause, so each is retried alone."""
+        """Return the outcomes to use for a batch that was abandoned because a plugin call hung.
+
+        A batch of one plan gets `broken` as its outcome. In a larger batch any class may be the cause, so
+        mark each to be retried alone, count the error, and return no outcomes.
+        """
         if len(work.retries) == 1 and work.next_plan is None:
             return [broken]
         for retry in work.retries:
@@ -159,9 +188,10 @@ class BatchRetry:
             self._finish_plan(self._cycle.begin(retry), outcome, first=retry is work.retries[0])
 
     def _finish_plan(self, plan: PlanWork, outcome: PlanOutcome, first: bool) -> None:
-        """Handle the result of one plan of a batch. first: whether it was the first plan.
+        """Continue a cycle with the result of its plan in a batch.
 
-        A later plan that timed out is repeated alone, because earlier plans may have used up its time.
+        A plan that timed out is repeated alone unless it was the `first` of the batch, because the earlier
+        plans may have used up its time.
         """
         overtime = isinstance(outcome, PluginFailure) and outcome.error.overtime
         self._cycle.finish(plan, None if overtime and not first else outcome)

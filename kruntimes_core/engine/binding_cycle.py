@@ -1,11 +1,11 @@
-"""The binding cycle: builds each status write when its turn comes, and handles the answer.
+"""The binding cycle: builds each status write when its turn comes, and handles the response.
 
 Refused means that the patch was not applied. Any other failure leaves its outcome unknown, and only a
 consistent read resolves that. The reservation stays until the Run shows the outcome
 (docs/design/scheduling.md).
 
 A write counts as applied only if the Run in the response shows it, because a mutating webhook may undo or
-change a patch. After a 404, the Run is forgotten only if a read names that Run as missing: a write gets the
+change a patch. After a 404, the Run is forgotten only if a read reports that Run as missing: a write gets the
 same 404 from a CRD without the status subresource, and a proxy may send one too.
 """
 
@@ -41,13 +41,13 @@ from kruntimes_core.engine.scheduling_queue import SchedulingQueue
 from kruntimes_core.model.run import Phase, RunObservation
 from kruntimes_core.model.status_patches import bind_patch, take_back_patch, terminal_patch, waiting_patch
 
-# The text of a Run whose assignment is not wanted any more, but may still be applied.
+# The message of a Run whose assignment is not wanted any more, but may still be applied.
 WITHDRAWAL_TEXT = "waiting for an earlier assignment to be withdrawn"
 
 
 @dataclass(slots=True, eq=False)
 class BindingCycle:
-    """Builds the writes, and handles the answer to each."""
+    """Builds the status writes, and handles the response to each."""
 
     _clock: EngineClock
     _runs: Runs
@@ -62,7 +62,7 @@ class BindingCycle:
     # Building calls: each is checked when it is handed to the driver
 
     def next_read(self, priority: CallPriority) -> Read | None:
-        """The next read."""
+        """Return the next read of this priority and mark it as sent, or return None if there is none."""
         entry = self._calls.next_read(priority)
         if entry is None:
             return None
@@ -70,7 +70,11 @@ class BindingCycle:
         return Read(namespace=run.namespace, name=run.name, uid=run.uid, priority=priority)
 
     def next_write(self, priority: CallPriority) -> Write | None:
-        """The most urgent write that is still due."""
+        """Return the most urgent write of this priority and mark it as sent, or return None if there is none.
+
+        Writes that would change nothing are dropped on the way. A bind that is no longer wanted is dropped
+        and its Run is queued again, or it is withdrawn if an earlier try may still be applied.
+        """
         while (waiting := self._calls.next_write(priority)) is not None:
             write = self._write(*waiting)
             if write is not None:
@@ -78,7 +82,11 @@ class BindingCycle:
         return None
 
     def still_wanted(self, entry: RunEntry, assumption: Assumption) -> bool:
-        """Whether the Run and the Pod are unchanged since the reservation."""
+        """Return whether the bind of this reservation should still be sent.
+
+        It should if the Run still has the reservation, is unchanged, and is neither cancelled nor being
+        deleted, and if the Pod is unchanged except for the Runs on it.
+        """
         seen, pod = entry.observation, assumption.pod
         alone = self._cache.pods.without_load(pod.namespace, pod.name)
         return (
@@ -90,13 +98,20 @@ class BindingCycle:
         )
 
     def withdraw(self, entry: RunEntry, assumption: Assumption) -> None:
-        """Write another text, which gives the Run a new version; a patch that changes nothing would not."""
+        """Queue a write that prevents the reservation's earlier bind from being applied.
+
+        The write sets a message that differs from the current one, because only a patch that changes
+        something gives the Run a new version.
+        """
         stands = entry.observation.message == WITHDRAWAL_TEXT
         text = f"{WITHDRAWAL_TEXT}, again" if stands else WITHDRAWAL_TEXT
         self._calls.put(entry, PendingWithdrawal(assumption, text))
 
     def _write(self, entry: RunEntry, pending: Pending) -> Write | None:
-        """The write, made from the newest version; None if it is not due any more."""
+        """Build the write from the newest version of the Run, mark it as sent, and return it.
+
+        If it is no longer needed, drop it (or withdraw an unwanted bind) and return None.
+        """
         if isinstance(pending, PendingBind) and not self.still_wanted(entry, pending.assumption):
             self._unwanted(entry, pending.assumption)
             return None
@@ -138,10 +153,14 @@ class BindingCycle:
         else:
             self._run_handlers.drop_bind(entry)
 
-    # Handling the answer to a write
+    # Handling the response to a write
 
     def written(self, write: Write, answer: WriteAnswer) -> None:
-        """Handle the answer to a write. The Run may be gone, or changed, by then."""
+        """Handle the response to a write. Ignore it if the Run is gone or this write is no longer in flight.
+
+        An applied write updates what the engine knows about the Run. A failure is recorded, and leads to a
+        read of the Run, a new cycle or a backoff.
+        """
         entry = self._runs.get((write.namespace, write.uid))
         if entry is None or self._calls.in_flight(entry) is not write:
             return
@@ -158,7 +177,11 @@ class BindingCycle:
             self._text_failed(entry, write, answer)
 
     def _note_failure(self, entry: RunEntry, write: Write, answer: Refused | OutcomeUnknown) -> None:
-        """Keep what the answer says: of the decision, of the Run, and for the operator."""
+        """Store why the write failed on the Run, unless the write was never sent.
+
+        If a bind or terminal status was definitely refused, also correct the Run's history. If the response
+        contains the Run, apply that version.
+        """
         version = write.guard
         if isinstance(answer, Refused):
             if not answer.status:
@@ -167,7 +190,7 @@ class BindingCycle:
                 reason = WRITE_CONFLICT if answer.conflict else WRITE_REFUSED
                 entry.decision_refused(reason, self._journal, self._clock.now.wall)
             if answer.stored is not None:
-                # Before the reservation ends: a webhook may have put the Run on another Pod.
+                # Do this before the reservation ends, because a webhook may have put the Run on another Pod.
                 self._run_handlers.observed(answer.stored)
                 version = answer.stored.version
         entry.write_failed(failure_text(answer), version)
@@ -178,14 +201,18 @@ class BindingCycle:
             self._bound(entry, pending.assumption, answer)
             return
         if isinstance(pending, PendingTakeBack):
-            return  # `StrandedRuns` gets these answers
+            return  # `StrandedRuns` handles these responses
         phase = pending.phase if isinstance(pending, PendingTerminal) else Phase.PENDING
         self._run_handlers.written(entry, write.guard, answer.version, phase, pending.message)
         if isinstance(pending, PendingWithdrawal) and entry.assumption is pending.assumption:
             self._run_handlers.drop_bind(entry)
 
     def _bound(self, entry: RunEntry, assumption: Assumption, answer: Applied) -> None:
-        """Handle an applied bind. The reservation stays until the assignment is observed."""
+        """Handle an applied bind: reset the Run's backoff, count the placement, and store the new version.
+
+        The reservation stays until the assignment is observed. If it has already ended, only the backoff is
+        reset.
+        """
         entry.succeed()
         if entry.assumption is not assumption:
             return
@@ -213,7 +240,7 @@ class BindingCycle:
             self._queue.back_off(entry, WRITE_FAILED, answer.retry_after)
 
     def _await_newer(self, entry: RunEntry, guard: str) -> None:
-        """The Run may have been changed or deleted: go on from the newer version, read it if need be."""
+        """Queue the Run again if a version other than `guard` is known; otherwise make it wait for a read."""
         if entry.observation.version != guard:
             self._queue.requeue(entry)
             return
@@ -232,10 +259,11 @@ class BindingCycle:
             self._queue.back_off(entry, WRITE_FAILED, answer.retry_after)
 
     def _text_failed(self, entry: RunEntry, write: Write, answer: Refused | OutcomeUnknown) -> None:
-        """Read the Run after a text write failed; the text is then written again if it still applies.
+        """Read the Run after the write of a message failed, so that the message can be written again if
+        needed.
 
-        What may be a race triggers the read at once. A second failure on the same version is not a race, so
-        the read waits for a backoff.
+        After a 404 or 409, which may be a race, the read is queued at once. After any other failure, or after
+        a second one on the same version, the read waits for a backoff.
         """
         if isinstance(answer, Refused) and answer.may_be_race and entry.refused_in != write.guard:
             entry.refuse_in(write.guard)
@@ -245,7 +273,10 @@ class BindingCycle:
 
 
 def _settles(pending: Pending) -> bool:
-    """Whether a refusal of this write shows that the decision did not take effect."""
+    """Return whether a refusal of this write proves that the decision did not take effect.
+
+    That is true of a terminal status, and of a bind unless an earlier try has an unknown outcome.
+    """
     if isinstance(pending, PendingBind):
         return not pending.assumption.outcome_unknown
     return isinstance(pending, PendingTerminal)

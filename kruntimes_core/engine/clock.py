@@ -25,7 +25,7 @@ class Now:
 
 
 def ticks(seconds: float) -> int:
-    """A duration in ticks of the monotonic clock."""
+    """Convert seconds to ticks (microseconds), rounded to the nearest tick."""
     return round(seconds * SECOND)
 
 
@@ -36,31 +36,34 @@ class EngineClock:
         self.now = now
 
     def advance(self, now: Now) -> None:
-        """Begin a step at this moment."""
+        """Set the current time to `now`."""
         self.now = now
 
     def wall_at(self, at: int) -> datetime:
-        """The wall-clock time at a later tick, capped at `datetime.max` (see `plan --now`)."""
+        """Return the wall-clock time at the tick `at`, capped at `datetime.max` (see `plan --now`)."""
         try:
             return self.now.wall + timedelta(seconds=(at - self.now.ticks) / SECOND)
         except OverflowError:
             return END_OF_TIME
 
     def tick_of(self, moment: datetime) -> int:
-        """The first tick at which the wall clock is past `moment`, as far as is known now."""
+        """Return the tick at which the wall clock will reach `moment`, or the current tick if it has."""
         return self.now.ticks + max(ticks((moment - self.now.wall).total_seconds()), 0)
 
 
 class _Timer(NamedTuple):
     at: int
     number: int
-    """Unique, so that no comparison goes further."""
+    """A unique number, so that comparing two timers never compares their functions."""
     still_due: Callable[[], bool]
     action: Callable[[], None]
 
 
 class Timers:
-    """A heap of timers. A timer is dropped once its own `still_due` says no."""
+    """A heap of timers.
+
+    There is no method to cancel one: it is dropped when its `still_due` returns False.
+    """
 
     def __init__(self) -> None:
         self._heap: list[_Timer] = []
@@ -68,14 +71,14 @@ class Timers:
         self._cleaned_at = _CLEANED_EVERY
 
     def at(self, ticks: int, still_due: Callable[[], bool], action: Callable[[], None]) -> None:
-        """Call `action` at `ticks`, if `still_due` then."""
+        """Set a timer that calls `action` at the time `ticks`, provided that `still_due()` is true then."""
         self._number += 1
         heapq.heappush(self._heap, _Timer(ticks, self._number, still_due, action))
         if self._number == self._cleaned_at:
             self._drop_void()
 
     def due(self, ticks: int) -> Iterator[Callable[[], None]]:
-        """The actions whose time has come."""
+        """Remove the timers that are due by `ticks`, and yield the actions of those that are still valid."""
         while self._heap and self._heap[0].at <= ticks:
             timer = heapq.heappop(self._heap)
             if timer.still_due():
@@ -83,7 +86,7 @@ class Timers:
 
     @property
     def next(self) -> int | None:
-        """When the next timer fires."""
+        """Return the tick of the earliest valid timer, or None. Invalid timers before it are removed."""
         while self._heap and not self._heap[0].still_due():
             heapq.heappop(self._heap)
         return self._heap[0].at if self._heap else None
@@ -92,8 +95,8 @@ class Timers:
         return len(self._heap)
 
     def _drop_void(self) -> None:
-        """Deleted Runs must not stay in memory until their timers would have fired."""
+        """Remove all timers whose `still_due` is false, so that they do not keep deleted Runs in memory."""
         self._heap = [timer for timer in self._heap if timer.still_due()]
         heapq.heapify(self._heap)
-        # Many timers are looked at less often, so that setting one costs the same however many there are.
+        # A larger heap is cleaned less often, so that the average cost of setting a timer is constant.
         self._cleaned_at = self._number + max(len(self._heap), _CLEANED_EVERY)

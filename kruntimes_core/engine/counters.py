@@ -1,7 +1,7 @@
-"""What the engine counts, under closed label sets. A driver turns it into metrics.
+"""What the engine counts, with a fixed set of values for each label. A driver turns it into metrics.
 
-Names and labels are listed in docs/reference/metrics-and-events.md; only the optional label `runtime` holds a
-user's value.
+Names and labels are listed in docs/reference/metrics-and-events.md; only the optional label `runtime`
+contains a user's value.
 """
 
 from __future__ import annotations
@@ -51,24 +51,27 @@ class Counters:
     def __init__(self) -> None:
         self.syncs: Counter[SyncResult] = Counter()
         self.runtime_syncs: dict[str, Counter[SyncResult]] = {OTHER: Counter()}
-        """The same by `runtime_label`."""
+        """The counts of `syncs` for each value of `runtime_label`."""
         self.filter_rejections: Counter[tuple[str, str]] = Counter()
-        """(plugin, reason)."""
+        """Rejected Pods, by (plugin, reason)."""
         self.reservation_conflicts: Counter[ConflictStage] = Counter()
         self.wakeups: Counter[WakeupSource] = Counter()
         self.plugin_errors: Counter[tuple[str, str]] = Counter()
-        """(plugin, hook)."""
+        """Failed calls, by (plugin, hook)."""
         self.failed_runs: Counter[str] = Counter()
-        """By reason: one of the host's, one that a plugin declares, or `OTHER`."""
+        """Failed Runs by reason: one of the scheduler's own, one that a plugin declares, or `OTHER`."""
         self.early_retries: Counter[str] = Counter()
         """By plugin: how often its `retry_at` was sooner than `SMALLEST_PAUSE` allows."""
         self.rescues = 0
         """Runs that only the sweep placed; stays 0 unless a wakeup was lost."""
         self.recoveries: Counter[str] = Counter()
-        """Stuck Runs, by stage; stays empty unless a result, an answer or a watch event was lost."""
+        """Stuck Runs, by stage; stays empty unless a result, a response or a watch event was lost."""
 
     def runtime_label(self, runtime: str) -> str:
-        """The label under which a Runtime is counted: its name for the first 100, else `OTHER`."""
+        """Return the metric label for a Runtime: its name for the first 100 Runtimes seen, otherwise `OTHER`.
+
+        A new name is registered, so the Runtime keeps its label.
+        """
         if runtime not in self.runtime_syncs:
             if len(self.runtime_syncs) > MAX_RUNTIME_LABELS:
                 return OTHER
@@ -85,13 +88,16 @@ class Counters:
         self.reservation_conflicts[stage] += 1
 
     def rejected(self, rejections: Mapping[tuple[str, str], int]) -> None:
-        """Count the rejections of one cycle: one for each Pod, reused verdicts included."""
+        """Add one cycle's numbers of rejected Pods, by (plugin, reason). Cached results count too."""
         # A loop is faster than `update` for a few keys, and this runs for every class that a change wakes.
         for key, number in rejections.items():
             self.filter_rejections[key] += number
 
     def woken(self, source: WakeupSource | None) -> None:
-        """Count a wakeup. None means that no change caused it, and is not counted."""
+        """Count a wakeup under its source.
+
+        Do nothing if `source` is None, which means that no change caused it.
+        """
         if source is not None:
             self.wakeups[source] += 1
 
@@ -100,7 +106,10 @@ class Counters:
         self.plugin_errors[plugin, hook] += 1
 
     def failed(self, reason: str) -> None:
-        """Count a Run that ended as Failed. reason: of a closed set."""
+        """Count a Run that ended as Failed.
+
+        `reason` becomes a metric label, so it must come from a fixed set.
+        """
         self.failed_runs[reason] += 1
 
     def retried_early(self, plugin: str) -> None:
@@ -112,5 +121,5 @@ class Counters:
         self.recoveries[stage] += 1
 
     def rescued(self) -> None:
-        """Count a Run that only the sweep placed."""
+        """Count a Run that only the periodic sweep placed, which shows that a wakeup was lost."""
         self.rescues += 1

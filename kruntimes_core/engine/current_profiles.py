@@ -1,4 +1,4 @@
-"""The profiles that place Runs now, and which changes wake the Runs that a profile holds back."""
+"""The profiles that are in use, and which changes can help the Runs that wait under each of them."""
 
 from __future__ import annotations
 
@@ -13,18 +13,19 @@ from kruntimes_core.model.run import Run
 
 @dataclass(frozen=True, slots=True)
 class ProfileDependencies:
-    """What the answers of a profile's plugins depend on, beyond one Pod and one state.
+    """What the results of a profile's plugins depend on, besides one Pod and the prefilter state.
 
-    It follows from the arguments that the hooks name: a hook can depend on nothing else.
+    This follows from the parameters that the hooks take, because a hook can depend on nothing else.
     """
 
     any_change: bool
-    """Any change in the namespace may alter the answer for a waiting Run.
+    """Whether any change in the namespace may alter the result for a waiting Run.
 
-    A filter or reserve names `snapshot` or `run`, or is stateful, or a prefilter may return another state.
+    That is so if an `admit`, `filter` or `reserve` takes `snapshot` or `run` or is stateful, or if
+    `prefilter_again` is true.
     """
     prefilter_again: bool
-    """A prefilter names `snapshot` or is stateful: its state may differ after any change."""
+    """A prefilter takes `snapshot` or is stateful, so its state may differ after any change."""
     snapshot_counts: bool
     """A prefilter or filter takes `snapshot`, so after any change it is called again before reserving."""
     reserves: bool
@@ -42,7 +43,7 @@ class ProfileDependencies:
 
     @classmethod
     def of(cls, profile: Profile) -> ProfileDependencies:
-        """The dependencies, by the arguments that the plugins name."""
+        """Return the dependencies of a profile, derived from its hooks and the parameters that they take."""
         names = {
             hook: [(plugin.stateful, plugin.hooks[hook].names) for plugin in profile.implementing(hook)]
             for hook in ("prefilter", "admit", "filter", "reserve")
@@ -71,7 +72,9 @@ class ProfileDependencies:
         )
 
     def group_of(self, run: Run) -> str | None:
-        """The group of a Run; None if there are no groups."""
+        """Return the value of the Run's group label, "" if it lacks the label, or None if there are no
+        groups.
+        """
         return None if self.group_label is None else run.labels.get(self.group_label, "")
 
 
@@ -82,15 +85,18 @@ class CurrentProfiles:
         self.replace(profiles)
 
     def of(self, run: Run) -> Profile:
-        """The profile that places a Run."""
+        """Return the profile that places a Run."""
         return self.current.of(run.runtime)
 
     def dependencies(self, profile: Profile) -> ProfileDependencies:
-        """What the profile's answers depend on. Work that began before a reload asks about a former one."""
+        """Return what the results of the profile's plugins depend on.
+
+        This also works for a former profile, which work that began before a reload may still use.
+        """
         return self._dependencies.get(profile) or ProfileDependencies.of(profile)
 
     def replace(self, profiles: Profiles) -> None:
-        """Decide by these profiles from now on."""
+        """Use these profiles from now on, and recompute their dependencies and which features they need."""
         self.current = profiles
         self._dependencies = {profile: ProfileDependencies.of(profile) for profile in profiles.all}
         hooks = {hook for profile in profiles.all for plugin in profile.plugins for hook in plugin.hooks}
@@ -100,5 +106,5 @@ class CurrentProfiles:
 
     @property
     def queue_plugin(self) -> ActivePlugin | None:
-        """The plugin that orders the queue, if there is one."""
+        """Return the plugin that orders the queue, if there is one."""
         return self.current.queue_plugin

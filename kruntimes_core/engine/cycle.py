@@ -42,27 +42,33 @@ class Cycle:
     turned_down: Mapping[str, PodRejection] = NONE_TURNED_DOWN
     """Pods that refused the reservation in this cycle, by name."""
     overtaken: bool = False
-    """Whether a plan found no Pod, but was outdated when it ended: a Pod found later is due to a change."""
+    """Whether a plan ended without a Pod and had to be repeated.
+
+    A Pod found later is then due to a change.
+    """
     steps: Generator[Any, Any, None] | None = None
     """The generator that receives the result of each piece of work; None until the cycle begins."""
 
     @property
     def void(self) -> bool:
-        """Whether the cycle is obsolete, because something else moved the Run to another stage."""
+        """Return whether the cycle is obsolete, because something else has changed the Run's stage."""
         return self.entry.token != self.token
 
     def begin(self, steps: Generator[Any, Any, None]) -> None:
-        """Begin with the first of the steps."""
+        """Store the generator of the cycle's steps, and run it up to its first piece of work."""
         self.steps = steps
         next(steps)
 
     def enter(self, stage: Stage) -> None:
-        """Move the Run to a stage."""
+        """Move the Run to a stage, and take over its new token so that this cycle stays valid."""
         self.entry.enter(stage)
         self.token = self.entry.token
 
     def renew(self, profile: Profile, snapshot: Snapshot, version: int) -> None:
-        """Go on with the Run, its profile and the namespace as they are now."""
+        """Switch the cycle to the newest version of the Run, and to this profile and snapshot.
+
+        If the profile differs from the former one, forget which Pods refused the reservation.
+        """
         if profile is not self.profile:
             self.turned_down = NONE_TURNED_DOWN
         self.run = self.entry.run
@@ -71,17 +77,20 @@ class Cycle:
         self.version = version
 
     def see(self, holds: HoldsView | None) -> None:
-        """Go on with the holds as they are now."""
+        """Store the view of the holds that the next plan uses."""
         self.holds = holds
 
     @property
     def may_change_holds(self) -> bool:
-        """Whether the plan may begin, move or end a hold. The plans of later Runs depend on its result."""
+        """Return whether the plan may begin, move or end a hold, which would affect later Runs' plans."""
         return self.holds is not None and (self.holds.asked or self.holds.own is not None)
 
     @property
     def excluded(self) -> Mapping[str, PodRejection]:
-        """For the record: the Pods that the Run may not use although the filters may let them pass."""
+        """Return the Pods that the Run may not use whatever the filters say, by name, each with the reason.
+
+        These are the Pods that refused the reservation in this cycle, and those held for other Runs.
+        """
         if self.holds is None or not (barred := self.holds.barred):
             return self.turned_down
         plugin = self.profile.implementing("postfilter")[0].name
@@ -89,12 +98,19 @@ class Cycle:
         return {**held, **self.turned_down}
 
     def turn_down(self, plugin: str | None, rejects: Mapping[str, Reject]) -> None:
-        """Exclude these Pods for the rest of the cycle. plugin: who rejected them; None for the host."""
+        """Exclude these Pods for the rest of the cycle.
+
+        plugin: the plugin that rejected them, or None if the scheduler's own check did.
+        """
         refused = {pod: PodRejection(plugin, reject) for pod, reject in rejects.items()}
         self.turned_down = {**self.turned_down, **refused}
 
     def decision(self, **what: Any) -> Decision:
-        """The decision that this cycle came to."""
+        """Return a `Decision` with the fields `what` and this cycle's Run, profile, snapshot and excluded
+        Pods.
+
+        The decision is not recorded.
+        """
         return Decision(
             run=self.run,
             profile=self.profile,

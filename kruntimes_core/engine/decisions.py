@@ -1,4 +1,4 @@
-"""The record that every decision leaves: kept by reference, written out as a plan document on demand.
+"""The record of each decision, which refers to its inputs and is turned into a plan document on demand.
 
 To explain a decision, the plugins are called again with its snapshot, so a plugin that depends on more than
 its arguments may give another result. Stateful plugins are not called again: the record keeps their results.
@@ -43,20 +43,20 @@ class Tier(StrEnum):
     NOW = "now"
     """No Pod can take the Run now; a change of Pods, Runs or workspaces may help."""
     NEVER = "never"
-    """No Pod of the Runtime advertises as much as the Run requests, or `admit` rejects it for good."""
+    """No Pod of the Runtime advertises as much as the Run requests, or `admit` rejects it permanently."""
     ERROR = "error"
-    """A plugin fails or lacks the objects that it watches, or the API server does not take the write."""
+    """A plugin fails or lacks the objects that it watches, or the API server does not accept the write."""
 
 
 HOST = "host"
-"""Used instead of a plugin's name when the host gives the reason."""
+"""Used instead of a plugin's name when the scheduler itself gives the reason."""
 PLUGIN_ERROR = "PluginError"
-# The host's own reason when its capacity check rejects a chosen Pod.
+# The scheduler's own reason when its capacity check rejects a chosen Pod.
 INSUFFICIENT_CAPACITY = "InsufficientCapacity"
 
 
 class Cause(NamedTuple):
-    """What holds a Pending Run back. Whether it is too large for all Pods is derived later."""
+    """Why a Pending Run waits. Whether it is too large for all Pods is derived later."""
 
     tier: Tier | None
     plugin: str | None
@@ -65,13 +65,16 @@ class Cause(NamedTuple):
 
     @classmethod
     def of_message(cls, message: WaitingMessage) -> Cause:
-        """No Pod takes the Run."""
+        """Return the cause for a Run that found no Pod, with the tier, plugin and reason of its message."""
         tier = Tier.ERROR if message.broken else Tier.NEVER if message.permanent else Tier.NOW
         return cls(tier, message.plugin or HOST, message.reason, message.text)
 
     @classmethod
     def of_error(cls, error: PluginError) -> Cause:
-        """A plugin fails. Its exception may contain anything, so only the log shows it."""
+        """Return the cause for a Run for which a plugin failed.
+
+        The message leaves out the exception, which may contain anything. Only the log shows it.
+        """
         text = f"plugin {error.plugin} ({error.origin}) fails in {error.hook}: the scheduler's log says how"
         return cls(Tier.ERROR, error.plugin, PLUGIN_ERROR, text)
 
@@ -87,7 +90,7 @@ _WRITTEN = (Outcome.SCHEDULED, Outcome.FAILED, Outcome.CANCELLED)
 
 @dataclass(frozen=True, slots=True)
 class PodRejection:
-    """A Pod's rejection by a plugin, or by the host's own check of room (plugin None)."""
+    """A Pod's rejection by a plugin, or by the scheduler's own capacity check if `plugin` is None."""
 
     plugin: str | None
     reject: Reject
@@ -110,22 +113,25 @@ class Decision:
     """The plugin whose reason a waiting Run shows, or that failed; else None."""
     pod: RuntimePod | None = None
     furthest: int = -1
-    """Waiting only: how far in the order of filters the Pods got."""
+    """For a waiting Run: the position of the furthest filter that any Pod reached."""
     permanent: bool = False
-    """Waiting only: see `Reject.permanent`."""
+    """For a waiting Run: see `Reject.permanent`."""
     until: datetime | None = None
     profile: Profile | None = None
     snapshot: Snapshot | None = None
     turned_down: Mapping[str, PodRejection] = NONE_TURNED_DOWN
     """Pods that refused the reservation in this cycle, or were held for other Runs, by name."""
     verdicts: Mapping[str, Verdict] | None = None
-    """The filters' answers, kept if a plugin is stateful, because they cannot be reproduced."""
+    """The filters' results. They are kept only if a plugin is stateful, because they cannot be reproduced."""
     scores: Mapping[str, PodScores] | None = None
     """The scores of the feasible Pods, kept if a scorer is stateful."""
     error: PluginError | None = None
 
     def same_answer(self, other: Decision) -> bool:
-        """Whether a retry gave the same answer, and so does not count as a new decision."""
+        """Return whether both decisions have the same Run, outcome, reason, message, Pod and `until`.
+
+        A retry that gives the same result does not count as a new decision.
+        """
         return self._answer() == other._answer()
 
     def _answer(self) -> tuple[object, ...]:
@@ -136,13 +142,16 @@ class Decision:
 History = tuple[tuple[datetime, Outcome, str, str | None, str | None], ...]
 """The last decisions of one Run, oldest first: time, outcome, reason, Pod, and what woke the Run.
 
-Plain tuples, because every decision makes one. They keep neither the Run nor a snapshot in memory.
+These are plain tuples, because every decision makes one. They keep neither the Run nor a snapshot in memory.
 """
 HISTORY_LENGTH = 8
 
 
 def with_decision(history: History, decision: Decision, at: datetime, woken_by: str | None) -> History:
-    """The history with one more decision; unchanged if the Run still waits for the same reason."""
+    """Return the history with the decision appended, keeping only the last `HISTORY_LENGTH` entries.
+
+    Return it unchanged if the decision has no Pod, and has the same outcome and reason as the last entry.
+    """
     outcome, reason, pod = decision.outcome, decision.reason, decision.pod
     if history and pod is None and history[-1][1] is outcome and history[-1][2] == reason:
         return history
@@ -150,7 +159,11 @@ def with_decision(history: History, decision: Decision, at: datetime, woken_by: 
 
 
 def with_refusal(history: History, reason: str, at: datetime) -> History:
-    """The history with a refusal in place of the last decision, which did not take effect."""
+    """Return the history with its last entry replaced by a Backoff with this reason, after a refused write.
+
+    If the last entry is not Scheduled, Failed or Cancelled, return the history unchanged. If the entry before
+    it is the same refusal, only remove the last entry, so that repeated refusals appear once.
+    """
     *before, (_, outcome, _, _, woken_by) = history
     if outcome not in _WRITTEN:
         return history
@@ -173,10 +186,14 @@ class Journal:
         self.most = kept
         self._bytes = 0
         self.listeners: list[Callable[[Decision], None]] = []
-        """Called with each decision at once: the planner collects them, a host logs them."""
+        """Called with each decision at once: the planner collects them, and the scheduler logs them."""
 
     def note(self, former: Decision | None, decision: Decision, history: History = ()) -> None:
-        """Record a decision, unless it repeats `former`, the previous decision for the same Run."""
+        """Append a decision and its history, drop the oldest ones beyond the limits, and call the listeners.
+
+        Do none of this if the decision repeats `former`, the previous decision for the same Run. If it
+        repeats a write that was refused, update only the stored history.
+        """
         if former is not None and former.same_answer(decision):
             if len(history) > 1 and history[-2][2] in _REFUSALS and history[-1][1] in _WRITTEN:
                 self.correct(decision.run, history)
@@ -191,16 +208,21 @@ class Journal:
             listener(decision)
 
     def correct(self, run: Run, history: History) -> None:
-        """Replace the history of a Run's last decision, whose write was refused or is tried again."""
+        """Replace the history that is stored with a Run's last decision; do nothing if the journal has none.
+
+        This is needed when the write of that decision was refused or is tried again.
+        """
         for back, decision in enumerate(reversed(self.latest), 1):
             if decision.run.uid == run.uid and decision.run.namespace == run.namespace:
                 self._histories[-back] = history
                 return
 
     def with_times(self) -> list[tuple[Decision, datetime | None]]:
-        """The latest decisions, each with the time at which its Run got that outcome and reason.
+        """Return the latest decisions, oldest first, each with the time when its Run got that outcome and
+        reason.
 
-        A decision whose write was refused has the outcome and reason of the refusal.
+        The time is None for a decision without a history. A decision whose write was refused is returned with
+        the outcome and reason of the refusal.
         """
         return [
             (_as_it_ended(made, past), past[-1][0] if past else None)
@@ -208,7 +230,7 @@ class Journal:
         ]
 
     def last_of(self, run: Run) -> tuple[Decision | None, History]:
-        """The last decision for a Run with its history, if it is among the latest."""
+        """Return the Run's last decision and its history, or `(None, ())` if the journal has none."""
         for decision, history in zip(reversed(self.latest), reversed(self._histories), strict=False):
             if decision.run.uid == run.uid and decision.run.namespace == run.namespace:
                 return decision, history
@@ -234,7 +256,12 @@ class NeverFits:
         self._capacities: frozenset[Capacity] = frozenset()
 
     def of(self, decision: Decision) -> bool:
-        """True if the Runtime has Pods, ready or not, and none advertises room; or if `admit` says so."""
+        """Return whether the decision is Waiting, and waiting can never help the Run.
+
+        That is so if a plugin rejected the Run permanently, or if the Runtime has Pods, ready or not, and
+        each is too small for the request even when idle. The sizes are not checked while watched objects are
+        missing.
+        """
         if decision.outcome is not Outcome.WAITING or decision.snapshot is None:
             return False
         if decision.permanent or decision.snapshot.watched.missing is not None:
@@ -246,7 +273,11 @@ class NeverFits:
 
 
 def tier_of(decision: Decision) -> Tier | None:
-    """The tier at the time of a decision; None unless the Run waits or a plugin failed."""
+    """Return the tier of a decision, or None unless the Run waits or a plugin failed.
+
+    It is `ERROR` if a plugin failed or watched objects are missing, `NEVER` if `NeverFits` says so, and
+    otherwise `NOW`.
+    """
     if decision.error is not None:
         return Tier.ERROR
     if decision.outcome is not Outcome.WAITING:
@@ -257,12 +288,15 @@ def tier_of(decision: Decision) -> Tier | None:
 
 
 def capacities_of(pods: Pods) -> frozenset[Capacity]:
-    """The sizes that a Runtime's Pods have, ready or not. The size of a drained Pod is on its way out."""
+    """Return the distinct capacities of a Runtime's Pods, ready or not.
+
+    Only the Pods of `typical_pods` count, because the size of a drained Pod is about to disappear.
+    """
     return frozenset([pod.capacity for pod in typical_pods(pods.values())])
 
 
 def never_fits(capacities: Collection[Capacity], request: Request) -> bool:
-    """Whether a Runtime has Pods, and none of their capacities holds the request."""
+    """Return whether the request exceeds each of these capacities. Return False if there are none."""
     return bool(capacities) and not any(_holds(capacity, request) for capacity in capacities)
 
 
@@ -278,7 +312,7 @@ Uid = Callable[[str], str | None]
 
 
 def plugin_document(plugin: ActivePlugin) -> dict[str, Any]:
-    """One active plugin."""
+    """Return the entry of an active plugin in the plan document."""
     return {
         "name": plugin.name,
         "distribution": plugin.distribution,
@@ -288,7 +322,7 @@ def plugin_document(plugin: ActivePlugin) -> dict[str, Any]:
 
 
 def decision_document(decision: Decision, uid: Uid, never: bool) -> dict[str, Any]:
-    """One decision, without its candidates."""
+    """Return the entry of a decision in the plan document, without its candidate Pods."""
     run, pod = decision.run, decision.pod
     scheduled = pod is not None and decision.outcome is Outcome.SCHEDULED
     until = decision.until if decision.outcome is Outcome.BACKOFF else None
@@ -308,9 +342,11 @@ def decision_document(decision: Decision, uid: Uid, never: bool) -> dict[str, An
 
 
 def candidates_document(decision: Decision, runner_of: Callable[[Profile], Runner]) -> list[dict[str, Any]]:
-    """The Pods of the Runtime by name: which filter rejected each, and what each scorer gave.
+    """Return an entry for each Pod of the decision, sorted by name, with its rejection or its scores.
 
-    No stateful plugin is called. The list is empty if the answers were not kept and cannot be had again.
+    Results that the decision did not keep are computed by calling the plugins again, but no stateful plugin
+    is called. The list is empty if the decision has no snapshot, or if the filters' results were not kept and
+    cannot be reproduced.
     """
     profile, snapshot = decision.profile, decision.snapshot
     if profile is None or snapshot is None:
@@ -341,7 +377,10 @@ def candidates_document(decision: Decision, runner_of: Callable[[Profile], Runne
 def candidate_document(
     name: str, chosen: str | None, rejection: PodRejection | None, scored: PodScores | None, profile: Profile
 ) -> dict[str, Any]:
-    """One Pod. chosen: the name of the Pod that the Run got. profile: whose scorers gave `scored`."""
+    """Return the entry of the Pod `name` in the plan document: chosen, feasible or rejected, with its scores.
+
+    chosen: the name of the Pod that the Run got. profile: the profile whose scorers gave `scored`.
+    """
     plugin, reject = (rejection.plugin, rejection.reject) if rejection is not None else (None, None)
     word = "rejected" if reject is not None else "chosen" if name == chosen else "feasible"
     return {

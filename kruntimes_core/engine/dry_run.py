@@ -10,25 +10,29 @@ SKIPPED = "reserve and unreserve are skipped, because they do not both take dry_
 
 
 class DryRun(Enum):
-    """The hooks get `dry_run=True` unless this is `OFF`."""
+    """The kind of dry run, if any. The hooks get `dry_run=True` unless this is `OFF`."""
 
     OFF = auto()
     """The binds are sent."""
     OFFLINE = auto()
     """The Runs come from files or are made up. Every `reserve` is called, because results depend on it."""
     LIVE = auto()
-    """The Runs are those of a cluster, so a plugin that cannot be told of the dry run could change them."""
+    """The Runs are those of a real cluster. A plugin that does not take `dry_run` could have real effects."""
 
     def reserving(self, profile: Profile) -> tuple[ActivePlugin, ...]:
-        """The plugins whose `reserve` is called, in order."""
+        """Return the plugins whose `reserve` is called, in order.
+
+        A `LIVE` dry run leaves out each plugin whose `reserve` or `unreserve` does not take `dry_run`.
+        """
         return tuple(plugin for plugin in profile.implementing("reserve") if not self._skips(plugin))
 
     def skipped(self, profiles: Profiles) -> list[str]:
-        """The names of the plugins whose `reserve` is not called, each once."""
+        """Return the names of the plugins whose `reserve` this dry run skips, without duplicates."""
         plugins = (plugin for profile in profiles.all for plugin in profile.implementing("reserve"))
         return list(dict.fromkeys(plugin.name for plugin in plugins if self._skips(plugin)))
 
     def _skips(self, plugin: ActivePlugin) -> bool:
-        # An `unreserve` that is not told could give back what the running scheduler took for the same Run.
+        # An `unreserve` that does not know of the dry run could release what the real scheduler reserved for
+        # the same Run.
         hooks = (plugin.hooks[name] for name in ("reserve", "unreserve") if name in plugin.hooks)
         return self is DryRun.LIVE and any("dry_run" not in hook.names for hook in hooks)

@@ -1,7 +1,7 @@
 """The engine: it takes events, hands out plugin work and API calls, and takes their results.
 
 A driver calls it in a loop: `handle` for each event; `take` for the next work, and `finish` with its result;
-`next_request` for the next API call, and `written` or `read` with its answer; and `tick` at the time
+`next_request` for the next API call, and `written` or `read` with its response; and `tick` at the time
 `wake_at`. Only a driver that also calls `next_lookup` and `looked_up` gets stranded Runs taken back.
 """
 
@@ -50,14 +50,14 @@ from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import Profile
 
 _TEXT_DELAY = SECOND
-"""Most Runs are placed within a second, and need no text that explains why they wait."""
+"""Most Runs are placed within a second, and need no message that explains why they wait."""
 _ALL_PRIORITIES = tuple(CallPriority)
 _LISTS = {events.RunsListed, events.PodsListed, events.WorkspacesListed}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Settings:
-    """Durations in ticks of the monotonic clock."""
+    """The engine's settings. Durations are in ticks of the monotonic clock."""
 
     heartbeat_staleness: int = 15 * SECOND
     """A heartbeat of exactly this age is still fresh."""
@@ -65,17 +65,20 @@ class Settings:
     backoff_max: int = 60 * SECOND
     sweep_interval: int = 30 * SECOND
     text_delay: int = 0
-    """How long a waiting text is held back. A Run that is placed meanwhile never gets a text, which saves
-    the API server a write when it is busiest."""
+    """How long the write of a waiting message is delayed.
+
+    A Run that is placed meanwhile never gets the message, which saves the API server a write when it is
+    busiest.
+    """
     correction_delay: int | None = 30 * SECOND
-    """How long a waiting text must have been false before it is corrected; None for no corrections."""
+    """How long a waiting message must have been false before it is corrected; None for no corrections."""
     take_back: bool = True
     """Whether stranded Runs are taken back."""
     dry_run: DryRun = DryRun.OFF
 
     @classmethod
     def of(cls, configuration: Configuration) -> Settings:
-        """The settings of a configuration."""
+        """Return the settings that a configuration specifies, with its durations converted to ticks."""
         return cls(
             heartbeat_staleness=ticks(configuration.heartbeat_staleness_seconds),
             backoff_initial=ticks(configuration.backoff.initial_seconds),
@@ -93,7 +96,7 @@ class Engine:
     """
 
     def __init__(self, profiles: Profiles, settings: Settings, now: Now) -> None:
-        """Create the parts and connect them: first the parts that hold state, then those that decide."""
+        """Create the parts and connect them: first the parts that store state, then those that decide."""
         self._settings = settings
         self._clock = clock = EngineClock(now)
         self._timers = timers = Timers()
@@ -146,7 +149,9 @@ class Engine:
     # Events
 
     def handle(self, event: events.Event, now: Now) -> None:
-        """Update the state with an event that the driver observed."""
+        """Update the engine's state with an event that the driver observed, and wake the Runs that it may
+        help.
+        """
         self._clock.advance(now)
         match event:
             case events.RunObserved(observation):
@@ -176,7 +181,10 @@ class Engine:
         self._kinds_seen.add(type(event))
 
     def tick(self, now: Now) -> None:
-        """Do what is due at `now`: end delays and backoffs, mark stale heartbeats, begin the sweep."""
+        """Advance the clock, mark stale heartbeats, and run all timers that are due.
+
+        The timers end delays and backoffs, queue delayed calls, and begin the periodic sweep.
+        """
         self._advance_to_decide(now)
         self.pending.drop_expired(now)
         for action in self._timers.due(now.ticks):
@@ -185,7 +193,10 @@ class Engine:
     # Work
 
     def take(self, now: Now, busy: Set[str] = NO_PROFILES, later: Set[str] = NO_PROFILES) -> Work | None:
-        """The next piece of work for a worker; None if there is none now. What is left out keeps its place.
+        """Return the next piece of plugin work, or None if there is none now.
+
+        Calls of `unreserve` come first. Unless the engine is `deciding`, it hands out only those and calls of
+        `keep`. Work that is skipped because of `busy` or `later` keeps its place in the queue.
 
         busy: the names of profiles whose plugins cannot be called now. later: the names of profiles whose
         Runs get no work now, not even a queue key from the plugin of another profile.
@@ -198,22 +209,24 @@ class Engine:
         return work if work is not None or not self.deciding else self._schedule_one.take(busy, later)
 
     def finish(self, work: Work, result: WorkResult, now: Now) -> None:
-        """Handle the result of a piece of work."""
+        """Handle the result of work that `take` returned. This may queue further work or API calls."""
         self._advance_to_decide(now)
         if isinstance(work, KeepWork):
             self.watches.finish(work, result)
             return
         if isinstance(work, BatchRetryWork) and not self.deciding:
-            # An engine that no longer leads decides nothing; the next term tries all of it again.
+            # An engine that no longer leads decides nothing. The Runs are tried again when it next leads.
             result = []
         self._schedule_one.finish(work, result)
 
     # API calls
 
     def next_request(self, now: Now, priorities: Iterable[CallPriority] = _ALL_PRIORITIES) -> Request | None:
-        """The next API call, after a check that it is still wanted. From then on it counts as sent.
+        """Return the next read or write that is still needed and mark it as sent, or return None.
 
-        priorities: the priorities that have a turn, the most urgent first.
+        Within a priority, reads come first. Writes are handed out only while the engine is `deciding`.
+
+        priorities: the priorities that the driver can send now, the most urgent first.
         """
         self._advance_to_decide(now)
         for priority in priorities:
@@ -225,11 +238,14 @@ class Engine:
         return None
 
     def waits(self, priority: CallPriority) -> bool:
-        """Whether a call of this priority may be waiting for its turn."""
+        """Return whether a read, write or Pod lookup of this priority may be queued.
+
+        It may prove obsolete.
+        """
         return self._calls.waits(priority) or (priority is PodLookup.priority and self.stranded.lookup_waits)
 
     def written(self, write: Write, answer: WriteAnswer, now: Now) -> None:
-        """Handle the answer to a write."""
+        """Handle the response to a write that `next_request` returned."""
         self._clock.advance(now)
         self.stuck_runs.answered((write.namespace, write.uid))
         if write.kind is WriteKind.TAKE_BACK:
@@ -238,37 +254,45 @@ class Engine:
             self._binding_cycle.written(write, answer)
 
     def read(self, read: Read, answer: ReadAnswer, now: Now) -> None:
-        """Handle the answer to a read."""
+        """Handle the response to a read that `next_request` returned."""
         self._clock.advance(now)
         self.stuck_runs.answered((read.namespace, read.uid))
         self._resolver.read(read, answer)
         self.stranded.read(read, answer)
 
     def next_lookup(self, now: Now) -> PodLookup | None:
-        """The next Pod to look up, because Runs may be stranded on it."""
+        """Return the next lookup of a Pod on which Runs may be stranded, and mark it as sent.
+
+        Return None if none is due, or if the engine is not `deciding`.
+        """
         self._clock.advance(now)
         return self.stranded.next_lookup() if self.stranded.lookup_waits and self.deciding else None
 
     def looked_up(self, lookup: PodLookup, answer: LookupAnswer, now: Now) -> None:
-        """Handle the answer to a lookup."""
+        """Handle the response to a Pod lookup, and queue a read of each Run whose Pod is gone."""
         self._clock.advance(now)
         self.stranded.looked_up(lookup, answer)
 
     # Leading
 
     def lead(self, now: Now) -> None:
-        """Begin to decide, as soon as all resources are listed."""
+        """Become the leader, and reset the groups' shares. Decisions begin once all resources are listed."""
         self._clock.advance(now)
         self._leads = True
         self.groups.reset()
 
     def stand_down(self, now: Now) -> None:
-        """Stop deciding and sending. Answers to calls in flight are still handled."""
+        """Stop leading: decide nothing and send no more writes. Responses to calls in flight are still
+        handled.
+
+        Runs that are being planned, or whose bind or terminal status is not sent yet, go back to the queue
+        and lose their reservations.
+        """
         self._clock.advance(now)
         self._leads = False
         self.stranded.stand_down()
         for entry in self.runs:
-            # A text in flight can be ignored. A bind or terminal status in flight must get its answer first.
+            # A message in flight can be ignored. For a bind or terminal status, wait for the response.
             if entry.stage is Stage.BINDING and entry.assumption and not entry.assumption.guard:
                 self._run_handlers.drop_bind(entry)
             elif entry.stage is Stage.SCHEDULING or (
@@ -278,18 +302,25 @@ class Engine:
                 self.queue.requeue(entry)
 
     def unreserve_all(self) -> None:
-        """Make `unreserve` due for each reservation that has not ended. A driver calls this when it ends.
+        """Queue `unreserve` for each reservation that has not ended. A driver calls this when it stops.
 
         The Runs stay assumed on their Pods, so a plan can still be explained.
         """
         self._assumed.give_back_all(self.runs)
 
     def next_unreserve(self) -> UnreserveWork | None:
-        """As `take`, for a driver that wants no other work."""
+        """Take the next queued call of `unreserve`, or return None.
+
+        Unlike `take`, this gives no other work.
+        """
         return self._assumed.next_unreserve(NO_PROFILES)
 
     def reload(self, profiles: Profiles, now: Now) -> None:
-        """Use other profiles from now on, and try every waiting Run again."""
+        """Switch to these profiles, and try the waiting Runs again.
+
+        All holds and the groups' shares are forgotten, and so are the queue keys if the queue plugin changed.
+        Cycles in progress begin again. A backoff ends only if plugins caused it.
+        """
         self._clock.advance(now)
         former = self.current_profiles.queue_plugin
         self.current_profiles.replace(profiles)
@@ -300,7 +331,7 @@ class Engine:
         if self.current_profiles.queue_plugin is not former:
             self.queue.forget_keys(self.runs)
         for entry in sorted(self.runs, key=lambda entry: entry.arrival):
-            self._assumed.allocate(entry, WakeupSource.RELOAD)  # with its latest end, or without
+            self._assumed.allocate(entry, WakeupSource.RELOAD)  # only holds need to know when it started
             queued = entry.stage in (Stage.QUEUED, Stage.AWAITING_QUEUE_KEY)
             if queued or entry.stage is Stage.SCHEDULING or entry.held_by_plugins:
                 entry.enter(Stage.IDLE)
@@ -310,23 +341,23 @@ class Engine:
 
     @property
     def now(self) -> Now:
-        """The time of the last call."""
+        """Return the time that the driver passed most recently."""
         return self._clock.now
 
     @property
     def profiles(self) -> Profiles:
-        """The current profiles."""
+        """Return the current profiles."""
         return self.current_profiles.current
 
     @property
     def pending_profiles(self) -> list[Profile]:
-        """The profiles that have Pending Runs."""
+        """Return the profiles that have Pending Runs."""
         places = {self.current_profiles.current.of(runtime): None for runtime in self.runs.pending_runtimes}
         return list(places)
 
     @property
     def profiles_in_use(self) -> list[Profile]:
-        """The current profiles, and former ones whose plugins may still get an `unreserve`."""
+        """Return the current profiles, and former ones whose plugins may still get an `unreserve`."""
         places = dict.fromkeys(self.profiles.all)
         places.update((entry.assumption.profile, None) for entry in self.runs if entry.assumption)
         places.update(dict.fromkeys(self._assumed.profiles_due))
@@ -334,39 +365,45 @@ class Engine:
 
     @property
     def synced(self) -> bool:
-        """Whether Runs, Pods and workspaces have been listed. Before that, the engine decides nothing."""
+        """Return whether Runs, Pods and workspaces have been listed.
+
+        Until then, the engine decides nothing.
+        """
         return self._kinds_seen >= _LISTS
 
     @property
     def deciding(self) -> bool:
-        """Whether the engine places Runs now: it leads, and all resources are listed."""
+        """Return whether the engine places Runs now: it leads, and all resources are listed."""
         return self._leads and self.synced
 
     @property
     def wake_at(self) -> int | None:
-        """When `tick` is due, in ticks of the monotonic clock."""
+        """Return the tick at which the driver must next call `tick`, for a timer or an expiring heartbeat."""
         timer, expiry = self._timers.next, self.cache.pods.next_expiry
         return expiry if timer is None or (expiry is not None and expiry < timer) else timer
 
     def find(self, namespace: str, name: str) -> RunEntry | None:
-        """The Run that has this name now, with its last decision."""
+        """Return the entry of the Run that has this namespace and name now, or None."""
         return self.runs.named(namespace, name)
 
     def dump(self, now: Now) -> StateDump:
-        """All Runs, Pods, workspaces and kept values as they are now, at a reference or a tuple for each."""
+        """Return a dump of all Runs, Pods, workspaces and kept values.
+
+        It refers to them and copies little.
+        """
         return StateDump.of(self.runs, self.cache, self.watches, self.queue, self.current_profiles, now)
 
     def knows(self, key: RunKey) -> bool:
-        """Whether the engine has a Run of that namespace and UID."""
+        """Return whether the engine has a Run of that namespace and UID."""
         return self.runs.get(key) is not None
 
     def in_flight(self, entry: RunEntry) -> Write | None:
-        """The write for a Run that was handed out and has no answer yet."""
+        """Return the Run's write that was sent and has no response yet, or None."""
         return self._calls.in_flight(entry)
 
     @property
     def sizes(self) -> dict[str, int]:
-        """The numbers of entries in the tables that must shrink again when Runs are deleted."""
+        """Return the size of each internal table, by name. They must shrink again when Runs are deleted."""
         return {
             "runs": len(self.runs),
             "queue": len(self.queue.active),
@@ -390,11 +427,15 @@ class Engine:
         self.cache.pods.expire(now)
 
     def _writes_wait(self) -> bool:
-        """Whether another text would have to wait before it is sent."""
+        """Return whether a new message would wait: the engine is not deciding, or `OTHER` calls wait."""
         return not self.deciding or self._calls.waits(CallPriority.OTHER)
 
     def _keep_or_schedule(self, busy: Set[str], later: Set[str]) -> Work | None:
-        """Cycles that have begun come first. Then changed objects and Runs take turns, so neither starves."""
+        """Return the next `keep` work or scheduling work, or None if there is neither.
+
+        Cycles that have begun come first, then the first list of a watch. After that, changed objects and
+        Runs take turns, so that neither starves.
+        """
         without = busy | later
         work = self._schedule_one.continued(without) if self.deciding else None
         if work is not None:

@@ -71,14 +71,14 @@ class RunsListed(_Listed):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PodsListed(_Listed):
-    """A whole consistent list of Runtime Pods."""
+    """A complete, consistent list of Runtime Pods."""
 
     observations: tuple[PodObservation, ...]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WorkspacesListed(_Listed):
-    """A whole consistent list of PersistentWorkspaces."""
+    """A complete, consistent list of PersistentWorkspaces."""
 
     observations: tuple[WorkspaceObservation, ...]
     forbidden: bool = False
@@ -87,7 +87,10 @@ class WorkspacesListed(_Listed):
 
 @dataclass(frozen=True, slots=True)
 class ObjectChanged:
-    """An object that plugins watch was added or modified, or is gone (None). key: see `object_key`."""
+    """An object that plugins watch was added or modified, or was deleted if `object` is None.
+
+    key: see `object_key`.
+    """
 
     source: Source
     key: str
@@ -104,21 +107,21 @@ class ObjectsListed:
 
 @dataclass(frozen=True, slots=True)
 class ObjectsUnavailable:
-    """A source is forbidden, or else not served, until it is listed again."""
+    """A source cannot be listed, because it is forbidden or not served. This lasts until its next list."""
 
     source: Source
     forbidden: bool
     for_user: bool = False
-    """Whether a command asked, with the permissions of its user."""
+    """Whether the request came from a command, with its user's permissions instead of the scheduler's."""
     detail: str = ""
     """What else is known about the cause, such as the versions that are served."""
     failing: bool = False
-    """Whether it is served after all, but the server behind it failed to list it."""
+    """Whether the resource is served, but the server behind it failed to list it."""
 
 
 @dataclass(frozen=True, slots=True)
 class ObjectsGiven:
-    """Without a cluster: all objects that there are, of any kind. Each watch gets those that it selects."""
+    """All objects of all kinds, given when there is no cluster. Each watch gets those that it selects."""
 
     objects: tuple[Object, ...]
 

@@ -1,4 +1,4 @@
-"""After a cycle that places nothing: the Run waits with a text, ends, or is tried again later."""
+"""What follows a cycle that places nothing: the Run waits with a message, ends, or is tried again later."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _OWN_REASONS = frozenset(reason.value for reason in InvalidReason)
 
 @dataclass(slots=True, eq=False)
 class FailureHandler:
-    """Records the decision, moves the Run to where it belongs, and queues the write that says so."""
+    """Records the decision, moves the Run to its next stage, and queues any write of its status."""
 
     _text_delay: int
     _clock: EngineClock
@@ -39,7 +39,10 @@ class FailureHandler:
     # No feasible Pod
 
     def unschedulable(self, cycle: Cycle, outcome: Unschedulable, current: bool) -> None:
-        """Let the Run wait for a change, or for a time after a refused reservation.
+        """Handle a plan that found no Pod: make the Run wait, and update its message if `is_news` says so.
+
+        The Run waits in its equivalence class for a change, or for a plugin's `retry_at`. If a Pod refused
+        its reservation in this cycle, it backs off instead.
 
         current: whether `outcome` takes all changes so far into account.
         """
@@ -56,7 +59,8 @@ class FailureHandler:
         if is_news(entry.decision, cycle.equivalence_class, message):
             self._show(cycle, outcome, message)
         elif (outcome.verdicts is not None or cycle.turned_down) and entry.decision is not None:
-            # The text stays, but what stateful plugins and `reserve` answered is known only from the record.
+            # The message stays. Update the record all the same, because it is the only source for the results
+            # of stateful plugins and of `reserve`.
             latest = replace(
                 entry.decision,
                 snapshot=cycle.snapshot,
@@ -70,17 +74,24 @@ class FailureHandler:
     def _retry_at(
         self, cycle: Cycle, outcome: Unschedulable, moment: datetime, waiting: EquivalenceClass
     ) -> None:
-        """Wake the class at a plugin's `retry_at` or later, and count a `retry_at` that is too soon."""
+        """Schedule a retry of the class at `moment`, a plugin's `retry_at`, or later.
+
+        If `moment` is less than `SMALLEST_PAUSE` after the snapshot, also count that against the plugin.
+        """
         self._queue.retry_class_at(waiting, moment)
         # Measure from the snapshot's time: the plugin cannot know how long the cycle took.
         pause = (moment - cycle.snapshot.now).total_seconds()
         if outcome.retry_by is not None and ticks(pause) < SMALLEST_PAUSE:
             self._counters.retried_early(outcome.retry_by)
 
-    # The waiting text
+    # The waiting message
 
     def _show(self, cycle: Cycle, outcome: Unschedulable, message: WaitingMessage) -> None:
-        """Record why a Run waits, and write that text unless the status shows it already."""
+        """Record the decision that the Run waits, and queue the write of its message.
+
+        If the Run's status already shows that message and no write is in flight, drop any unsent write
+        instead.
+        """
         entry, text = cycle.entry, message.text
         decision = cycle.decision(
             outcome=Outcome.WAITING,
@@ -93,7 +104,7 @@ class FailureHandler:
         )
         entry.decide(decision, self._journal, self._clock.now.wall)
         entry.show(text)
-        # A write in flight may change the text, so the comparison has to wait for its answer.
+        # A write in flight may change the message, so the comparison has to wait for its response.
         if self._calls.in_flight(entry) is None and waiting_patch(entry.observation, text) is None:
             self._calls.drop(entry)
         elif self._calls.pending_text(entry) != text:
@@ -108,7 +119,10 @@ class FailureHandler:
     # Endings and plugin errors
 
     def end(self, entry: RunEntry, phase: Phase, reason: str, message: str) -> None:
-        """End a Run as Cancelled or Failed."""
+        """Queue the write that ends a Run as Cancelled or Failed, and record the decision.
+
+        The Run enters the stage ENDING. A Failed Run is counted once, even if the write has to be repeated.
+        """
         self._queue.enter(entry, Stage.ENDING)
         self._calls.put(entry, PendingTerminal(phase, reason, message))
         outcome = Outcome.CANCELLED if phase is Phase.CANCELLED else Outcome.FAILED
@@ -118,13 +132,13 @@ class FailureHandler:
         entry.decide(decision, self._journal, self._clock.now.wall)
 
     def _label(self, run: Run, reason: str) -> str:
-        """The metric label: the reason if the host or a plugin of the profile declares it, else `OTHER`."""
+        """Return `reason` if the scheduler or a plugin of the Run's profile declares it, else `OTHER`."""
         plugins = self._profiles.of(run).plugins
         declared = reason in _OWN_REASONS or any(reason in plugin.reasons for plugin in plugins)
         return reason if declared else OTHER
 
     def plugin_failed(self, work: Cycle | QueueKeyWork, error: PluginError) -> None:
-        """A plugin failed: nothing is assumed, nothing is written, the Run is tried again later."""
+        """Count a plugin's error, put the Run into backoff, and record that decision. Nothing is written."""
         entry = work.entry
         entry.attempt_ended()
         self.count_error(error)
@@ -147,7 +161,10 @@ class FailureHandler:
 
 
 def _same_end(before: Decision | None, now: Decision) -> bool:
-    """Whether this decision only repeats the last one, because the terminal write was refused."""
+    """Return whether both decisions have the same outcome and reason, for the same attempt of the Run.
+
+    This happens when a terminal write was refused and is decided again.
+    """
     return (
         before is not None
         and before.outcome is now.outcome
@@ -157,7 +174,10 @@ def _same_end(before: Decision | None, now: Decision) -> bool:
 
 
 def reserve_message(cycle: Cycle) -> WaitingMessage:
-    """Why a Run waits if `reserve` turned down every Pod that the filters let pass."""
+    """Return the waiting message for a Run whose reservation was refused on every feasible Pod.
+
+    It gives the reason of the last refusal.
+    """
     last = list(cycle.turned_down.values())[-1]
     completion = BASE_COMPLETION
     for plugin in cycle.profile.plugins:
@@ -168,11 +188,16 @@ def reserve_message(cycle: Cycle) -> WaitingMessage:
 
 
 def is_news(before: Decision | None, waiting: EquivalenceClass | None, message: WaitingMessage) -> bool:
-    """Whether to update the reason that a waiting Run shows. before: its last decision.
+    """Return whether a waiting Run should get `message` as a new decision.
 
-    Always true after the Run's own cycle. After a retry of its class, true only if the Pods passed more
-    filters than before, or equally many with a different text. Otherwise the text of a Run that never fits
-    would be rewritten whenever other Runs come and go. `TextCorrections` sees to a text that stays false.
+    before: the Run's last decision. waiting: the class that was retried, or None for the Run's own cycle.
+
+    The result is True after the Run's own cycle, or if its last decision was not Waiting. After a retry of
+    its class, it is True if the Pods passed more filters than before, or equally many with a different
+    message. It is also True if the sweep found the same message, whose write may have failed.
+
+    Without this rule, the message of a Run that never fits would be rewritten whenever other Runs come and
+    go. `TextCorrections` replaces a message that stays false.
     """
     if waiting is None or before is None:
         return True

@@ -28,15 +28,22 @@ class KeepWork:
     plugin: str
     watch: str
     objects: tuple[tuple[str, Object | None], ...]
-    """Each with its key; None for one that is gone."""
+    """The objects as (key, object); the object is None if it was deleted."""
     shared: bool
     """Whether other watches get the same objects, so that this one needs copies."""
     begun: bool = False
     values: list[Any] = field(default_factory=list)
-    """One for each object so far. They are here, and not the result, so that a call that hangs loses none."""
+    """The value for each object so far.
+
+    They are stored here, not returned, so a call that hangs loses none.
+    """
 
     def execute(self, runners: Runners) -> PluginFailure | None:
-        """None, or why it ended early."""
+        """Call `keep` for each object, and append the results to `values`.
+
+        Return None, or a `PluginFailure` if the work ended early. An ordinary exception in `keep` does not
+        end it: the value of that object is then a `KeepFailure`.
+        """
 
         def keep_all() -> None:
             plugin = next(one for one in runners.plugins(self.profile) if one.name == self.plugin)
@@ -55,7 +62,11 @@ class KeepWork:
 
 
 def kept_value(keep: Callable[[Object], Any], obj: Object) -> Any:
-    """The frozen value for one object, or a `KeepFailure`."""
+    """Call `keep` for one object, and return its result as an immutable value.
+
+    Return a `KeepFailure` if `keep` raises an exception or returns something other than a small JSON value.
+    Only an interruption of the call is raised.
+    """
     try:
         value = keep(obj)
         try:

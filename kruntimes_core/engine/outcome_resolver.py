@@ -40,7 +40,11 @@ class OutcomeResolver:
     _binding_cycle: BindingCycle
 
     def read(self, read: Read, answer: ReadAnswer) -> None:
-        """Handle the answer to a consistent read."""
+        """Handle the response to a consistent read, and resume whatever was waiting for it.
+
+        If the read failed, repeat it after a backoff. If the Run is gone, or another Run has its name, forget
+        it. Otherwise apply the version that was read.
+        """
         entry = self._runs.get((read.namespace, read.uid))
         if entry is None:
             return
@@ -61,7 +65,11 @@ class OutcomeResolver:
                 self._conclude(entry, answer.observation)
 
     def _conclude(self, entry: RunEntry, seen: RunObservation) -> None:
-        """Resume the step that was waiting for the read."""
+        """Resume the step that was waiting for the read.
+
+        That is to resolve a bind with an unknown outcome, to retry a Run in the stage AWAITING_READ, or to
+        queue a waiting message again that the Run does not show.
+        """
         assumption = entry.assumption
         unanswered = self._calls.in_flight(entry) is not None
         if assumption is not None:
@@ -70,7 +78,7 @@ class OutcomeResolver:
         elif entry.stage is Stage.AWAITING_READ:
             self._unchanged(entry, seen.version)
         elif entry.stage in (Stage.UNSCHEDULABLE, Stage.BACKOFF, Stage.SCHEDULING):
-            # A retry that is under way writes no text unless its answer is new.
+            # A retry that is under way writes no message unless its result is new.
             text = entry.waiting_text
             if text is not None and not unanswered and waiting_patch(seen, text) is not None:
                 self._calls.put(entry, PendingText(text))
@@ -87,7 +95,11 @@ class OutcomeResolver:
             self._queue.requeue(entry)
 
     def _resolve(self, entry: RunEntry, assumption: Assumption, seen: RunObservation) -> None:
-        """Resolve the bind of an unassigned Run: it can still land only on the guarded version."""
+        """Resolve a bind with an unknown outcome, after a read showed the Run without a Pod.
+
+        If the Run has a new version, the bind can no longer be applied, so release the reservation and queue
+        the Run again. Otherwise repeat the bind after a backoff, or withdraw it if it is no longer wanted.
+        """
         if seen.version != assumption.guard:
             self._run_handlers.drop_bind(entry)
             return

@@ -1,7 +1,8 @@
-"""The Pending Runs in groups. Gauges, the log, Events, `queue` and the live page all use this view.
+"""A summary of the Pending Runs, which the gauges, the log, Events, `queue` and the live page all use.
 
-A Run's text may lag behind. A group has the latest answer for the Run's equivalence class
-(docs/design/scheduling.md).
+The summary has one row, a `PendingGroup`, for each set of similar Runs that wait for the same cause. These
+rows are not the groups of tenants. A Run's own message may lag behind, but its row has the latest result for
+the Run's equivalence class (docs/design/scheduling.md).
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ URGENCY: Mapping[str | None, int] = {Tier.ERROR: 0, Tier.NEVER: 1, Tier.NOW: 2, 
 MANY_CLASSES = 200
 _CLASSES_A_STEP = 8
 _REUSE_TICKS_A_CLASS = SECOND // 2000
-"""How long groups are reused, per class: about thirty times what it takes to compute them."""
+"""How long rows are reused, per class: about thirty times what it takes to compute them."""
 
 
 class QueuePlace(NamedTuple):
@@ -60,7 +61,9 @@ class QueuePlace(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PendingGroup:
-    """Pending Runs of one Runtime with the same request, required affinity, workspace and cause."""
+    """One row: the Pending Runs of a Runtime with the same request, required affinity, workspace
+    and cause.
+    """
 
     namespace: str
     runtime: str
@@ -71,13 +74,13 @@ class PendingGroup:
     """The plugin that gives the reason, or `HOST`; None for Runs that are queued or being bound."""
     reason: str
     message: str
-    """For the tiers `now` and `never`, the text that a Run of the group would get if it were tried now."""
+    """For the tiers `now` and `never`, the message that one of these Runs would get if it were tried now."""
     outage: bool
     """The Runs wait for a Pod, and either no ready Pod has a fresh heartbeat, or `pods_ended`."""
     pods_ended: bool
     """Their Runtime has Pods, and all have Failed or Succeeded."""
     not_admitted: bool = False
-    """A plugin rejects the Runs for good, whatever the Pods are."""
+    """A plugin rejects the Runs permanently, whatever the Pods are."""
     count: int
     oldest: Run
     since: datetime
@@ -85,14 +88,14 @@ class PendingGroup:
     arrival: int
     """The place of the oldest Run in the order of arrival, which tells Runs of the same second apart."""
     held_since: int
-    """When this scheduler first found the oldest Run held back, in ticks."""
+    """When this scheduler first found that the oldest Run has to wait, in ticks."""
     next_try: datetime | None
     """When a timer will retry the oldest Run; None if there is no such timer."""
     last_places: tuple[QueuePlace | None, ...] = ()
-    """For each class of the group, the place of its last Run; see `PendingRuns.first_place`."""
+    """For each class of the row, the place of its last Run; see `PendingRuns.first_place`."""
 
     def age_seconds(self, now: datetime) -> float:
-        """How long the oldest Run has been Pending; never negative."""
+        """Return how many seconds the oldest Run has been Pending; never negative."""
         return max((now - self.since).total_seconds(), 0.0)
 
 
@@ -105,7 +108,7 @@ class ListedRun(NamedTuple):
 
     name: str
     group: int
-    """The index of its group."""
+    """The index of its row in `QueueListing.groups`."""
     next_try: datetime | None
     """When a timer will retry the Run; None if there is no such timer."""
     tenant: str | None = None
@@ -115,10 +118,11 @@ class ListedRun(NamedTuple):
 
 
 class QueueListing:
-    """The groups of one moment, and their Runs in the order in which they will be tried.
+    """The rows of one moment, and their Runs in the order in which they will be tried.
 
-    That is the order of the active queue, across all groups. Runs in backoff follow, by the end of it.
-    Each placement may reorder tenants, so only the order within one is known: tenants are listed in turns.
+    That is the order of the active queue, across all rows. Runs in backoff follow, ordered by when it ends.
+    Each placement may reorder the tenants, so only the order within a tenant is known, and the tenants are
+    listed in turns.
     """
 
     def __init__(
@@ -142,7 +146,10 @@ class QueueListing:
         self._tenant_of = tenant_of
 
     def find_first(self, most: int) -> Pausing[None]:
-        """Find the first `most` Runs. Yields after each Run, so the engine may go on meanwhile."""
+        """Fill `runs` with the first `most` Runs, in the order in which they will be tried.
+
+        This generator yields after each Run that it visits, so that the engine can go on in between.
+        """
         if not most:
             return
         heaps: defaultdict[Hashable, list[tuple[int, Order, int]]] = defaultdict(list)
@@ -177,7 +184,7 @@ class _RuntimePods:
 
 
 class PendingRuns:
-    """Makes the groups. Call it between the engine's calls; any thread may read the groups."""
+    """Builds the rows of Pending Runs. Call it between the engine's calls; any thread may read the rows."""
 
     def __init__(self, index: PendingIndex, cache: Cache, profiles: CurrentProfiles) -> None:
         self._profiles = profiles
@@ -187,32 +194,34 @@ class PendingRuns:
         self._recent_until = 0
 
     def groups(self, now: Now, namespace: str | None = None) -> list[PendingGroup]:
-        """The groups: outages first, then the tiers `error`, `never` and `now`; the larger first.
+        """Return the rows of the Pending Runs in a namespace, or in all namespaces if it is None.
 
-        This visits each class, and each Pod of the Runtimes that have waiting Runs.
-
-        namespace: None for all.
+        Outages come first, then the tiers `error`, `never` and `now`, then the rest. Within each, rows with
+        more Runs come first. This visits each class, and each Pod of the Runtimes that have waiting Runs.
         """
         return finished(self.groups_in_steps(now, namespace))
 
     def groups_in_steps(self, now: Now, namespace: str | None = None) -> Pausing[list[PendingGroup]]:
-        """As `groups`. The engine may go on between the steps; the counts are those of the first step."""
+        """Compute the result of `groups` in a generator that yields often and returns the rows at its end.
+
+        The engine may go on between the steps. The counts are those at the time of the first step.
+        """
         return [group for group, _ in (yield from self._groups(now, namespace))]
 
     def listing(self, now: Now, namespace: str | None = None) -> QueueListing:
-        """As `groups`, with what it takes to list their Runs later."""
+        """Return the rows of `groups` in a `QueueListing`, whose `find_first` can list their Runs later."""
         return finished(self.listing_in_steps(now, namespace))
 
     def listing_in_steps(self, now: Now, namespace: str | None = None) -> Pausing[QueueListing]:
-        """As `listing`, in the steps of `groups_in_steps`."""
+        """Compute the result of `listing` in a generator that yields often, as `groups_in_steps` does."""
         members = self._index.members()
         return QueueListing((yield from self._groups(now, namespace)), members, now, self._tenant_of)
 
     def recent_groups(self, now: Now, namespace: str | None = None) -> list[PendingGroup]:
-        """As `groups`, for readers that may ask at any rate, such as scrapes and open pages.
+        """Return the rows as `groups` does, but from a cache if there are at least `MANY_CLASSES` classes.
 
-        From `MANY_CLASSES` classes on, readers share one result for a while, so that they cannot crowd out
-        placements.
+        This is for readers that may ask at any rate, such as scrapes and open pages. They share one slightly
+        outdated result, so that they cannot slow down placements.
         """
         if len(self._index.buckets()) < MANY_CLASSES:
             self._recent = []
@@ -222,40 +231,51 @@ class PendingRuns:
         return [group for group in self._recent if namespace in (None, group.namespace)]
 
     def needs_shared_groups(self, now: Now) -> bool:
-        """Whether `recent_groups` would have to visit many classes, unless `share` is called first."""
+        """Return whether there are `MANY_CLASSES` classes or more, and no valid cached rows.
+
+        The caller can then compute them in steps and call `share`, so that `recent_groups` need not do it.
+        """
         expired = not self._recent or now.ticks >= self._recent_until
         return expired and len(self._index.buckets()) >= MANY_CLASSES
 
     def share(self, groups: list[PendingGroup], now: Now) -> None:
-        """Let `recent_groups` give these groups of all namespaces for a while."""
+        """Cache these rows of all namespaces for `recent_groups`. The more classes, the longer they stay."""
         self._recent = groups
         self._recent_until = now.ticks + len(self._index.buckets()) * _REUSE_TICKS_A_CLASS
 
     def drop_expired(self, now: Now) -> None:
-        """Forget the shared groups when their time is over: they keep deleted Runs in memory."""
+        """Discard the cached rows if they have expired, because they keep deleted Runs in memory."""
         if self._recent and now.ticks >= self._recent_until:
             self._recent = []
 
     def cause_of(self, entry: RunEntry, now: Now) -> tuple[Cause | None, datetime | None]:
-        """Why a Pending Run waits, and when a timer will retry it, if one will."""
+        """Return why a Pending Run waits, and when a timer will retry it.
+
+        The time is None if there is no such timer. Both are None if the Run is not in the index of Pending
+        Runs.
+        """
         member = self._index.member(entry)
         return (member.bucket.cause, _next_try(member, now)) if member is not None else (None, None)
 
     def pace_of(self, entry: RunEntry) -> Pace | None:
-        """Return the pace of the queue in which a Run waits for a Pod; all Runs of that queue share it."""
+        """Return the `Pace` (the recent placements) of the queue in which a Run waits for a Pod, or None.
+
+        All Runs of that queue share the same object.
+        """
         bucket = self._index.bucket_of(entry)
         return bucket.pace if bucket is not None else None
 
     def first_place(self, entry: RunEntry, now: Now) -> QueuePlace | None:
-        """Return the place of the first Run in this Run's queue.
+        """Return the `QueuePlace` of the first Run in this Run's queue, which has no Run ahead of it.
 
-        Returns None if no Run was placed from that queue, or if the end of other Runs would not help.
+        Return None if the Run does not wait in an equivalence class, if no Run was placed from that queue, or
+        if the end of other Runs would not help, for example because no usable Pod is large enough.
         """
         bucket = self._index.bucket_of(entry)
         return _place(bucket, 0, self._usable_capacities, now) if bucket is not None else None
 
     def members(self) -> list[BucketMember]:
-        """The Pending Runs of this moment, in no particular order. It costs one reference for each."""
+        """Return a record of each Pending Run, in no particular order. The records are not copied."""
         return self._index.members()
 
     def _tenant_of(self, run: Run) -> str | None:
@@ -272,7 +292,7 @@ class PendingRuns:
         for place, first in enumerate(firsts):
             queue_sizes[first.bucket.pace] += sizes[place]
             if namespace in (None, first.bucket.key.namespace):
-                # Classes that differ only in what no row shows, such as preferences, make one group.
+                # Classes that differ only in what no row shows, such as preferences, share one row.
                 alike.setdefault((first.bucket.key[:-1], first.bucket.cause), []).append(place)
             yield
         pods_of, usable = cache(self._pods), cache(self._usable_capacities)
@@ -309,9 +329,11 @@ class PendingRuns:
 def _place(
     bucket: Bucket, ahead: int, usable: Callable[[str, str], frozenset[Capacity]], now: Now
 ) -> QueuePlace | None:
-    """Return a place in the bucket's queue, or None as `PendingRuns.first_place` does.
+    """Return the place of a Run of this bucket with `ahead` Runs before it, and the pace of its queue.
 
-    usable: gives the capacities of a Runtime's Pods that take new Runs.
+    Return None in the cases that `PendingRuns.first_place` lists.
+
+    usable: returns the capacities of a Runtime's Pods that accept new Runs.
     """
     waiting = bucket.key.held_by
     if isinstance(waiting, Cause) or not waiting.pace.gaps or not _waits_for_other_runs(waiting):
@@ -372,5 +394,8 @@ def _next_try(member: BucketMember, now: Now) -> datetime | None:
 
 
 def _urgency(group: PendingGroup) -> _Urgency:
-    """No two groups have the same, because each arrival belongs to one Run."""
+    """Return the sort key of a row, most urgent first.
+
+    It is unique, because each Run has its own `arrival`.
+    """
     return (not group.outage, URGENCY[group.tier], -group.count, group.since, group.arrival)

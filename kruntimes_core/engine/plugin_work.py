@@ -1,7 +1,7 @@
-"""Everything that calls a plugin, as work that the driver executes where it likes.
+"""The pieces of work that call plugins. The engine hands them out, and the driver executes them.
 
-Work holds only values, so it can run on a different thread than the engine. The driver passes the result to
-`Engine.finish`; until then the work stays unfinished.
+Work contains only values, so it can run on a different thread than the engine. The driver passes the result
+to `Engine.finish`; until then the work stays unfinished.
 """
 
 from __future__ import annotations
@@ -71,12 +71,16 @@ class QueueKeyWork:
     last_of_group: Any
     durations: Sequence[float]
     watched: Watched
-    """The values of the profile `owner`."""
+    """The kept values of the profile `owner`."""
     sample: Any
     """Another key of the plugin, or None: the new one must be comparable with it."""
 
     def execute(self, runners: Runners) -> Any:
-        """The key, or `PluginFailure`."""
+        """Call `queue_key` and return the key.
+
+        Return a `PluginFailure` if the hook fails, or if its key is invalid or cannot be compared with
+        others.
+        """
 
         def queue_key() -> Any:
             plugin = runners.plugins(self.owner)[self.owner.plugins.index(self.plugin)]
@@ -91,7 +95,7 @@ class QueueKeyWork:
         return or_failure(queue_key)
 
     def decision(self, **what: Any) -> Decision:
-        """The decision to record if the plugin fails."""
+        """Return a `Decision` with the fields `what` for this Run, to record if the plugin fails."""
         return Decision(run=self.run, profile=self.profile, **what)
 
 
@@ -102,23 +106,27 @@ class GroupWork:
     profile: Profile
     groups: tuple[Group, ...]
     arguments: tuple[tuple[str, Mapping[str, int], Capacity], ...]
-    """For each group."""
+    """For each group: its name, the resources that it uses, and the capacity of the Runtime."""
     watched: Watched
 
     @classmethod
     def of(cls, due: DueGroups, watched: Watched) -> GroupWork:
-        """The work for groups as they are now."""
+        """Return the work for the groups in `due`, with a copy of what each uses now."""
         arguments = [(group.name, FrozenMap(group.used), due.capacity) for group in due.groups]
         return cls(profile=due.profile, groups=tuple(due.groups), arguments=tuple(arguments), watched=watched)
 
     def execute(self, runners: Runners) -> list[GroupResult | PluginError] | PluginFailure:
-        """The result for each group, or why it has none."""
+        """Return a `GroupResult` or `PluginError` for each group, or a `PluginFailure` for the whole work."""
         return or_failure(lambda: self.call(runners.of(self.profile).profile))
 
     def call(self, instances: Profile) -> list[GroupResult | PluginError]:
-        """The same with these instances of the plugins. Raises `PluginError` if a call was interrupted."""
+        """Call the group hooks of `instances`, and return a `GroupResult` or `PluginError` for each group.
+
+        `group_cost` is called only for a group that uses resources. While watched objects are missing, no
+        hook is called and every group gets the key 0. Raise `PluginError` if a call ran out of time.
+        """
         plugin = next(one for one in instances.plugins if one.hooks.keys() & GROUP_HOOKS)
-        if self.watched.missing is not None:  # no Run is placed, and all groups are due when the objects come
+        if self.watched.missing is not None:  # no Run is placed; the hooks are called once the objects come
             return [GroupResult(0.0, None)] * len(self.groups)
         calls = {
             hook: plugin_calls.positional(plugin.hooks[hook], plugin_calls.GROUP)
@@ -143,7 +151,7 @@ class GroupWork:
         return results
 
     def finish(self, groups: Groups, result: list[GroupResult | PluginError] | PluginFailure) -> None:
-        """Give the groups their results."""
+        """Pass each group's result to `groups`. If the whole work failed, every group gets that error."""
         results = [result.error] * len(self.groups) if isinstance(result, PluginFailure) else result
         for group, one in zip(self.groups, results, strict=True):
             groups.ranked(group, one)
@@ -151,7 +159,7 @@ class GroupWork:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunWork:
-    """Work of a cycle, with the Run and the profile as they were when it was made."""
+    """Work that belongs to a cycle, with the Run and the profile as they were when the work was created."""
 
     cycle: Cycle
     run: Run
@@ -168,7 +176,7 @@ class PlanWork(RunWork):
     holds: HoldsView | None = None
 
     def execute(self, runners: Runners) -> PlanOutcome:
-        """The result of the plan."""
+        """Plan the Run. Return the chosen Pod, why there is none, why the Run is invalid, or the failure."""
         return or_failure(
             lambda: runners.of(self.profile).plan(self.run, self.snapshot, self.excluded, holds=self.holds)
         )
@@ -176,13 +184,13 @@ class PlanWork(RunWork):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckWork(RunWork):
-    """Call prefilter and filter again for the chosen Pod: something changed since the snapshot."""
+    """Call prefilter and filter again for the chosen Pod, because something changed since the snapshot."""
 
     snapshot: Snapshot
     pod_name: str
 
     def execute(self, runners: Runners) -> ScheduleResult | PluginFailure | None:
-        """The Pod as it is now, or None if it does not pass any more."""
+        """Return a new result for the Pod if it still passes, None if it does not, or a `PluginFailure`."""
         return or_failure(lambda: runners.of(self.profile).check(self.run, self.snapshot, self.pod_name))
 
 
@@ -200,7 +208,11 @@ class BatchRetryWork(RunWork):
     """The plan of the Run that follows the classes in the queue."""
 
     def execute(self, runners: Runners) -> list[PlanOutcome]:
-        """The results of the retries in order, then of `next_plan`; fewer if the batch ends early."""
+        """Plan the retries in order and then `next_plan`, and return their outcomes.
+
+        Stop early, with fewer outcomes, after the first retry whose outcome is not `Unschedulable`, or once
+        the batch has made more than `_BATCH_CALLS` plugin calls.
+        """
         runner = runners.of(self.profile)
         outcomes: list[PlanOutcome] = []
         limit = runner.calls + _BATCH_CALLS
@@ -217,7 +229,9 @@ class BatchRetryWork(RunWork):
 
 @dataclass(frozen=True, slots=True)
 class ReserveAnswer:
-    """What the plugins' `reserve` returned: all None, or the first rejection or failure."""
+    """The result of `ReserveWork`: the plugins that were called, and the first rejection or
+    failure, if any.
+    """
 
     called: tuple[ActivePlugin, ...]
     turned_down: tuple[ActivePlugin, Reject] | None = None
@@ -231,7 +245,7 @@ class ReserveWork(RunWork):
     assumption: Assumption
 
     def execute(self, runners: Runners) -> ReserveAnswer:
-        """Call the plugins, and collect their answers."""
+        """Call each plugin's `reserve` until one rejects or fails. Return who was called, and the result."""
         pod, states = self.assumption.pod, self.assumption.prefilter_state.states
         called: list[ActivePlugin] = []
         built = runners.plugins(self.profile)
@@ -251,9 +265,10 @@ class ReserveWork(RunWork):
         return ReserveAnswer(tuple(called))
 
     def failed(self, error: PluginError) -> ReserveAnswer:
-        """The answer if this work hangs: plugins up to the one that `error` names count as called.
+        """Return the result to use if this work hung, with `error` as its failure.
 
-        If `error` names no `reserve` call, none counts as called, so none gets an `unreserve`.
+        If `error` reports a call of `reserve`, that plugin and those before it count as called, and so get an
+        `unreserve`. Otherwise none does.
         """
         calling = self.assumption.dry_run.reserving(self.profile)
         names = [plugin.name for plugin in calling] if error.hook == "reserve" else []
@@ -270,7 +285,7 @@ class UnreserveWork:
     bound: bool
 
     def execute(self, runners: Runners) -> PluginFailure | None:
-        """None, or the failure; the reservation has ended either way."""
+        """Call `unreserve`, and return None or a `PluginFailure`. The reservation has ended either way."""
         made = self.assumption
         place = made.profile.plugins.index(self.plugin)
         state = made.prefilter_state.states[place]
@@ -296,7 +311,7 @@ WorkResult = Any
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Evaluation:
-    """What a profile's plugins answer for one Run on one snapshot."""
+    """The results of a profile's plugins for one Run on one snapshot."""
 
     best: str | None = None
     """The Pod that they choose."""
@@ -318,7 +333,7 @@ class EvaluationInput:
     """Pods that turned down a reservation."""
     verdicts: Mapping[str, Verdict] | None = None
     scores: Mapping[str, PodScores] | None = None
-    """These two are what a decision kept, because a stateful plugin cannot be asked for it again."""
+    """`verdicts` and `scores` are what a decision kept, because a stateful plugin cannot be called again."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -329,14 +344,17 @@ class EvaluateWork:
     inputs: tuple[EvaluationInput, ...]
 
     def execute(self, runners: Runners) -> tuple[Evaluation, ...] | PluginFailure:
-        """One evaluation for each input, in order."""
+        """Return an `Evaluation` for each input, in order, or one `PluginFailure` if any call fails."""
         return or_failure(
             lambda: tuple([_evaluate(runners.of(self.profile).profile, each) for each in self.inputs])
         )
 
 
 def _evaluate(profile: Profile, given: EvaluationInput) -> Evaluation:
-    """Evaluate with a new runner, so that an old snapshot does not disturb the cycles' result cache."""
+    """Return the verdicts, the scores and the best Pod for one input, computing what it does not supply.
+
+    This uses a new runner, so that an old snapshot does not disturb the result cache of the cycles.
+    """
     runner, run, snapshot = Runner(profile, records=True), given.run, given.snapshot
     verdicts, scored = given.verdicts, given.scores
     if verdicts is None:
@@ -351,34 +369,38 @@ def _evaluate(profile: Profile, given: EvaluationInput) -> Evaluation:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AnswerWork:
-    """Work for a driver: the next slice of an answer (`explanation`). It changes nothing in an engine."""
+    """Work for a driver: compute the next part of an explanation. It changes nothing in an engine."""
 
     profile: Profile
     advance: Callable[[Profile], object]
     """Called with the worker's instances of the profile's plugins."""
 
     def execute(self, runners: Runners) -> object:
-        """What `advance` returns, or `PluginFailure`."""
+        """Call `advance` with this worker's plugin instances, and return its result or a `PluginFailure`."""
         return or_failure(lambda: self.advance(runners.of(self.profile).profile))
 
 
 PluginWork = Work | EvaluateWork | AnswerWork
-"""What runs the code of plugins: a step of a cycle, an evaluation, or a slice of an answer."""
+"""Any work that runs the code of plugins: the engine's own, an evaluation, or a part of an explanation."""
 
 
 def profile_of(work: PluginWork) -> Profile:
-    """The profile whose instances a piece of work calls."""
+    """Return the profile whose plugin instances a piece of work calls.
+
+    For a queue key, this is the profile that owns the queue plugin, which need not be the Run's profile.
+    """
     if isinstance(work, UnreserveWork):
         return work.assumption.profile
     return work.owner if isinstance(work, QueueKeyWork) else work.profile
 
 
 def plugins_of(work: PluginWork) -> tuple[ActivePlugin, ...]:
-    """The plugins that a piece of work may call."""
+    """Return the plugins that a piece of work may call."""
     if isinstance(work, UnreserveWork | QueueKeyWork):
         return (work.plugin,)
     if isinstance(work, KeepWork):
-        # A watchdog finds a hook by its code on the stack. `keep` may have none, so its caller counts.
+        # A watchdog finds a hook by its code on the stack. `keep` may have no Python code of its own, so its
+        # caller `kept_value` stands in for it.
         hooks = {"keep": Hook(kept_value, ())}
         return tuple(replace(one, hooks=hooks) for one in work.profile.plugins if one.name == work.plugin)
     return work.profile.plugins

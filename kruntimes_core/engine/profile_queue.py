@@ -12,7 +12,7 @@ NO_PROFILES: frozenset[str] = frozenset()
 
 
 class ProfileQueue(Generic[T]):
-    """First in, first out. It holds an object at most once. Profiles are given by name."""
+    """A first-in, first-out queue that contains each object at most once. Profiles are given by name."""
 
     def __init__(self) -> None:
         self._rows: dict[str, OrderedDict[int, tuple[int, T]]] = {}
@@ -32,7 +32,11 @@ class ProfileQueue(Generic[T]):
         return (item for row in self._rows.values() for _, item in row.values())
 
     def add(self, profile: str, item: T) -> None:
-        """Add an item. One that is queued for this profile keeps its place."""
+        """Append an item for a profile.
+
+        If it is already queued for this profile, it keeps its place. If it is queued for another, it is
+        moved.
+        """
         if id(item) in self._rows.get(profile, ()):
             return
         self.discard(item)
@@ -40,7 +44,7 @@ class ProfileQueue(Generic[T]):
         self._rows.setdefault(profile, OrderedDict())[id(item)] = (self._number, item)
 
     def discard(self, item: T) -> None:
-        """Take an item out, if it is queued."""
+        """Remove an item, if it is queued."""
         for profile, row in self._rows.items():
             if row.pop(id(item), None) is not None:
                 if not row:
@@ -48,7 +52,7 @@ class ProfileQueue(Generic[T]):
                 return
 
     def pop(self, without: Set[str] = NO_PROFILES) -> T | None:
-        """Take out the oldest item that is of none of these profiles; None if there is none."""
+        """Remove and return the oldest item whose profile is not in `without`, or None if there is none."""
         if not self._rows:
             return None
         firsts = [next(iter(row.values())) for profile, row in self._rows.items() if profile not in without]

@@ -31,7 +31,7 @@ from kruntimes_core.model.run import Request, Run
 
 
 class AssumedRuns:
-    """Makes and ends assumptions; what they hold is allocated in the cache."""
+    """Begins and ends reservations (assumptions), and allocates their capacity in the cache."""
 
     def __init__(self, cache: Cache, profiles: CurrentProfiles, clock: EngineClock, dry_run: DryRun) -> None:
         self._dry_run = dry_run
@@ -41,9 +41,10 @@ class AssumedRuns:
         self._unreserves: ProfileQueue[UnreserveWork] = ProfileQueue()
 
     def assume(self, entry: RunEntry, chosen: ScheduleResult, profile: Profile) -> Assumption | None:
-        """Assume the Run on the Pod as it is now; None if its request does not fit any more.
+        """Reserve capacity for the Run on the chosen Pod, and return the new `Assumption`.
 
-        The check and the insertion are one step: nothing else changes the cache in between.
+        Return None and change nothing if the Pod is gone, was replaced or has ended, or if the request no
+        longer fits. The check and the reservation are one step: nothing else changes the cache in between.
         """
         pod = chosen.pod
         current = self._cache.pods.get(pod.namespace, pod.name)
@@ -58,14 +59,23 @@ class AssumedRuns:
         return assumption
 
     def allocate(self, entry: RunEntry, cause: WakeupSource) -> None:
-        """Update the Run's allocation in the cache: from its status, else from its assumption."""
+        """Update the cache with what the Run uses on a Pod. This may wake Runs, with `cause` as the source.
+
+        The allocation comes from the Run's status if it is active, and otherwise from its reservation. If the
+        Run has neither, its allocation is removed.
+        """
         held = entry.allocation() or _assumed_allocation(entry.assumption)
         if held is not None and self._profiles.holds:
             held = replace(held, active=self._active(entry, held))
         self._cache.allocate(entry.key, held, cause)
 
     def _active(self, entry: RunEntry, allocation: Allocation) -> ActiveRun:
-        """The Run as holds see it. A start in the future comes from a Node whose clock is ahead."""
+        """Return the `ActiveRun` from which holds estimate when this Run will end.
+
+        A missing start time counts as now. So does one in the future, which comes from a Node whose clock is
+        ahead. A start time that the cache already has for this Pod is kept, unless the Run has a timeout and
+        reports its real start.
+        """
         run, started, now = entry.run, entry.observation.started_at, self._clock.now.wall
         if started is not None and started > now:
             started = None
@@ -76,9 +86,10 @@ class AssumedRuns:
         return active_run(run, allocation.request, started or now)
 
     def end(self, entry: RunEntry, bound: bool, cause: WakeupSource) -> None:
-        """End the Run's assumption, if any. bound: whether the Run was observed on the chosen Pod.
+        """End the Run's reservation, if any: update its allocation, and queue the calls of `unreserve`.
 
-        cause: the wakeup source for other Runs, if this frees room or removes a target.
+        bound: whether the Run was observed on the chosen Pod.
+        cause: the wakeup source for other Runs, if this frees capacity or removes an affinity target.
         """
         assumption = entry.assumption
         if assumption is None:
@@ -88,11 +99,14 @@ class AssumedRuns:
         self.give_back(assumption, bound)
 
     def release(self, entry: RunEntry) -> None:
-        """End an assumption that did not lead to a bind."""
+        """End the Run's reservation, if any, without a bind: free its capacity, and queue `unreserve`."""
         self.end(entry, bound=False, cause=WakeupSource.RESERVATION_RELEASED)
 
     def give_back(self, assumption: Assumption, bound: bool) -> None:
-        """Queue `unreserve`, in reverse order, for each plugin whose `reserve` was called."""
+        """Queue `unreserve`, in reverse order, for each plugin whose `reserve` was called.
+
+        A second call queues nothing more. The capacity in the cache is not changed.
+        """
         for plugin in reversed(assumption.take_reserved_by()):
             if "unreserve" in plugin.hooks:
                 work = UnreserveWork(plugin=plugin, assumption=assumption, bound=bound)
@@ -105,17 +119,17 @@ class AssumedRuns:
                 self.give_back(made, bound=bool(made.bound_version) and self._dry_run is DryRun.OFF)
 
     def next_unreserve(self, without: Set[str]) -> UnreserveWork | None:
-        """The next call of `unreserve` that is due. without: names of profiles."""
+        """Take the oldest queued `unreserve` of a profile that is not in `without`, or return None."""
         return self._unreserves.pop(without)
 
     @property
     def profiles_due(self) -> list[Profile]:
-        """The profiles whose plugins are to get an `unreserve`."""
+        """Return the profile of each queued call of `unreserve`. The list may contain duplicates."""
         return [work.assumption.profile for work in self._unreserves]
 
 
 def active_run(run: Run, request: Request, started: datetime) -> ActiveRun:
-    """A Run on its Pod."""
+    """Return the `ActiveRun` that describes a Run that has used `request` on its Pod since `started`."""
     return ActiveRun(request=request, started=started, longest_stay=run.longest_stay, function=run.function)
 
 

@@ -34,9 +34,10 @@ class RunEventHandlers:
     # Events of Runs: older versions are ignored, and a name belongs to one Run at a time
 
     def observed(self, observation: RunObservation, consistent: bool = False) -> None:
-        """Apply one version of a Run.
+        """Apply one observed version of a Run: update its allocation, and queue it or stop scheduling it.
 
-        If it comes from a `consistent` read, it counts even when the resourceVersions cannot be ordered.
+        An older version than the known one is ignored. If the resourceVersions cannot be ordered, the
+        observation counts only if it comes from a `consistent` read; otherwise such a read is queued.
         """
         run = observation.run
         entry = self._runs.get((run.namespace, run.uid))
@@ -46,7 +47,11 @@ class RunEventHandlers:
             self._follow(entry, self._runs.observe(entry, observation))
 
     def gone(self, namespace: str, name: str, uid: str) -> None:
-        """Remove a deleted Run. A newer Run of the same name stays."""
+        """Forget a deleted Run and free its capacity. If it was active, also record how long it ran.
+
+        The Run is found by its UID, so a newer Run of the same name stays. If `uid` is empty, the name
+        decides.
+        """
         entry = self._runs.get((namespace, uid)) if uid else self._runs.named(namespace, name)
         if entry is None:
             return
@@ -55,7 +60,11 @@ class RunEventHandlers:
         self.forget(entry)
 
     def listed(self, observations: Iterable[RunObservation], version: str, namespace: str | None) -> None:
-        """Apply a complete list. Its Runs arrive in order of creation, then by name."""
+        """Apply a complete list of the Runs in a namespace, or in all namespaces if it is None.
+
+        Known Runs that the list lacks are forgotten, unless they are newer than the list. The listed Runs are
+        applied in order of creation, then by name.
+        """
         self._listed_at[namespace] = version
         listed = {(one.run.namespace, one.run.uid): one for one in sorted(observations, key=_age)}
         for entry in self._runs:
@@ -71,9 +80,10 @@ class RunEventHandlers:
                 self.observed(observation, consistent=overruled)
 
     def _restored(self, entry: RunEntry, observation: RunObservation) -> None:
-        """The server was restored from a backup, and the Run is back at an earlier version.
+        """Apply an earlier version of a Run, after the server was restored from a backup.
 
-        A bind in flight or in doubt keeps its room, until its answer or a read settles it.
+        Normally the Run is forgotten and added again. But a Run whose bind is in flight or has an unknown
+        outcome keeps its reservation, until the response or a read shows the outcome.
         """
         assumption = entry.assumption
         if assumption is not None and assumption.guard and not assumption.bound_version:
@@ -86,7 +96,11 @@ class RunEventHandlers:
         self._first_seen(observation)
 
     def _undone(self, entry: RunEntry, version: str) -> bool:
-        """Whether a restore undid the write of this version: a later list came first, and did not show it."""
+        """Return whether a restore from a backup has undone the write that produced `version`.
+
+        That is so if the last list is at least as new as `version`, but the Run is known only in an older
+        one.
+        """
         listed = self._listed_at.get(entry.run.namespace) or self._listed_at.get(None, "")
         return older(entry.observation.version, version) and within_list(version, listed)
 
@@ -102,7 +116,12 @@ class RunEventHandlers:
         self._follow(entry, None)
 
     def _accepts(self, entry: RunEntry, observation: RunObservation, consistent: bool) -> bool:
-        """Whether an observation is newer than what is known, or was read consistently."""
+        """Return whether an observation should replace the known version of the Run.
+
+        A newer version does, and an older one does not. The same version does only if it was read
+        consistently and its content differs. If the versions cannot be ordered, only a consistent read is
+        accepted; for any other observation, queue such a read and return False.
+        """
         if observation.version == entry.observation.version:
             return consistent and observation != entry.observation
         if older(observation.version, entry.floor):
@@ -116,7 +135,11 @@ class RunEventHandlers:
     # Reacting to the new state of a Run
 
     def _follow(self, entry: RunEntry, before: RunObservation | None) -> None:
-        """React to a new version of the Run. before: the previous version, if any."""
+        """Update the Run's stage and allocation for its new version, which is active, ended or Pending.
+
+        If the Run has just ended, also record its duration. before: the previous version, or None for a new
+        Run.
+        """
         seen = entry.observation
         was_active = before is not None and before.active
         if seen.active:
@@ -129,7 +152,10 @@ class RunEventHandlers:
             self._pending(entry, before, was_active)
 
     def _active(self, entry: RunEntry) -> None:
-        """The Run is active on a Pod. If it was assumed on that Pod, this confirms the bind."""
+        """Stop scheduling a Run that is active on a Pod, allocate its capacity, and end any reservation.
+
+        If the reservation was on that Pod, this confirms the bind.
+        """
         assumption = entry.assumption
         self._stop(entry)
         if assumption is None:
@@ -140,18 +166,26 @@ class RunEventHandlers:
         if ours:
             entry.succeed()
         if ours and not assumption.bound_version:
-            # The watch showed the bind first. Count it now, because the answer may never arrive.
+            # The watch showed the bind first. Count it now, because the response may never arrive.
             self._counters.synced(SyncResult.SCHEDULED, entry.run.runtime)
         self._assumed.end(entry, bound=ours, cause=WakeupSource.TARGET)
 
     def _ended(self, entry: RunEntry, cause: WakeupSource) -> None:
-        """The Run has ended, or has no Pod and is in a phase that this release does not know."""
+        """Stop scheduling a Run, and free its reservation and its capacity.
+
+        This is for a Run that has ended, or that has no Pod and is in a phase that this release does not
+        know.
+        """
         self._stop(entry)
         self._assumed.end(entry, bound=False, cause=cause)
         self._assumed.allocate(entry, cause)
 
     def _note_duration(self, last: RunObservation, before: RunObservation | None) -> None:
-        """A Run has ended or is deleted. Without times in its status, it counts only if it ran until now."""
+        """Add how long an ended or deleted Run ran to the recent durations of its Runtime.
+
+        If its status lacks the start or the end, use the start in `before` and the current time, provided
+        that the Run was active in `before`. If one of the times is still missing, record nothing.
+        """
         started, ended = last.started_at, last.ended_at
         if before is not None and before.active and (started is None or ended is None):
             started, ended = before.started_at, self._clock.now.wall
@@ -175,7 +209,11 @@ class RunEventHandlers:
             self._changed(entry)
 
     def _changed(self, entry: RunEntry) -> None:
-        """A Pending Run changed in a way that affects scheduling: drop the work in progress."""
+        """Queue a Pending Run again, dropping its unsent write, after a change that affects scheduling.
+
+        Do nothing if its terminal status is in flight, or if it is being bound and the bind is not simply
+        waiting to be sent. The response, or a later check, handles the change then.
+        """
         if entry.stage is Stage.BINDING:
             pending = self._calls.pending(entry)
             if isinstance(pending, PendingBind) and not pending.assumption.outcome_unknown:
@@ -187,13 +225,19 @@ class RunEventHandlers:
             self._queue.requeue(entry)
 
     def _stop(self, entry: RunEntry) -> None:
-        """Drop what is under way for the Run."""
+        """Move the Run to the stage IDLE, drop its unsent write, and free its scheduling data.
+
+        Its reservation, if any, stays.
+        """
         self._queue.enter(entry, Stage.IDLE)
         self._calls.drop(entry)
         entry.stop()
 
     def _release_outlived(self, entry: RunEntry) -> bool:
-        """End the assumption if the Run is Pending in a version after the bind. Returns whether it did."""
+        """Release the reservation and make the Run IDLE if it is Pending in a version newer than the bind.
+
+        Return whether it did so. The caller queues the Run again.
+        """
         assumption = entry.assumption
         if assumption is None or not self._outlived(entry, assumption):
             return False
@@ -202,10 +246,11 @@ class RunEventHandlers:
         return True
 
     def _outlived(self, entry: RunEntry, assumption: Assumption) -> bool:
-        """Whether a Pending observation is newer than the bind: the Run ran and is Pending again.
+        """Return whether the Run's Pending version is newer than its bind, so the reservation is obsolete.
 
-        An observation that is not newer is an echo from before the bind. While the bind is not answered, its
-        answer decides.
+        Either the Run ran and is Pending again, or a bind with an unknown outcome can no longer be applied. A
+        version that is not newer is a late event from before the bind. While a bind that is not known to be
+        applied is in flight, the result is False, because its response decides.
         """
         seen = entry.observation.version
         if seen == assumption.guard:
@@ -218,7 +263,11 @@ class RunEventHandlers:
     # Written
 
     def written(self, entry: RunEntry, guard: str, version: str, phase: Phase, message: str) -> None:
-        """Apply a successful write to the cached version `guard`, without waiting for the watch event."""
+        """Apply a successful write to the cached Run, without waiting for the watch event.
+
+        If the write ended the Run, also stop scheduling it. Do nothing if the cached version is no longer
+        `guard`. If a restore from a backup has undone the write, forget the Run and add it again.
+        """
         if self._undone(entry, version):
             self._begin_anew(entry, entry.observation)
             return
@@ -230,7 +279,11 @@ class RunEventHandlers:
             self._ended(entry, WakeupSource.RESERVATION_RELEASED)
 
     def bound(self, entry: RunEntry, version: str) -> None:
-        """A bind was applied: ignore older versions, and requeue the Run if it is already Pending again."""
+        """Record that a bind produced `version`, so that older versions of the Run are ignored from now on.
+
+        If the Run is already Pending in a later version, release its reservation and queue it again. If a
+        restore from a backup has undone the bind, forget the Run and add it again.
+        """
         if self._undone(entry, version):
             self._begin_anew(entry, entry.observation)
             return
@@ -240,13 +293,19 @@ class RunEventHandlers:
             self._queue.arrive(entry)
 
     def drop_bind(self, entry: RunEntry) -> None:
-        """Drop a bind that is unsent or can no longer be applied, and queue the Run again."""
+        """Drop a bind that is unsent or can no longer be applied.
+
+        Release its reservation, and queue the Run again.
+        """
         self._calls.drop(entry)
         self._assumed.release(entry)
         self._queue.requeue(entry)
 
     def forget(self, entry: RunEntry) -> None:
-        """The Run does not exist any more: none of its writes can be applied, so all that it held is free."""
+        """Remove a deleted Run from the engine, drop its calls, and free its reservation and capacity.
+
+        This is safe even with a write in flight, because no write can be applied to a deleted Run.
+        """
         cause = _released(entry.observation.active)
         self._queue.forget(entry)
         self._calls.forget(entry)
@@ -267,7 +326,7 @@ def _released(was_active: bool) -> WakeupSource:
 
 
 def _asks_otherwise(before: RunObservation, after: RunObservation) -> bool:
-    """Whether anything that a verdict on a Pending Run depends on has changed."""
+    """Return whether two versions of a Pending Run differ in anything that affects its scheduling."""
     return (
         before.run != after.run
         or before.cancel_requested != after.cancel_requested

@@ -1,4 +1,4 @@
-"""What a worker has to call plugins with: a runner for each profile, and the naming of failures."""
+"""What a worker needs to call plugins: a runner for each profile, and helpers that report failures."""
 
 from __future__ import annotations
 
@@ -38,7 +38,12 @@ class Runners:
         current: CurrentCall | None = None,
         wrap: HookWrapper | None = None,
     ) -> None:
-        """current: records which plugin is being built. wrap: see `wrap_hooks`."""
+        """Start without runners; each is built when it is first needed.
+
+        reuse: whether the runners cache results.
+        current: records which plugin is being built.
+        wrap: see `wrap_hooks`.
+        """
         self._wrap = wrap
         self._reuse = reuse
         self._rebuild = rebuild
@@ -46,9 +51,10 @@ class Runners:
         self._runners: dict[str, tuple[Profile, Runner]] = {}
 
     def of(self, profile: Profile) -> Runner:
-        """The runner of a profile. It replaces the runner of an earlier profile with the same name.
+        """Return the runner of a profile, and build it on first use.
 
-        Raises `PluginError` where an instance cannot be built.
+        A new runner replaces that of an earlier profile with the same name. Raise `PluginError` if a plugin
+        instance cannot be built.
         """
         known, runner = self._runners.get(profile.name, (None, None))
         if runner is None or known is not profile:
@@ -62,13 +68,16 @@ class Runners:
         return runner
 
     def plugins(self, profile: Profile) -> tuple[ActivePlugin, ...]:
-        """The plugins of a profile, with the instances of this worker. Raises `PluginError`, as `of`."""
+        """Return a profile's plugins with this worker's instances.
+
+        Raise `PluginError` if one cannot be built.
+        """
         return self.of(profile).profile.plugins
 
 
 @contextmanager
 def as_plugin_error(plugin: ActivePlugin, hook: str) -> Iterator[None]:
-    """Turn any exception in the block into a `PluginError` that names the plugin."""
+    """Turn any exception in the block into a `PluginError` that reports the plugin and the hook."""
     try:
         yield
     except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
@@ -76,7 +85,7 @@ def as_plugin_error(plugin: ActivePlugin, hook: str) -> Iterator[None]:
 
 
 def or_failure(call: Callable[[], T]) -> T | PluginFailure:
-    """The result of a call, or the failure of a plugin in it."""
+    """Return the result of `call()`, or a `PluginFailure` if it raises `PluginError`."""
     try:
         return call()
     except PluginError as error:

@@ -38,7 +38,7 @@ class Stage(Enum):
     SCHEDULING = "scheduling"
     """A plan, or a plugin's reserve, is under way."""
     UNSCHEDULABLE = "unschedulable"
-    """Waits in its equivalence class, until something changes that the plugins' answers depend on."""
+    """Waits in its equivalence class, until something changes that the plugins' results depend on."""
     BACKOFF = "backoff"
     """Waits until a retry delay or a backoff ends."""
     BINDING = "binding"
@@ -56,9 +56,9 @@ PASSING_STAGES = (
     Stage.ENDING,
     Stage.AWAITING_READ,
 )
-"""The stages that a Run leaves as soon as a plugin or the API server has answered."""
+"""The stages that a Run should only pass through: it leaves them once a plugin or the API server responds."""
 Passing = dict["RunEntry", int | None]
-"""The Runs in these stages, and for how many ticks each was seen to stand still; None if it has moved."""
+"""The Runs in these stages, each with the ticks for which it has made no progress; None if it just did."""
 
 
 @dataclass(slots=True, eq=False)
@@ -76,18 +76,18 @@ class Assumption:
     guard: str = ""
     """The version of the Run that the bind requires; empty until the bind is sent."""
     bound_version: str = ""
-    """The version of the Run in the answer to the bind; empty until the bind is applied."""
+    """The version of the Run in the response to the bind; empty until the bind is applied."""
     outcome_unknown: bool = False
     """The bind may or may not have been applied: a read must find out."""
     repeats: int = 0
     _reserved_by: list[ActivePlugin] = field(default_factory=list)
 
     def reserved_by(self, plugins: Sequence[ActivePlugin]) -> None:
-        """Note the plugins whose `reserve` was called, in order."""
+        """Store the plugins whose `reserve` was called, in order."""
         self._reserved_by = list(plugins)
 
     def take_reserved_by(self) -> list[ActivePlugin]:
-        """Return the plugins whose `reserve` was called, once: each is to get one `unreserve`."""
+        """Return the plugins whose `reserve` was called and clear the list, so each gets one `unreserve`."""
         plugins, self._reserved_by = self._reserved_by, []
         return plugins
 
@@ -96,12 +96,12 @@ class Assumption:
         self.guard = guard
 
     def applied(self, version: str) -> None:
-        """Note that the bind was applied; `version` is the version of the Run in the answer."""
+        """Record that the bind was applied and gave the Run this version. Its outcome is now known."""
         self.bound_version = version
         self.outcome_unknown = False
 
     def lose_outcome(self) -> None:
-        """Note that the answer does not show whether the bind was applied."""
+        """Mark the outcome of the bind as unknown: it may or may not have been applied."""
         self.outcome_unknown = True
 
     def repeat(self) -> int:
@@ -153,39 +153,39 @@ class RunEntry:
     holder: bool = False
     """Whether the Run has a hold. It then waits in a class of its own."""
     level_at_arrival: float = 0.0
-    """The level of the Runtime's shares when the Run began to wait (`scheduling_queue/shares.py`)."""
+    """The Runtime's `level` when the Run began to wait; `scheduling_queue/shares.py` defines that term."""
     assumption: Assumption | None = None
     refused_in: str = ""
     """The version for which a write last failed. A second failure on it is not a race, and backs off.
     """
     write_failure: WriteFailure | None = None
-    """The last one."""
+    """The last failure of a write of this Run's status."""
     waiting_text: str | None = None
-    """The text that the Run should show while it waits."""
+    """The message that the Run should show while it waits."""
     decision: Decision | None = None
     history: History = ()
-    """Empty once the Run has ended: then the journal has it for a while."""
+    """The Run's last decisions. It is emptied when the Run ends; the journal then has it for a while."""
     woken_by: str | None = None
     """The kind of change that woke the Run; None if it just arrived, or changed itself."""
     passing: Passing | None = field(default=None, repr=False)
-    """The table that all entries of an engine share."""
+    """The table of Runs in `PASSING_STAGES`, which all entries of an engine share."""
 
     @property
     def key(self) -> RunKey:
-        """(namespace, UID)."""
+        """Return the Run's (namespace, UID)."""
         run = self.observation.run
         return (run.namespace, run.uid)
 
     @property
     def run(self) -> Run:
-        """The Run value that plugins see."""
+        """Return the Run value that plugins see."""
         return self.observation.run
 
     @property
     def held_by_plugins(self) -> bool:
-        """Whether plugins caused the Run's backoff. A reload ends such a backoff.
+        """Return whether the Run is in a backoff that a plugin's error or a refused reservation caused.
 
-        A backoff that the API server caused continues after a reload.
+        A reload ends such a backoff, whereas one that the API server caused continues.
         """
         made = self.decision
         if self.stage is not Stage.BACKOFF or made is None:
@@ -193,7 +193,7 @@ class RunEntry:
         return made.error is not None or made.outcome is Outcome.WAITING
 
     def allocation(self) -> Allocation | None:
-        """What the Run holds by its own status, if it is active."""
+        """Return what the Run uses on its Pod according to its status, or None unless it is active on one."""
         seen = self.observation
         if not seen.active or seen.assigned_pod is None:
             return None
@@ -211,7 +211,7 @@ class RunEntry:
     # Observations
 
     def observe(self, observation: RunObservation) -> RunObservation:
-        """Keep a newer version of the Run. Returns the former one."""
+        """Store this version of the Run, ignore older versions from now on, and return the former one."""
         before, self.observation = self.observation, observation
         self.floor = observation.version
         return before
@@ -223,7 +223,10 @@ class RunEntry:
     # Stages
 
     def enter(self, stage: Stage) -> None:
-        """Change the stage. Timers, queue entries and work of the former stage have no effect any more."""
+        """Set the stage and increase `token`, so that earlier timers, queue entries and work have no effect.
+
+        Also add the Run to the table `passing`, or remove it, as the new stage requires.
+        """
         self.token += 1
         self.stage = stage
         if self.passing is None:
@@ -236,19 +239,25 @@ class RunEntry:
     # Queueing
 
     def arrive(self, arrival: int, now: int, order: Order) -> None:
-        """Note that the Run became Pending, for the first time or again. now: in ticks."""
+        """Record that the Run became Pending at the tick `now`, for the first time or again.
+
+        Store its arrival number and its sort key, and reset its count of scheduling attempts.
+        """
         self.arrival = arrival
         self.pending_since = now
         self.attempts = 0
         self.set_order(order, keyed_for=None)
 
     def set_order(self, order: Order, keyed_for: tuple[object, ...] | None) -> None:
-        """Set the Run's place in the queue. keyed_for: see the field; None without a plugin's key."""
+        """Store the Run's sort key. This does not move the Run in any queue.
+
+        keyed_for: the attempt and labels for which the plugin made the key, or None if no plugin did.
+        """
         self.order = order
         self.keyed_for = keyed_for
 
     def wake(self, cause: str | None) -> None:
-        """Note why the Run is tried next, for its history."""
+        """Store the kind of change that woke the Run, for its history. This does not queue the Run."""
         self.woken_by = cause
 
     def attempt_ended(self) -> None:
@@ -256,77 +265,83 @@ class RunEntry:
         self.attempts += 1
 
     def fail(self) -> int:
-        """Count a failure. Returns the number of failures in a row."""
+        """Count one more failure in a row, which lengthens the backoff, and return their number."""
         self.failures += 1
         return self.failures
 
     def succeed(self) -> None:
-        """Begin to count failures from 0 again."""
+        """Reset the number of failures in a row to 0, so that the next backoff is the shortest."""
         self.failures = 0
 
     def set_retry_delay(self, of: tuple[object, ...], until: int) -> None:
-        """Note when the retry delay of an attempt ends, in ticks."""
+        """Store the tick at which the retry delay ends, and the attempt and stop time (`of`) it is for."""
         self.retry_delay_of = of
         self.retry_delay_until = until
 
     def wait_in(self, equivalence_class: object) -> None:
-        """Enter the stage UNSCHEDULABLE, in this class."""
+        """Enter the stage UNSCHEDULABLE, and store the class in which the Run waits."""
         self.enter(Stage.UNSCHEDULABLE)
         self.equivalence_class = equivalence_class
 
     def stop_waiting(self) -> None:
-        """Leave the class."""
+        """Enter the stage IDLE and clear `equivalence_class`.
+
+        The caller removes the Run from the class itself.
+        """
         self.enter(Stage.IDLE)
         self.equivalence_class = None
 
     def answered_from(self, prefilter_state: PreFilterState) -> None:
-        """Keep the prefilters' state of a plan that found no Pod."""
+        """Store the prefilters' state of a plan that found no Pod, so that a retry can reuse it."""
         self.prefilter_state = prefilter_state
 
     def hold(self, holder: bool) -> None:
-        """Note whether the Run has a hold."""
+        """Store whether the Run has a hold. This neither begins nor ends one."""
         self.holder = holder
 
     def note_level(self, level: float) -> None:
-        """See `level_at_arrival`."""
+        """Store the level of the Runtime's shares at the time when the Run began to wait."""
         self.level_at_arrival = level
 
     # Deciding
 
     def assume(self, assumption: Assumption | None) -> None:
-        """Begin an assumption, or end it (None)."""
+        """Store the Run's reservation, or None. This does not change the cache."""
         self.assumption = assumption
 
     def refuse_in(self, version: str) -> None:
-        """Note that a write was refused in the newest known version."""
+        """Store the version on which a write failed, so that a second failure on it leads to a backoff."""
         self.refused_in = version
 
     def write_failed(self, text: str, version: str) -> None:
-        """Keep why a write failed for this version of the Run."""
+        """Store why a write failed, and whether the previous failure was on the same version of the Run."""
         before = self.write_failure
         self.write_failure = WriteFailure(text, version, before is not None and before.version == version)
 
     def decision_refused(self, reason: str, journal: Journal, at: datetime) -> None:
-        """Correct the history: the bind or the terminal status that was decided last did not take effect."""
+        """Replace the last bind or terminal status in the Run's history and in the journal by its refusal."""
         if self.history:
             self.history = with_refusal(self.history, reason, at)
             journal.correct(self.run, self.history)
 
     def decide(self, decision: Decision, journal: Journal, at: datetime) -> None:
-        """Keep the last decision, and record it."""
+        """Store the Run's latest decision, and add it to its history and the journal unless it is a
+        repeat.
+        """
         former, self.decision = self.decision, decision
         self.history = with_decision(self.history, decision, at, self.woken_by)
         journal.note(former, decision, self.history)
 
     def show(self, waiting_text: str) -> None:
-        """Set the text that the Run should show while it waits."""
+        """Store the message that the Run should show while it waits. This does not queue a write."""
         self.waiting_text = waiting_text
 
     def stop(self) -> None:
         """Free the data that only scheduling needs, now that scheduling is over for this Run.
 
-        A decision that is kept here keeps a snapshot of the Pods in memory, which takes twice as much as the
-        Run itself, and most Runs have ended. The journal keeps the latest decisions anyway.
+        This includes a decision that refers to a snapshot, the history if the Run has ended, and a large
+        affinity unless the Run is Pending. A snapshot of the Pods takes twice as much memory as the Run
+        itself, and most Runs have ended. The journal keeps the latest decisions anyway.
         """
         self.waiting_text = self.prefilter_state = self.write_failure = None
         if self.decision is not None and self.decision.snapshot is not None:
@@ -338,8 +353,9 @@ class RunEntry:
             self.observation = seen.without_affinity()
 
     def forget(self) -> None:
-        """Keep only the identity of a Run that was deleted: old entries of queues and timers may still refer
-        to it.
+        """Free the data of a deleted Run and keep only its identity.
+
+        Old entries of queues and timers may still refer to this object, and keep it in memory.
         """
         self.waiting_text = self.prefilter_state = self.decision = self.write_failure = None
         self.history = ()
@@ -347,10 +363,10 @@ class RunEntry:
 
 
 def pending_since(entry: RunEntry, now: Now) -> datetime:
-    """When a Run became Pending: its creation, or the end of its former attempt.
+    """Return when a Run became Pending: at its creation, or at the end of its previous attempt.
 
     The time comes from the object, so a failover does not reset it. If the object has no such time, or this
-    scheduler saw the Run Pending earlier, that observation counts.
+    scheduler saw the Run as Pending earlier, return the time of that observation.
     """
     seen = now.wall - timedelta(seconds=(now.ticks - entry.pending_since) / SECOND)
     written = entry.run.created if entry.run.attempt == 1 else entry.observation.stopped_at
@@ -373,20 +389,20 @@ class Runs:
 
     @property
     def pending_runtimes(self) -> Iterable[str]:
-        """The Runtimes that have Pending Runs."""
+        """Return the names of the Runtimes that have Pending Runs that are not being deleted."""
         return self._pending.keys()
 
     def get(self, key: RunKey) -> RunEntry | None:
-        """The Run of that namespace and UID."""
+        """Return the Run with this (namespace, UID), or None."""
         namespace, uid = key
         return self._by_uid.get(namespace, {}).get(uid)
 
     def named(self, namespace: str, name: str) -> RunEntry | None:
-        """The Run that has this name now."""
+        """Return the Run that has this namespace and name now, or None."""
         return self._by_name.get(namespace, {}).get(name)
 
     def add(self, entry: RunEntry) -> None:
-        """Add a Run."""
+        """Add a Run to the tables, and call `changed`."""
         entry.passing = self.passing
         run = entry.run
         self._by_uid.setdefault(run.namespace, {})[run.uid] = entry
@@ -395,7 +411,7 @@ class Runs:
         self.changed(entry)
 
     def observe(self, entry: RunEntry, observation: RunObservation) -> RunObservation:
-        """Keep a newer version of a Run. Returns the former one."""
+        """Store a new version of a Run, update the counts, call `changed`, and return the former version."""
         before = entry.observe(observation)
         self._count(before, -1)
         self._count(observation, 1)
@@ -403,7 +419,7 @@ class Runs:
         return before
 
     def remove(self, entry: RunEntry) -> None:
-        """Remove a Run; a newer Run of the same name stays."""
+        """Remove a Run from the tables, and call `changed`. A newer Run of the same name stays."""
         run = entry.run
         _take_out(self._by_uid, run.namespace, run.uid, entry)
         _take_out(self._by_name, run.namespace, run.name, entry)
@@ -411,7 +427,10 @@ class Runs:
         self.changed(entry)
 
     def _count(self, seen: RunObservation, number: int) -> None:
-        """Update the number of Pending Runs of the Runtime, so that no one has to count all Runs."""
+        """Add `number` to the Runtime's count of Pending Runs, if `seen` is Pending and not being deleted.
+
+        The count is kept up to date so that nobody has to visit all Runs.
+        """
         if seen.phase is not Phase.PENDING or seen.deleting:
             return
         self._pending[seen.run.runtime] += number

@@ -33,8 +33,8 @@ from kruntimes_core.model.run import Phase
 
 # The sweep gets one in this many cycles, even if the queue is never empty.
 _SWEEP_SHARE = 16
-# The use of groups may change faster than the plugin is called. After so many calls in a row, a Run is
-# scheduled with the ranks that the groups have then.
+# What the groups use may change faster than the plugin can be called. After this many calls in a row, a Run
+# is scheduled with the ranks that the groups have then.
 _KEY_TRIES = 3
 CANCELLED_MESSAGE = "cancelled before it was assigned to a runtime pod"
 
@@ -58,7 +58,13 @@ class ScheduleOne:
     # Take
 
     def take(self, busy: Set[str], later: Set[str]) -> Work | None:
-        """The next piece of work, or None when nothing can be tried now. busy, later: see `Engine.take`."""
+        """Return the next piece of scheduling work, or None if nothing can be tried now.
+
+        Cycles that have begun come first, then queue keys, then the groups' keys, and then the next Run or
+        class. On the way, Runs that need no plan are ignored, cancelled, delayed or failed.
+
+        busy, later: see `Engine.take`.
+        """
         self._taken += 1
         without = busy | later if later else busy
         work: Work | None = self._cycle.next(without)
@@ -74,11 +80,14 @@ class ScheduleOne:
         return keys or self._take_run(without)
 
     def continued(self, without: Set[str]) -> Work | None:
-        """The next work of a cycle that has begun. without: names of profiles."""
+        """Take the next work of a cycle that has begun, or return None. Skip the profiles in `without`."""
         return self._cycle.next(without)
 
     def sweep(self) -> None:
-        """Retry every sleeping class once, between other work, to recover from any lost wakeup."""
+        """Queue one retry of each class that is neither awake nor in a cycle, to recover from a lost wakeup.
+
+        `take` hands these retries out later, between other work.
+        """
         for waiting in self._queue.unschedulable.classes():
             if not waiting.awake and not waiting.in_cycle:
                 self._sweeping.add(waiting.key.profile, waiting)
@@ -150,7 +159,11 @@ class ScheduleOne:
         return work
 
     def _start(self, entry: RunEntry, equivalence_class: EquivalenceClass | None = None) -> PlanWork | None:
-        """Begin a cycle for a Run, or else ignore, cancel, delay or fail it, as its state requires."""
+        """Begin a cycle for a Run and return its plan, or return None if the Run is not to be planned now.
+
+        In that case, ignore the Run if it is being deleted, end it if it is cancelled or invalid, and let it
+        wait if it is in a retry delay, needs a queue key, or belongs to a group for which a plugin failed.
+        """
         seen = entry.observation
         if seen.deleting:
             self._queue.enter(entry, Stage.IDLE)
@@ -183,7 +196,10 @@ class ScheduleOne:
     # Finish
 
     def finish(self, work: Work, result: WorkResult) -> None:
-        """Handle the result of a piece of work."""
+        """Pass the result of a piece of work to the part that handles it.
+
+        For `unreserve`, only count a failure.
+        """
         if isinstance(work, UnreserveWork):
             if isinstance(result, PluginFailure):
                 self._failures.count_error(result.error)

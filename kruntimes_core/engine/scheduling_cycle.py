@@ -2,7 +2,7 @@
 
 The plan (`framework.runtime`) calls PreFilter, Filter, Score and Normalize, on a thread that the driver
 chooses. A Run becomes unschedulable only when all changes since its snapshot were evaluated for it, and a Pod
-is reserved only if every answer still holds (docs/design/architecture.md).
+is reserved only if every result is still valid (docs/design/architecture.md).
 """
 
 from __future__ import annotations
@@ -63,9 +63,12 @@ class SchedulingCycle:
     def cycle(
         self, entry: RunEntry, waiting: EquivalenceClass | None = None, like: Cycle | None = None
     ) -> Cycle:
-        """A cycle that has not begun, with a snapshot taken now.
+        """Return a new cycle for a Run, with a snapshot taken now.
 
-        waiting: the class of its Run. like: a cycle of the same Runtime and moment, whose snapshot it shares.
+        The cycle has not begun, so the Run keeps its stage.
+
+        waiting: the class from which the Run comes, if any.
+        like: a cycle of the same Runtime and moment, whose snapshot is used instead of a new one.
         """
         run = entry.run
         if like is not None:
@@ -79,7 +82,10 @@ class SchedulingCycle:
         return cycle
 
     def begin(self, cycle: Cycle) -> PlanWork:
-        """Begin a cycle: its Run enters the stage SCHEDULING."""
+        """Begin a cycle and return its first work, the plan.
+
+        The Run leaves its class and enters SCHEDULING.
+        """
         self._enter(cycle)
         plan = self._plan(cycle)
         cycle.begin(self._schedule(cycle, plan))
@@ -96,11 +102,16 @@ class SchedulingCycle:
         )
 
     def continues(self, entry: RunEntry) -> bool:
-        """Whether the next work of the Run's cycle waits for its turn."""
+        """Return whether the Run has a cycle in progress whose next work is queued, but not yet
+        handed out.
+        """
         return any(work.cycle.entry is entry and not work.cycle.void for work in self._due)
 
     def next(self, without: Set[str]) -> CycleWork | None:
-        """The next work of a cycle that has begun; cycles whose Run left its stage meanwhile are ended."""
+        """Take the next work of a cycle that has begun, or return None. Skip the profiles in `without`.
+
+        Obsolete cycles, whose Run has changed its stage meanwhile, are ended on the way.
+        """
         while (work := self._due.pop(without)) is not None:
             if not work.cycle.void:
                 return work
@@ -108,7 +119,11 @@ class SchedulingCycle:
         return None
 
     def finish(self, work: CycleWork, result: PlanOutcome | ReserveAnswer | None) -> None:
-        """Continue a cycle with the result of its work. None: plan again."""
+        """Continue a cycle with the result of its work, and queue its next work or end it.
+
+        If the result is None, the Run is planned again. An obsolete cycle is ended, and its result is ignored
+        unless it is that of `reserve`.
+        """
         cycle = work.cycle
         # Even if the cycle is obsolete, each `reserve` that was called needs its `unreserve`.
         if cycle.steps is None or (cycle.void and not isinstance(work, ReserveWork)):
@@ -122,7 +137,10 @@ class SchedulingCycle:
             self._due.add(due.profile.name, due)
 
     def end(self, cycle: Cycle) -> None:
-        """End a cycle, so that the class from which its Run came can be tried further."""
+        """Stop a cycle's steps, and let the class from which its Run came be tried again.
+
+        This does not change the stage of the Run.
+        """
         if cycle.steps is not None:
             cycle.steps.close()
         if cycle.equivalence_class is not None:
@@ -131,7 +149,10 @@ class SchedulingCycle:
     # The steps of a cycle
 
     def _schedule(self, cycle: Cycle, plan: PlanWork) -> Steps:
-        """Plan, and reserve the chosen Pod. Repeat if the result is outdated or the Pod is refused."""
+        """Yield the work of a cycle until the Run's bind is queued, or the Run waits, backs off or fails.
+
+        The Run is planned again whenever a result is outdated or the chosen Pod is refused.
+        """
         while True:
             outcome: PlanOutcome | None = yield plan
             if isinstance(outcome, PluginFailure):
@@ -156,9 +177,12 @@ class SchedulingCycle:
             plan = self._plan(cycle)
 
     def _place(self, cycle: Cycle, chosen: ScheduleResult) -> Placing:
-        """Reserve the chosen Pod. If the Pod changed since the snapshot, call the filters for it again first.
+        """Reserve the chosen Pod and queue the bind, yielding the plugin work that this needs.
 
-        False if the Run must be planned again: on a new snapshot, or without the Pods that were rejected.
+        If the Pod or another input changed since the snapshot, the filters are first called for it again.
+        Return True if the cycle is over, which includes the failure of a plugin. Return False if the Run must
+        be planned again, because the Pod no longer passes, is held for another Run, is full, or was refused
+        by `reserve`, or because the profile was reloaded.
         """
         planned, snapshot = chosen, cycle.snapshot
         while not self._unchanged(cycle, chosen):
@@ -184,7 +208,7 @@ class SchedulingCycle:
             self._no_room(cycle, chosen.pod)
             return False
         cycle.enter(Stage.BINDING)
-        # The record is of the plan that chose the Pod: a check looks at no other Pod, and scores nothing.
+        # Record the plan that chose the Pod, because a check looks at no other Pod and scores nothing.
         cycle.snapshot = snapshot
         if self._profiles.dependencies(cycle.profile).reserves:
             return (yield from self._reserve(cycle, assumption, planned))
@@ -192,7 +216,12 @@ class SchedulingCycle:
         return True
 
     def _reserve(self, cycle: Cycle, assumption: Assumption, planned: ScheduleResult) -> Placing:
-        """Call the plugins' `reserve`, then queue the bind. The assumption may end meanwhile."""
+        """Yield the work that calls the plugins' `reserve`, and queue the bind if all of them accept.
+
+        Otherwise the reservation is released. Return False if the Run must be planned again, because a plugin
+        rejected the Pod or the profile was reloaded. Return True if the cycle is over: the bind is queued, a
+        plugin failed, or the reservation ended meanwhile.
+        """
         entry = cycle.entry
         answer: ReserveAnswer = yield ReserveWork(
             cycle=cycle, run=cycle.run, profile=cycle.profile, assumption=assumption
@@ -218,9 +247,10 @@ class SchedulingCycle:
         return True
 
     def _no_room(self, cycle: Cycle, pod: RuntimePod) -> None:
-        """Exclude the Pod from the next plan. If it is the second one without room, exclude all such Pods.
+        """Exclude a Pod on which the request does not fit from the rest of the cycle.
 
-        Two such Pods show that no active filter checks the room. Excluding them all saves one plan per Pod.
+        If this is the second such Pod, exclude all Pods on which it does not fit. Two such Pods suggest that
+        no active filter checks the capacity, and excluding them all saves one plan for each.
         """
         run, pods = cycle.run, [pod]
         if any(by.plugin is None for by in cycle.turned_down.values()):
@@ -230,7 +260,10 @@ class SchedulingCycle:
         cycle.turn_down(None, no_room)
 
     def _bind(self, cycle: Cycle, assumption: Assumption, planned: ScheduleResult) -> None:
-        """Queue the bind of an assumed Run. planned: the plan that chose its Pod."""
+        """Queue the bind of a reserved Run, tell the queue that it was placed, and record the decision.
+
+        planned: the plan that chose its Pod.
+        """
         entry, waiting = cycle.entry, cycle.equivalence_class
         self._calls.put(entry, PendingBind(assumption))
         entry.attempt_ended()
@@ -251,7 +284,11 @@ class SchedulingCycle:
     # What changed since the snapshot
 
     def still_holds(self, cycle: Cycle, outcome: PlanResult | InvalidRunResult) -> bool:
-        """Whether `watched`, and all that `prefilter` and `admit` read from the snapshot, are unchanged."""
+        """Return whether the inputs of a plan, other than its Pods and the holds, are unchanged.
+
+        These are the watched values, the usage and affinity targets that `admit` and `prefilter` read, and
+        the Run's workspace.
+        """
         run = cycle.run
         # This is rare: `keep` runs on the same worker as the plan, so values mostly change between cycles.
         if self._cache.watched(run.runtime) is not cycle.snapshot.watched:
@@ -271,7 +308,10 @@ class SchedulingCycle:
         return named_workspace(current, run.workspace) == state.workspace
 
     def still_current(self, cycle: Cycle) -> bool:
-        """Whether nothing changed since the snapshot that could make a Pod feasible."""
+        """Return whether nothing changed since the snapshot that could make a Pod feasible.
+
+        This checks the Runtime's Pods and the holds, and the whole namespace if the profile has `any_change`.
+        """
         run = cycle.run
         pods = self._cache.pods_of(run.namespace, run.runtime)
         if pods.changed_since(cycle.snapshot.pods.mark) != []:
@@ -282,7 +322,7 @@ class SchedulingCycle:
         return not (any_change and cycle.version != self._cache.version(run.namespace))
 
     def _unchanged(self, cycle: Cycle, chosen: ScheduleResult) -> bool:
-        """Whether all values from which the Pod was chosen are unchanged."""
+        """Return whether the chosen Pod, and all else that the filters used to accept it, are unchanged."""
         run = cycle.run
         if self._cache.pods.get(run.namespace, chosen.pod.name) is not chosen.pod:
             return False
@@ -297,7 +337,9 @@ class SchedulingCycle:
         cycle.enter(Stage.SCHEDULING)
 
     def _renew(self, cycle: Cycle) -> None:
-        """Continue the cycle with the current Run, profile and snapshot."""
+        """Give the cycle the current version of its Run, the current profile and holds, and a new
+        snapshot.
+        """
         run = cycle.entry.run
         snapshot = self._cache.snapshot(run.namespace, run.runtime, self._clock.now.wall)
         cycle.renew(self._profiles.of(run), snapshot, self._cache.version(run.namespace))

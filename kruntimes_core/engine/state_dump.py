@@ -51,7 +51,7 @@ class RunProgress(NamedTuple):
 
 
 class RuntimeHistory(NamedTuple):
-    """What the engine has learned about a Runtime over time. shares: None while no Run waits."""
+    """What the engine has learned about a Runtime over time. `shares` is None while no Run waits."""
 
     namespace: str
     runtime: str
@@ -62,7 +62,7 @@ class RuntimeHistory(NamedTuple):
 
 
 class WatchState(NamedTuple):
-    """One watch of one plugin in one profile. head: all but its values, as the document has it."""
+    """One watch of one plugin in one profile. `head` has its keys in the document, except for the values."""
 
     head: Mapping[str, object]
     values: KeptValues
@@ -70,14 +70,17 @@ class WatchState(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StateDump:
-    """References to immutable values: any thread may render them while the engine goes on."""
+    """The engine's state at one moment.
+
+    It is immutable, so any thread may render it while the engine goes on.
+    """
 
     now: Now
     pods: list[CachedPod]
     workspaces: list[WorkspaceObservation]
     workspaces_forbidden_in: frozenset[str | None]
     runs: list[RunObservation | RunProgress]
-    """Most Runs need no scheduling, and cost one reference each."""
+    """A Run that needs no scheduling, which is true of most, is only a reference to its observation."""
     watches: list[WatchState]
     runtimes: list[RuntimeHistory]
 
@@ -91,7 +94,7 @@ class StateDump:
         profiles: CurrentProfiles,
         now: Now,
     ) -> StateDump:
-        """Take the references, between two calls of the engine."""
+        """Return a dump that refers to the engine's current values. Call it between calls of the engine."""
         idle = Stage.IDLE
         return cls(
             now=now,
@@ -114,13 +117,13 @@ class StateDump:
         )
 
     def observations(self) -> Iterator[RunObservation | PodObservation | WorkspaceObservation]:
-        """Every object as it was last seen."""
+        """Yield the last observation of every Pod, workspace and Run."""
         yield from (one.observation for one in self.pods)
         yield from self.workspaces
         yield from (one.observation if isinstance(one, RunProgress) else one for one in self.runs)
 
     def json_pieces(self, about: Mapping[str, object]) -> Iterator[str]:
-        """The JSON document in pieces, with one object on each line. about: more keys of the document."""
+        """Yield the JSON document in pieces, with one object on each line. `about` adds top-level keys."""
         head = {
             "apiVersion": DUMP_API_VERSION,
             "kind": "List",

@@ -42,19 +42,19 @@ _Placement = tuple[str | None, str | None, str]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PodLookup:
-    """A consistent list of the Pods of one name, whatever their labels."""
+    """A request for a consistent list of the Pods with one name, whatever their labels."""
 
     namespace: str
     name: str
     placements: Mapping[RunEntry, _Placement]
-    """The Runs that were on this Pod before the list began; it is no evidence about a later bind."""
+    """The Runs that were on this Pod before the list began. The list proves nothing about a later bind."""
 
     priority = CallPriority.OTHER
 
 
 @dataclass(frozen=True, slots=True)
 class PodFound:
-    """The Pod that bears the name. ended: whether its phase is Succeeded or Failed."""
+    """The lookup found a Pod with that name. `ended` says whether its phase is Succeeded or Failed."""
 
     uid: str
     ended: bool
@@ -62,7 +62,7 @@ class PodFound:
 
 @dataclass(frozen=True, slots=True)
 class PodNotFound:
-    """No Pod bears the name."""
+    """The lookup found no Pod with that name."""
 
 
 LookupAnswer = PodFound | PodNotFound | OutcomeUnknown
@@ -82,7 +82,7 @@ class _Suspect:
     gone: _Placement | None = None
     """The placement whose Pod the last lookup showed to be gone."""
     unanswered: Write | None = None
-    """A take-back with an unknown outcome. It counts once the Run is seen as Pending."""
+    """A take-back with an unknown outcome. It is counted once the Run is seen as Pending."""
 
 
 @dataclass(slots=True, eq=False)
@@ -91,13 +91,13 @@ class _AssignedPod:
 
     key: _PodKey
     living_uid: str | None
-    """Of the Pod that bears the name in the cache, unless it has ended."""
+    """The UID of the cached Pod with this name; None if there is none or it has ended."""
     runs: dict[RunEntry, _Suspect | None] = field(default_factory=dict)
     lookups: int = 0
-    """Since a Run last became a suspect; they lengthen the backoff."""
+    """The number of lookups since a Run last became a suspect. They lengthen the backoff."""
     sent: PodLookup | None = None
     resting: bool = False
-    """The next lookup waits for its backoff."""
+    """Whether the next lookup waits for a backoff."""
 
 
 class StrandedRuns:
@@ -125,7 +125,11 @@ class StrandedRuns:
     # What makes a Run a suspect
 
     def run_changed(self, entry: RunEntry) -> None:
-        """A Run is new, has a new version, or was removed."""
+        """Update the tracking of a Run that was added, got a new version, or was removed.
+
+        Only Scheduled Runs are tracked. If the cache does not show the Run's Pod alive, queue a lookup of
+        that Pod. If a take-back was already prepared for the former version, drop it and begin again.
+        """
         seen, pod = entry.observation, self._pod_of.get(entry)
         scheduled = seen.phase is Phase.SCHEDULED and self._runs.get(entry.key) is entry
         name = seen.assigned_pod if scheduled else None
@@ -145,7 +149,10 @@ class StrandedRuns:
         self._judge(pod, entry)
 
     def pod_changed(self, namespace: str, name: str) -> None:
-        """The cache has news about a Pod."""
+        """Check the Scheduled Runs of a Pod again, if the Pod has appeared, gone, ended or been replaced.
+
+        Queue a lookup for the Runs whose Pod is no longer alive, and stop taking back those whose Pod is.
+        """
         pod = self._pods.get((namespace, name))
         if pod is not None and (uid := self._cache.pods.living_uid(namespace, name)) != pod.living_uid:
             pod.living_uid = uid
@@ -153,12 +160,15 @@ class StrandedRuns:
                 self._judge(pod, entry)
 
     def pods_listed(self) -> None:
-        """The cache has news about any Pod."""
+        """Call `pod_changed` for every Pod that has Scheduled Runs, after a new list of Pods."""
         for key in self._pods:
             self.pod_changed(*key)
 
     def stand_down(self) -> None:
-        """Discard all evidence: it may be old by the time the engine decides again."""
+        """Drop all unsent take-backs, and make every suspect Run begin again with a lookup after a backoff.
+
+        What earlier lookups showed may be outdated by the time this scheduler leads again.
+        """
         for entry, pod in self._pod_of.items():
             if (suspect := pod.runs[entry]) is not None:
                 self._repeat(pod, entry, suspect)
@@ -167,11 +177,14 @@ class StrandedRuns:
 
     @property
     def lookup_waits(self) -> bool:
-        """Whether a lookup may be waiting for its turn."""
+        """Return whether a lookup may be waiting for its turn."""
         return bool(self._due)
 
     def next_lookup(self) -> PodLookup | None:
-        """The next lookup; one serves all suspects of a Pod. From then on it counts as sent."""
+        """Return the next lookup and mark it as sent, or return None.
+
+        One lookup serves all suspects of a Pod.
+        """
         while self._due:
             pod = next(iter(self._due))
             del self._due[pod]
@@ -183,7 +196,10 @@ class StrandedRuns:
         return None
 
     def looked_up(self, lookup: PodLookup, answer: LookupAnswer) -> None:
-        """Read the Runs whose Pod is gone."""
+        """Handle the response to a lookup: queue a read of each suspect Run whose Pod is gone or has ended.
+
+        If other suspects remain, look the Pod up again after a backoff. An obsolete lookup is ignored.
+        """
         pod = self._pods.get((lookup.namespace, lookup.name))
         if pod is None or pod.sent is not lookup:
             return
@@ -198,7 +214,11 @@ class StrandedRuns:
             self._rest(pod, answer.retry_after if isinstance(answer, OutcomeUnknown) else None)
 
     def read(self, read: Read, answer: ReadAnswer) -> None:
-        """Queue the take-back of a Run that is still where it was. The cache has the answer already."""
+        """Handle the read of a suspect Run: queue its take-back if it is still on the Pod that is gone.
+
+        If it has changed, or an earlier read failed, begin again with a lookup. Reads of other Runs are
+        ignored. The caller has already applied the response to the Run's entry.
+        """
         found = self._find(read.namespace, read.uid)
         if found is None or found[2].step is not _Step.READ:
             return
@@ -218,7 +238,12 @@ class StrandedRuns:
             self._repeat(pod, entry, suspect)
 
     def written(self, write: Write, answer: WriteAnswer) -> None:
-        """Handle the answer to a take-back. The Run is queued when it is seen as Pending, like any other."""
+        """Handle the response to a take-back: count it and call the listeners if it was applied.
+
+        One with an unknown outcome is counted once the Run is seen as Pending. While the Run still appears as
+        Scheduled, the three steps are repeated after a backoff. This does not queue the Run: that happens
+        when it is seen as Pending, as for any other Run.
+        """
         entry = self._runs.get((write.namespace, write.uid))
         if entry is not None and self._calls.in_flight(entry) is write:
             self._calls.answered(entry)
@@ -231,7 +256,7 @@ class StrandedRuns:
         pod, entry, suspect = found
         if isinstance(answer, Applied | OutcomeUnknown):
             suspect.unanswered = write if isinstance(answer, OutcomeUnknown) else None
-        # Also after a success: if the watch does not show the Run before the backoff ends, a read does.
+        # Repeat even after a success: if the watch has not shown the Run when the backoff ends, a read will.
         self._repeat(pod, entry, suspect, None if isinstance(answer, Applied) else answer.retry_after)
 
     # Inside
@@ -244,7 +269,10 @@ class StrandedRuns:
         return (pod, entry, suspect) if suspect is not None else None
 
     def _judge(self, pod: _AssignedPod, entry: RunEntry) -> None:
-        """Make the Run a suspect, or clear it, by what the cache shows."""
+        """Make the Run a suspect and queue a lookup if the cache does not show its Pod alive.
+
+        If the Pod is alive, the Run is no longer a suspect, and its unsent take-back is dropped.
+        """
         alive = pod.living_uid is not None and entry.observation.assigned_pod_uid in (None, pod.living_uid)
         suspect = pod.runs[entry]
         if alive and suspect is not None:
@@ -256,7 +284,10 @@ class StrandedRuns:
             self._due[pod] = None
 
     def _leave(self, pod: _AssignedPod, entry: RunEntry) -> None:
-        """The Run is not Scheduled on this Pod any more."""
+        """Stop tracking a Run that is no longer Scheduled on this Pod, and drop its unsent take-back.
+
+        If the Run is now Pending after a take-back with an unknown outcome, count that take-back.
+        """
         del self._pod_of[entry]
         suspect = pod.runs.pop(entry)
         if not pod.runs:
@@ -270,7 +301,10 @@ class StrandedRuns:
     def _repeat(
         self, pod: _AssignedPod, entry: RunEntry, suspect: _Suspect, at_least: float | None = None
     ) -> None:
-        """Begin again with the lookup, after a backoff. at_least: seconds that the API server asked for."""
+        """Drop the Run's unsent take-back, and begin again with a lookup after a backoff.
+
+        at_least: the seconds that the API server asked the client to wait.
+        """
         suspect.step = _Step.LOOKUP
         self._drop_write(entry)
         self._rest(pod, at_least)
@@ -299,8 +333,11 @@ def _awaiting_lookup(pod: _AssignedPod) -> list[RunEntry]:
 
 
 def _placement(seen: RunObservation) -> _Placement:
-    """What a lookup is evidence about. A UID never comes back. A name may, and the Run may have been bound to
-    it anew, so without a UID the evidence holds for one version of the Run only.
+    """Return the Run's Pod name and Pod UID, and also the Run's version if it has no Pod UID.
+
+    A lookup is evidence only while this value stays the same. A UID is never reused. A name may be, and the
+    Run may have been bound to it again, so without a UID the evidence is valid for only one version of the
+    Run.
     """
     return seen.assigned_pod, seen.assigned_pod_uid, "" if seen.assigned_pod_uid else seen.version
 

@@ -1,7 +1,8 @@
 """Stuck Runs: the last resort against a defect that leaves a Run in a stage that it should only pass through.
 
-A Run is stuck if it waits for no turn, and for a long time has neither changed its stage nor had an answer
-from the API server. It is then read again. Only that read frees the room of a bind that was sent.
+A Run is stuck if none of its work or calls is queued, and for a long time it has neither changed its stage
+nor had a response from the API server. It is then read again. Only that read frees the reservation of a bind
+that was sent.
 """
 
 from __future__ import annotations
@@ -40,13 +41,20 @@ class StuckRuns:
     """Called with each Run that is recovered, and the stage in which it was stuck."""
 
     def answered(self, key: RunKey) -> None:
-        """A request for the Run has ended, however: while the API server is away, the Run is not stuck."""
+        """Restart the time after which the Run counts as stuck, because a request for it has ended.
+
+        A failed request counts too, so that an outage of the API server makes no Run stuck.
+        """
         entry = self._runs.get(key)
         if entry in self._runs.passing:
             self._runs.passing[entry] = None
 
     def look(self, interval: int) -> None:
-        """Call every `interval` ticks. Only these count as time, so a suspension makes no Run stuck."""
+        """Add `interval` ticks to the time for which each Run has made no progress, and recover stuck Runs.
+
+        A Run is stuck after `PATIENCE` plus the longest backoff; it is then counted and read again. Call this
+        every `interval` ticks. Only these calls count as time, so suspending the process makes no Run stuck.
+        """
         passing, stuck = self._runs.passing, []
         for entry, still in passing.items():
             if self._waits_for_turn(entry):
@@ -68,7 +76,9 @@ class StuckRuns:
         return self._calls.waits_for_turn(entry) or self._cycle.continues(entry)
 
     def _end_cycles(self, runtimes: set[tuple[str, str]]) -> None:
-        """A cycle that never ends also holds up the class from which its Run came."""
+        """Mark the cycle of every class of these Runtimes as ended, because a stuck cycle blocks
+        its class.
+        """
         for waiting in self._queue.unschedulable.classes():
             if waiting.in_cycle and waiting.key[:2] in runtimes:
                 self._queue.unschedulable.end_cycle(waiting)

@@ -1,8 +1,9 @@
-"""Corrections of waiting texts that have become false.
+"""Corrections of waiting messages that have become false.
 
-A retry of a class plans only its first Run, so the others keep the texts of earlier answers. Once a text has
-not been the class's answer for a while, each Run that shows it gets a cycle of its own, a few in a second.
-That cycle writes what is true then, unless the Run shows it already (docs/design/scheduling.md).
+A retry of a class plans only its first Run, so the others keep the messages of earlier results. Once a
+message has differed from the class's own for a while, each Run that shows it gets a cycle of its own, at most
+`RUNS_A_SECOND` in a second. That cycle writes what is true then, unless the Run shows it already
+(docs/design/scheduling.md).
 
 A correction costs one plan and at most one write. None is made while other messages wait to be sent. A
 simulation writes no messages, and so corrects none.
@@ -23,7 +24,7 @@ _Text = tuple[EquivalenceClass, str]
 
 
 class TextCorrections:
-    """The texts that Runs may show although their class has another answer."""
+    """Tracks the messages that Runs still show although their class has a new one, and retries those Runs."""
 
     def __init__(
         self,
@@ -33,9 +34,10 @@ class TextCorrections:
         queue: SchedulingQueue,
         paused: Callable[[], bool],
     ) -> None:
-        """delay: how long a text must have been false, in ticks; None: no text is corrected.
+        """Start with no message to correct.
 
-        paused: whether corrections have to give way now.
+        delay: how many ticks a message must have been false, or None to correct none.
+        paused: returns whether corrections must wait for now.
         """
         self._delay = delay
         self._clock = clock
@@ -43,13 +45,20 @@ class TextCorrections:
         self._queue = queue
         self._paused = paused
         self._false: OrderedDict[_Text, int] = OrderedDict()
-        """When each text is due, the earliest first."""
+        """The tick at which each false message is to be corrected, the earliest first."""
         self._due: OrderedDict[_Text, list[RunEntry]] = OrderedDict()
-        """The Runs that showed it then, the oldest last. Texts take turns, so a large class delays none."""
+        """For each message that is due, the Runs that showed it then, the oldest last.
+
+        The messages take turns, so that a large class does not delay the others.
+        """
         self._armed = False
 
     def answered(self, waiting: EquivalenceClass, entry: RunEntry) -> None:
-        """A class got an answer in the cycle of this Run."""
+        """Update which messages of a class are false, after the cycle of `entry` gave the class a result.
+
+        Cancel any correction of the class's current message. Schedule one, after the delay, for the message
+        of this Run and for the former message of the class's other Runs, if they differ from the current one.
+        """
         true = waiting.message.text
         if self._delay is None or (entry.waiting_text == true == waiting.former_text):
             return
@@ -80,7 +89,10 @@ class TextCorrections:
         self._arm()
 
     def _drop_empty(self) -> None:
-        """A former leader may pause for ever, and must not keep the classes of Runs that are gone."""
+        """Remove the corrections of empty classes from the front of both tables.
+
+        A former leader may stay paused for ever, and must not keep the classes of deleted Runs in memory.
+        """
         for texts in (self._false, self._due):
             while texts and not (first := next(iter(texts)))[0].size:
                 del texts[first]

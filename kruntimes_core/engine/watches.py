@@ -8,7 +8,7 @@ objects and Runs take turns on the worker, so that neither starves. If `keep` re
 before, nothing follows: a Node's heartbeat costs one call and no plan.
 
 Workspaces do not use this mechanism. Their typed argument `workspace` is part of host API 1.0, and a missing
-permission for them blocks only the Runs that name a workspace, not a whole profile.
+permission for them blocks only the Runs that use a workspace, not a whole profile.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ _COMPLETIONS_FOR_USER = _COMPLETIONS | {
 }
 _OBJECTS_AT_ONCE = 256
 _FIRST_RETRY, _LONGEST_RETRY = 5 * SECOND, 300 * SECOND
-"""After a timeout of `keep`. Each try may hold up the profile for the whole time limit."""
+"""The delays after a timeout of `keep`. Each try may block the profile for the whole time limit."""
 
 
 @dataclass(slots=True, eq=False)
@@ -53,7 +53,7 @@ class WatchStore:
     watch: Watch
     values: KeptValues = field(default_factory=KeptValues)
     missing: str | None = NOT_LISTED
-    """Why the values are not complete."""
+    """The reason why the values are not complete, or None if they are."""
     listed: bool = False
     """Whether a list has come, so that changes count. `keep` may not have seen all of it yet."""
     pending: dict[str, Object | None] = field(default_factory=dict)
@@ -64,11 +64,11 @@ class WatchStore:
     paused_until: int = 0
     for_user: bool = False
     detail: str = ""
-    """See `ObjectsUnavailable` for both."""
+    """See `ObjectsUnavailable` for `for_user` and `detail`."""
 
     @property
     def missing_objects(self) -> MissingObjects | None:
-        """What the Runs of the profile wait for."""
+        """Return why this watch's objects are missing, for the Runs' message, or None if they are not."""
         if self.missing is None:
             return None
         source = source_of(self.watch)
@@ -100,23 +100,25 @@ class Watches:
         self._counters = counters
         self.stores: list[WatchStore] = []
         self._watched: dict[str, Watched] = {}
-        """By profile."""
+        """The kept values, by the name of the profile."""
         self.reload()
 
     # Reading
 
     @property
     def sources(self) -> list[Source]:
-        """What is to be listed and watched; each once."""
+        """Return the sources that the driver must list and watch, without duplicates."""
         return list(dict.fromkeys(source_of(store.watch) for store in self.stores))
 
     @property
     def unlisted(self) -> list[Source]:
-        """The sources that need a list: also those for which a reload has brought another `keep`."""
+        """Return the sources that need a list: never listed, unavailable, or with a new watch since
+        a reload.
+        """
         return list(dict.fromkeys(source_of(store.watch) for store in self.stores if not store.listed))
 
     def of(self, runtime: str) -> Watched:
-        """The values for the plans of a Runtime. It is the same object until one of them changes."""
+        """Return the kept values of the Runtime's profile. The object is the same until a value changes."""
         if not self._watched:
             return NOTHING_WATCHED
         return self._watched.get(self._profiles.current.of(runtime).name, NOTHING_WATCHED)
@@ -124,7 +126,10 @@ class Watches:
     # Events
 
     def reload(self) -> None:
-        """Follow the current profiles. Values stay only where the `Watch` is the very same object."""
+        """Rebuild the stores for the current profiles.
+
+        A store keeps its values only if its `Watch` is the very same object. Any other needs a new list.
+        """
         former = {(store.profile.name, store.plugin.name, store.name): store for store in self.stores}
         self.stores = []
         for profile in self._profiles.current.all:
@@ -140,7 +145,11 @@ class Watches:
         self._watched = {profile.name: self._collect(profile) for profile in profiles}
 
     def handle(self, event: events.WatchEvent) -> None:
-        """Note which objects `keep` is due for."""
+        """Apply an event about watched objects to each store that it concerns.
+
+        Listed and changed objects are queued for `keep`, but a change is ignored until the first list. If a
+        source is unavailable, its values are discarded. Values from a dump are stored at once.
+        """
         for store in self.stores:
             if isinstance(event, events.ObjectsGiven):
                 self._listed(
@@ -167,7 +176,11 @@ class Watches:
     # Work
 
     def take(self, without: Set[str], changes: bool) -> KeepWork | None:
-        """The next objects for `keep`. without: names of profiles. changes: False for first lists only."""
+        """Return work that calls `keep` for the next queued objects of one store, or None if there is none.
+
+        without: the names of profiles to skip.
+        changes: if False, take only from stores whose values are not complete yet, as during a first list.
+        """
         for store in self._due(without):
             if changes or store.missing is not None:
                 objects = tuple(
@@ -187,7 +200,11 @@ class Watches:
         return None
 
     def finish(self, work: KeepWork, result: PluginFailure | None) -> None:
-        """Take the values. After a failure of the whole work, the objects that it did not reach stay due."""
+        """Store the values that `keep` returned, count its failures, and wake the Runs that may be affected.
+
+        If the whole work failed, the objects that it did not reach are queued again. If it hung on its first
+        object, that object gets a `KeepFailure` and is retried later. Obsolete work is ignored.
+        """
         store = next((store for store in self.stores if store.at_work is work), None)
         if store is None:
             return
@@ -195,7 +212,7 @@ class Watches:
         for key, _ in work.objects[: len(values)] if store.timed_out else ():
             store.timed_out.pop(key, None)
         if result is not None and work.begun and not values:
-            # It had all the time to itself, so this object is the cause.
+            # The first object had the whole time limit to itself, so it is the cause.
             values = [KeepFailure(result.error.problem)]
             self._retry_later(store, *work.objects[0])
         elif result is not None and not work.begun:
@@ -217,7 +234,11 @@ class Watches:
                 yield store
 
     def _retry_later(self, store: WatchStore, key: str, obj: Object | None) -> None:
-        """A timeout may come from a busy machine, and a ConfigMap may never change again."""
+        """Queue an object for `keep` again after a delay that doubles with each timeout, up to a limit.
+
+        Do nothing if a newer version is already queued. The retry is needed because a timeout may come from a
+        busy machine, and an object such as a ConfigMap may never change again.
+        """
         if key in store.pending:
             return
         delay = min(2 * store.timed_out[key][1], _LONGEST_RETRY) if key in store.timed_out else _FIRST_RETRY
@@ -256,7 +277,11 @@ class Watches:
             self._publish(store, [])
 
     def _publish(self, store: WatchStore, changed: list[str]) -> None:
-        """Let plans see the store as it is now, and wake the Runs whose answers that may change."""
+        """Make the store's values visible to plans, and wake the Runs that depend on the `changed` keys.
+
+        If the reason why objects are missing has changed, wake all Runs of the profile. The keys of the
+        groups that depend on these values are computed again too.
+        """
         of_the_queue = self._of_the_queue()
         if orders_queue := store in of_the_queue:
             self._queue.key_values = self._values_of(of_the_queue)
@@ -273,7 +298,10 @@ class Watches:
                 self._queue.groups.watched_changed(profile.name, set(keys))
 
     def _of_the_queue(self) -> list[WatchStore]:
-        """The stores that `queue_key` may read. One plugin orders the Runs of all profiles."""
+        """Return the stores of the queue plugin, or none if its `queue_key` does not take `watched`.
+
+        That one plugin orders the Runs of all profiles.
+        """
         plugin = self._profiles.queue_plugin
         if plugin is None or "watched" not in plugin.hooks["queue_key"].names:
             return []
@@ -284,9 +312,13 @@ class Watches:
         return self._values_of(own, [store for store in self._of_the_queue() if store not in own])
 
     def _values_of(self, stores: list[WatchStore], awaited: Iterable[WatchStore] = ()) -> Watched:
-        """awaited: stores of another profile, without which no Run is placed either."""
+        """Return the values of `stores` as a `Watched`, together with the objects that are still missing.
+
+        awaited: stores of another profile. Their values are left out, but no Run is placed while they are
+        missing.
+        """
         lacking = [missing for store in (*stores, *awaited) if (missing := store.missing_objects) is not None]
-        # What needs an operator comes before a list that is merely under way.
+        # Report what needs an operator before a list that is merely under way.
         lacking.sort(key=lambda missing: (missing.reason == NOT_LISTED, missing))
         values = {(store.plugin.name, store.name): store.values for store in stores}
         return Watched(values, lacking[0] if lacking else None, tuple(lacking[1:]))
