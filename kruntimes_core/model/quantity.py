@@ -33,7 +33,7 @@ _GRAMMAR = re.compile(
 
 
 class QuantityError(ValueError):
-    """A value that cannot be used as an amount; the text says what to write instead.
+    """A value that cannot be used as an amount; the message says what to write instead.
 
     unreadable: True when it is not a quantity at all, or too large to be kept (`1K`, `1e`, `1e999999999`, a
     wrong type); False when it was read and is not allowed in this field (`-1`, `500m`, more than 2^63-1).
@@ -73,7 +73,7 @@ def read_quantity(value: object) -> int | Fraction:
 
 
 def request_amount(value: object) -> int:
-    """A number, or a quantity such as `8Gi`, as an int, in the way that the scheduler reads a request.
+    """Convert a number, or a quantity such as `8Gi`, to an int, as the scheduler does for a request.
 
     Raises `QuantityError`, a `ValueError`, unless the amount is a whole number from 0 to 2^63-1.
     """
@@ -151,7 +151,7 @@ class _RatioParts(NamedTuple):
 
 
 class Ratio(_RatioParts):
-    """An exact ratio of two integers, ordered as numbers are; equal ratios are equal and hash alike.
+    """An exact ratio of two integers. Ratios compare and hash by their value, so 1/2 equals 2/4.
 
     Use it for scores. It compares as a tuple whose first part, an integer, tells most ratios apart at once.
     Comparing two fractions takes ten times as long, and a scorer compares thousands.
@@ -163,14 +163,14 @@ class Ratio(_RatioParts):
     __slots__ = ()
 
     def __new__(cls, rounded: int, exact: Fraction) -> Ratio:
-        """The parts of a ratio that `of` made. Raises `ValueError` for parts that differ."""
+        """Rebuild a ratio from its parts. Raises `ValueError` if they disagree. Use `of` to make a ratio."""
         if not isinstance(exact, Fraction) or rounded != (exact.numerator << 64) // exact.denominator:
             raise ValueError("a Ratio is made of its numerator and denominator: write Ratio.of(1, 2)")
         return super().__new__(cls, whole("Ratio.rounded", rounded), exact)
 
     @classmethod
     def of(cls, numerator: int, denominator: int) -> Ratio:
-        """Numerator / denominator, whole numbers by their values.
+        """Return the ratio `numerator / denominator`. Both must be integers.
 
         Raises: `TypeError` for other numbers (floats, `Decimal`, `Fraction`, truth values) and `ValueError`
         for a denominator that is not positive.
