@@ -223,16 +223,16 @@ WriteAnswer = Applied | Refused | OutcomeUnknown
 ReadAnswer = Found | NotFound | OutcomeUnknown
 
 
-def failure_text(answer: Refused | OutcomeUnknown) -> str:
+def failure_text(response: Refused | OutcomeUnknown) -> str:
     """Return one line that tells an operator why a request failed, with the server's message if any."""
-    return f"{answer.headline}: {answer.message}" if answer.message else answer.headline
+    return f"{response.headline}: {response.message}" if response.message else response.headline
 
 
 # The queue.
 
 
 @dataclass(slots=True, eq=False)
-class _DelayedText:
+class _DelayedMessage:
     """A waiting message that is not due yet. A newer message replaces it and keeps its due time."""
 
     message: str
@@ -242,7 +242,7 @@ class _DelayedText:
 class _RunCalls:
     """The calls of one Run."""
 
-    pending: Pending | _DelayedText | None = None
+    pending: Pending | _DelayedMessage | None = None
     """The write that is queued or delayed."""
     in_flight: Write | None = None
     reading: bool = False
@@ -282,14 +282,14 @@ class CallQueue:
     def pending(self, entry: RunEntry) -> Pending | None:
         """Return the Run's queued write, or None if it has none or has only a message that is not due yet."""
         calls = self._calls.get(entry)
-        if calls is None or isinstance(calls.pending, _DelayedText):
+        if calls is None or isinstance(calls.pending, _DelayedMessage):
             return None
         return calls.pending
 
-    def pending_text(self, entry: RunEntry) -> str | None:
+    def pending_message(self, entry: RunEntry) -> str | None:
         """Return the Run's unsent waiting message, queued or delayed, or None if it has none."""
         calls = self._calls.get(entry)
-        if calls is not None and isinstance(calls.pending, PendingText | _DelayedText):
+        if calls is not None and isinstance(calls.pending, PendingText | _DelayedMessage):
             return calls.pending.message
         return None
 
@@ -309,24 +309,24 @@ class CallQueue:
             waiting = self._writes[pending.kind]
             waiting.append((entry, pending))
             if len(waiting) > _CLEANED_AT + 2 * len(self._calls):
-                self._writes[pending.kind] = deque(one for one in waiting if self._stands(*one))
+                self._writes[pending.kind] = deque(one for one in waiting if self._is_pending(*one))
 
-    def delay(self, entry: RunEntry, text: str, until: int) -> None:
+    def delay(self, entry: RunEntry, message: str, until: int) -> None:
         """Queue a waiting message at the tick `until`, replacing any unsent write of this Run.
 
         If the Run already has a delayed message, the new one takes over its due time, and if it has a queued
         message, the new one is queued at once. A message that keeps changing is therefore still written.
         """
         calls = self._calls[entry]
-        if isinstance(calls.pending, _DelayedText):
-            calls.pending.message = text
+        if isinstance(calls.pending, _DelayedMessage):
+            calls.pending.message = message
         elif isinstance(calls.pending, PendingText):
-            self.put(entry, PendingText(text))
+            self.put(entry, PendingText(message))
         else:
-            calls.pending = delayed = _DelayedText(text)
+            calls.pending = delayed = _DelayedMessage(message)
             self._timers.at(
                 until,
-                lambda: self._stands(entry, delayed),
+                lambda: self._is_pending(entry, delayed),
                 lambda: self.put(entry, PendingText(delayed.message)),
             )
 
@@ -346,7 +346,7 @@ class CallQueue:
         for kind, waiting in self._writes.items():
             while waiting and kind.priority is priority:
                 entry, pending = waiting.popleft()
-                if self._stands(entry, pending) and self.in_flight(entry) is None:
+                if self._is_pending(entry, pending) and self.in_flight(entry) is None:
                     return entry, pending
         return None
 
@@ -360,7 +360,7 @@ class CallQueue:
         """Record that the write in flight has ended, and queue the Run's next write unless it is delayed."""
         calls = self._calls[entry]
         calls.in_flight = None
-        if calls.pending is not None and not isinstance(calls.pending, _DelayedText):
+        if calls.pending is not None and not isinstance(calls.pending, _DelayedMessage):
             self.put(entry, calls.pending)
         self._tidy(entry, calls)
 
@@ -432,7 +432,7 @@ class CallQueue:
         """Discard all calls of a deleted Run, including the record of those in flight."""
         self._calls.pop(entry, None)
 
-    def _stands(self, entry: RunEntry, pending: Pending | _DelayedText) -> bool:
+    def _is_pending(self, entry: RunEntry, pending: Pending | _DelayedMessage) -> bool:
         calls = self._calls.get(entry)
         return calls is not None and calls.pending is pending
 

@@ -114,7 +114,10 @@ class BatchRetry:
         if self._ends_batch(like):
             return None
         waiting, first = self._queue.active.peek(), like.equivalence_class
-        if not isinstance(waiting, EquivalenceClass) or first is None or waiting.key[:3] != first.key[:3]:
+        if not isinstance(waiting, EquivalenceClass) or first is None:
+            return None
+        key, other = waiting.key, first.key
+        if key.runtime != other.runtime or key.namespace != other.namespace or key.profile != other.profile:
             return None
         retry = self._retry(waiting, like)
         if retry is not None:

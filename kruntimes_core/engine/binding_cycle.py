@@ -42,7 +42,7 @@ from kruntimes_core.model.run import Phase, RunObservation
 from kruntimes_core.model.status_patches import bind_patch, take_back_patch, terminal_patch, waiting_patch
 
 # The message of a Run whose assignment is not wanted any more, but may still be applied.
-WITHDRAWAL_TEXT = "waiting for an earlier assignment to be withdrawn"
+WITHDRAWAL_MESSAGE = "waiting for an earlier assignment to be withdrawn"
 
 
 @dataclass(slots=True, eq=False)
@@ -103,9 +103,9 @@ class BindingCycle:
         The write sets a message that differs from the current one, because only a patch that changes
         something gives the Run a new version.
         """
-        stands = entry.observation.message == WITHDRAWAL_TEXT
-        text = f"{WITHDRAWAL_TEXT}, again" if stands else WITHDRAWAL_TEXT
-        self._calls.put(entry, PendingWithdrawal(assumption, text))
+        stands = entry.observation.message == WITHDRAWAL_MESSAGE
+        message = f"{WITHDRAWAL_MESSAGE}, again" if stands else WITHDRAWAL_MESSAGE
+        self._calls.put(entry, PendingWithdrawal(assumption, message))
 
     def _write(self, entry: RunEntry, pending: Pending) -> Write | None:
         """Build the write from the newest version of the Run, mark it as sent, and return it.
@@ -155,7 +155,7 @@ class BindingCycle:
 
     # Handling the response to a write
 
-    def written(self, write: Write, answer: WriteAnswer) -> None:
+    def written(self, write: Write, response: WriteAnswer) -> None:
         """Handle the response to a write. Ignore it if the Run is gone or this write is no longer in flight.
 
         An applied write updates what the engine knows about the Run. A failure is recorded, and leads to a
@@ -165,49 +165,49 @@ class BindingCycle:
         if entry is None or self._calls.in_flight(entry) is not write:
             return
         self._calls.answered(entry)
-        if isinstance(answer, Applied):
-            self._applied(entry, write, answer)
+        if isinstance(response, Applied):
+            self._applied(entry, write, response)
             return
-        self._note_failure(entry, write, answer)
+        self._note_failure(entry, write, response)
         if isinstance(write.pending, PendingBind):
-            self._bind_failed(entry, write, write.pending.assumption, answer)
+            self._bind_failed(entry, write, write.pending.assumption, response)
         elif isinstance(write.pending, PendingTerminal):
-            self._terminal_failed(entry, write, answer)
+            self._terminal_failed(entry, write, response)
         else:
-            self._text_failed(entry, write, answer)
+            self._message_failed(entry, write, response)
 
-    def _note_failure(self, entry: RunEntry, write: Write, answer: Refused | OutcomeUnknown) -> None:
+    def _note_failure(self, entry: RunEntry, write: Write, response: Refused | OutcomeUnknown) -> None:
         """Store why the write failed on the Run, unless the write was never sent.
 
         If a bind or terminal status was definitely refused, also correct the Run's history. If the response
         contains the Run, apply that version.
         """
         version = write.guard
-        if isinstance(answer, Refused):
-            if not answer.status:
+        if isinstance(response, Refused):
+            if not response.status:
                 return
-            if _settles(write.pending):
-                reason = WRITE_CONFLICT if answer.conflict else WRITE_REFUSED
+            if _refusal_is_final(write.pending):
+                reason = WRITE_CONFLICT if response.conflict else WRITE_REFUSED
                 entry.decision_refused(reason, self._journal, self._clock.now.wall)
-            if answer.stored is not None:
+            if response.stored is not None:
                 # Do this before the reservation ends, because a webhook may have put the Run on another Pod.
-                self._run_handlers.observed(answer.stored)
-                version = answer.stored.version
-        entry.write_failed(failure_text(answer), version)
+                self._run_handlers.observed(response.stored)
+                version = response.stored.version
+        entry.write_failed(failure_text(response), version)
 
-    def _applied(self, entry: RunEntry, write: Write, answer: Applied) -> None:
+    def _applied(self, entry: RunEntry, write: Write, response: Applied) -> None:
         pending = write.pending
         if isinstance(pending, PendingBind):
-            self._bound(entry, pending.assumption, answer)
+            self._bound(entry, pending.assumption, response)
             return
         if isinstance(pending, PendingTakeBack):
             return  # `StrandedRuns` handles these responses
         phase = pending.phase if isinstance(pending, PendingTerminal) else Phase.PENDING
-        self._run_handlers.written(entry, write.guard, answer.version, phase, pending.message)
+        self._run_handlers.written(entry, write.guard, response.version, phase, pending.message)
         if isinstance(pending, PendingWithdrawal) and entry.assumption is pending.assumption:
             self._run_handlers.drop_bind(entry)
 
-    def _bound(self, entry: RunEntry, assumption: Assumption, answer: Applied) -> None:
+    def _bound(self, entry: RunEntry, assumption: Assumption, response: Applied) -> None:
         """Handle an applied bind: reset the Run's backoff, count the placement, and store the new version.
 
         The reservation stays until the assignment is observed. If it has already ended, only the backoff is
@@ -217,27 +217,27 @@ class BindingCycle:
         if entry.assumption is not assumption:
             return
         self._counters.synced(SyncResult.SCHEDULED, entry.run.runtime)
-        assumption.applied(answer.version)
-        self._run_handlers.bound(entry, answer.version)
+        assumption.applied(response.version)
+        self._run_handlers.bound(entry, response.version)
 
     def _bind_failed(
-        self, entry: RunEntry, write: Write, assumption: Assumption, answer: Refused | OutcomeUnknown
+        self, entry: RunEntry, write: Write, assumption: Assumption, response: Refused | OutcomeUnknown
     ) -> None:
         # An applied bind keeps its reservation until the Run shows it, whatever becomes of a repeat.
         if entry.assumption is not assumption or assumption.bound_version:
             return
-        if isinstance(answer, OutcomeUnknown) or assumption.outcome_unknown:
+        if isinstance(response, OutcomeUnknown) or assumption.outcome_unknown:
             # A refused repeat proves nothing: the first bind may be why it was refused.
-            assumption.lose_outcome()
+            assumption.mark_outcome_unknown()
             self._calls.read(entry)
             return
         self._assumed.release(entry)
-        if answer.conflict:
+        if response.conflict:
             self._counters.conflicted(ConflictStage.BIND)
-        if answer.may_be_race:
+        if response.may_be_race:
             self._await_newer(entry, write.guard)
         else:
-            self._queue.back_off(entry, WRITE_FAILED, answer.retry_after)
+            self._queue.back_off(entry, WRITE_FAILED, response.retry_after)
 
     def _await_newer(self, entry: RunEntry, guard: str) -> None:
         """Queue the Run again if a version other than `guard` is known; otherwise make it wait for a read."""
@@ -247,32 +247,32 @@ class BindingCycle:
         self._queue.enter(entry, Stage.AWAITING_READ)
         self._calls.read(entry)
 
-    def _terminal_failed(self, entry: RunEntry, write: Write, answer: Refused | OutcomeUnknown) -> None:
+    def _terminal_failed(self, entry: RunEntry, write: Write, response: Refused | OutcomeUnknown) -> None:
         if entry.stage is not Stage.ENDING:
             return  # another client placed or ended it meanwhile
-        if isinstance(answer, OutcomeUnknown):
-            entry.refuse_in(write.guard)  # sent again with backoff, if it has not landed
+        if isinstance(response, OutcomeUnknown):
+            entry.note_failed_version(write.guard)  # sent again with backoff, if it has not landed
             self._await_newer(entry, write.guard)
-        elif answer.may_be_race:
+        elif response.may_be_race:
             self._await_newer(entry, write.guard)
         else:
-            self._queue.back_off(entry, WRITE_FAILED, answer.retry_after)
+            self._queue.back_off(entry, WRITE_FAILED, response.retry_after)
 
-    def _text_failed(self, entry: RunEntry, write: Write, answer: Refused | OutcomeUnknown) -> None:
+    def _message_failed(self, entry: RunEntry, write: Write, response: Refused | OutcomeUnknown) -> None:
         """Read the Run after the write of a message failed, so that the message can be written again if
         needed.
 
         After a 404 or 409, which may be a race, the read is queued at once. After any other failure, or after
         a second one on the same version, the read waits for a backoff.
         """
-        if isinstance(answer, Refused) and answer.may_be_race and entry.refused_in != write.guard:
-            entry.refuse_in(write.guard)
+        if isinstance(response, Refused) and response.may_be_race and entry.failed_version != write.guard:
+            entry.note_failed_version(write.guard)
             self._calls.read(entry)
             return
-        self._calls.read_later(entry, self._queue.backoff.after_failure(entry, answer.retry_after))
+        self._calls.read_later(entry, self._queue.backoff.after_failure(entry, response.retry_after))
 
 
-def _settles(pending: Pending) -> bool:
+def _refusal_is_final(pending: Pending) -> bool:
     """Return whether a refusal of this write proves that the decision did not take effect.
 
     That is true of a terminal status, and of a bind unless an earlier try has an unknown outcome.

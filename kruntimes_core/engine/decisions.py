@@ -127,14 +127,14 @@ class Decision:
     """The scores of the feasible Pods, kept if a scorer is stateful."""
     error: PluginError | None = None
 
-    def same_answer(self, other: Decision) -> bool:
+    def same_result(self, other: Decision) -> bool:
         """Return whether both decisions have the same Run, outcome, reason, message, Pod and `until`.
 
         A retry that gives the same result does not count as a new decision.
         """
-        return self._answer() == other._answer()
+        return self._result() == other._result()
 
-    def _answer(self) -> tuple[object, ...]:
+    def _result(self) -> tuple[object, ...]:
         pod = self.pod.uid if self.pod is not None else None
         return (self.outcome, self.reason, self.message, self.until, pod, self.run)
 
@@ -194,7 +194,7 @@ class Journal:
         Do none of this if the decision repeats `former`, the previous decision for the same Run. If it
         repeats a write that was refused, update only the stored history.
         """
-        if former is not None and former.same_answer(decision):
+        if former is not None and former.same_result(decision):
             if len(history) > 1 and history[-2][2] in _REFUSALS and history[-1][1] in _WRITTEN:
                 self.correct(decision.run, history)
             return
@@ -297,10 +297,10 @@ def capacities_of(pods: Pods) -> frozenset[Capacity]:
 
 def never_fits(capacities: Collection[Capacity], request: Request) -> bool:
     """Return whether the request exceeds each of these capacities. Return False if there are none."""
-    return bool(capacities) and not any(_holds(capacity, request) for capacity in capacities)
+    return bool(capacities) and not any(_fits(capacity, request) for capacity in capacities)
 
 
-def _holds(capacity: Capacity, request: Request) -> bool:
+def _fits(capacity: Capacity, request: Request) -> bool:
     return all(amount <= capacity.get(resource, 0) for resource, amount in request.items())
 
 

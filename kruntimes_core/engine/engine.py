@@ -44,12 +44,12 @@ from kruntimes_core.engine.scheduling_queue import RunBackoff, SchedulingQueue
 from kruntimes_core.engine.state_dump import StateDump
 from kruntimes_core.engine.stranded_runs import LookupAnswer, PodLookup, StrandedRuns
 from kruntimes_core.engine.stuck_runs import StuckRuns
-from kruntimes_core.engine.text_corrections import TextCorrections
+from kruntimes_core.engine.text_corrections import MessageCorrections
 from kruntimes_core.engine.watches import Watches
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import Profile
 
-_TEXT_DELAY = SECOND
+_MESSAGE_DELAY = SECOND
 """Most Runs are placed within a second, and need no message that explains why they wait."""
 _ALL_PRIORITIES = tuple(CallPriority)
 _LISTS = {events.RunsListed, events.PodsListed, events.WorkspacesListed}
@@ -84,7 +84,7 @@ class Settings:
             backoff_initial=ticks(configuration.backoff.initial_seconds),
             backoff_max=ticks(configuration.backoff.max_seconds),
             sweep_interval=ticks(configuration.sweep_interval_seconds),
-            text_delay=_TEXT_DELAY,
+            text_delay=_MESSAGE_DELAY,
             take_back=configuration.take_back_stranded_runs,
         )
 
@@ -130,7 +130,7 @@ class Engine:
         )
         self._resolver = OutcomeResolver(timers, runs, queue, calls, run_handlers, binding)
 
-        corrections = TextCorrections(settings.correction_delay, clock, timers, queue, self._writes_wait)
+        corrections = MessageCorrections(settings.correction_delay, clock, timers, queue, self._writes_wait)
         failures = FailureHandler(
             settings.text_delay, clock, current, queue, calls, journal, counters, corrections
         )
@@ -244,21 +244,21 @@ class Engine:
         """
         return self._calls.waits(priority) or (priority is PodLookup.priority and self.stranded.lookup_waits)
 
-    def written(self, write: Write, answer: WriteAnswer, now: Now) -> None:
+    def written(self, write: Write, response: WriteAnswer, now: Now) -> None:
         """Handle the response to a write that `next_request` returned."""
         self._clock.advance(now)
         self.stuck_runs.answered((write.namespace, write.uid))
         if write.kind is WriteKind.TAKE_BACK:
-            self.stranded.written(write, answer)
+            self.stranded.written(write, response)
         else:
-            self._binding_cycle.written(write, answer)
+            self._binding_cycle.written(write, response)
 
-    def read(self, read: Read, answer: ReadAnswer, now: Now) -> None:
+    def read(self, read: Read, response: ReadAnswer, now: Now) -> None:
         """Handle the response to a read that `next_request` returned."""
         self._clock.advance(now)
         self.stuck_runs.answered((read.namespace, read.uid))
-        self._resolver.read(read, answer)
-        self.stranded.read(read, answer)
+        self._resolver.read(read, response)
+        self.stranded.read(read, response)
 
     def next_lookup(self, now: Now) -> PodLookup | None:
         """Return the next lookup of a Pod on which Runs may be stranded, and mark it as sent.
@@ -268,10 +268,10 @@ class Engine:
         self._clock.advance(now)
         return self.stranded.next_lookup() if self.stranded.lookup_waits and self.deciding else None
 
-    def looked_up(self, lookup: PodLookup, answer: LookupAnswer, now: Now) -> None:
+    def looked_up(self, lookup: PodLookup, response: LookupAnswer, now: Now) -> None:
         """Handle the response to a Pod lookup, and queue a read of each Run whose Pod is gone."""
         self._clock.advance(now)
-        self.stranded.looked_up(lookup, answer)
+        self.stranded.looked_up(lookup, response)
 
     # Leading
 
@@ -333,7 +333,7 @@ class Engine:
         for entry in sorted(self.runs, key=lambda entry: entry.arrival):
             self._assumed.allocate(entry, WakeupSource.RELOAD)  # only holds need to know when it started
             queued = entry.stage in (Stage.QUEUED, Stage.AWAITING_QUEUE_KEY)
-            if queued or entry.stage is Stage.SCHEDULING or entry.held_by_plugins:
+            if queued or entry.stage is Stage.SCHEDULING or entry.backed_off_by_plugins:
                 entry.enter(Stage.IDLE)
                 self.queue.requeue(entry, None if queued else WakeupSource.RELOAD)
 

@@ -14,7 +14,7 @@ from kruntimes_core.engine.decisions import PLUGIN_ERROR, Cause, Decision, Journ
 from kruntimes_core.engine.plugin_work import QueueKeyWork
 from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue import SMALLEST_PAUSE, EquivalenceClass, SchedulingQueue
-from kruntimes_core.engine.text_corrections import TextCorrections
+from kruntimes_core.engine.text_corrections import MessageCorrections
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import BASE_COMPLETION, Unschedulable, WaitingMessage, waiting_text
 from kruntimes_core.model.run import InvalidReason, Phase, Run
@@ -27,14 +27,14 @@ _OWN_REASONS = frozenset(reason.value for reason in InvalidReason)
 class FailureHandler:
     """Records the decision, moves the Run to its next stage, and queues any write of its status."""
 
-    _text_delay: int
+    _message_delay: int
     _clock: EngineClock
     _profiles: CurrentProfiles
     _queue: SchedulingQueue
     _calls: CallQueue
     _journal: Journal
     _counters: Counters
-    _corrections: TextCorrections
+    _corrections: MessageCorrections
 
     # No feasible Pod
 
@@ -69,7 +69,7 @@ class FailureHandler:
             )
             entry.decide(latest, self._journal, self._clock.now.wall)
         if isinstance(entry.equivalence_class, EquivalenceClass):
-            self._corrections.answered(entry.equivalence_class, entry)
+            self._corrections.class_tried(entry.equivalence_class, entry)
 
     def _retry_at(
         self, cycle: Cycle, outcome: Unschedulable, moment: datetime, waiting: EquivalenceClass
@@ -107,14 +107,14 @@ class FailureHandler:
         # A write in flight may change the message, so the comparison has to wait for its response.
         if self._calls.in_flight(entry) is None and waiting_patch(entry.observation, text) is None:
             self._calls.drop(entry)
-        elif self._calls.pending_text(entry) != text:
-            self._write_text(entry, text)
+        elif self._calls.pending_message(entry) != text:
+            self._write_message(entry, text)
 
-    def _write_text(self, entry: RunEntry, text: str) -> None:
-        if self._text_delay:
-            self._calls.delay(entry, text, self._clock.now.ticks + self._text_delay)
+    def _write_message(self, entry: RunEntry, message: str) -> None:
+        if self._message_delay:
+            self._calls.delay(entry, message, self._clock.now.ticks + self._message_delay)
         else:
-            self._calls.put(entry, PendingText(text))
+            self._calls.put(entry, PendingText(message))
 
     # Endings and plugin errors
 
@@ -197,7 +197,7 @@ def is_news(before: Decision | None, waiting: EquivalenceClass | None, message: 
     message. It is also True if the sweep found the same message, whose write may have failed.
 
     Without this rule, the message of a Run that never fits would be rewritten whenever other Runs come and
-    go. `TextCorrections` replaces a message that stays false.
+    go. `MessageCorrections` replaces a message that stays false.
     """
     if waiting is None or before is None:
         return True

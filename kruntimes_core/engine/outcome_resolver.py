@@ -39,7 +39,7 @@ class OutcomeResolver:
     _run_handlers: RunEventHandlers
     _binding_cycle: BindingCycle
 
-    def read(self, read: Read, answer: ReadAnswer) -> None:
+    def read(self, read: Read, response: ReadAnswer) -> None:
         """Handle the response to a consistent read, and resume whatever was waiting for it.
 
         If the read failed, repeat it after a backoff. If the Run is gone, or another Run has its name, forget
@@ -49,20 +49,20 @@ class OutcomeResolver:
         if entry is None:
             return
         recent = self._calls.was_read(entry)
-        if isinstance(answer, NotFound):
+        if isinstance(response, NotFound):
             self._run_handlers.forget(entry)
-        elif isinstance(answer, OutcomeUnknown):
-            again = self._queue.backoff.after_failure(entry, answer.retry_after)
+        elif isinstance(response, OutcomeUnknown):
+            again = self._queue.backoff.after_failure(entry, response.retry_after)
             self._calls.read_later(entry, again)
             if entry.stage is Stage.AWAITING_READ:
                 self._queue.index.put(entry, PendingState.BACKOFF, WRITE_FAILED, again)
-        elif answer.observation.run.uid != entry.run.uid:
+        elif response.observation.run.uid != entry.run.uid:
             self._run_handlers.forget(entry)
-            self._run_handlers.observed(answer.observation, consistent=True)
+            self._run_handlers.observed(response.observation, consistent=True)
         else:
-            self._run_handlers.observed(answer.observation, consistent=recent)
+            self._run_handlers.observed(response.observation, consistent=recent)
             if recent:
-                self._conclude(entry, answer.observation)
+                self._conclude(entry, response.observation)
 
     def _conclude(self, entry: RunEntry, seen: RunObservation) -> None:
         """Resume the step that was waiting for the read.
@@ -71,27 +71,27 @@ class OutcomeResolver:
         queue a waiting message again that the Run does not show.
         """
         assumption = entry.assumption
-        unanswered = self._calls.in_flight(entry) is not None
+        in_flight = self._calls.in_flight(entry) is not None
         if assumption is not None:
-            if assumption.outcome_unknown and not unanswered:
+            if assumption.outcome_unknown and not in_flight:
                 self._resolve(entry, assumption, seen)
         elif entry.stage is Stage.AWAITING_READ:
             self._unchanged(entry, seen.version)
         elif entry.stage in (Stage.UNSCHEDULABLE, Stage.BACKOFF, Stage.SCHEDULING):
             # A retry that is under way writes no message unless its result is new.
-            text = entry.waiting_text
-            if text is not None and not unanswered and waiting_patch(seen, text) is not None:
-                self._calls.put(entry, PendingText(text))
+            message = entry.waiting_text
+            if message is not None and not in_flight and waiting_patch(seen, message) is not None:
+                self._calls.put(entry, PendingText(message))
 
     def _unchanged(self, entry: RunEntry, version: str) -> None:
         """Retry a Run that the read showed unchanged (a newer version would already have queued it).
 
         The first retry is immediate. Further retries on the same version wait for a backoff.
         """
-        if entry.refused_in == version:
+        if entry.failed_version == version:
             self._queue.back_off(entry, WRITE_FAILED)
         else:
-            entry.refuse_in(version)
+            entry.note_failed_version(version)
             self._queue.requeue(entry)
 
     def _resolve(self, entry: RunEntry, assumption: Assumption, seen: RunObservation) -> None:

@@ -88,7 +88,7 @@ class PendingGroup:
     arrival: int
     """The place of the oldest Run in the order of arrival, which tells Runs of the same second apart."""
     held_since: int
-    """When this scheduler first found that the oldest Run has to wait, in ticks."""
+    """When the cause for which the oldest Run waits entered its current tier, in ticks."""
     next_try: datetime | None
     """When a timer will retry the oldest Run; None if there is no such timer."""
     last_places: tuple[QueuePlace | None, ...] = ()
@@ -156,7 +156,8 @@ class QueueListing:
         for position, member in enumerate(self._members):
             if member.bucket in self._indexes:
                 tenant, due = self._tenant_of(member.entry.run), max(member.until or 0, self._now.ticks)
-                line = None if tenant is None else (*member.bucket.key[:2], tenant)
+                key = member.bucket.key
+                line = None if tenant is None else (key.namespace, key.runtime, tenant)
                 heapq.heappush(heaps[line], (due, member.entry.order, position))
             yield
         turns = sorted((heap[0][0], 0, heap[0], heap) for heap in heaps.values())
@@ -293,7 +294,9 @@ class PendingRuns:
             queue_sizes[first.bucket.pace] += sizes[place]
             if namespace in (None, first.bucket.key.namespace):
                 # Classes that differ only in what no row shows, such as preferences, share one row.
-                alike.setdefault((first.bucket.key[:-1], first.bucket.cause), []).append(place)
+                key = first.bucket.key
+                shown = (key.namespace, key.runtime, key.state, key.needs)
+                alike.setdefault((shown, first.bucket.cause), []).append(place)
             yield
         pods_of, usable = cache(self._pods), cache(self._usable_capacities)
         heap: list[tuple[_Urgency, _GroupWithBuckets]] = []
@@ -304,7 +307,8 @@ class PendingRuns:
                 last_places.append(_place(bucket, queue_sizes[bucket.pace] - 1, usable, now))
                 if len(last_places) % _CLASSES_A_STEP == 0:
                     yield
-            group = _group(oldest, count, cause, pods_of(*oldest.bucket.key[:2]), tuple(last_places), now)
+            pods = pods_of(oldest.bucket.key.namespace, oldest.bucket.key.runtime)
+            group = _group(oldest, count, cause, pods, tuple(last_places), now)
             heapq.heappush(heap, (_urgency(group), (group, own)))
             yield
         groups = []
@@ -338,7 +342,7 @@ def _place(
     waiting = bucket.key.held_by
     if isinstance(waiting, Cause) or not waiting.pace.gaps or not _waits_for_other_runs(waiting):
         return None
-    capacities = usable(*bucket.key[:2])
+    capacities = usable(bucket.key.namespace, bucket.key.runtime)
     if not capacities or never_fits(capacities, waiting.key.request):
         return None
     pace = waiting.pace

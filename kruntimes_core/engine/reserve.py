@@ -64,10 +64,10 @@ class AssumedRuns:
         The allocation comes from the Run's status if it is active, and otherwise from its reservation. If the
         Run has neither, its allocation is removed.
         """
-        held = entry.allocation() or _assumed_allocation(entry.assumption)
-        if held is not None and self._profiles.holds:
-            held = replace(held, active=self._active(entry, held))
-        self._cache.allocate(entry.key, held, cause)
+        allocation = entry.allocation() or _assumed_allocation(entry.assumption)
+        if allocation is not None and self._profiles.holds:
+            allocation = replace(allocation, active=self._active(entry, allocation))
+        self._cache.allocate(entry.key, allocation, cause)
 
     def _active(self, entry: RunEntry, allocation: Allocation) -> ActiveRun:
         """Return the `ActiveRun` from which holds estimate when this Run will end.

@@ -44,7 +44,7 @@ class RunEventHandlers:
         if entry is None:
             self._first_seen(observation)
         elif self._accepts(entry, observation, consistent):
-            self._follow(entry, self._runs.observe(entry, observation))
+            self._version_changed(entry, self._runs.observe(entry, observation))
 
     def gone(self, namespace: str, name: str, uid: str) -> None:
         """Forget a deleted Run and free its capacity. If it was active, also record how long it ran.
@@ -87,7 +87,7 @@ class RunEventHandlers:
         """
         assumption = entry.assumption
         if assumption is not None and assumption.guard and not assumption.bound_version:
-            self._follow(entry, self._runs.observe(entry, observation))
+            self._version_changed(entry, self._runs.observe(entry, observation))
         else:
             self._begin_anew(entry, observation)
 
@@ -95,7 +95,7 @@ class RunEventHandlers:
         self.forget(entry)
         self._first_seen(observation)
 
-    def _undone(self, entry: RunEntry, version: str) -> bool:
+    def _undone_by_restore(self, entry: RunEntry, version: str) -> bool:
         """Return whether a restore from a backup has undone the write that produced `version`.
 
         That is so if the last list is at least as new as `version`, but the Run is known only in an older
@@ -113,7 +113,7 @@ class RunEventHandlers:
             self.forget(former)
         entry = RunEntry(observation, floor=observation.version)
         self._runs.add(entry)
-        self._follow(entry, None)
+        self._version_changed(entry, None)
 
     def _accepts(self, entry: RunEntry, observation: RunObservation, consistent: bool) -> bool:
         """Return whether an observation should replace the known version of the Run.
@@ -134,7 +134,7 @@ class RunEventHandlers:
 
     # Reacting to the new state of a Run
 
-    def _follow(self, entry: RunEntry, before: RunObservation | None) -> None:
+    def _version_changed(self, entry: RunEntry, before: RunObservation | None) -> None:
         """Update the Run's stage and allocation for its new version, which is active, ended or Pending.
 
         If the Run has just ended, also record its duration. before: the previous version, or None for a new
@@ -205,7 +205,7 @@ class RunEventHandlers:
                 self._queue.back_off(entry, WRITE_FAILED)
         elif entry.stage is Stage.AWAITING_READ:
             self._queue.requeue(entry)
-        elif _asks_otherwise(before, entry.observation):
+        elif _affects_scheduling(before, entry.observation):
             self._changed(entry)
 
     def _changed(self, entry: RunEntry) -> None:
@@ -257,8 +257,8 @@ class RunEventHandlers:
             return False
         if assumption.bound_version:
             return newer(seen, assumption.bound_version)
-        unanswered = self._calls.in_flight(entry) is not None
-        return assumption.outcome_unknown and not unanswered and newer(seen, assumption.guard)
+        in_flight = self._calls.in_flight(entry) is not None
+        return assumption.outcome_unknown and not in_flight and newer(seen, assumption.guard)
 
     # Written
 
@@ -268,7 +268,7 @@ class RunEventHandlers:
         If the write ended the Run, also stop scheduling it. Do nothing if the cached version is no longer
         `guard`. If a restore from a backup has undone the write, forget the Run and add it again.
         """
-        if self._undone(entry, version):
+        if self._undone_by_restore(entry, version):
             self._begin_anew(entry, entry.observation)
             return
         if entry.observation.version != guard:
@@ -284,7 +284,7 @@ class RunEventHandlers:
         If the Run is already Pending in a later version, release its reservation and queue it again. If a
         restore from a backup has undone the bind, forget the Run and add it again.
         """
-        if self._undone(entry, version):
+        if self._undone_by_restore(entry, version):
             self._begin_anew(entry, entry.observation)
             return
         if newer(version, entry.floor):
@@ -325,7 +325,7 @@ def _released(was_active: bool) -> WakeupSource:
     return WakeupSource.CAPACITY_RELEASED if was_active else WakeupSource.RESERVATION_RELEASED
 
 
-def _asks_otherwise(before: RunObservation, after: RunObservation) -> bool:
+def _affects_scheduling(before: RunObservation, after: RunObservation) -> bool:
     """Return whether two versions of a Pending Run differ in anything that affects its scheduling."""
     return (
         before.run != after.run

@@ -100,7 +100,7 @@ class Assumption:
         self.bound_version = version
         self.outcome_unknown = False
 
-    def lose_outcome(self) -> None:
+    def mark_outcome_unknown(self) -> None:
         """Mark the outcome of the bind as unknown: it may or may not have been applied."""
         self.outcome_unknown = True
 
@@ -155,7 +155,7 @@ class RunEntry:
     level_at_arrival: float = 0.0
     """The Runtime's `level` when the Run began to wait; `scheduling_queue/shares.py` defines that term."""
     assumption: Assumption | None = None
-    refused_in: str = ""
+    failed_version: str = ""
     """The version for which a write last failed. A second failure on it is not a race, and backs off.
     """
     write_failure: WriteFailure | None = None
@@ -182,7 +182,7 @@ class RunEntry:
         return self.observation.run
 
     @property
-    def held_by_plugins(self) -> bool:
+    def backed_off_by_plugins(self) -> bool:
         """Return whether the Run is in a backoff that a plugin's error or a refused reservation caused.
 
         A reload ends such a backoff, whereas one that the API server caused continues.
@@ -309,9 +309,9 @@ class RunEntry:
         """Store the Run's reservation, or None. This does not change the cache."""
         self.assumption = assumption
 
-    def refuse_in(self, version: str) -> None:
+    def note_failed_version(self, version: str) -> None:
         """Store the version on which a write failed, so that a second failure on it leads to a backoff."""
-        self.refused_in = version
+        self.failed_version = version
 
     def write_failed(self, text: str, version: str) -> None:
         """Store why a write failed, and whether the previous failure was on the same version of the Run."""

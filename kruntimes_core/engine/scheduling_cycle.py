@@ -78,7 +78,7 @@ class SchedulingCycle:
             snapshot = self._cache.snapshot(run.namespace, run.runtime, self._clock.now.wall)
         cycle = Cycle(entry, entry.token, run, profile, snapshot, version, waiting, entry.prefilter_state)
         if self._profiles.holds:
-            self._see_holds(cycle)
+            self._update_holds_view(cycle)
         return cycle
 
     def begin(self, cycle: Cycle) -> PlanWork:
@@ -205,7 +205,7 @@ class SchedulingCycle:
         assumption = self._assumed.assume(cycle.entry, chosen, cycle.profile)
         if assumption is None:
             self._counters.conflicted(ConflictStage.RESERVE)
-            self._no_room(cycle, chosen.pod)
+            self._exclude_full_pod(cycle, chosen.pod)
             return False
         cycle.enter(Stage.BINDING)
         # Record the plan that chose the Pod, because a check looks at no other Pod and scores nothing.
@@ -223,30 +223,30 @@ class SchedulingCycle:
         plugin failed, or the reservation ended meanwhile.
         """
         entry = cycle.entry
-        answer: ReserveAnswer = yield ReserveWork(
+        result: ReserveAnswer = yield ReserveWork(
             cycle=cycle, run=cycle.run, profile=cycle.profile, assumption=assumption
         )
-        assumption.reserved_by(answer.called)
+        assumption.reserved_by(result.called)
         if entry.assumption is not assumption:
             self._assumed.give_back(assumption, bound=False)
         elif cycle.profile is not self._profiles.of(cycle.run):  # a reload: the new plugins decide
             self._assumed.release(entry)
-            if answer.broken is not None:
-                self._failures.count_error(answer.broken)
+            if result.broken is not None:
+                self._failures.count_error(result.broken)
             return False
-        elif answer.broken is not None:
+        elif result.broken is not None:
             self._assumed.release(entry)
-            self._failures.plugin_failed(cycle, answer.broken)
-        elif answer.turned_down is not None:
+            self._failures.plugin_failed(cycle, result.broken)
+        elif result.turned_down is not None:
             self._assumed.release(entry)
-            plugin, reject = answer.turned_down
+            plugin, reject = result.turned_down
             cycle.turn_down(plugin.name, {assumption.pod.name: reject})
             return False
         else:
             self._bind(cycle, assumption, planned)
         return True
 
-    def _no_room(self, cycle: Cycle, pod: RuntimePod) -> None:
+    def _exclude_full_pod(self, cycle: Cycle, pod: RuntimePod) -> None:
         """Exclude a Pod on which the request does not fit from the rest of the cycle.
 
         If this is the second such Pod, exclude all Pods on which it does not fit. Two such Pods suggest that
@@ -256,8 +256,8 @@ class SchedulingCycle:
         if any(by.plugin is None for by in cycle.turned_down.values()):
             known = self._cache.pods_of(run.namespace, run.runtime).values()
             pods = [pod for pod in known if not pod.fits(run.request)]
-        no_room = {pod.name: Reject(INSUFFICIENT_CAPACITY, shortage(pod, run.request)) for pod in pods}
-        cycle.turn_down(None, no_room)
+        full = {pod.name: Reject(INSUFFICIENT_CAPACITY, shortage(pod, run.request)) for pod in pods}
+        cycle.turn_down(None, full)
 
     def _bind(self, cycle: Cycle, assumption: Assumption, planned: ScheduleResult) -> None:
         """Queue the bind of a reserved Run, tell the queue that it was placed, and record the decision.
@@ -343,8 +343,8 @@ class SchedulingCycle:
         run = cycle.entry.run
         snapshot = self._cache.snapshot(run.namespace, run.runtime, self._clock.now.wall)
         cycle.renew(self._profiles.of(run), snapshot, self._cache.version(run.namespace))
-        self._see_holds(cycle)
+        self._update_holds_view(cycle)
 
-    def _see_holds(self, cycle: Cycle) -> None:
+    def _update_holds_view(self, cycle: Cycle) -> None:
         holds = self._profiles.dependencies(cycle.profile).holds
         cycle.see(self._queue.holds_view(cycle.entry, cycle.equivalence_class) if holds else None)

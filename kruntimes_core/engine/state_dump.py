@@ -240,8 +240,8 @@ def _watch_pieces(watch: WatchState) -> Iterator[str]:
 
 
 def _progress(entry: RunEntry) -> RunProgress:
-    held = entry.assumption
-    pod, unknown = (held.pod, held.outcome_unknown) if held is not None else (None, False)
+    assumed = entry.assumption
+    pod, unknown = (assumed.pod, assumed.outcome_unknown) if assumed is not None else (None, False)
     return RunProgress(
         entry.observation,
         entry.stage,

@@ -81,7 +81,7 @@ class _Suspect:
     step: _Step = _Step.LOOKUP
     gone: _Placement | None = None
     """The placement whose Pod the last lookup showed to be gone."""
-    unanswered: Write | None = None
+    unconfirmed: Write | None = None
     """A take-back with an unknown outcome. It is counted once the Run is seen as Pending."""
 
 
@@ -146,7 +146,7 @@ class StrandedRuns:
         if suspect is not None and suspect.step is _Step.WRITE:
             # The patch repeats the conditions of the version that was read.
             self._repeat(pod, entry, suspect)
-        self._judge(pod, entry)
+        self._check_suspect(pod, entry)
 
     def pod_changed(self, namespace: str, name: str) -> None:
         """Check the Scheduled Runs of a Pod again, if the Pod has appeared, gone, ended or been replaced.
@@ -157,7 +157,7 @@ class StrandedRuns:
         if pod is not None and (uid := self._cache.pods.living_uid(namespace, name)) != pod.living_uid:
             pod.living_uid = uid
             for entry in pod.runs:
-                self._judge(pod, entry)
+                self._check_suspect(pod, entry)
 
     def pods_listed(self) -> None:
         """Call `pod_changed` for every Pod that has Scheduled Runs, after a new list of Pods."""
@@ -195,7 +195,7 @@ class StrandedRuns:
                 return pod.sent
         return None
 
-    def looked_up(self, lookup: PodLookup, answer: LookupAnswer) -> None:
+    def looked_up(self, lookup: PodLookup, response: LookupAnswer) -> None:
         """Handle the response to a lookup: queue a read of each suspect Run whose Pod is gone or has ended.
 
         If other suspects remain, look the Pod up again after a backoff. An obsolete lookup is ignored.
@@ -206,14 +206,14 @@ class StrandedRuns:
         pod.sent = None
         for entry, placement in lookup.placements.items():
             suspect = pod.runs.get(entry)
-            if suspect is not None and _shows_gone(answer, uid=placement[1]):
+            if suspect is not None and _shows_gone(response, uid=placement[1]):
                 suspect.step, suspect.gone = _Step.READ, placement
                 self._calls.read(entry)
         # No watch tells when a living Pod without the label goes, so such a Pod is looked up again and again.
         if _awaiting_lookup(pod):
-            self._rest(pod, answer.retry_after if isinstance(answer, OutcomeUnknown) else None)
+            self._rest(pod, response.retry_after if isinstance(response, OutcomeUnknown) else None)
 
-    def read(self, read: Read, answer: ReadAnswer) -> None:
+    def read(self, read: Read, response: ReadAnswer) -> None:
         """Handle the read of a suspect Run: queue its take-back if it is still on the Pod that is gone.
 
         If it has changed, or an earlier read failed, begin again with a lookup. Reads of other Runs are
@@ -224,20 +224,20 @@ class StrandedRuns:
             return
         pod, entry, suspect = found
         seen = entry.observation
-        if not isinstance(answer, Found):
+        if not isinstance(response, Found):
             # The engine repeats a read that failed, but by then the evidence is old.
             suspect.gone = None
         elif (
-            answer.conditions is not None
-            and answer.observation.version == seen.version
+            response.conditions is not None
+            and response.observation.version == seen.version
             and _placement(seen) == suspect.gone
         ):
             suspect.step = _Step.WRITE
-            self._calls.put(entry, PendingTakeBack(answer.conditions, pod.key[1]))
+            self._calls.put(entry, PendingTakeBack(response.conditions, pod.key[1]))
         else:
             self._repeat(pod, entry, suspect)
 
-    def written(self, write: Write, answer: WriteAnswer) -> None:
+    def written(self, write: Write, response: WriteAnswer) -> None:
         """Handle the response to a take-back: count it and call the listeners if it was applied.
 
         One with an unknown outcome is counted once the Run is seen as Pending. While the Run still appears as
@@ -248,16 +248,16 @@ class StrandedRuns:
         if entry is not None and self._calls.in_flight(entry) is write:
             self._calls.answered(entry)
         pending = entry is not None and entry.observation.phase is Phase.PENDING
-        if isinstance(answer, Applied) or (isinstance(answer, OutcomeUnknown) and pending):
+        if isinstance(response, Applied) or (isinstance(response, OutcomeUnknown) and pending):
             self._count(write)
         found = self._find(write.namespace, write.uid)
         if found is None:
             return
         pod, entry, suspect = found
-        if isinstance(answer, Applied | OutcomeUnknown):
-            suspect.unanswered = write if isinstance(answer, OutcomeUnknown) else None
+        if isinstance(response, Applied | OutcomeUnknown):
+            suspect.unconfirmed = write if isinstance(response, OutcomeUnknown) else None
         # Repeat even after a success: if the watch has not shown the Run when the backoff ends, a read will.
-        self._repeat(pod, entry, suspect, None if isinstance(answer, Applied) else answer.retry_after)
+        self._repeat(pod, entry, suspect, None if isinstance(response, Applied) else response.retry_after)
 
     # Inside
 
@@ -268,7 +268,7 @@ class StrandedRuns:
         suspect = pod.runs[entry]
         return (pod, entry, suspect) if suspect is not None else None
 
-    def _judge(self, pod: _AssignedPod, entry: RunEntry) -> None:
+    def _check_suspect(self, pod: _AssignedPod, entry: RunEntry) -> None:
         """Make the Run a suspect and queue a lookup if the cache does not show its Pod alive.
 
         If the Pod is alive, the Run is no longer a suspect, and its unsent take-back is dropped.
@@ -295,8 +295,8 @@ class StrandedRuns:
             self._due.pop(pod, None)
         if suspect is not None:
             self._drop_write(entry)
-            if suspect.unanswered is not None and entry.observation.phase is Phase.PENDING:
-                self._count(suspect.unanswered)
+            if suspect.unconfirmed is not None and entry.observation.phase is Phase.PENDING:
+                self._count(suspect.unconfirmed)
 
     def _repeat(
         self, pod: _AssignedPod, entry: RunEntry, suspect: _Suspect, at_least: float | None = None
@@ -342,7 +342,7 @@ def _placement(seen: RunObservation) -> _Placement:
     return seen.assigned_pod, seen.assigned_pod_uid, "" if seen.assigned_pod_uid else seen.version
 
 
-def _shows_gone(answer: LookupAnswer, uid: str | None) -> bool:
-    if isinstance(answer, PodFound):
-        return answer.ended or uid not in (None, answer.uid)
-    return isinstance(answer, PodNotFound)
+def _shows_gone(response: LookupAnswer, uid: str | None) -> bool:
+    if isinstance(response, PodFound):
+        return response.ended or uid not in (None, response.uid)
+    return isinstance(response, PodNotFound)

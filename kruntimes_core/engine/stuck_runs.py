@@ -80,7 +80,7 @@ class StuckRuns:
         its class.
         """
         for waiting in self._queue.unschedulable.classes():
-            if waiting.in_cycle and waiting.key[:2] in runtimes:
+            if waiting.in_cycle and (waiting.key.namespace, waiting.key.runtime) in runtimes:
                 self._queue.unschedulable.end_cycle(waiting)
 
     def _recover(self, entry: RunEntry) -> None:
@@ -93,7 +93,7 @@ class StuckRuns:
         if (write := self._calls.in_flight(entry)) is not None:
             self._binding_cycle.written(write, OutcomeUnknown())
         if entry.assumption is not None and entry.assumption.guard:
-            entry.assumption.lose_outcome()
+            entry.assumption.mark_outcome_unknown()
         else:
             self._assumed.release(entry)
             self._queue.enter(entry, Stage.AWAITING_READ)

@@ -20,10 +20,10 @@ from kruntimes_core.engine.scheduling_queue import EquivalenceClass, SchedulingQ
 
 RUNS_A_SECOND = 20
 
-_Text = tuple[EquivalenceClass, str]
+_ClassMessage = tuple[EquivalenceClass, str]
 
 
-class TextCorrections:
+class MessageCorrections:
     """Tracks the messages that Runs still show although their class has a new one, and retries those Runs."""
 
     def __init__(
@@ -44,29 +44,29 @@ class TextCorrections:
         self._timers = timers
         self._queue = queue
         self._paused = paused
-        self._false: OrderedDict[_Text, int] = OrderedDict()
+        self._false: OrderedDict[_ClassMessage, int] = OrderedDict()
         """The tick at which each false message is to be corrected, the earliest first."""
-        self._due: OrderedDict[_Text, list[RunEntry]] = OrderedDict()
+        self._due: OrderedDict[_ClassMessage, list[RunEntry]] = OrderedDict()
         """For each message that is due, the Runs that showed it then, the oldest last.
 
         The messages take turns, so that a large class does not delay the others.
         """
         self._armed = False
 
-    def answered(self, waiting: EquivalenceClass, entry: RunEntry) -> None:
+    def class_tried(self, waiting: EquivalenceClass, entry: RunEntry) -> None:
         """Update which messages of a class are false, after the cycle of `entry` gave the class a result.
 
         Cancel any correction of the class's current message. Schedule one, after the delay, for the message
         of this Run and for the former message of the class's other Runs, if they differ from the current one.
         """
-        true = waiting.message.text
-        if self._delay is None or (entry.waiting_text == true == waiting.former_text):
+        current = waiting.message.text
+        if self._delay is None or (entry.waiting_text == current == waiting.former_text):
             return
-        self._false.pop((waiting, true), None)
-        self._due.pop((waiting, true), None)
-        for text in (entry.waiting_text, waiting.former_text if waiting.size > 1 else None):
-            if text is not None and text != true:
-                self._false.setdefault((waiting, text), self._clock.now.ticks + self._delay)
+        self._false.pop((waiting, current), None)
+        self._due.pop((waiting, current), None)
+        for message in (entry.waiting_text, waiting.former_text if waiting.size > 1 else None):
+            if message is not None and message != current:
+                self._false.setdefault((waiting, message), self._clock.now.ticks + self._delay)
         self._arm()
 
     def _arm(self) -> None:
@@ -93,23 +93,23 @@ class TextCorrections:
 
         A former leader may stay paused for ever, and must not keep the classes of deleted Runs in memory.
         """
-        for texts in (self._false, self._due):
-            while texts and not (first := next(iter(texts)))[0].size:
-                del texts[first]
+        for table in (self._false, self._due):
+            while table and not (first := next(iter(table)))[0].size:
+                del table[first]
 
     def _collect(self) -> None:
         while self._false and self._next_due() <= self._clock.now.ticks:
-            (waiting, text), _ = self._false.popitem(last=False)
-            if showing := [entry for entry in waiting.members() if entry.waiting_text == text]:
-                self._due[waiting, text] = sorted(showing, key=lambda entry: -entry.arrival)
+            (waiting, message), _ = self._false.popitem(last=False)
+            if showing := [entry for entry in waiting.members() if entry.waiting_text == message]:
+                self._due[waiting, message] = sorted(showing, key=lambda entry: -entry.arrival)
 
     def _correct(self) -> None:
         left = RUNS_A_SECOND
         while left and self._due:
-            (waiting, text), entries = self._due.popitem(last=False)
+            (waiting, message), entries = self._due.popitem(last=False)
             entry = entries.pop()
-            if entry.equivalence_class is waiting and entry.waiting_text == text:
+            if entry.equivalence_class is waiting and entry.waiting_text == message:
                 self._queue.unschedulable.activate(entry, None)
                 left -= 1
             if entries and waiting.size:
-                self._due[waiting, text] = entries
+                self._due[waiting, message] = entries
