@@ -1,4 +1,4 @@
-"""The scheduler's cache of the cluster: Pods with what they carry, workspaces, targets, snapshots."""
+"""The scheduler's view of the cluster: Pods and their allocations, workspaces, targets and snapshots."""
 
 from kruntimes_core.engine.cache.cache import Cache, CacheEventHandler, offered_capacity
 from kruntimes_core.engine.cache.heartbeats import next_heartbeat

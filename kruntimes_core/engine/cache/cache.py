@@ -1,4 +1,14 @@
-"""The cache of the cluster: the state of each namespace, its snapshots, and change notifications."""
+"""The cache of the cluster: the state of each namespace, its snapshots, and change notifications.
+
+The cache combines what the watches have shown with the placements that the scheduler has assumed. Its values
+are immutable and are replaced when they change, so a snapshot is cheap and never changes afterwards. A
+*target* is an active or assumed Run as affinity terms see it, which is by its labels.
+
+For example, a Run that requests 1 slot is assumed on a Pod that has 2 of its 4 slots in use. The cache makes
+a new value of the Pod with 3 slots in use, adds a target, increases the version of the namespace, and
+notifies the queue. A plan that began earlier still sees 2 slots in use, and the version shows that its
+snapshot is outdated.
+"""
 
 from __future__ import annotations
 
@@ -24,41 +34,41 @@ from kruntimes_core.model.workspace import Workspace, WorkspaceObservation
 
 
 class CacheEventHandler(Protocol):
-    """Notified of each change of a value, at once. The scheduling queue implements it."""
+    """Receives each change in the cache as soon as it is made. The scheduling queue implements this."""
 
     def pod_changed(
         self, namespace: str, runtime: str, name: str, pod: RuntimePod | None, cause: WakeupSource
     ) -> None:
-        """A Pod of the Runtime is new or changed, or gone if `pod` is None."""
+        """Handle a Pod that was added or changed, or whose Runs changed. `pod` is None if it was removed."""
 
     def targets_changed(
         self, namespace: str, labels: LabelSet, before: Targets, after: Targets, cause: WakeupSource
     ) -> None:
-        """The namespace has more or fewer targets with these labels."""
+        """Handle the addition or removal of a target with these labels."""
 
     def usage_changed(self, namespace: str, labels: LabelSet, usage: Usage, cause: WakeupSource) -> None:
-        """A Run with these labels began or ended; only while usage is counted."""
+        """Handle the usage after a Run with these labels began or ended, if usage is counted."""
 
     def workspace_changed(self, namespace: str, name: str) -> None:
-        """A workspace is new, changed or gone."""
+        """Handle a workspace that was added, changed or removed."""
 
     def activate_all(self, cause: WakeupSource) -> None:
-        """Something changed that may concern any waiting Run."""
+        """Queue every waiting Run again, after a change that may affect any of them."""
 
 
 class UsageHandler(Protocol):
-    """Notified of what Runs use and Pods offer, while usage is counted. sign: 1 for more, -1 for less."""
+    """Receives the changes in what Runs use and what Pods offer, while usage is counted."""
 
     def allocated(self, allocation: Allocation, sign: int) -> None:
-        """An allocation began or ended."""
+        """Handle an allocation that began (`sign` 1) or ended (-1)."""
 
     def offered(self, namespace: str, runtime: str, capacity: Capacity, sign: int) -> None:
-        """A Pod with this capacity began or ceased to take new Runs."""
+        """Handle a Pod with this capacity that began (`sign` 1) or ceased (-1) to take new Runs."""
 
 
 @dataclass(slots=True)
 class NamespaceInfo:
-    """What is known of one namespace, in immutable values. `version` grows with each change."""
+    """The state of one namespace, as immutable values. `version` increases with each change."""
 
     targets: Targets = field(default_factory=Targets)
     workspaces: Map[str, Workspace] = field(default_factory=Map)
@@ -69,15 +79,16 @@ class NamespaceInfo:
 
     @property
     def empty(self) -> bool:
-        """Whether there is nothing in the namespace."""
+        """Whether the namespace has no Pods, workspaces or targets."""
         return not (self.pods or self.workspaces or self.targets)
 
 
 class Cache:
-    """Immutable values by namespace, replaced when they change. The handler hears of every change.
+    """The state of all namespaces. Every change is reported to the handler.
 
-    Namespaces and Runtimes come and go, so empty ones are dropped; Runtimes without Pods share one empty
-    object. All namespaces share one version counter, so no version is ever reused.
+    Namespaces and Runtimes come and go, so empty ones are dropped, and all Runtimes without Pods share one
+    empty object. All namespaces take their versions from one counter, so a namespace that comes back never
+    repeats a version.
     """
 
     def __init__(self, handler: CacheEventHandler, heartbeat_staleness: int) -> None:
@@ -89,7 +100,7 @@ class Cache:
         self._allocations = Allocations()
         self._usage_handler: UsageHandler | None = None
         self.watched: Callable[[str], Watched] = lambda runtime: NOTHING_WATCHED
-        """What the plugins of a Runtime keep of other objects."""
+        """Returns the values that the plugins of a Runtime keep of the objects that they watch."""
         self.pods = PodCache(self._put_pod, self._allocations, heartbeat_staleness)
         self.durations = RecentDurations()
         self.workspaces = WorkspaceCache(self._put_workspace)
@@ -99,7 +110,11 @@ class Cache:
     # Reading
 
     def snapshot(self, namespace: str, runtime: str, wall: datetime) -> Snapshot:
-        """The snapshot that a cycle decides from; it costs a few references."""
+        """Return an immutable view of a namespace and one of its Runtimes, for a scheduling cycle.
+
+        This is cheap, because it only copies a few references. wall: the time that becomes the snapshot's
+        `now`.
+        """
         info = self._of(namespace)
         return Snapshot(
             namespace=namespace,
@@ -115,11 +130,11 @@ class Cache:
         )
 
     def pods_of(self, namespace: str, runtime: str) -> Pods:
-        """The Pods of a Runtime in one namespace."""
+        """Return the Pods of a Runtime in one namespace. The result is empty if it has none."""
         return self._of(namespace).pods.get(runtime, self._no_pods)
 
     def runtimes(self) -> dict[tuple[str, str], Pods]:
-        """All Pods, by namespace and Runtime; it costs a reference for each Runtime."""
+        """Return a new mapping from each namespace and Runtime to its Pods. The Pods are not copied."""
         return {
             (namespace, name): pods
             for namespace, info in self._infos.items()
@@ -127,15 +142,18 @@ class Cache:
         }
 
     def targets(self, namespace: str) -> Targets:
-        """The targets of a namespace, actual and assumed."""
+        """Return the targets of a namespace, which include both active and assumed Runs."""
         return self._of(namespace).targets
 
     def usage(self, namespace: str) -> Usage:
-        """What the Runs of a namespace use; nothing unless usage is counted."""
+        """Return what the active and assumed Runs of a namespace use. It is empty unless usage is counted."""
         return self._of(namespace).usage
 
     def version(self, namespace: str) -> int:
-        """A number that grows with each change of anything in the namespace."""
+        """Return a number that changes whenever a Pod, target or workspace in the namespace changes.
+
+        It also changes with the permission to read workspaces. All empty namespaces have the same version.
+        """
         return self._infos.get(namespace, self._nothing).version
 
     @property
@@ -145,24 +163,31 @@ class Cache:
 
     @property
     def allocations(self) -> int:
-        """How many Runs hold room on a Pod."""
+        """The number of Runs that use capacity on a Pod, whether they are active or assumed."""
         return len(self._allocations)
 
     def allocation(self, run: RunKey) -> Allocation | None:
-        """What a Run holds, as observed or as assumed."""
+        """Return the allocation of an active or assumed Run, or None if the Run has none."""
         return self._allocations.of(run)
 
     def all_allocations(self) -> tuple[Allocation, ...]:
-        """What each Run holds, in all namespaces."""
+        """Return the allocations of all active and assumed Runs, in all namespaces."""
         return self._allocations.all()
 
     # Changing
 
     def allocate(self, run: RunKey, allocation: Allocation | None, cause: WakeupSource) -> None:
-        """Set what a Run holds: as observed, as assumed, or nothing. cause: the source of any wakeups."""
+        """Set the allocation of a Run, or remove it if `allocation` is None.
+
+        This updates the Run's Pod, the targets and, if it is counted, the usage, and notifies the handlers.
+        If only the field `active` differs, only the Pod is updated. Nothing happens if the allocation is
+        unchanged.
+
+        cause: the source to report for any wakeups.
+        """
         changes = self._allocations.replace(run, allocation)
         if len(changes) > 1 and changes[0][0] == replace(changes[1][0], active=changes[0][0].active):
-            self.pods.allocation_changed(changes[1][0], cause)  # only the Pod knows the starts
+            self.pods.allocation_changed(changes[1][0], cause)  # only the Pod uses `active`
             return
         for changed, sign in changes:
             self.pods.allocation_changed(changed, cause)
@@ -171,7 +196,11 @@ class Cache:
             self._change_targets(changed.namespace, changed.labels, sign, cause)
 
     def count_usage(self, handler: UsageHandler | None) -> None:
-        """Count usage anew, and tell `handler` of all of it; None stops counting, which saves its cost."""
+        """Count usage again from zero, and report all current Pod capacities and allocations to `handler`.
+
+        The handler then receives every later change too. None clears the usage and stops counting, which
+        saves its cost.
+        """
         self._usage_handler = handler
         for info in self._infos.values():
             info.usage = NO_USAGE
@@ -191,7 +220,12 @@ class Cache:
         self._handler.usage_changed(allocation.namespace, allocation.labels, info.usage, cause)
 
     def forbid_workspaces(self, namespace: str | None, forbidden: bool) -> None:
-        """Set whether the workspaces of a namespace (None: of all) may not be read."""
+        """Record whether the scheduler is forbidden to read the workspaces of a namespace.
+
+        If that is a change, every namespace gets a new version and all waiting Runs are queued again.
+
+        namespace: None stands for all namespaces.
+        """
         if forbidden == (namespace in self.workspaces_forbidden_in):
             return
         self.workspaces_forbidden_in ^= {namespace}
@@ -233,10 +267,11 @@ class Cache:
         self._handler.targets_changed(namespace, labels, before, info.targets, cause)
 
     def _of(self, namespace: str) -> NamespaceInfo:
-        """Look up a namespace for reading, without creating an entry."""
+        """Return the state of a namespace for reading, without creating an entry for an unknown one."""
         return self._infos.get(namespace, self._nothing)
 
     def _changed(self, namespace: str, info: NamespaceInfo) -> None:
+        """Give a namespace a new version, and drop it if it is now empty."""
         self._version += 1
         info.version = self._version
         if info.empty:
@@ -244,7 +279,7 @@ class Cache:
 
 
 def offered_capacity(pod: RuntimePod | None) -> Capacity | None:
-    """What a Pod adds to the capacity of its Runtime; None if it takes no new Runs."""
+    """Return the capacity that a Pod adds to its Runtime, or None if it is absent, unavailable or drained."""
     return pod.capacity if pod is not None and offers_capacity(pod) else None
 
 
@@ -252,16 +287,25 @@ class WorkspaceCache:
     """All known PersistentWorkspaces, and the versions in which they were seen."""
 
     def __init__(self, publish: Callable[[str, str, Workspace | None], None]) -> None:
-        """publish: called with namespace, name and each new value; None when it is gone."""
+        """Set the callback `publish`, which gets the namespace, name and new value of each changed workspace.
+
+        The value is None if the workspace was removed.
+        """
         self._publish = publish
         self._known: dict[tuple[str, str], WorkspaceObservation] = {}
 
     def all(self) -> list[WorkspaceObservation]:
-        """Every workspace as it was last seen."""
+        """Return the latest observation of every workspace."""
         return list(self._known.values())
 
     def observe(self, observation: WorkspaceObservation, listed: str = "") -> None:
-        """A workspace was seen. An older observation is ignored, unless it is from a later list: `listed`."""
+        """Store an observation of a workspace, and publish the workspace if it is new or has changed.
+
+        An observation that is older than the known one is ignored, unless it comes from a list that was read
+        later, as after a restore from a backup.
+
+        listed: the version of the list that the observation comes from, if any.
+        """
         workspace = observation.workspace
         key = (workspace.namespace, workspace.name)
         known = self._known.get(key)
@@ -272,7 +316,10 @@ class WorkspaceCache:
             self._publish(*key, workspace)
 
     def gone(self, namespace: str, name: str, uid: str, version: str = "") -> None:
-        """Remove a deleted workspace. A newer workspace of the same name stays."""
+        """Remove a deleted workspace and publish its removal.
+
+        Nothing happens if the workspace is unknown, or if the known one has another UID or a newer version.
+        """
         known = self._known.get((namespace, name))
         if known is None or (uid and known.workspace.uid and known.workspace.uid != uid):
             return
@@ -283,7 +330,10 @@ class WorkspaceCache:
     def listed(
         self, observations: Iterable[WorkspaceObservation], version: str, namespace: str | None
     ) -> None:
-        """Apply a complete list: workspaces that it does not contain are removed."""
+        """Apply a complete list: store its workspaces, and remove the known ones that it does not contain.
+
+        A workspace that is newer than the list stays. namespace: the one that was listed, or None for all.
+        """
         present = set()
         for observation in observations:
             present.add((observation.workspace.namespace, observation.workspace.name))

@@ -1,4 +1,4 @@
-"""Recent durations: how long the last Runs took that ended in each Runtime."""
+"""How long the most recently ended Runs of each Runtime took."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _RUNTIME_BYTES = 16 * KIB
 
 class _Recent(NamedTuple):
     ends: tuple[float, ...] = ()
-    """As timestamps, in ascending order. A list of Runs is not in the order of their ends."""
+    """The end times as ascending timestamps, kept because Runs are not listed in that order."""
     seconds: tuple[float, ...] = ()
 
 
@@ -23,21 +23,24 @@ _NONE = _Recent()
 
 
 class RecentDurations:
-    """The durations by namespace and Runtime. Runtimes come and go, so the oldest entries are dropped."""
+    """The latest 200 durations of each Runtime. The cache is bounded, because Runtimes come and go."""
 
     def __init__(self) -> None:
         self._recent: BoundedCache[tuple[str, str], _Recent] = BoundedCache(32 * MIB, _RUNTIME_BYTES)
 
     def of(self, namespace: str, runtime: str) -> Sequence[float]:
-        """The durations in seconds, in the order in which the Runs ended."""
+        """Return a Runtime's recent durations in seconds, in the order in which the Runs ended."""
         return (self._recent.get((namespace, runtime)) or _NONE).seconds
 
     def all(self) -> dict[tuple[str, str], Sequence[float]]:
-        """The durations of every Runtime, by its namespace and name."""
+        """Return the recent durations of every Runtime, by its namespace and name."""
         return {runtime: recent.seconds for runtime, recent in self._recent.items()}
 
     def add(self, namespace: str, runtime: str, started: datetime, ended: datetime) -> None:
-        """Note a Run that has ended. One that ended before its start has a wrong clock, and is left out."""
+        """Record the duration of a Run that has ended, and keep only those of the 200 Runs that ended last.
+
+        A Run that ended before it started is ignored, because its times come from a wrong clock.
+        """
         if ended < started:
             return
         ends, seconds = self._recent.get((namespace, runtime)) or _NONE
@@ -48,7 +51,7 @@ class RecentDurations:
         self._keep(namespace, runtime, ends, seconds)
 
     def restore(self, namespace: str, runtime: str, seconds: Iterable[float]) -> None:
-        """Replace the durations of a Runtime by those of a state dump."""
+        """Replace the durations of a Runtime with the last 200 of these, which come from a state dump."""
         restored = tuple(seconds)
         self._keep(namespace, runtime, (0.0,) * len(restored), restored)
 

@@ -15,19 +15,21 @@ class Heartbeat:
 
     probed_at: datetime | None
     fresh_until: int
-    """In ticks; a heartbeat of exactly the limit's age is still fresh."""
+    """The last moment at which it is fresh, in ticks. A heartbeat whose age equals the limit is fresh."""
 
     def stale(self, now: Now) -> bool:
-        """Whether its time has run out."""
+        """Return whether the heartbeat is too old at `now`."""
         return now.ticks > self.fresh_until
 
 
 def next_heartbeat(before: Heartbeat | None, probed_at: datetime | None, now: Now, limit: int) -> Heartbeat:
-    """The heartbeat after an observation; the same object when the probe time is the same.
+    """Return the heartbeat for a Pod's observed probe time. If that time is unchanged, return `before`.
 
-    A probe time is judged by the wall clock when that value is first seen for a Pod UID, then by the
-    monotonic clock. If each relist or edit judged it again, a dead Pod with a fast clock would look fresh
-    every time (docs/operate/replace-the-go-scheduler.md). limit: in ticks.
+    The age of a probe time is measured with the wall clock only once, when it is first seen for a Pod UID.
+    From then on, it ages by the monotonic clock. If each relist or edit measured it again, a dead Pod with a
+    fast clock would look fresh every time (docs/operate/replace-the-go-scheduler.md).
+
+    limit: the age in ticks up to which a heartbeat is fresh.
     """
     if before is not None and before.probed_at == probed_at:
         return before
@@ -39,11 +41,11 @@ def next_heartbeat(before: Heartbeat | None, probed_at: datetime | None, now: No
 
 
 class LastHeartbeats:
-    """The heartbeats of Pods that are not known any more, by (namespace, Pod UID).
+    """The last heartbeats of Pods that have left the cache, by (namespace, Pod UID).
 
-    A Pod that only lost its label for a while, or changed its Runtime, is the same Pod when it comes
-    back, and an old probe time does not make it fresh again. Deleted Pods never come back, so only the
-    latest ones are kept.
+    A Pod that only lost its label for a while, or changed its Runtime, is the same Pod when it comes back,
+    and its old probe time must not count as fresh again. Deleted Pods never come back, so only the most
+    recent entries are kept.
     """
 
     def __init__(self, kept: int = 1024) -> None:
@@ -51,11 +53,11 @@ class LastHeartbeats:
         self._heartbeats: OrderedDict[tuple[str, str], Heartbeat] = OrderedDict()
 
     def keep(self, pod: tuple[str, str], heartbeat: Heartbeat) -> None:
-        """Remember the last heartbeat of a Pod that leaves the cache."""
+        """Remember the heartbeat of a Pod that leaves the cache. If full, drop the oldest entry."""
         self._heartbeats[pod] = heartbeat
         if len(self._heartbeats) > self._kept:
             self._heartbeats.popitem(last=False)
 
     def take(self, pod: tuple[str, str]) -> Heartbeat | None:
-        """The last heartbeat of a Pod that comes back."""
+        """Remove and return the remembered heartbeat of a Pod, or return None if there is none."""
         return self._heartbeats.pop(pod, None)

@@ -1,7 +1,11 @@
-"""The Runtime Pods: as observed, with the age of their heartbeats, and with the allocations that they carry.
+"""The cache of Runtime Pods, which combines each observed Pod with its heartbeat and its allocations.
 
-An allocation is what one Run holds: as observed when it is active, else as assumed. There is never
-more than one for a Run, which is what makes the handoff from assumed to actual usage exact.
+An *allocation* is the capacity that one Run uses on one Pod. It comes from the Run's status if the Run is
+active, and otherwise from the scheduler's assumption. A Run never has more than one, so it is counted exactly
+once while it goes from assumed to active.
+
+The *value* of a Pod is the immutable `RuntimePod` that plugins see. To *publish* it is to pass it to the
+`PodChanged` callback.
 """
 
 from __future__ import annotations
@@ -37,7 +41,7 @@ _latest_end = attrgetter("latest_end")
 
 @dataclass(frozen=True, slots=True)
 class Allocation:
-    """The room that one Run holds on one Pod, and the labels that affinity terms match."""
+    """The capacity that one Run uses on one Pod, and the Run's labels, which affinity terms match."""
 
     namespace: str
     pod_name: str
@@ -47,17 +51,17 @@ class Allocation:
     run_name: str = field(default="", compare=False)
     runtime: str = ""
     active: ActiveRun | None = None
-    """Known only while holds need it: each change of it is a change of the Pod."""
+    """The Run with its times. It is set only if holds need it, since each change of it changes the Pod."""
 
     @property
     def place(self) -> Place:
-        """The Pod that it counts against: by UID, or by name if the Run has no Pod UID."""
+        """The key of the Pod on which it counts: the Pod's UID, or its name if the Run has no Pod UID."""
         if self.pod_uid is not None:
             return (self.namespace, "uid", self.pod_uid)
         return (self.namespace, "name", self.pod_name)
 
     def is_on(self, pod: RuntimePod) -> bool:
-        """Whether it counts on this Pod."""
+        """Return whether the allocation counts on this Pod."""
         return self.place in ((pod.namespace, "uid", pod.uid), (pod.namespace, "name", pod.name))
 
 
@@ -68,10 +72,10 @@ class PodAllocations:
     usage: FrozenMap[str, int] = field(default_factory=FrozenMap)
     targets: Targets = field(default_factory=Targets)
     runs: tuple[ActiveRun, ...] = ()
-    """In the order of their latest ends."""
+    """The `active` values of the allocations that have one, ordered by `latest_end`."""
 
     def changed_by(self, allocation: Allocation, sign: int) -> PodAllocations:
-        """The sum after adding (`sign` 1) or removing (-1) an allocation."""
+        """Return a new sum with an allocation added (`sign` 1) or removed (-1)."""
         usage, runs = FrozenMap(added(self.usage, allocation.request, sign)), self.runs
         if (run := allocation.active) is not None:
             changed = list(runs)
@@ -99,7 +103,11 @@ class Allocations:
         self._none = PodAllocations()
 
     def replace(self, run: RunKey, allocation: Allocation | None) -> list[tuple[Allocation, int]]:
-        """Set what a Run holds. Returns the changes: allocations with -1 (ended) and 1 (begun)."""
+        """Set the allocation of a Run, or remove it if `allocation` is None, and return the changes.
+
+        They are the old allocation with -1 and then the new one with 1, leaving out one that is None. The
+        list is empty if the allocation is unchanged.
+        """
         before = self._by_run.get(run)
         if before == allocation:
             return []
@@ -113,21 +121,21 @@ class Allocations:
         return changes
 
     def on_pod(self, namespace: str, name: str, uid: str) -> PodAllocations:
-        """What the Pod of that name and UID carries."""
+        """Return the sum of the allocations on a Pod, including those that specify only its name."""
         by_uid = self._sums.get((namespace, "uid", uid), self._none)
         by_name = self._sums.get((namespace, "name", name))
         return by_uid if by_name is None else by_uid + by_name
 
     def of(self, run: RunKey) -> Allocation | None:
-        """What one Run holds."""
+        """Return the allocation of a Run, or None if it has none."""
         return self._by_run.get(run)
 
     def all(self) -> tuple[Allocation, ...]:
-        """A copy, which any thread may read."""
+        """Return a copy of all allocations, which any thread may read."""
         return tuple(self._by_run.values())
 
     def __iter__(self) -> Iterator[RunKey]:
-        """The Runs that hold something."""
+        """Iterate over the keys of the Runs that have an allocation."""
         return iter(self._by_run)
 
     def __len__(self) -> int:
@@ -143,7 +151,7 @@ class Allocations:
 
 @dataclass(slots=True)
 class _KnownPod:
-    """A Pod as it was last observed, and the value that was made of it."""
+    """The latest observation of a Pod, its heartbeat, and the value that was last published for it."""
 
     observation: PodObservation
     heartbeat: Heartbeat
@@ -152,7 +160,7 @@ class _KnownPod:
 
 
 class CachedPod(NamedTuple):
-    """A Pod as it was last observed, its value, and the age of its heartbeat in ticks."""
+    """The latest observation of a Pod, its current value, and the age of its heartbeat in ticks."""
 
     observation: PodObservation
     value: RuntimePod
@@ -160,7 +168,7 @@ class CachedPod(NamedTuple):
 
 
 class PodCache:
-    """All known Runtime Pods. A new value is made, and published, only when something changed."""
+    """All known Runtime Pods. A Pod is published again only when it, or an allocation on it, has changed."""
 
     def __init__(self, changed: PodChanged, allocations: Allocations, heartbeat_staleness: int) -> None:
         self._changed = changed
@@ -175,21 +183,28 @@ class PodCache:
     # Reading
 
     def get(self, namespace: str, name: str) -> RuntimePod | None:
-        """A Pod as it is now, with what it carries."""
+        """Return the current value of a Pod, including its usage and targets, or None if it is unknown."""
         known = self._pods.get((namespace, name))
         return known.value if known is not None else None
 
     def living_uid(self, namespace: str, name: str) -> str | None:
-        """The UID of the Pod of this name, unless it has ended. An unready or terminating Pod lives."""
+        """Return the UID of the Pod with this name, or None if the Pod is unknown or has ended.
+
+        A Pod that is only unready or terminating has not ended.
+        """
         known = self._pods.get((namespace, name))
         return None if known is None or known.observation.ended else known.observation.pod.uid
 
     def all(self, now: Now) -> list[CachedPod]:
-        """Every Pod as it is now."""
+        """Return every known Pod, with the age of its heartbeat at `now`."""
         return [self._cached(one, now) for one in self._pods.values()]
 
     def lookup(self, now: Now) -> Callable[[str, str], CachedPod]:
-        """Finds a Pod that is known now, by namespace and name. Cheaper than `all`, and for any thread."""
+        """Return a function that finds a Pod by namespace and name, among the Pods that are known now.
+
+        This is cheaper than `all`, and any thread may call the function. It raises `KeyError` for any other
+        Pod.
+        """
         pods = self._pods.copy()
         return lambda namespace, name: self._cached(pods[namespace, name], now)
 
@@ -199,19 +214,29 @@ class PodCache:
         )
 
     def without_load(self, namespace: str, name: str) -> RuntimePod | None:
-        """The current Pod without usage and targets. A queued bind is dropped if this value changes."""
+        """Return the current value of a Pod without its usage and targets, or None if it is unknown.
+
+        A queued bind is dropped if this value changes.
+        """
         known = self._pods.get((namespace, name))
         return _available(known.observation.pod, known.stale) if known is not None else None
 
     @property
     def next_expiry(self) -> int | None:
-        """When a heartbeat may run out, in ticks: just past its last fresh moment."""
+        """The earliest time, in ticks, at which `expire` may find a stale heartbeat, or None."""
         return self._expiries[0][0] if self._expiries else None
 
     # Changing
 
     def observe(self, observation: PodObservation, now: Now, listed: str = "") -> None:
-        """A Pod was seen. An older observation is ignored, unless it is from a later list: `listed`."""
+        """Store an observation of a Pod, publish the Pod if it has changed, and set its heartbeat timer.
+
+        An observation that is older than the known one is ignored, unless it comes from a list that was read
+        later, as after a restore from a backup. If the UID or the Runtime has changed, the former Pod is
+        removed first.
+
+        listed: the version of the list that the observation comes from, if any.
+        """
         pod = observation.pod
         key = (pod.namespace, pod.name)
         known = self._pods.get(key)
@@ -234,7 +259,10 @@ class PodCache:
         self._arm(key)
 
     def gone(self, namespace: str, name: str, uid: str, version: str = "") -> None:
-        """Remove a deleted Pod. A newer Pod of the same name stays."""
+        """Remove a deleted Pod and publish its removal.
+
+        Nothing happens if the Pod is unknown, or if the known one has another UID or a newer version.
+        """
         known = self._pods.get((namespace, name))
         if known is None or (uid and known.observation.pod.uid != uid):
             return
@@ -244,7 +272,10 @@ class PodCache:
     def listed(
         self, observations: Iterable[PodObservation], version: str, namespace: str | None, now: Now
     ) -> None:
-        """Apply a complete list: Pods that it does not contain are removed."""
+        """Apply a complete list: store its Pods, and remove the known Pods that it does not contain.
+
+        A Pod that is newer than the list stays. namespace: the one that was listed, or None for all.
+        """
         present = set()
         for observation in observations:
             present.add((observation.pod.namespace, observation.pod.name))
@@ -254,7 +285,7 @@ class PodCache:
                 self._forget(key)
 
     def allocation_changed(self, allocation: Allocation, cause: WakeupSource) -> None:
-        """Update a Pod, if it is known, after an allocation on it began or ended."""
+        """Rebuild and publish the value of the Pod that an allocation is on, if that Pod is known."""
         name: str | None = allocation.pod_name
         if allocation.pod_uid is not None:
             name = self._names.get((allocation.namespace, allocation.pod_uid))
@@ -263,7 +294,10 @@ class PodCache:
             self._publish(known, self._compose(known), cause)
 
     def expire(self, now: Now) -> None:
-        """Mark heartbeats that expired by `now` as stale; no watch event reports that."""
+        """Mark the heartbeats that have expired by `now` as stale, and publish their Pods as unavailable.
+
+        This needs a timer, because no watch event reports that a heartbeat has stopped.
+        """
         while self._expiries and self._expiries[0][0] <= now.ticks:
             at, key = heapq.heappop(self._expiries)
             if self._armed.get(key) != at:
@@ -281,9 +315,10 @@ class PodCache:
     # Inside
 
     def _arm(self, key: PodKey) -> None:
-        """Keep one timer per Pod: a refreshed heartbeat is checked when the old one would have expired.
+        """Set the timer for the expiry of a Pod's heartbeat, unless it is stale or has an earlier timer.
 
-        An earlier expiry (a new Pod of the same name, a clock set back) replaces a later one.
+        Each Pod has one timer, so a refreshed heartbeat is checked when the old one would have expired. An
+        earlier expiry, as for a new Pod of the same name or a clock that was set back, replaces a later one.
         """
         known = self._pods[key]
         at = known.heartbeat.fresh_until + 1
@@ -311,6 +346,7 @@ class PodCache:
         self._changed(value.namespace, value.runtime, value.name, value, cause)
 
     def _forget(self, key: PodKey) -> None:
+        """Remove a Pod, remember its last heartbeat, and publish its removal."""
         known = self._pods.pop(key)
         pod = known.observation.pod
         self._last_heartbeats.keep((pod.namespace, pod.uid), known.heartbeat)
@@ -320,7 +356,10 @@ class PodCache:
 
 
 def carrying(pod: RuntimePod, carried: PodAllocations) -> RuntimePod:
-    """The Pod with these allocations. Each placement calls this, and `replace` is three times slower."""
+    """Return a copy of a Pod whose usage, targets and Runs are those of `carried`.
+
+    It lists every field because each placement calls it, and `dataclasses.replace` is three times slower.
+    """
     return RuntimePod(
         namespace=pod.namespace,
         name=pod.name,
@@ -339,6 +378,7 @@ def carrying(pod: RuntimePod, carried: PodAllocations) -> RuntimePod:
 
 
 def _available(pod: RuntimePod, stale: bool) -> RuntimePod:
+    """Return the Pod, marked as unavailable if its heartbeat is stale and it is not unavailable already."""
     if stale and pod.unavailable is None:
         return replace(pod, unavailable=Unavailability.HEARTBEAT_STALE)
     return pod

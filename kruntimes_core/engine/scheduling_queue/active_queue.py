@@ -1,4 +1,4 @@
-"""The active queue: Runs to schedule next, and classes of waiting Runs that a change has woken."""
+"""The active queue: the Runs that can be tried now, and the classes of waiting Runs that were woken."""
 
 from __future__ import annotations
 
@@ -23,28 +23,29 @@ _Item = tuple[Order, int, RunEntry | EquivalenceClass, int]
 
 @dataclass(slots=True, eq=False)
 class _GroupedRuntime:
-    """The items of a Runtime that has groups."""
+    """The queued items of a Runtime that has groups, with one heap for each group."""
 
     key: tuple[str, str]
     heaps: dict[Group, list[_Item]] = field(default_factory=dict)
     groups: GroupOrder = field(default_factory=GroupOrder)
     entry: _RuntimeItem | None = None
-    """Its one entry in the heap of Runtimes that is not stale."""
+    """Its only valid entry in the heap of Runtimes. Any other entry with its key is stale."""
 
 
 _RuntimeItem = tuple[tuple[float, float, Order], int, tuple[str, str]]
-"""(place of its next item, serial number, namespace and Runtime)."""
+"""(result of `_place` for its next item, serial number, namespace and Runtime)."""
 
 
 class ActiveQueue:
-    """Runs in their order; a class takes the position of its first Run.
+    """A priority queue of Runs and classes, in which a class has the position of its first Run.
 
-    Nothing is removed from the middle of a heap. An item is stale if the token of its target has changed, and
-    it is dropped when it comes to the top.
+    Nothing is removed from the middle of a heap. Instead, an item becomes *stale* when the token of its Run
+    or class changes, and it is dropped when it reaches the top.
 
-    Each profile has a heap of its own, so that leaving out a profile costs nothing for each of its Runs. With
-    groups, each group has a heap, and the next item of a Runtime is the first of its first group. Runtimes
-    go by how far their first groups are above their levels, and then by the order of their next items.
+    Each profile has its own heap, so that skipping a profile costs nothing for each of its Runs. With groups,
+    each group has a heap, and the next item of a Runtime is the first item of its group with the smallest
+    rank. Runtimes are ordered by that group's key, then by how far its charge is above the level of its
+    Runtime, and then by the position of the item.
     """
 
     def __init__(self, profiles: CurrentProfiles, groups: Groups) -> None:
@@ -55,12 +56,15 @@ class ActiveQueue:
         self._runtime_heaps: dict[str, list[_RuntimeItem]] = {}
         self._without: Set[str] = NO_PROFILES
         self._peeked: list[_Item] = []
-        """The heap whose first item `peek` gave last."""
+        """The heap whose first item `peek` returned last."""
         self._number = 0
         self._cleaned_at = _CLEANED_EVERY
 
     def push(self, entry: RunEntry) -> None:
-        """Queue a Run, unless it is queued in its group already."""
+        """Queue a Run and set its stage to QUEUED. If there are groups, count it as waiting in its group.
+
+        A Run that is already queued is not queued again, unless its group has changed.
+        """
         former = group = None
         if self._profiles.groups:
             former, group = self._groups.of(entry), self._groups.join(entry)
@@ -69,23 +73,29 @@ class ActiveQueue:
             self._push(self._profiles.of(entry.run).name, group, turn_of(entry), entry)
 
     def push_class(self, waiting: EquivalenceClass) -> None:
-        """Queue a class at the place of its first Run."""
+        """Queue a class at the position of its first Run, replacing any earlier entry of the class.
+
+        Nothing happens if the class is empty.
+        """
         first = waiting.first()
         if first is not None:
-            waiting.void()
+            waiting.invalidate_queue_entries()
             self._push(waiting.key.profile, self._groups.of(first), first.order, waiting)
 
     def rerank(self, group: Group) -> None:
-        """The rank of a group has changed."""
+        """Move a group to the position of its new rank, if it has queued items."""
         if (runtime := self._grouped.get((group.namespace, group.runtime))) is not None:
             runtime.groups.rerank(group)
 
     def forget_groups(self) -> None:
-        """Drop the items of all groups. The caller queues their Runs again."""
+        """Drop the queued items of all groups. The caller must queue their Runs again."""
         self._grouped, self._runtime_heaps = {}, {}
 
     def pop(self, without: Set[str] = NO_PROFILES) -> RunEntry | EquivalenceClass | None:
-        """The Run or class that is next; None when nothing can be tried. without: names of profiles."""
+        """Remove and return the next Run or class, or return None if nothing can be tried.
+
+        without: the names of the profiles to skip. Later calls of `peek` skip them too.
+        """
         self._without = without
         target = self.peek()
         if target is not None:
@@ -93,11 +103,14 @@ class ActiveQueue:
         return target
 
     def pop_peeked(self) -> None:
-        """Take out what `peek` has just given."""
+        """Remove the item that `peek` has just returned. The queue must not have changed in between."""
         heapq.heappop(self._peeked)
 
     def peek(self) -> RunEntry | EquivalenceClass | None:
-        """What the last `pop` would give if it were repeated."""
+        """Return the next Run or class without removing it, or None if nothing can be tried.
+
+        This skips the same profiles as the last call of `pop`.
+        """
         best = None
         for profile, heap in self._heaps.items():
             if profile not in self._without and self._has_first(heap) and (best is None or heap[0] < best[0]):
@@ -115,7 +128,11 @@ class ActiveQueue:
         return sum(map(len, self._all_heaps()))
 
     def _has_first(self, heap: list[_Item]) -> bool:
-        """Drop stale entries from the top of a heap. Returns whether one is left."""
+        """Drop invalid items from the top of a heap, and return whether a valid one remains.
+
+        Besides stale items, this drops classes that are empty, asleep or being tried. A class whose first Run
+        has changed is moved to its new position.
+        """
         while heap:
             order, number, target, token = heap[0]
             if token == target.token:
@@ -131,7 +148,10 @@ class ActiveQueue:
         return False
 
     def _next_of_runtimes(self, runtimes: list[_RuntimeItem]) -> list[_Item] | None:
-        """The heap of the group whose turn it is, in the first Runtime."""
+        """Return the heap of the first group in the first of these Runtimes, or None if all are empty.
+
+        On the way, this drops empty Runtimes and moves those whose position is outdated.
+        """
         while runtimes:
             place, number, key = entry = runtimes[0]
             runtime = self._grouped.get(key)
@@ -147,10 +167,15 @@ class ActiveQueue:
         return None
 
     def _place(self, group: Group, order: Order) -> tuple[float, float, Order]:
+        """Return the sort key of a Runtime whose next item is in this group and has this order."""
         shares, (key, charge, _) = self._groups.of_runtime(group.namespace, group.runtime), group.rank
         return key, charge - (shares.level if shares is not None else 0), order
 
     def _next_group(self, runtime: _GroupedRuntime) -> Group | None:
+        """Return the group with the smallest rank that has a valid item, or None if there is none.
+
+        The charges are brought up to date first, and empty groups are dropped on the way.
+        """
         self._groups.advance(*runtime.key)
         while (group := runtime.groups.first()) is not None:
             if self._has_first(runtime.heaps[group]):
@@ -169,7 +194,10 @@ class ActiveQueue:
             self._drop_stale()
 
     def _heap_of(self, profile: str, group: Group, order: Order) -> list[_Item]:
-        """The heap of a group, for a new item with this order."""
+        """Return the heap of a group, creating it if necessary, for a new item with this order.
+
+        The Runtime moves forward in the heap of Runtimes if that item gives it an earlier position.
+        """
         key = (group.namespace, group.runtime)
         runtime = self._grouped.get(key) or self._grouped.setdefault(key, _GroupedRuntime(key))
         place = self._place(group, order)
@@ -186,7 +214,10 @@ class ActiveQueue:
         return [*self._heaps.values(), *grouped]
 
     def _drop_stale(self) -> None:
-        """A standby never pops, so stale entries would keep deleted Runs in memory."""
+        """Drop the stale items from all heaps, and the groups and Runtimes that this leaves empty.
+
+        A standby replica never pops, so without this its stale items would keep deleted Runs in memory.
+        """
         for heap in self._all_heaps():
             heap[:] = [item for item in heap if item[3] == item[2].token]
             heapq.heapify(heap)
@@ -201,5 +232,5 @@ class ActiveQueue:
                 one for one in runtimes if one[2] in self._grouped and self._grouped[one[2]].entry is one
             ]
             heapq.heapify(runtimes)
-        # A long queue is looked at less often, so that a push costs the same however long it is.
+        # A long queue is cleaned less often, so that the average cost of a push does not grow with it.
         self._cleaned_at = self._number + max(len(self), _CLEANED_EVERY)

@@ -11,18 +11,20 @@ _MAX_DOUBLINGS = 36
 
 
 class RunBackoff:
-    """Computes times; the queue keeps the Runs until then."""
+    """Computes when backoffs and retry delays end. The queue keeps the Runs until then."""
 
     def __init__(self, clock: EngineClock, initial: int, longest: int) -> None:
-        """initial, longest: in ticks."""
+        """Set the shortest backoff, `initial`, and the longest one. Both are in ticks."""
         self._clock = clock
         self._initial = initial
         self._longest = longest
 
     def until(self, failures: int, at_least: float | None = None) -> int:
-        """When to try again after this number of failures in a row, in ticks: the backoff doubles.
+        """Return the time, in ticks, at which a backoff ends that begins now after this many failures.
 
-        at_least: seconds that the API server asked for, capped at the longest backoff.
+        The backoff doubles with each failure in a row, up to the longest backoff.
+
+        at_least: the seconds that the API server asked to wait. This is also capped at the longest backoff.
         """
         pause = min(self._initial << min(max(failures, 1) - 1, 30), self._longest)
         if at_least is not None and at_least > 0:
@@ -30,14 +32,16 @@ class RunBackoff:
         return self._clock.now.ticks + pause
 
     def after_failure(self, entry: RunEntry, at_least: float | None = None) -> int:
-        """Count a failure of a Run. Returns when to try again, in ticks; at_least: see `until`."""
+        """Count a failure of a Run, and return when to try it again, in ticks. at_least: see `until`."""
         return self.until(entry.fail(), at_least)
 
     def retry_due(self, entry: RunEntry) -> int:
-        """When the retry delay of a re-queued Run ends, in ticks (docs/design/scheduling.md).
+        """Return when the retry delay of a Run ends, in ticks, or 0 if the Run has no retry delay.
 
-        Computed once, when this attempt is first seen. The Run never waits longer than the full delay from
-        then, even if a wrong clock wrote its stop time.
+        A Run has one if the platform queued it again after a failed attempt with a known stop time
+        (docs/design/scheduling.md). The end is computed when the attempt is first seen, and is stored with
+        the Run. It is never more than the full delay after that moment, even if a wrong clock wrote the stop
+        time.
         """
         seen, now = entry.observation, self._clock.now
         if seen.run.attempt <= 1 or seen.stopped_at is None:

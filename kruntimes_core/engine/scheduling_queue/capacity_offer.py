@@ -1,12 +1,12 @@
-"""The offer of capacity: after a Pod changed, only the first Runs that could use it are tried.
+"""Capacity offers: after a Pod has changed, only the first Runs that could use it are tried.
 
-A class whose Runs lack capacity sleeps until a Pod that has changed has enough for them. So when a slot
-becomes free, the first class that fits there is woken. If its Run takes the slot, the offer ends, and no
-other class is looked at. If the Run does not take it, the next two classes are woken, then the next four, and
-so on.
+A class whose Runs lack capacity sleeps until a changed Pod has enough for them. Such a Pod is *on offer*.
+When a slot becomes free, the offer wakes the first class that fits there. If its Run takes the slot, the
+offer ends without looking at any other class. If not, the offer wakes the next two classes, then the next
+four, and so on.
 
-On a held Pod, the timeout of a Run matters too. If the hold keeps the first Run of a class off the Pod and
-allows a later one, that Run is tried by itself, at its own place in the queue.
+On a held Pod, the timeout of a Run matters too. If the hold blocks the first Run of a class but allows a
+later one, that Run is tried by itself, at its own position in the queue.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from itertools import islice
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass
-from kruntimes_core.engine.scheduling_queue.need_index import Need, Wanted
+from kruntimes_core.engine.scheduling_queue.need_index import Need, NeedPredicate
 from kruntimes_core.engine.scheduling_queue.shares import Group
 from kruntimes_core.engine.scheduling_queue.waiting_classes import WaitingClasses
 from kruntimes_core.framework.runtime import Held
@@ -30,58 +30,74 @@ Candidate = EquivalenceClass | RunEntry
 """A class whose first Run is to be tried, or a later Run of a class."""
 
 _MOST_PODS = 16
-"""With more Pods than this on offer, it is cheaper to try every class than to compare it with each Pod."""
+"""If more Pods without holds are on offer, trying every class is cheaper than comparing it with each Pod."""
 
 
 class CapacityOffer:
-    """The Pods of one Runtime that have changed and may have capacity for a sleeping class."""
+    """The changed Pods of one Runtime that may have capacity for a sleeping class. It is false if empty."""
 
     def __init__(self, classes: WaitingClasses) -> None:
         self._classes = classes
         self.cause = WakeupSource.CAPACITY_RELEASED
-        """What began the offer."""
+        """The kind of change that began the offer."""
         self._pods: dict[str, None] = {}
         self._barred: set[RunEntry] = set()
-        """The Runs that were planned since the last change, and that a hold kept waiting."""
+        """The Runs that were planned since the last change of a Pod, and that only holds kept waiting."""
         self._last: list[Candidate] = []
-        """The offer goes on when one of these has been tried."""
+        """The last candidate that each search woke. The offer continues when one of them has been tried."""
         self._step = 1
-        """How many candidates are woken next."""
+        """The number of candidates that each search wakes next."""
         self._order_version = 0
 
     def __bool__(self) -> bool:
         return bool(self._pods)
 
     def add(self, pods: Iterable[str], cause: WakeupSource) -> None:
-        """Offer Pods, beginning again with the first class."""
+        """Add Pods to the offer, and restart it from the first class.
+
+        The cause is stored only if no offer was under way.
+        """
         if not self._pods:
             self.cause = cause
         self._pods.update(dict.fromkeys(pods))
         self._last, self._step = [], 1
 
     def changed(self, pod: str, cause: WakeupSource) -> None:
-        """Offer a Pod that has changed, also to the Runs that were tried before."""
+        """Add a changed Pod to the offer and restart it, also for the Runs that holds have blocked."""
         self._barred.clear()
         self.add([pod], cause)
 
     def barred(self, entry: RunEntry) -> None:
-        """Note that a hold keeps a Run waiting. That says nothing about the other Runs of its class."""
+        """Skip a Run that a hold blocks, until a Pod changes or the offer ends.
+
+        The other Runs of its class are not skipped. Nothing happens if no offer is under way.
+        """
         if self._pods:
             self._barred.add(entry)
 
-    def goes_on_behind(self, waiting: EquivalenceClass) -> bool:
-        """Whether sleeping classes may come next if this one does not take the capacity."""
+    def continues_after(self, waiting: EquivalenceClass) -> bool:
+        """Return whether the offer waits for this class to be tried before it wakes more classes."""
         return waiting in self._last
 
     @property
     def awaits_a_run(self) -> bool:
-        """Whether it waits for a Run that is tried by itself. No class reports when that Run is gone."""
+        """Whether the offer waits for a Run that is tried by itself, and not for a class.
+
+        The caller must then keep checking the offer, because no class reports when that Run is gone.
+        """
         return any(isinstance(candidate, RunEntry) for candidate in self._last)
 
     def next_candidates(
         self, pods: Pods, holds: Mapping[str, Held], groups: Mapping[str, Group], changes: int, now: datetime
     ) -> list[Candidate]:
-        """What is to be woken now. changes: see `EquivalenceClass.tried_at`."""
+        """Return the classes and Runs that the caller must wake now, and advance the offer past them.
+
+        The list is empty while the previous candidates are still to be tried. It is also empty if no offered
+        Pod has a free slot or no untried class fits, and then the offer ends. If more than `_MOST_PODS` Pods
+        without holds are on offer, all untried classes are returned at once.
+
+        changes: the current value of `WaitingRuntime.changes`.
+        """
         offered = [pod for name in self._pods if (pod := pods.get(name)) and pod.free("runs") >= 1]
         if not offered:
             return self._end()
@@ -97,11 +113,11 @@ class CapacityOffer:
         searches = [self._classes.candidates(_may_use_any(offered, holds, now), changes, self._barred)]
         for pod in offered:
             if (held := holds.get(pod.name)) is not None:
-                # A hold does not bind the Runs that are before the holder in its own group.
+                # A hold does not apply to the Runs that are ahead of the holder in its own group.
                 group = groups.get(held.group) if held.group is not None else None
-                unbound = self._classes.before(group, held.order, _may_use(pod, None, now))
+                exempt = self._classes.before(group, held.order, _may_use(pod, None, now))
                 searches.append(
-                    one for one in unbound if one.is_untried(changes) and one.first() not in self._barred
+                    one for one in exempt if one.is_untried(changes) and one.first() not in self._barred
                 )
         found = [list(islice(search, self._step)) for search in searches]
         self._last, self._step = [each[-1] for each in found if each], 2 * self._step
@@ -114,19 +130,22 @@ class CapacityOffer:
 
 
 def _is_pending(candidate: Candidate) -> bool:
-    """Whether a candidate that was woken has yet to be tried."""
+    """Return whether a candidate that was woken is still queued or being tried."""
     if isinstance(candidate, RunEntry):
         return candidate.stage in (Stage.QUEUED, Stage.SCHEDULING)
     return candidate.in_cycle or (candidate.awake and candidate.size > 0)
 
 
-def _may_use_any(pods: list[RuntimePod], holds: Mapping[str, Held], now: datetime) -> Wanted:
+def _may_use_any(pods: list[RuntimePod], holds: Mapping[str, Held], now: datetime) -> NeedPredicate:
     each = [_may_use(pod, holds[pod.name].hold if pod.name in holds else None, now) for pod in pods]
     return each[0] if len(each) == 1 else lambda need: any(may_use(need) for may_use in each)
 
 
-def _may_use(pod: RuntimePod, hold: Hold | None, now: datetime) -> Wanted:
-    """Whether a Run fits on a Pod, and cannot delay this hold on it. The plugins are not asked."""
+def _may_use(pod: RuntimePod, hold: Hold | None, now: datetime) -> NeedPredicate:
+    """Return a function that tests whether a need fits on a Pod without delaying `hold`, if there is one.
+
+    It only compares amounts and times, and calls no plugin.
+    """
     capacity, usage = dict(pod.capacity.items()), dict(pod.usage.items())
     if hold is None:
         return lambda need: fits(capacity, usage, need.request)

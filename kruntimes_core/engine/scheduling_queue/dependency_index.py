@@ -1,4 +1,4 @@
-"""Indexes of waiting Runs by what the plugins read for them, so that a change finds whom it concerns."""
+"""Indexes of waiting Runs by what the plugins read for them, to find the Runs that a change affects."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _Entries = dict[RunEntry, None]
 
 
 class UsageIndex:
-    """Classes by the usage that `admit` read for them."""
+    """An index of classes by the usage that `admit` read for them."""
 
     def __init__(self) -> None:
         self._classes: dict[str, dict[str, dict[str, dict[EquivalenceClass, None]]]] = {}
@@ -30,7 +30,7 @@ class UsageIndex:
             labels.setdefault(label, {}).setdefault(value, {})[waiting] = None
 
     def remove(self, waiting: EquivalenceClass) -> None:
-        """Remove what `add` made. Call it before the `usage_reads` change."""
+        """Remove a class from the index. Call this before its `usage_reads` change."""
         namespace = waiting.key.namespace
         for label, value in waiting.usage_reads or ():
             values = self._classes.get(namespace, {}).get(label, {})
@@ -39,13 +39,13 @@ class UsageIndex:
                 discard(self._classes, namespace, label)
 
     def reading(self, namespace: str, labels: LabelSet) -> list[EquivalenceClass]:
-        """The classes that read a usage in which a Run with these labels counts."""
+        """Return the classes for which `admit` read a usage sum that includes Runs with these labels."""
         read = self._classes.get(namespace, {})
         return [one for label, values in read.items() for one in values.get(labels.get(label, ""), ())]
 
 
 class DependencyIndex:
-    """Waiting Runs by what their prefilters read of the targets and of `watched`, and by their workspace."""
+    """An index of waiting Runs by the targets, watched keys and workspace that their prefilters read."""
 
     def __init__(self) -> None:
         # Most selectors belong to a single Run. To save memory, that Run is stored without a set.
@@ -88,10 +88,15 @@ class DependencyIndex:
         for key in state.watch_reads or ():
             discard(self._by_watched, key, entry)
 
-    def answered_otherwise(
+    def affected_by_target(
         self, namespace: str, labels: LabelSet, before: Targets, after: Targets
     ) -> list[RunEntry]:
-        """The Runs whose prefilters may see a difference after a target with `labels` came or went."""
+        """Return the Runs whose prefilters may read something else after a target was added or removed.
+
+        Those are the Runs that read all targets, those that counted the targets of a selector that matches
+        `labels`, and those that asked whether such a selector has any target, if that differs between
+        `before` and `after`.
+        """
         if not (self._by_all_targets or self._by_selector):
             return []
         found: _Entries = dict(self._by_all_targets.get(namespace, {}))
@@ -103,11 +108,11 @@ class DependencyIndex:
         return list(found)
 
     def reading_watched(self, keys: Iterable[ReadKey]) -> list[RunEntry]:
-        """The Runs whose prefilters read one of these keys."""
+        """Return the Runs whose prefilters read at least one of these keys of `watched`."""
         return list({entry: None for key in keys for entry in self._by_watched.get(key, ())})
 
-    def naming_workspace(self, namespace: str, workspace: str) -> list[RunEntry]:
-        """The Runs that name a workspace."""
+    def using_workspace(self, namespace: str, workspace: str) -> list[RunEntry]:
+        """Return the waiting Runs that use this workspace."""
         return list(self._by_workspace.get((namespace, workspace), ()))
 
 
@@ -125,4 +130,5 @@ def _selectors(state: PreFilterState) -> Iterable[LabelSelector]:
 
 
 def _counts(entry: RunEntry, selector: LabelSelector) -> bool:
+    """Return whether a Run's prefilters counted the targets that match this selector."""
     return entry.prefilter_state is not None and selector in entry.prefilter_state.reads.count_of

@@ -1,16 +1,29 @@
-"""Equivalence classes: waiting Runs for which the plugins give the same result.
+"""Equivalence classes: sets of waiting Runs for which the plugins return the same results.
 
-Only the first Run of a class is ever planned. If it finds no Pod, neither would the others, and the class
-*sleeps*. A change that could help wakes it, and it then stays *awake* until a plan that has seen every change
-finds no Pod again. So 10,000 equal Runs wait in one class, and a freed slot costs two plans: one places the
-first Run, and one finds that the second does not fit.
+A Run that found no Pod waits in exactly one class, together with the Runs that have the same `ClassKey`. A
+class is retried by planning only its first Run, because if that Run finds no Pod, neither would the others.
+The class then *sleeps*. A change that could help wakes it, and it stays *awake* until a plan that has seen
+every change finds no Pod again. A class has at most one valid entry in the active queue and at most one cycle
+under way, and it is dropped when it has neither Runs nor a cycle.
 
-| `awake` | `in_cycle` | the class |
-| --- | --- | --- |
-| no | no | sleeps |
-| yes | no | is in the active queue, at the place of its first Run |
-| yes | yes | has its first Run planned, and goes back into the active queue unless that finds no Pod |
-| no | yes | has its first Run planned by the sweep, and `swept` is set |
+For example, 10,000 equal Runs wait in one class, and one slot becomes free. That costs two plans: one places
+the first Run, and the other finds that the second Run does not fit.
+
+Holds add two exceptions. A Run that has a hold waits in a class of its own. And a hold may block the first
+Run of a class but allow a later Run with a shorter timeout, which is then tried by itself
+(`capacity_offer.py`).
+
+The flags `awake` and `in_cycle` give a class four states:
+
+| `awake` | `in_cycle` | state | next state |
+| --- | --- | --- | --- |
+| no | no | sleeping | queued after `wake`, or being swept after `begin_sweep` and `begin_cycle` |
+| yes | no | queued in the active queue | being tried after `begin_cycle`, or sleeping after `sleep` |
+| yes | yes | being tried | sleeping after `sleep` and `end_cycle`, or queued after `end_cycle` alone |
+| no | yes | being swept | sleeping after `end_cycle`, or being tried after `wake` or `rescued` |
+
+Two more flags do not change the state. `swept` is set from `begin_sweep` until the next `wake`, and
+`retry_alone` keeps the class out of batches.
 """
 
 from __future__ import annotations
@@ -23,7 +36,7 @@ from typing import NamedTuple
 
 from kruntimes_core.engine.current_profiles import ProfileDependencies
 from kruntimes_core.engine.runs import Order, RunEntry
-from kruntimes_core.engine.scheduling_queue.need_index import Need, NeedIndex, Wanted, least
+from kruntimes_core.engine.scheduling_queue.need_index import Need, NeedIndex, NeedPredicate, least
 from kruntimes_core.engine.scheduling_queue.pace import Pace
 from kruntimes_core.framework.runtime import Unschedulable, WaitingMessage
 from kruntimes_core.framework.runtime.admission import UsageReads
@@ -33,7 +46,7 @@ from kruntimes_core.model.run import Request
 _CLEANED_EVERY = 1024
 
 _Member = tuple[Order, int, int, RunEntry]
-"""(order, arrival, token, Run). The first three are unique, so the heap never compares two Runs."""
+"""(order, arrival, token, Run). The first three are unique together, so the heap never compares two Runs."""
 
 
 class ClassKey(NamedTuple):
@@ -47,96 +60,108 @@ class ClassKey(NamedTuple):
     group: str | None
     request: Request
     holder: str | None
-    """The UID of a Run with a hold, which waits alone."""
+    """The Run's UID if it has a hold, so that it waits in a class of its own. Otherwise None."""
+
+    @property
+    def runtime_key(self) -> tuple[str, str]:
+        """The namespace and the name of the Runtime."""
+        return self.namespace, self.runtime
 
     @property
     def without_holder(self) -> Hashable:
-        """What the classes that share a `Pace` have in common."""
+        """The key without its last field. Classes that differ only in `holder` share one `Pace`."""
         return self[:-1]
 
 
 def class_key(entry: RunEntry, profile: str, states: Hashable, dependencies: ProfileDependencies) -> ClassKey:
-    """The class in which a Run waits."""
+    """Return the key of the class in which a Run belongs. states: see `ClassKey.states`."""
     run = entry.run
     group, holder = dependencies.group_of(run), run.uid if entry.holder else None
     return ClassKey(run.namespace, run.runtime, profile, states, group, run.request, holder)
 
 
 class WakesAt(Enum):
-    """Which changes of Pods wake a class. Each class is woken when a Pod comes, goes or changes itself."""
+    """Which changes of Pods wake a class.
+
+    Every class is woken when a Pod is added or removed, or when the Pod object or the freshness of its
+    heartbeat changes. The members differ in whether a change of the Runs or the hold on a Pod wakes it too.
+    """
 
     POD_ITSELF = "pod"
-    """No others. The plan ended before the filters, so what runs on the Pods does not matter."""
+    """It does not. The plan ended before the filters, so the Runs on the Pods do not matter."""
     ENOUGH_CAPACITY = "capacity"
-    """Also a change of the Runs or the hold on a Pod, if the Run then fits there (`capacity_offer.py`)."""
+    """It does if the class's Runs then fit on that Pod (`capacity_offer.py`)."""
     ANY_CHANGE = "any"
-    """Every change. A filter rejects a Pod with capacity, and the reason changes when that Pod is full."""
+    """It always does. If a filter rejects a free Pod, for example, the reason changes once it is full."""
 
 
 class HoldTurn(NamedTuple):
-    """The last time that the first Run of a class could begin a hold (`hold_search.py`)."""
+    """The result of the last plan in which the first Run of a class could begin a hold (`hold_search.py`)."""
 
     arrival: int
-    """Of that Run."""
+    """The arrival number of that Run."""
     changes: int
-    """See `EquivalenceClass.tried_at`."""
+    """The value of `WaitingRuntime.changes` at that time."""
     given: frozenset[str] | None
-    """The Pods that no Run before it waited for; None for all."""
+    """The Pods that it could hold because no Run ahead of it waited for them. None stands for all Pods."""
     left: frozenset[str] | None
-    """Those of them that it did not wait for either."""
+    """The Pods of `given` that it did not wait for, which remain for later Runs. None stands for all Pods."""
 
 
 @dataclass(slots=True, eq=False)
 class EquivalenceClass:
-    """Waiting Runs with the same `ClassKey`, in the order of the queue."""
+    """Waiting Runs with the same `ClassKey`, in queue order. The module's docstring has a table of states."""
 
     key: ClassKey
     dependencies: ProfileDependencies
     message: WaitingMessage
-    """The result of the latest plan; its Runs may still show the messages of earlier ones."""
+    """The waiting message from the latest plan. Its Runs may still show the messages of earlier plans."""
     need: Need
-    """No larger than the need of any of its Runs."""
+    """A lower bound of what each of its Runs needs of a Pod."""
     pace: Pace
     former_text: str | None = None
-    """The message of the plan before."""
+    """The waiting message from the plan before the latest one."""
     wakes_at: WakesAt = WakesAt.ENOUGH_CAPACITY
     tried_at: int = -1
-    """The count of its Runtime's changes at the last plan whose result was valid for all its Runs."""
+    """The value of `WaitingRuntime.changes` when a plan last showed that none of its Runs finds a Pod."""
     hold_turn: HoldTurn | None = None
     token: int = 0
-    """Queue entries with an older token are stale."""
+    """An entry of this class in the active queue is valid only if it has this token."""
     awake: bool = False
-    """Something changed, and the class has not been retried since."""
+    """Whether the class is to be tried, because no plan has found it unschedulable since it was woken."""
     in_cycle: bool = False
-    """Its first Run is being scheduled."""
+    """Whether its first Run is being scheduled."""
     swept: bool = False
-    """Tried by the sweep, and not because it was woken."""
+    """Whether the sweep has tried the class since it was last woken."""
     retry_alone: bool = False
-    """Retry this class outside a batch, because a plugin hung in a batch that included it."""
+    """Whether to retry the class outside a batch, because a plugin hung in a batch that included it."""
     retry_at: int | None = None
     """When a rejection may expire (`Reject.retry_at`), in ticks."""
     woken_by: str | None = None
     """The kind of change that woke it last, or `sweep`."""
     usage_reads: UsageReads | None = None
-    """What `admit` read for the latest answer."""
+    """The usage that `admit` read in the latest plan."""
     watch_reads: tuple[Container[ReadKey], ...] = ()
-    """The keys of `watched` that hooks after `prefilter` read for it."""
+    """The keys of `watched` that hooks after `prefilter` read for its first Run."""
     size: int = 0
     _members: list[_Member] = field(default_factory=list)
     _needs: NeedIndex[RunEntry] | None = None
-    """With holds only: the Runs with their timeouts, the one thing in which they differ for a hold."""
+    """The Runs indexed by their timeouts, in which they can differ for a hold. None without holds."""
     _left: int = 0
-    """How many Runs left since stale entries were dropped."""
+    """The number of Runs that have left since stale entries were last dropped from `_members`."""
 
     @property
     def group(self) -> str | None:
-        """The group of its Runs; None if there are no groups."""
+        """The name of the group of its Runs, or None if the profile has no groups."""
         return self.key.group
 
     # Runs
 
     def add(self, entry: RunEntry) -> None:
-        """Let a Run wait here; it must be in no other class."""
+        """Add a Run that is in no other class, and set its stage to UNSCHEDULABLE.
+
+        This also clears `retry_alone`, and lowers `need` if holds are in use and the Run needs less.
+        """
         entry.wait_in(self)
         self.size += 1
         self.retry_alone = False
@@ -148,17 +173,17 @@ class EquivalenceClass:
                 self._set_need(least([self.need, need]))
 
     def remove(self, entry: RunEntry) -> None:
-        """Take a Run out."""
+        """Remove a Run from the class, and set its stage to IDLE."""
         entry.stop_waiting()
         self.size -= 1
         self._left += 1
         if self._needs is not None:
             self._needs.discard(entry)
         if self._left > _CLEANED_EVERY + self.size:
-            self._drop_void()
+            self._drop_stale()
 
     def members(self) -> list[RunEntry]:
-        """All Runs that wait here, in no particular order."""
+        """Return all Runs of the class, in no particular order."""
         return [
             entry
             for _, _, token, entry in self._members
@@ -166,7 +191,7 @@ class EquivalenceClass:
         ]
 
     def first(self) -> RunEntry | None:
-        """The Run to try next."""
+        """Return the Run that is first in queue order without removing it, or None if the class is empty."""
         members = self._members
         while members:
             _, _, token, entry = members[0]
@@ -175,89 +200,119 @@ class EquivalenceClass:
             heapq.heappop(members)
         return None
 
-    def first_wanted(self, wanted: Wanted, barred: Container[RunEntry]) -> RunEntry | None:
-        """The first Run whose own need is wanted, if `need` is. barred: Runs to leave out."""
+    def first_matching(self, accepts: NeedPredicate, barred: Container[RunEntry]) -> RunEntry | None:
+        """Return the first Run that is not in `barred` and whose need passes `accepts`, or None.
+
+        The caller must have checked that the class's own `need` passes. Without holds, all Runs have that
+        need, so the first Run is returned without any test. If no Run is found, `need` is computed again.
+        """
         if not self._needs:
             return self.first()
-        found = next((entry for entry in self._needs.matching(wanted) if entry not in barred), None)
+        found = next((entry for entry in self._needs.matching(accepts) if entry not in barred), None)
         if found is None:  # the Runs with the shortest timeouts may have left
             self._set_need(self._needs.least)
         return found
 
     def is_untried(self, changes: int) -> bool:
-        """Whether the class sleeps, and has not been tried since the last change. changes: see `tried_at`."""
+        """Return whether the class is asleep and has not been tried since the last change in its Runtime.
+
+        changes: the current value of `WaitingRuntime.changes`.
+        """
         return not self.awake and self.tried_at != changes
 
     def _set_need(self, need: Need) -> None:
-        # The index of classes notices a change by identity.
+        # `WaitingClasses` detects a change by identity, so an equal need must remain the same object.
         if need != self.need:
             self.need = need
 
-    def _drop_void(self) -> None:
-        """Drop stale entries, which would keep deleted Runs in memory as long as the first Run waits."""
+    def _drop_stale(self) -> None:
+        """Drop the heap entries of Runs that have left, which would keep deleted Runs in memory."""
         self._members = [(entry.order, entry.arrival, entry.token, entry) for entry in self.members()]
         heapq.heapify(self._members)
         self._left = 0
 
-    # Its way through the queue
+    # State changes
 
-    def void(self) -> None:
-        """Mark the queue entries of this class as stale."""
+    def invalidate_queue_entries(self) -> None:
+        """Make all existing entries of this class in the active queue stale."""
         self.token += 1
 
     def wake(self, cause: str | None = None) -> None:
-        """Something changed: its first Run is to be tried."""
+        """Mark the class as awake, clear `swept`, and record the cause. The caller queues the class."""
         self.awake = True
         self.swept = False
         self.woken_by = cause
 
-    def answered(self, outcome: Unschedulable, wakes_at: WakesAt) -> None:
-        """One of its Runs was planned, and found no Pod."""
+    def record_result(self, outcome: Unschedulable, wakes_at: WakesAt) -> None:
+        """Store the message, usage reads and wakeup rule of a plan that found no Pod for one of its Runs.
+
+        The previous message becomes `former_text`.
+        """
         self.former_text, self.message = self.message.text, outcome.waiting_message
         self.usage_reads = outcome.usage_reads
         self.wakes_at = wakes_at
 
-    def first_answered(self, outcome: Unschedulable, turn: HoldTurn | None) -> None:
-        """That Run was the first, or no plugin holds. turn: None unless the Run could begin a hold."""
-        # Out of turn, `postfilter` has no candidates, and so reads less than what must wake the class.
+    def record_first_result(self, outcome: Unschedulable, turn: HoldTurn | None) -> None:
+        """Store the hold turn and the watched keys of a plan that is valid for the whole class.
+
+        That is a plan of the first Run, or of any Run if the profile has no holds. If the sweep planned the
+        Run out of turn, an earlier turn and its keys are kept instead.
+
+        turn: None unless the Run was allowed to begin a hold.
+        """
+        # When the sweep plans a Run out of turn, `postfilter` gets no candidates and so reads fewer keys.
+        # The keys from the last real turn must still wake the class, so they are kept.
         if turn is not None or self.hold_turn is None or not self.swept:
             self.hold_turn, self.watch_reads = turn, outcome.watch_reads
 
     def tried(self, changes: int) -> None:
-        """No Run of the class finds a Pod as things are now. changes: see `tried_at`."""
+        """Record that no Run of the class finds a Pod at this value of `WaitingRuntime.changes`.
+
+        Pass -1 to make the class count as untried again.
+        """
         self.tried_at = changes
 
     def sleep(self) -> None:
-        """Stop retrying until something changes."""
+        """Mark the class as asleep, so that it is not retried until it is woken or swept."""
         self.awake = False
 
     def begin_cycle(self, first: RunEntry) -> None:
-        """Its first Run is being scheduled; no other one is tried meanwhile."""
+        """Mark the class as being tried, and copy the cause of its wakeup to its first Run.
+
+        The active queue skips the class until `end_cycle`.
+        """
         self.in_cycle = True
         first.wake(self.woken_by)
 
     def end_cycle(self) -> None:
-        """Its first Run was tried."""
+        """Mark the class as no longer being tried. The caller queues it again if it is awake."""
         self.in_cycle = False
 
     def begin_sweep(self) -> None:
-        """The sweep tries it, although nothing woke it."""
+        """Record that the sweep is about to try the class, although nothing woke it."""
         self.swept = True
         self.woken_by = "sweep"
 
     def rescued(self) -> bool:
-        """Call after a placement. If only the sweep led to it, wake the class and return True."""
+        """Return whether the placement that was just made came from the sweep, with the class asleep.
+
+        True means that a wakeup was missed. The class is then marked as awake, so that its next Run is tried
+        too.
+        """
         if not self.swept or self.awake:
             return False
         self.awake = True
         return True
 
     def keep_apart(self) -> None:
-        """Retry this class outside a batch next time."""
+        """Keep the class out of batched retries until a Run is next added to it."""
         self.retry_alone = True
 
-    def arm(self, at: int, now: int) -> bool:
-        """Set when a rejection may expire, in ticks; False if an earlier time is set already."""
+    def set_retry_at(self, at: int, now: int) -> bool:
+        """Set `retry_at` and return True, unless it already has a future time that is no later than `at`.
+
+        In that case, return False. Both times are in ticks.
+        """
         if self.retry_at is not None and now < self.retry_at <= at:
             return False
         self.retry_at = at

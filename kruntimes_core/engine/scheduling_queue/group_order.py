@@ -1,4 +1,4 @@
-"""Some groups of one Runtime in the order of their ranks, although ranks move with time."""
+"""A set of groups of one Runtime that stays ordered by rank, although ranks change with time."""
 
 from __future__ import annotations
 
@@ -6,16 +6,17 @@ import heapq
 from collections.abc import Iterator
 from operator import attrgetter
 
-from kruntimes_core.engine.scheduling_queue.need_index import NOTHING, Need, NeedIndex, Wanted
+from kruntimes_core.engine.scheduling_queue.need_index import NOTHING, Need, NeedIndex, NeedPredicate
 from kruntimes_core.engine.scheduling_queue.shares import Group
 
 _rank = attrgetter("rank")
 
 
 class GroupOrder:
-    """Only the rank of a group with active Runs moves, and there are no more such groups than slots.
+    """Groups in the order of their ranks, each with the least that any of its waiting Runs needs.
 
-    So these are sorted at each search, and all other groups stay in an index.
+    Only a group with active Runs has a rank that changes with time, and there are no more such groups than
+    slots. These groups are therefore sorted for each search, while all others stay in a sorted index.
     """
 
     __slots__ = ("_moving", "_needs", "_resting")
@@ -26,7 +27,7 @@ class GroupOrder:
         self._resting: NeedIndex[Group] = NeedIndex()
 
     def put(self, group: Group, need: Need = NOTHING) -> None:
-        """Add a group, or give it another need: the least that any of its waiting Runs needs."""
+        """Add a group, or update its position and its need."""
         self._needs[group] = need
         if group.cost:
             self._resting.discard(group)
@@ -36,24 +37,24 @@ class GroupOrder:
             self._resting.put(group, group.rank, need)
 
     def rerank(self, group: Group) -> bool:
-        """Move a group to the place of its present rank. Returns whether the group is here."""
+        """Move a group to the position of its current rank. Return False if the group is not in this set."""
         need = self._needs.get(group)
         if need is not None:
             self.put(group, need)
         return need is not None
 
     def remove(self, group: Group) -> None:
-        """Take a group out."""
+        """Remove a group, which must be in this set."""
         del self._needs[group]
         self._moving.pop(group, None)
         self._resting.discard(group)
 
     def first(self) -> Group | None:
-        """The group with the smallest rank."""
+        """Return the group with the smallest rank, or None if there are no groups."""
         resting = next(self._resting.matching(), None)
         return min([*self._moving, resting] if resting else self._moving, key=_rank, default=None)
 
-    def matching(self, wanted: Wanted) -> Iterator[Group]:
-        """The groups whose need is wanted, in order."""
-        moving = (group for group in sorted(self._moving, key=_rank) if wanted(self._needs[group]))
-        return heapq.merge(moving, self._resting.matching(wanted), key=_rank)
+    def matching(self, accepts: NeedPredicate) -> Iterator[Group]:
+        """Return an iterator over the groups whose need passes `accepts`, in the order of their ranks."""
+        moving = (group for group in sorted(self._moving, key=_rank) if accepts(self._needs[group]))
+        return heapq.merge(moving, self._resting.matching(accepts), key=_rank)

@@ -1,4 +1,9 @@
-"""Groups: keeps the shares of every Runtime up to date, and says when to call the plugin for a group."""
+"""Keeps the shares of every Runtime up to date, and tracks the groups for which a plugin call is due.
+
+`shares.py` explains charges, costs and the level. A group is *outdated* when an argument of `group_key` or
+`group_cost` has changed for it. The scheduler takes outdated groups with `take_due`, calls the plugin, and
+passes each result to `ranked`.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +26,7 @@ _GROUPS_AT_ONCE = 100
 
 
 class GroupResult(NamedTuple):
-    """What the plugin returned for a group. cost: None if the plugin has no `group_cost`."""
+    """What the plugin returned for a group. `cost` is None if the plugin has no `group_cost`."""
 
     key: float
     cost: float | None
@@ -44,14 +49,14 @@ class Groups:
         self._profiles = profiles
         self._clock = clock
         self.reranked: Callable[[Group], None] = lambda group: None
-        """Called when the rank of a group has changed for another reason than time."""
+        """Called when the rank of a group has changed for any reason other than the passing of time."""
         self._shares: dict[tuple[str, str], Shares] = {}
         self._due: dict[str, dict[Shares, None]] = {}
-        """By profile: the Runtimes in which Runs wait and groups are outdated."""
+        """The Runtimes that have both waiting Runs and outdated groups, by profile."""
         self._waiting: dict[RunEntry, Group] = {}
 
     def clear(self) -> None:
-        """Forget everything, before usage is counted anew and all Runs are queued again."""
+        """Forget all shares and waiting Runs. The caller must count usage again and requeue all Runs."""
         self._shares, self._due, self._waiting = {}, {}, {}
 
     # Reading
@@ -60,27 +65,32 @@ class Groups:
         return iter(self._shares.values())
 
     def of(self, entry: RunEntry) -> Group | None:
-        """The group of a Run that waits for a Pod; None if its profile has no groups."""
+        """Return the group in which a Run counts as waiting, or None if it is counted in no group."""
         return self._waiting.get(entry)
 
     def of_runtime(self, namespace: str, runtime: str) -> Shares | None:
-        """The shares of a Runtime, if it has groups."""
+        """Return the shares of a Runtime, or None if it has no groups or nothing is counted for it."""
         return self._shares.get((namespace, runtime))
 
     def error(self, entry: RunEntry) -> PluginError | None:
-        """Why the group of a waiting Run has no rank."""
+        """Return the plugin's error for the group in which a Run waits, or None if there is none."""
         group = self._waiting.get(entry)
         return group.error if group is not None else None
 
     def advance(self, namespace: str, runtime: str) -> None:
-        """Bring the ranks of a Runtime's groups up to the present."""
+        """Charge the groups of a Runtime up to the present, so that their ranks are current."""
         if (shares := self._shares.get((namespace, runtime))) is not None:
             shares.advance(self._clock.now.ticks)
 
     # Runs that wait
 
     def join(self, entry: RunEntry) -> Group | None:
-        """Count a Run as waiting in the group that its labels name now, and return that group."""
+        """Count a Run as waiting in the group that its current labels specify, and return that group.
+
+        If the Run was waiting in another group, it leaves that one. Nothing changes if it already waits in
+        this group, or if its profile has no groups, in which case the result is None. A group that has just
+        begun to wait, or for which the plugin failed, is marked as outdated.
+        """
         run, former = entry.run, self._waiting.get(entry)
         name = self._profiles.dependencies(self._profiles.of(run)).group_of(run)
         if name is None or (former is not None and former.name == name):
@@ -99,7 +109,10 @@ class Groups:
         return group
 
     def leave(self, entry: RunEntry, placed: bool = False) -> None:
-        """A Run does not wait for a Pod any more."""
+        """Stop counting a Run as waiting in its group. Do nothing if it was not counted.
+
+        placed: whether the Run got a Pod. The placement is then recorded too (see `Shares.placed`).
+        """
         group = self._waiting.pop(entry, None)
         if group is None:
             return
@@ -111,14 +124,18 @@ class Groups:
         self._tidy(shares)
 
     def reset(self) -> None:
-        """Let all charges begin at zero, so that a leader's order does not depend on its age."""
+        """Set all charges and levels to zero, so that a new leader's order does not depend on its age."""
         for entry in self._waiting:
             entry.note_level(0.0)
         for shares in self:
             self.restore(shares.namespace, shares.runtime, None)
 
     def restore(self, namespace: str, runtime: str, record: SharesRecord | None) -> None:
-        """Take over the charges of a copy, after the waiting Runs have joined. None resets them."""
+        """Replace the charges of a Runtime with those of `record`, or reset them if it is None.
+
+        Call this after the waiting Runs have joined their groups. Nothing happens if the Runtime has no
+        shares.
+        """
         if (shares := self._shares.get((namespace, runtime))) is None:
             return
         shares.advance(self._clock.now.ticks)
@@ -132,14 +149,18 @@ class Groups:
     # Events of the cache
 
     def allocated(self, allocation: Allocation, sign: int) -> None:
-        """See `UsageHandler`."""
+        """Add an allocation to its group's usage (`sign` 1) or subtract it (-1), if there are groups."""
         label = self._label(allocation.runtime)
         if label is not None:
             name = allocation.labels.get(label, "")
             self.use(allocation.namespace, allocation.runtime, name, allocation.request, sign)
 
     def use(self, namespace: str, runtime: str, name: str, amounts: Mapping[str, int], sign: int) -> None:
-        """A group uses more (`sign` 1) or less (-1)."""
+        """Add amounts to the usage of the group `name` (`sign` 1), or subtract them (-1).
+
+        The group is created if necessary and marked as outdated. If it neither runs nor waits now, it is
+        dropped.
+        """
         shares = self._current(namespace, runtime)
         group = shares.group(name)
         group.used = added(group.used, amounts, sign)
@@ -151,7 +172,10 @@ class Groups:
         self._tidy(shares)
 
     def offered(self, namespace: str, runtime: str, capacity: Capacity, sign: int) -> None:
-        """See `UsageHandler`."""
+        """Add a Pod's capacity to that of its Runtime (`sign` 1), or subtract it (-1), if there are groups.
+
+        The groups whose key or cost may depend on the capacity are marked as outdated.
+        """
         if self._label(runtime) is None:
             return
         shares = self._current(namespace, runtime)
@@ -162,7 +186,12 @@ class Groups:
         self._tidy(shares)
 
     def watched_changed(self, profile: str, keys: Set[ReadKey] | None) -> None:
-        """These keys of `watched` have changed in a profile. None: its objects have come, or are lost."""
+        """Mark as outdated the groups of a profile that read one of these keys of `watched`.
+
+        Groups for which the plugin failed are marked too.
+
+        keys: None marks all groups, after the profile's watched objects have arrived or were lost.
+        """
         for shares in self:
             watching = keys is None or self._profiles.dependencies(shares.profile).groups_watch
             if shares.profile.name == profile and watching:
@@ -173,7 +202,10 @@ class Groups:
     # Calls of the plugin
 
     def take_due(self, without: Set[str]) -> DueGroups | None:
-        """The next groups for which the plugin is to be called. without: names of profiles."""
+        """Return up to 100 outdated groups of one Runtime, and clear their mark. Return None if none is due.
+
+        Only Runtimes with waiting Runs count. without: the names of the profiles to skip.
+        """
         for profile in [name for name in self._due if name not in without] if self._due else ():
             runtimes = self._due[profile]
             shares = next(iter(runtimes))
@@ -186,7 +218,11 @@ class Groups:
         return None
 
     def ranked(self, group: Group, result: GroupResult | PluginError) -> None:
-        """Keep what the plugin returned. A group for which it failed goes last."""
+        """Store the key and cost that the plugin returned for a group, or its error, and reorder the group.
+
+        A group for which the plugin failed goes last. If there is no cost, the group's dominant share is
+        used. Nothing happens if the group was dropped in the meantime.
+        """
         shares = self._shares.get((group.namespace, group.runtime))
         if shares is None or shares.groups.get(group.name) is not group:
             return
@@ -203,7 +239,7 @@ class Groups:
         return self._profiles.dependencies(self._profiles.current.of(runtime)).group_label
 
     def _current(self, namespace: str, runtime: str) -> Shares:
-        """The shares of a Runtime, charged up to the present."""
+        """Return the shares of a Runtime, charged up to the present. Create them if necessary."""
         now, shares = self._clock.now.ticks, self._shares.get((namespace, runtime))
         if shares is None:
             profile = self._profiles.current.of(runtime)
@@ -212,7 +248,11 @@ class Groups:
         return shares
 
     def _outdate(self, shares: Shares, group: Group) -> None:
-        """An argument of the plugin has changed. The call is put off until some Run of the Runtime waits."""
+        """Mark a group as outdated. The plugin is not called for it until some Run of the Runtime waits.
+
+        If the group uses nothing and the plugin has no `group_key`, no call is needed, and its key and error
+        are cleared instead.
+        """
         if group.used or self._profiles.dependencies(shares.profile).group_keys:
             shares.outdated[group] = None
         else:
@@ -227,6 +267,7 @@ class Groups:
             self._due.pop(shares.profile.name, None)
 
     def _tidy(self, shares: Shares) -> None:
+        """Remove a Runtime from `_due` if no call is due, and drop its shares if they are empty."""
         if not (shares.waiting and shares.outdated):
             self._not_due(shares)
         if not shares.groups and not shares.capacity:

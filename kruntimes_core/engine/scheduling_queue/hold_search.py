@@ -1,13 +1,14 @@
-"""The search for the next holder: a Run may begin a hold only on a Pod that no Run before it waits for.
+"""The search for the next holder: a Run may begin a hold only on a Pod that no Run ahead of it waits for.
 
-A Run *waits for* a Pod if it could hold it: it has no hold yet, and lacks only capacity that will be freed
-there. After each change, the search goes through the classes of the Runtime in the order of the queue. It has
-the first Run of each class planned with the Pods that are left as its candidates, and the plan says which
-Pods are left after that Run. The search stops when none is, which is usually after the first class.
+A Run *waits for* a Pod if it could hold that Pod: it has no hold yet, and it lacks only capacity that will be
+freed there. After each change, the search goes through the classes of the Runtime in queue order. It gives
+each class a *turn*, in which the first Run is planned with the remaining Pods as its candidates. The plan
+reports which of these Pods the Run does not wait for, and those remain for the next class. The search stops
+when no Pod remains, which is usually after the first class.
 
-For example, the first Run needs a GPU, and waits for the one Pod that has some. The second Run may then hold
-any other Pod. It waits for all of them, whether or not the plugin gives it a hold, so the third Run is not
-asked.
+For example, the first Run needs a GPU and waits for the only Pod that has one. The second Run may then hold
+any other Pod. It waits for all of them, whether or not the plugin gives it a hold, so the third Run gets no
+turn.
 """
 
 from __future__ import annotations
@@ -23,42 +24,55 @@ from kruntimes_core.model.snapshot import Pods
 
 
 class HoldSearch:
-    """The search in one Runtime. A set of Pods is None if it stands for all Pods."""
+    """The state of the search in one Runtime. Where a set of Pods is expected, None stands for all Pods."""
 
     def __init__(self, classes: WaitingClasses) -> None:
         self._classes = classes
         self._changed_at: dict[str, int] = {}
-        """For each Pod whose Runs or hold changed, the count of the Runtime's changes at that time."""
+        """For each Pod that has changed, the value of `WaitingRuntime.changes` at its last change."""
         self._all_sizes: set[Capacity] | None = None
         self._order_version = -1
         self._remaining: Iterator[EquivalenceClass] | None = None
-        """The classes that the search has not reached; None if it has to begin again."""
+        """The classes that the search has not reached yet. None if the search has to begin again."""
         self._asked: EquivalenceClass | None = None
+        """The class whose turn it is."""
         self._left: frozenset[str] | None = None
+        """The Pods that no class so far waits for."""
         self._sizes: set[Capacity] | None = None
-        """The capacities of the Pods that are left; None as long as the first class may well be the last."""
+        """The capacities of the Pods in `_left`. Computed late, as the first class is often the last."""
 
     def may_hold(self, waiting: EquivalenceClass) -> frozenset[str] | None:
-        """The Pods on which the first Run of a class may begin a hold now."""
+        """Return the Pods on which the first Run of a class may begin a hold now, or None for all Pods.
+
+        The set is empty unless it is the turn of this class.
+        """
         return self._left if waiting is self._asked else NO_PODS
 
     def restart(self) -> None:
-        """Begin again with the first class."""
+        """Make the next call of `next_class` begin with the first class. Until then, no class has a turn."""
         self._remaining = self._asked = None
 
     def pod_changed(self, pod: str, changes: int) -> None:
-        """The Runs or the hold on a Pod have changed."""
+        """Record that a Pod, its Runs or its hold changed, and restart the search."""
         self._changed_at[pod] = changes
         self.restart()
 
     def sizes_changed(self, all_classes_woken: bool) -> None:
-        """A Pod has come, gone or changed itself."""
+        """Forget the cached Pod capacities, after a Pod was added, removed or changed.
+
+        all_classes_woken: whether the change wakes every class. If so, the recorded changes of Pods are
+        forgotten too.
+        """
         self._all_sizes = None
-        if all_classes_woken:  # no earlier turn counts any more, so the names of former Pods can go
+        if all_classes_woken:  # all earlier turns are outdated, so the names of deleted Pods can be dropped
             self._changed_at = {}
 
     def next_class(self, pods: Pods, changes: int) -> EquivalenceClass | None:
-        """The class whose first Run has to be planned next; None if the search is over."""
+        """Advance the search, and return the class whose turn it is now, or None if the search is over.
+
+        The caller must wake that class. The same class is returned until its first Run has been planned.
+        Classes that are too large for the remaining Pods, or whose last turn is still valid, are skipped.
+        """
         self._classes.refresh()
         if self._remaining is None or self._order_version != self._classes.version:
             self._order_version, self._asked = self._classes.version, None
@@ -74,9 +88,13 @@ class HoldSearch:
         return next(self._remaining, None) if self._remaining and self._left != NO_PODS else None
 
     def _pass(self, waiting: EquivalenceClass, pods: Pods, changes: int) -> bool:
-        """Go past a class, if its last turn still says which Pods it waits for."""
+        """Return whether the search can skip a class without planning its first Run.
+
+        It can if the class is empty, if that Run has a hold, or if its last turn still shows which Pods it
+        waits for. Those Pods are then removed from `_left`.
+        """
         turn, first, left = waiting.hold_turn, waiting.first(), self._left
-        # Not by the key of the class: a Run whose hold has ended stays in its class until its next plan.
+        # Check the Run and not `key.holder`: after its hold ends, a Run keeps its class until its next plan.
         if first is None or first.holder:
             return True
         if turn is None or turn.arrival != first.arrival or waiting.awake:
@@ -88,6 +106,7 @@ class HoldSearch:
         return left is not None and self._waits_for_none(turn, left)
 
     def _waits_for_none(self, turn: HoldTurn, left: frozenset[str]) -> bool:
+        """Return whether a turn showed that its Run waits for none of `left`, and none has changed since."""
         if turn.left is not None and not left <= turn.left:
             return False
         return all(self._changed_at.get(pod, 0) <= turn.changes for pod in left)

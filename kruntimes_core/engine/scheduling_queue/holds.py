@@ -1,16 +1,24 @@
-"""Holds: capacity on a Pod that is kept for a waiting Run.
+"""Holds: capacity on a Pod that is kept for a waiting Run, the *holder*.
 
-A plugin's `postfilter` decides who holds which Pod, and `hold_search.py` decides whom the plugin is asked
-about. A Run has at most one hold, and a Pod is held for at most one Run. Like an assumption, a hold is never
-written to the API.
+A plugin's `postfilter` decides which Pod a Run holds, and `hold_search.py` decides for which Runs the plugin
+is called. This module only stores the holds. These invariants apply:
 
-A hold lasts until the bind is applied. While the bind is under way, the assumption protects the capacity, so
-the hold is *suspended*, and the next Run can get one. If the bind fails, the hold is resumed, and the holds
-that began meanwhile end. For example, `large` is placed and `next` gets a hold on the same Pod. Then the bind
-of `large` is refused: `large` holds the Pod again, and `next` waits behind it.
+- A Run has at most one hold, and a Pod is held for at most one Run. A suspended hold does not occupy its Pod.
+- `RunEntry.holder` is true exactly while the Run has a hold that is not suspended.
+- `version` increases, and `changed` is called, whenever a hold begins, ends or allows other Runs than before.
+- Holds exist only in memory, and are never written to the API server.
 
-After a failover or a reload, and in a plan on a dump, holds are made anew in the order of the queue, so a Run
-that is tried before the holder may take capacity that was held.
+For example, a Pod has 4 slots, and 3 are used by Runs that time out within 60 seconds. The Run `large` needs
+all 4 and holds the Pod. A Run with a timeout of 30 seconds may still use the free slot, because it cannot
+delay `large`. A Run with a timeout of 5 minutes may not.
+
+When a holder is placed, its reservation protects the capacity until the bind is applied. Its hold is
+therefore *suspended*, and the next Run can get one. If the bind fails, the hold is resumed, and the holds
+that began in that Runtime in the meantime end. For example, `large` is placed and `next` gets a hold on the
+same Pod. Then the bind of `large` is refused, so `large` holds the Pod again and `next` waits behind it.
+
+After a failover or a reload, and in a plan on a dump, holds are made again in queue order. A Run that is
+tried before the holder may then take capacity that was held.
 """
 
 from __future__ import annotations
@@ -41,11 +49,11 @@ class Holds:
 
     def __init__(self) -> None:
         self.changed: Callable[[RuntimePod, bool], None] = lambda pod, renewed: None
-        """Called when a hold begins or ends, and with `renewed` when it allows other Runs than before."""
+        """Called with the Pod when a hold begins or ends, and with `renewed` when its terms change."""
         self.version = 0
-        """Grows with each such change."""
+        """Increases with each call of `changed`."""
         self._held: dict[_Runtime, Mapping[str, Held]] = {}
-        """By the name of the Pod. Each mapping is replaced and never changed, so any thread may read it."""
+        """The holds by Runtime and Pod name. An inner mapping never changes, so any thread may read it."""
         self._entries: dict[tuple[str, str, str], RunEntry] = {}
         """The holders, by the namespace, Runtime and name of the Pod."""
         self._holders: dict[RunEntry, _Holder] = {}
@@ -57,31 +65,35 @@ class Holds:
         return len(self._holders) + len(self._suspended)
 
     def all(self) -> list[Hold]:
-        """Every hold that is not suspended."""
+        """Return all holds that are not suspended."""
         return [holder.held.hold for holder in self._holders.values()]
 
     def of(self, entry: RunEntry) -> Hold | None:
-        """The hold of a Run."""
+        """Return the hold of a Run, or None if it has none or its hold is suspended."""
         holder = self._holders.get(entry)
         return holder.held.hold if holder is not None else None
 
     def of_runtime(self, namespace: str, runtime: str) -> Mapping[str, Held]:
-        """The holds of a Runtime, by the name of the Pod."""
+        """Return the holds of a Runtime that are not suspended, by Pod name. The mapping never changes."""
         return self._held.get((namespace, runtime), _NO_HOLDS)
 
     def holder_of(self, namespace: str, runtime: str, pod: str) -> RunEntry | None:
-        """The Run for which a Pod is held."""
+        """Return the Run for which a Pod is held, or None. Suspended holds do not count."""
         return self._entries.get((namespace, runtime, pod))
 
     def suspended(self, entry: RunEntry) -> Hold | None:
-        """The hold that a Run gets back if its bind fails."""
+        """Return the suspended hold of a Run, which it may get back if its bind fails, or None."""
         holder = self._suspended.get(entry)
         return holder.held.hold if holder is not None else None
 
     # Changing
 
     def set(self, entry: RunEntry, held: Held) -> None:
-        """Begin, renew or move the hold of a Run."""
+        """Store the hold of a Run, replacing any hold that it has. The Pod must not be held for another Run.
+
+        A hold that is new or on another Pod is announced through `changed`. One that stays on its Pod is
+        announced only if the holder's position in the queue, or the Runs that the hold allows, have changed.
+        """
         former, hold = self._holders.get(entry), held.hold
         if former is None or former.held.hold.pod.name != hold.pod.name:
             self.end(entry)
@@ -93,7 +105,10 @@ class Holds:
             self._announce(hold.pod, renewed=True)
 
     def follow(self, pod: RuntimePod) -> None:
-        """Give the hold on a Pod the present value of that Pod."""
+        """Replace the Pod value inside the hold on this Pod with this newer one, without calling `changed`.
+
+        Nothing happens if the Pod is not held, or if the hold is for a Pod with another UID.
+        """
         entry = self._entries.get(_place(pod)) if self._entries else None
         if entry is None:
             return
@@ -102,13 +117,22 @@ class Holds:
             self._store(entry, _Holder(held._replace(hold=replace(held.hold, pod=pod)), began))
 
     def suspend(self, entry: RunEntry, pod: RuntimePod) -> None:
-        """A holder is assumed on this Pod, which is the one that it holds if the bind fails."""
+        """Suspend the hold of a Run that was assumed on `pod`, which frees the held Pod for another holder.
+
+        If the hold is resumed, it is on `pod`, even if the Run held another Pod before.
+        """
         held = self._holders[entry].held
         self.end(entry)
         self._suspended[entry] = _Holder(held._replace(hold=replace(held.hold, pod=pod)), self.version)
 
     def resume(self, entry: RunEntry, pod: RuntimePod) -> list[RunEntry]:
-        """Resume a hold, on its Pod as that is now. Returns the Runs whose holds end for that."""
+        """Resume the suspended hold of a Run, and return the other Runs that lose their holds because of it.
+
+        Those are the Runs of the same Runtime whose holds began, or were suspended, after this one was
+        suspended. If an older hold is still on the Pod, this Run's hold is dropped instead of resumed.
+
+        pod: the current value of the Pod.
+        """
         held, suspended = self._suspended.pop(entry)
         later = [
             other
@@ -122,7 +146,7 @@ class Holds:
         return later
 
     def end(self, entry: RunEntry) -> None:
-        """End the hold of a Run, if it has one."""
+        """End the hold of a Run, whether it is suspended or not. Do nothing if the Run has none."""
         self._suspended.pop(entry, None)
         holder = self._holders.pop(entry, None)
         if holder is None:
@@ -135,7 +159,7 @@ class Holds:
         self._announce(pod, renewed=False)
 
     def clear(self) -> None:
-        """End all holds."""
+        """End all holds, including the suspended ones."""
         for entry in [*self._holders, *self._suspended]:
             self.end(entry)
 

@@ -1,7 +1,8 @@
 """An ordered collection that finds the first item that fits some capacity without visiting each item.
 
-The items are kept in blocks, and each block knows the least that any of its items needs. A search skips a
-block if even that does not fit. So among 2,000 items, a search looks at some 50 blocks and 50 items.
+Each item has a *need*, which says what it requires of a Pod. The items are kept in blocks, and each block
+knows the least that any of its items needs. A search skips a block if even that does not fit. So among 2,000
+items, a search looks at about 50 blocks and 50 items.
 """
 
 from __future__ import annotations
@@ -24,22 +25,26 @@ class Need(NamedTuple):
 
     request: Mapping[str, int]
     longest_stay: timedelta = timedelta.max
+    """The longest time that the Run can use the Pod. `timedelta.max` if there is no limit."""
     open_ended: bool = False
-    """Whether it is a task without a timeout, for which a hold may have an expected duration."""
+    """Whether the Run is a task without a timeout, to which a hold's `expected_duration` applies."""
 
     def of(self, run: Run) -> Need:
-        """The need of a Run with the same request."""
+        """Return a need with this need's request and the time limit of `run`."""
         stay = run.longest_stay
         return Need(self.request, stay or timedelta.max, stay is None and not run.function)
 
 
 NOTHING = Need({})
-Wanted = Callable[[Need], bool]
-"""A condition of a search. If it is true for a need, it must be true for every smaller one."""
+NeedPredicate = Callable[[Need], bool]
+"""The condition of a search. If it is true for a need, it must be true for every smaller need."""
 
 
 def least(needs: Sequence[Need]) -> Need:
-    """A need that is no larger than any of these."""
+    """Return a need that is no larger than any of these: the minimum of each amount and of the stay.
+
+    It is open-ended if any of them is. `needs` must not be empty.
+    """
     if len(needs) == 1:
         return needs[0]
     requests, stays, open_ended = zip(*needs, strict=True)
@@ -64,7 +69,7 @@ class _Block(Generic[T]):
 
 
 class NeedIndex(Generic[T]):
-    """Items in the order of their keys, each with a need. A search must not go on after a change."""
+    """Items in the order of their keys, each with a need. Do not change the index during a search."""
 
     __slots__ = ("_block_of", "_blocks")
 
@@ -81,7 +86,7 @@ class NeedIndex(Generic[T]):
         return least([block.least for block in self._blocks])
 
     def put(self, item: T, key: Any, need: Need) -> None:
-        """Add an item, or give it another key and need."""
+        """Add an item, or replace its key and need if it is already there."""
         self.discard(item)
         if not self._blocks:
             self._blocks.append(_Block([], [], []))
@@ -96,25 +101,27 @@ class NeedIndex(Generic[T]):
             self._split(number)
 
     def discard(self, item: T) -> None:
-        """Take an item out, if it is there."""
+        """Remove an item if it is present."""
         block = self._block_of.pop(item, None)
         if block is None:
             return
-        # By identity and not by key, because a plugin's keys may compare inconsistently.
+        # Search for the item and not for its key, because a plugin's keys may compare inconsistently.
         place = block.items.index(item)
         del block.keys[place], block.items[place], block.needs[place]
         block.known_least = None
         if not block.items:
             self._blocks.remove(block)
 
-    def matching(self, wanted: Wanted | None = None) -> Iterator[T]:
-        """The items whose need is wanted, in order; without a condition, all items."""
+    def matching(self, accepts: NeedPredicate | None = None) -> Iterator[T]:
+        """Yield the items whose need passes `accepts`, in key order. Without `accepts`, yield all items."""
         for block in self._blocks:
-            if wanted is None:
+            if accepts is None:
                 yield from block.items
-            # The first item is often the one, and its block has often just changed.
-            elif wanted(block.needs[0]) or wanted(block.least):
-                yield from (item for item, need in zip(block.items, block.needs, strict=True) if wanted(need))
+            # Test the first item first: it often matches, and `least` is costly after the block has changed.
+            elif accepts(block.needs[0]) or accepts(block.least):
+                yield from (
+                    item for item, need in zip(block.items, block.needs, strict=True) if accepts(need)
+                )
 
     def _split(self, number: int) -> None:
         block, half = self._blocks[number], _LARGEST_BLOCK // 2

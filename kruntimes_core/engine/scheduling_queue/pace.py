@@ -19,19 +19,22 @@ _PACE_BYTES = 2 * KIB
 
 @dataclass(slots=True, eq=False)
 class Pace:
-    """A stopwatch that runs while equal Runs wait, and is read at each placement. Times are in ticks."""
+    """A stopwatch that runs while equal Runs wait, and is read and reset at each placement.
+
+    All times are in ticks.
+    """
 
     key_hash: int
     classes: int = 0
-    """How many classes share it now. A Run with a hold has a class of its own, but is in the same queue."""
+    """The number of classes that share it now. A holder has its own class, but not its own pace."""
     gaps: tuple[int, ...] = ()
     """The time that the stopwatch showed at each of the last placements."""
     counted: int = 0
-    """The time from the last placement until `counted_at`."""
+    """The waiting time between the last placement and `counted_at`."""
     counted_at: int = 0
 
     def since_last_placement(self, now: int) -> int:
-        """Return for how long Runs have waited since the last placement."""
+        """Return for how long Runs have waited since the last placement, leaving out times when none did."""
         return self.counted + (max(now - self.counted_at, 0) if self.classes else 0)
 
     def count_until(self, now: int) -> None:
@@ -53,7 +56,13 @@ class Paces:
         """By the hash of the key, because a key can contain large values of Runs that were deleted."""
 
     def class_created(self, key: Hashable) -> Pace:
-        """Return the pace for a new class, and start its stopwatch. key: what its Runs have in common."""
+        """Return the pace for a new class, and start its stopwatch.
+
+        Classes with the same key share one pace. The pace of an earlier class with this key is reused if it
+        is recent.
+
+        key: what the Runs of the class have in common.
+        """
         now, pace = self._clock.now.ticks, self._waiting.get(key)
         if pace is None:
             key_hash = hash(key)
@@ -66,7 +75,10 @@ class Paces:
         return pace
 
     def class_dropped(self, key: Hashable, pace: Pace) -> None:
-        """Stop the stopwatch, unless another class shares it."""
+        """Record that a class is gone. Unless another class shares its pace, stop the stopwatch.
+
+        A stopped pace that has placements is remembered for a later class with the same key.
+        """
         pace.count_until(self._clock.now.ticks)
         pace.classes -= 1
         if not pace.classes:
@@ -74,7 +86,10 @@ class Paces:
             self._remember(pace)
 
     def placed(self, pace: Pace) -> None:
-        """Record the placement of a Run that had waited."""
+        """Append the waiting time since the last placement to `gaps`, and reset the stopwatch.
+
+        Only the latest `KEPT_PLACEMENTS` gaps are kept.
+        """
         pace.count_until(self._clock.now.ticks)
         pace.gaps, pace.counted = (*pace.gaps[1 - KEPT_PLACEMENTS :], pace.counted), 0
         if not pace.classes:  # the last Run can leave its class before it is placed

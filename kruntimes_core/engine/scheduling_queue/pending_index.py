@@ -1,4 +1,8 @@
-"""The Pending Runs, indexed by what holds them back, so that counting them does not visit each Run."""
+"""An index of the Pending Runs by why they wait, so that counting them does not visit each Run.
+
+A *bucket* contains the Runs of one Runtime that have the same state, the same needs and the same cause. The
+*tier* of a cause says whether waiting can help (`decisions.Tier`).
+"""
 
 from __future__ import annotations
 
@@ -19,9 +23,10 @@ _NO_CAUSE = Cause(None, None, "", "")
 
 
 class PendingState(StrEnum):
-    """`kruntimes_scheduler_pending_runs{state}`.
+    """The values of the label `state` of the metric `kruntimes_scheduler_pending_runs`.
 
-    A Run that is tried again keeps its state until the try has a result. So no retry makes a gauge dip.
+    A Run that is tried again keeps its state until the try has a result, so that a retry does not make a
+    gauge dip.
     """
 
     QUEUED = "queued"
@@ -41,12 +46,13 @@ class BucketKey(NamedTuple):
     runtime: str
     state: PendingState
     needs: Hashable
+    """The request, the required affinity and anti-affinity, and the workspace."""
     held_by: EquivalenceClass | Cause
-    """The cause of a class changes for all its Runs at once."""
+    """Why the Runs wait: a fixed cause, or their class, whose cause changes for all its Runs at once."""
 
 
 class BucketMember(NamedTuple):
-    """A Run in a bucket; the oldest sorts first."""
+    """A Run's entry in a bucket. The Run that has been Pending longest sorts first."""
 
     since: datetime
     arrival: int
@@ -55,13 +61,13 @@ class BucketMember(NamedTuple):
     entry: RunEntry
     bucket: Bucket
     held_since: int
-    """When the Run entered its current tier, in ticks."""
+    """When the cause of the Run's wait entered its current tier, in ticks."""
     until: int | None
     """When its backoff ends, in ticks."""
 
     @property
     def next_try(self) -> int | None:
-        """When a timer will retry the Run, in ticks; may be in the past."""
+        """When a timer will retry the Run, in ticks, or None if there is no timer. It may be in the past."""
         held_by = self.bucket.key.held_by
         return self.until if isinstance(held_by, Cause) else held_by.retry_at
 
@@ -75,17 +81,17 @@ class Bucket:
     """The pace of the queue in which the Runs wait; None unless they wait for a Pod."""
     size: int = 0
     heap: list[BucketMember] = field(default_factory=list)
-    """The first is the oldest Run. Others may have left the bucket."""
+    """The members as a heap. The first is the oldest Run in the bucket, but others may have left it."""
 
     @property
     def cause(self) -> Cause:
-        """What holds the Runs back now."""
+        """Why the Runs are waiting now."""
         held_by = self.key.held_by
         return held_by if isinstance(held_by, Cause) else Cause.of_message(held_by.message)
 
 
 class PendingIndex:
-    """Each Pending Run that is not being deleted is in one bucket."""
+    """The buckets of Pending Runs. Each Pending Run that is not being deleted is in exactly one."""
 
     def __init__(self, clock: EngineClock) -> None:
         self._clock = clock
@@ -97,20 +103,20 @@ class PendingIndex:
         return len(self._members)
 
     def buckets(self) -> Collection[Bucket]:
-        """All buckets; none is empty."""
+        """Return a live view of all buckets. No bucket is empty."""
         return self._buckets.values()
 
     def bucket_of(self, entry: RunEntry) -> Bucket | None:
-        """The bucket of a Run, if it is Pending."""
+        """Return the bucket that contains a Run, or None if the Run is not in the index."""
         member = self._members.get(entry)
         return member.bucket if member is not None else None
 
     def member(self, entry: RunEntry) -> BucketMember | None:
-        """A Run in its bucket, if it is Pending."""
+        """Return a Run's entry in its bucket, or None if the Run is not in the index."""
         return self._members.get(entry)
 
     def members(self) -> list[BucketMember]:
-        """The Runs of all buckets at this moment, in no particular order."""
+        """Return a new list of the entries of all Runs, in no particular order."""
         return list(self._members.values())
 
     def put(
@@ -120,7 +126,13 @@ class PendingIndex:
         held_by: EquivalenceClass | Cause = _NO_CAUSE,
         until: int | None = None,
     ) -> None:
-        """Move a Run to the bucket of this state and cause. until: the end of a backoff, in ticks."""
+        """Add a Run to the bucket for this state and cause, and remove it from its former bucket.
+
+        The Run keeps the time since which it has been Pending. It also keeps the time at which it entered its
+        tier, unless the tier changes.
+
+        until: the end of its backoff, in ticks.
+        """
         run, former, now = entry.run, self._members.get(entry), self._clock.now
         needs = (run.request, run.affinity.required, run.affinity.required_anti, run.workspace)
         key = BucketKey(run.namespace, run.runtime, state, needs, held_by)
@@ -139,19 +151,23 @@ class PendingIndex:
         heapq.heappush(bucket.heap, member)
 
     def clear(self) -> None:
-        """Take all Runs out."""
+        """Remove all Runs and buckets."""
         for bucket in self._buckets.values():
             bucket.heap.clear()
         self._buckets, self._members = {}, {}
 
     def requeued(self, entry: RunEntry) -> None:
-        """Mark a Run as queued. A Run whose cause has a tier keeps that cause until it has been tried."""
+        """Put a Run into the state QUEUED, unless it is in a bucket whose cause has a tier.
+
+        Such a Run has waited or failed before, and it keeps its state and cause until its next try has a
+        result.
+        """
         bucket = self.bucket_of(entry)
         if bucket is None or bucket.cause.tier is None:
             self.put(entry, PendingState.QUEUED)
 
     def remove(self, entry: RunEntry) -> None:
-        """Take a Run out, if it is in a bucket."""
+        """Remove a Run from its bucket if it is in one, and drop the bucket if it is then empty."""
         member = self._members.pop(entry, None)
         if member is None:
             return

@@ -1,4 +1,4 @@
-"""The order in which Runs leave the queue: of arrival, or by a plugin's `queue_key`."""
+"""The order in which Runs leave the queue: by arrival, or by a plugin's `queue_key`."""
 
 from __future__ import annotations
 
@@ -10,39 +10,46 @@ from kruntimes_core.framework.runtime.plugin_calls import can_be_ordered, descri
 
 
 def by_arrival(arrival: int) -> Order:
-    """The place of a Run without a queue key: ahead of all Runs that have one."""
+    """Return the sort key of a Run without a queue key. Such Runs go by arrival, ahead of all with a key."""
     return (0, arrival)
 
 
 def by_key(key: Any, arrival: int) -> Order:
-    """The place of a Run with a plugin's key; equal keys leave in order of arrival."""
+    """Return the sort key of a Run with a plugin's queue key. Runs with equal keys go by arrival."""
     return (1, _PluginKey(key), arrival)
 
 
 def turn_of(entry: RunEntry) -> Order:
-    """The place of a Run for its next try: its own, or behind all others if a plugin just timed out on it.
+    """Return the sort key for a Run's next try, which is normally the Run's own `order`.
 
-    Otherwise a few such Runs would take turns for ever, because the backoff of one ends during the call for
-    another, and no later Run of their profile would be tried.
+    If a plugin timed out in the Run's last try, the key puts the Run behind all others instead. Otherwise a
+    few such Runs would take turns for ever, because the backoff of one ends during the call for another, and
+    no later Run of their profile would be tried.
     """
     error = entry.decision.error if entry.decision is not None else None
     return (2, entry.order) if error is not None and error.overtime else entry.order
 
 
 def key_of(order: Order) -> Any:
-    """The plugin's key in an order, or None."""
+    """Return the plugin's queue key that a sort key contains, or None if it contains none."""
     return order[1].key if order and order[0] == 1 else None
 
 
 def greatest(last: Any, key: Any) -> Any:
-    """The greater of two keys of one plugin; None is smaller than all."""
+    """Return the greater of two queue keys of one plugin. None counts as smaller than any key.
+
+    If the keys are equal or cannot be compared, return `last`.
+    """
     if key is None or (last is not None and not _PluginKey(last) < _PluginKey(key)):
         return last
     return key
 
 
 def check_key(plugin: ActivePlugin, key: Any, *samples: Any) -> None:
-    """Raise `PluginError` if `key` cannot be ordered against `samples`, other keys of the plugin or None."""
+    """Raise `PluginError` if `key` is not orderable, or cannot be compared with each of `samples`.
+
+    samples: other keys from the same plugin. Those that are None are skipped.
+    """
     try:
         ordered = can_be_ordered(key)
         for sample in samples:
@@ -56,7 +63,7 @@ def check_key(plugin: ActivePlugin, key: Any, *samples: Any) -> None:
 
 
 class _PluginKey:
-    """A plugin's key; if its comparison fails in spite of `check_key`, it counts as equal."""
+    """Wraps a plugin's queue key, so that two keys count as equal if comparing them raises an error."""
 
     __slots__ = ("key",)
 

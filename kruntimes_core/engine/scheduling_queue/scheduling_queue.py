@@ -1,12 +1,24 @@
-"""The scheduling queue: which Pending Run is tried next.
+"""The scheduling queue, which decides which Pending Run is tried next.
 
-Each Pending Run is in exactly one place, unless it is being scheduled or bound: it awaits its queue key, is
-in the active queue, is in backoff, or waits in an equivalence class. For example, a new Run gets its key and
-enters the active queue. If its plan finds no Pod, it joins a class. When a slot becomes free, the class
-enters the active queue at the place of its first Run, and that Run is planned again.
+Unless a Run is being scheduled, or is waiting for a write or a read, it is in exactly one of four places:
 
-The queue also keeps what decides between waiting Runs: the shares of groups, and the holds. It calls no
-plugin and knows no API, so an explanation can replay the future on a queue of its own.
+- It is waiting for the call of `queue_key` that gives it its position.
+- It is in the *active queue*, which contains what can be tried now (`active_queue.py`).
+- It is in *backoff*, where it waits for a timer.
+- It found no Pod, and waits in an *equivalence class* for a change that could help (`unschedulable_runs.py`).
+
+Wherever it is, each Pending Run that is not being deleted is also counted once in the `PendingIndex`.
+Whenever a Run changes its stage, its `token` increases, so that its old queue entries and timers have no
+effect.
+
+For example, three equal Runs arrive for a Pod with one free slot. Each gets its key and enters the active
+queue. The first is placed. The other two find no Pod and join one class, which leaves the active queue empty.
+When the slot becomes free again, the class enters the active queue at the position of the second Run, and
+that Run is placed. The third is then tried once, and the class goes back to sleep.
+
+The queue also keeps the two things that decide between waiting Runs: the shares of groups (`shares.py`) and
+the holds (`holds.py`). It calls no plugin and does no I/O, so an explanation can replay the future on a queue
+of its own.
 """
 
 from __future__ import annotations
@@ -40,7 +52,7 @@ from kruntimes_core.model.pod import RuntimePod
 # At 1 KiB per key, enough for the 8,192 Runtimes and groups that placed a Run most recently.
 _KEYS_BYTES = 16 * MIB
 SMALLEST_PAUSE = SECOND // 10
-"""In ticks. Stops a plugin from keeping the host busy with one immediate `retry_at` after another."""
+"""The shortest wait for a `retry_at`, in ticks, so that retries cannot keep the scheduler busy."""
 
 _AFTER_REFUSAL = (Stage.BACKOFF, Stage.AWAITING_READ)
 
@@ -64,29 +76,29 @@ class SchedulingQueue:
         self.active = ActiveQueue(profiles, self.groups)
         self.holds = Holds()
         self._refused_holders: set[RunEntry] = set()
-        """The Pending Runs that have had their one backoff with a hold."""
+        """The Pending Runs that have already kept their hold through one backoff, and may not do so again."""
         self.unschedulable = UnschedulableRuns(self.active, self.groups, self.holds, clock, counters)
         self.groups.reranked = self._rerank
         self.holds.changed = self.unschedulable.hold_changed
         self.index = PendingIndex(clock)
         self._awaiting_key: ProfileQueue[RunEntry] = ProfileQueue()
-        """In order of arrival."""
+        """The Runs that are waiting for their queue key, in order of arrival."""
         self.arrivals = 0
-        """The `arrival` of the Run that came last."""
+        """The number of arrivals so far, which is also the `arrival` of the latest Run."""
         self.greatest_key: object = None
         """The greatest queue key of the Runs placed so far."""
         self._greatest_keys: BoundedCache[tuple[str, str, str | None], object] = BoundedCache(
             _KEYS_BYTES, KIB
         )
-        """The same by namespace, Runtime and group; None stands for all groups."""
+        """The greatest placed key by namespace, Runtime and group. The group None stands for all groups."""
         self.key_values = NOTHING_WATCHED
-        """What `queue_key` gets as `watched`."""
+        """The values that `queue_key` receives as `watched`."""
         self.last_key: object = None
-        """The queue key that was given last."""
+        """The key that `queue_key` returned last. The next key must be comparable with it."""
 
     @property
     def awaiting_key_size(self) -> int:
-        """How many Runs wait for their queue key."""
+        """The number of Runs that are waiting for their queue key."""
         return len(self._awaiting_key)
 
     def close(self) -> None:
@@ -99,13 +111,21 @@ class SchedulingQueue:
     # Into the queue
 
     def arrive(self, entry: RunEntry) -> None:
-        """A Run is Pending for the first time, or again: it queues behind those before it."""
+        """Give a Run that has become Pending the next arrival number, and queue it.
+
+        A Run that becomes Pending again loses its earlier position and its queue key.
+        """
         self.arrivals += 1
         entry.arrive(self.arrivals, self._clock.now.ticks, by_arrival(self.arrivals))
         self.requeue(entry)
 
     def requeue(self, entry: RunEntry, cause: WakeupSource | None = None) -> None:
-        """Queue a Run. If its queue key is missing or outdated, `queue_key` is called first."""
+        """Put a Run into the active queue, or into the line for `queue_key` if it needs a new key.
+
+        If the Run's hold was suspended for a bind, the hold is resumed or ended (see `_resume_hold`).
+
+        cause: the change that woke the Run, for its history and the metrics.
+        """
         self.index.requeued(entry)
         if self._profiles.holds:
             self._resume_hold(entry)
@@ -116,8 +136,14 @@ class SchedulingQueue:
             self._awaiting_key.add(self._profiles.of(entry.run).name, entry)
 
     def needs_key(self, entry: RunEntry) -> bool:
-        """Whether a plugin orders the queue, and the Run lacks a key for its current attempt and labels."""
-        # Without the plugin's objects a Run goes on without a key, so that its plan says what it waits for.
+        """Return whether `queue_key` must be called for a Run before it is queued.
+
+        That is so if the Run has no key for its current attempt and labels. The result is always False if no
+        plugin orders the queue, if that plugin's watched objects are missing, or if the Run is not
+        `eligible`.
+        """
+        # While the plugin's watched objects are missing, a Run is planned without a key, so that its plan
+        # can report what it is waiting for.
         if self._profiles.current.queue_plugin is None or self.key_values.missing is not None:
             return False
         return entry.keyed_for != _keyed_for(entry) and self.eligible(entry)
@@ -125,8 +151,12 @@ class SchedulingQueue:
     def add_unschedulable(
         self, entry: RunEntry, profile: Profile, outcome: Unschedulable, current: bool, view: HoldsView | None
     ) -> EquivalenceClass:
-        """Let a Run wait in its class, with the hold that its plan gave it. See `UnschedulableRuns.add`."""
-        # If the holds have changed since the plan, it is not current, and the plugin is asked again.
+        """Put a Run that found no Pod into its equivalence class, and return the class.
+
+        The Run also gets the hold that its plan chose, or loses its hold if the plan chose none. See
+        `UnschedulableRuns.add` for `current` and `view`.
+        """
+        # If the holds have changed since the plan began, its hold is ignored and the Run is planned again.
         if view is not None and view.version == self.holds.version:
             self.give_hold(entry, outcome.postfilter.hold if outcome.postfilter is not None else None)
         dependencies = self._profiles.dependencies(profile)
@@ -135,7 +165,12 @@ class SchedulingQueue:
         return waiting
 
     def enter(self, entry: RunEntry, stage: Stage) -> None:
-        """Move a Run to a stage in which it does not wait for a Pod."""
+        """Move a Run to a stage in which it does not wait for a Pod, such as BACKOFF or IDLE.
+
+        The Run leaves its class and stops counting as waiting in its group. Its hold ends, except after a
+        refused bind (see `_keeps_hold`). The pending index drops an IDLE Run, and counts an ENDING Run as
+        binding.
+        """
         self.unschedulable.remove(entry)
         former = entry.stage
         entry.enter(stage)
@@ -150,37 +185,53 @@ class SchedulingQueue:
             self.index.put(entry, PendingState.BINDING)
 
     def forget(self, entry: RunEntry) -> None:
-        """The Run does not exist any more."""
+        """Remove a Run that no longer exists from every part of the queue, and end its hold."""
         self.enter(entry, Stage.IDLE)
         self._awaiting_key.discard(entry)
 
     # Out of the queue
 
     def pop(self, without: Set[str]) -> RunEntry | EquivalenceClass | None:
-        """The Run or class that is next; None when nothing can be tried. without: names of profiles."""
+        """Remove and return the Run or class to try next, or return None if there is none.
+
+        The classes that recent changes could help are woken first.
+
+        without: the names of the profiles to skip.
+        """
         self.unschedulable.flush_changes()
         return self.active.pop(without)
 
     # Queue keys
 
     def awaits_key(self, entry: RunEntry) -> bool:
-        """Whether a Run waits for its turn to get a queue key."""
+        """Return whether a Run is in the line for a call of `queue_key`."""
         return entry in self._awaiting_key
 
     def next_awaiting_key(self, without: Set[str]) -> RunEntry | None:
-        """The next Run that `queue_key` is to be called for. without: names of profiles."""
+        """Remove and return the next Run that is waiting for a queue key, or return None if there is none.
+
+        without: the names of the profiles to skip.
+        """
         while (entry := self._awaiting_key.pop(without)) is not None:
             if entry.stage is Stage.AWAITING_QUEUE_KEY:
                 return entry
         return None
 
     def give_key(self, entry: RunEntry, key: object) -> None:
-        """Order a Run by the key that the plugin returned for its current attempt and labels."""
+        """Store the key that `queue_key` returned as the Run's sort key, and as `last_key`.
+
+        The key is valid for the Run's current attempt and labels. This does not queue the Run.
+        """
         self.last_key = key
         entry.set_order(by_key(key, entry.arrival), _keyed_for(entry))
 
     def placed(self, entry: RunEntry, pod: RuntimePod) -> None:
-        """Note a placement, and update the greatest keys, which later calls of `queue_key` receive."""
+        """Record that a Run was assumed on a Pod.
+
+        The Run now counts as binding, it stops waiting in its group, and its hold is suspended. If it had
+        waited in a class, the placement is added to the pace of that class. The greatest placed keys, which
+        later calls of `queue_key` receive, are updated too.
+        """
         bucket = self.index.bucket_of(entry)
         if bucket is not None and bucket.pace is not None:
             self.unschedulable.paces.placed(bucket.pace)
@@ -197,11 +248,17 @@ class SchedulingQueue:
                 self._greatest_keys.keep((entry.run.namespace, entry.run.runtime, group), beside, KIB)
 
     def greatest_key_beside(self, entry: RunEntry, group: str | None = None) -> object:
-        """The greatest queue key placed so far in a Run's namespace and Runtime, or in one group there."""
+        """Return the greatest queue key placed so far in a Run's namespace and Runtime, or None.
+
+        group: if it is given, only the Runs of this group count.
+        """
         return self._greatest_keys.get((entry.run.namespace, entry.run.runtime, group))
 
     def forget_keys(self, entries: Iterable[RunEntry]) -> None:
-        """Order Runs by arrival again: another plugin orders the queue, or none."""
+        """Forget the last and the greatest queue keys, and reset these Runs to the order of arrival.
+
+        Call this when the plugin that orders the queue is replaced or removed.
+        """
         self.greatest_key = self.last_key = None
         self._greatest_keys = BoundedCache(_KEYS_BYTES, KIB)
         for entry in entries:
@@ -210,13 +267,19 @@ class SchedulingQueue:
     # Groups and holds
 
     def forget_groups_and_holds(self) -> None:
-        """The profiles have changed. The caller counts usage anew, and queues all Runs again."""
+        """End all holds, and drop all groups with their entries in the active queue.
+
+        Call this when the profiles have changed. The caller must then count usage again and requeue all Runs.
+        """
         self.holds.clear()
         self.groups.clear()
         self.active.forget_groups()
 
     def holds_view(self, entry: RunEntry, waiting: EquivalenceClass | None = None) -> HoldsView:
-        """The holds of a Runtime as they are for this Run now. waiting: the class whose first Run it is."""
+        """Return the current holds in a Run's Runtime, in the form that a plan for this Run needs.
+
+        waiting: the class whose first Run this is. Without it, the Run may not begin a new hold.
+        """
         run = entry.run
         return HoldsView(
             run=run,
@@ -230,7 +293,7 @@ class SchedulingQueue:
         )
 
     def give_hold(self, entry: RunEntry, hold: Hold | None) -> None:
-        """Begin, renew or move the hold of a Run. None ends it."""
+        """Begin, renew or move the hold of a Run, or end its hold if `hold` is None."""
         if hold is None:
             self.holds.end(entry)
             return
@@ -241,10 +304,14 @@ class SchedulingQueue:
             self.holds.follow(pod)
 
     def _holder_placed(self, entry: RunEntry, pod: RuntimePod) -> None:
-        """Suspend the hold of a Run that is placed. pod: its Pod as it was before.
+        """Suspend the hold of a Run that was placed, and compensate another holder whose capacity it took.
 
-        If the Run took the capacity that was held for a later Run, the two swap Pods. Otherwise the later Run
-        would begin to wait again, and the capacity that was gathered for the first would go to small Runs.
+        If the Run was placed on a Pod that is held for a later Run, and delays that Run, the later Run's hold
+        moves to the Pod that the placed Run held, provided that it can start there. Its class is then woken.
+        Otherwise the later Run would begin to wait again, and the capacity that was gathered for the placed
+        Run would go to small Runs.
+
+        pod: the Pod on which the Run was placed, as it was before the placement.
         """
         other, own = self.holds.holder_of(pod.namespace, pod.runtime, pod.name), self.holds.of(entry)
         self.holds.suspend(entry, pod)
@@ -258,9 +325,14 @@ class SchedulingQueue:
             self.unschedulable.wake_class_of(other, WakeupSource.RESERVATION_RELEASED)
 
     def _keeps_hold(self, entry: RunEntry, former: Stage) -> bool:
-        """Whether a Run keeps its hold in the stage that it has just entered.
+        """Return whether a Run keeps its hold in the stage that it has just entered.
 
-        After a refused bind it does so for one backoff, or others would take the capacity that it waited for.
+        It does so only after its first refused bind, while it backs off or waits for a read. Otherwise other
+        Runs would take the capacity that it has waited for. In that case, this method also resumes the
+        suspended hold, and sets a timer that ends the hold if the Run is still in one of these stages after
+        the shortest backoff.
+
+        former: the stage that the Run has left.
         """
         if entry.stage not in _AFTER_REFUSAL:
             return False
@@ -278,12 +350,20 @@ class SchedulingQueue:
         return True
 
     def _is_first_refusal(self, entry: RunEntry, stage: Stage) -> bool:
-        """Whether a holder comes back from a bind, and has had no backoff for that. stage: where it was."""
+        """Return whether a holder is back from a failed bind and has not yet kept its hold through a backoff.
+
+        stage: the stage that the Run is leaving.
+        """
         from_bind = self.holds.suspended(entry) is not None or (stage is Stage.AWAITING_READ and entry.holder)
         return from_bind and entry not in self._refused_holders
 
     def _resume_hold(self, entry: RunEntry) -> bool:
-        """Resume the hold of a Run whose bind has failed for the first time. Returns whether it has one."""
+        """Resume the suspended hold of a Run whose bind has failed, and return whether it was resumed.
+
+        The result is False if the Run has no suspended hold. The hold ends, and the result is False too, if
+        the Pod is gone, if an older hold is on it, or if the Run has already kept its hold through a backoff.
+        Runs that lose their holds to this one are woken (see `Holds.resume`).
+        """
         hold = self.holds.suspended(entry)
         if hold is None:
             return False
@@ -296,11 +376,12 @@ class SchedulingQueue:
         return entry.holder
 
     def _present(self, pod: RuntimePod) -> RuntimePod | None:
+        """Return the current value of a Pod, or None if it is gone or now has another UID."""
         found = self.unschedulable.pods_of(pod.namespace, pod.runtime).get(pod.name)
         return found if found is not None and found.uid == pod.uid else None
 
     def group_name(self, entry: RunEntry) -> str | None:
-        """The name of a Run's group; None if its profile has no groups."""
+        """Return the name of a Run's group, or None if its profile has no groups."""
         return self._profiles.dependencies(self._profiles.of(entry.run)).group_of(entry.run)
 
     def _rerank(self, group: Group) -> None:
@@ -310,22 +391,30 @@ class SchedulingQueue:
     # Backoff
 
     def eligible(self, entry: RunEntry) -> bool:
-        """Whether a Run is to be placed now: not cancelled, invalid, or in its retry delay."""
+        """Return whether a Run may be placed now.
+
+        It may not if it is cancelled, is being deleted, is invalid, or is still in its retry delay.
+        """
         seen = entry.observation
         barred = seen.cancel_requested or seen.deleting or seen.invalid is not None
         return not barred and self.backoff.retry_due(entry) <= self._clock.now.ticks
 
     def delay(self, entry: RunEntry, cause: Cause, until: int) -> None:
-        """Put a Run in backoff until the time `until`, in ticks."""
+        """Put a Run in backoff, and set a timer that requeues it at the time `until`, in ticks.
+
+        The timer does nothing if the Run has changed its stage by then. cause: why the Run is delayed.
+        """
         self.enter(entry, Stage.BACKOFF)
         self.index.put(entry, PendingState.BACKOFF, cause, until)
         token = entry.token
         self._timers.at(until, lambda: entry.token == token, lambda: self.requeue(entry, WakeupSource.TIMER))
 
     def back_off(self, entry: RunEntry, cause: Cause, at_least: float | None = None) -> int:
-        """Put a Run in a backoff that grows with each failure. Returns its end, in ticks.
+        """Count a failure of a Run, put it in a backoff that doubles with each failure, and return its end.
 
-        at_least: seconds that the API server asked for (see `RunBackoff.until`).
+        The end is in ticks. The first refused bind of a holder always gets the shortest backoff.
+
+        at_least: the seconds that the API server asked to wait (see `RunBackoff.until`).
         """
         if self._is_first_refusal(entry, entry.stage):
             # Earlier failures, such as a lost message, would make the backoff outlast the hold.
@@ -335,10 +424,14 @@ class SchedulingQueue:
         return until
 
     def retry_class_at(self, waiting: EquivalenceClass, moment: datetime) -> None:
-        """Wake a class when a rejection may expire (`Reject.retry_at`)."""
+        """Set a timer that wakes a class at `moment`, when a rejection may expire (`Reject.retry_at`).
+
+        The timer is at least `SMALLEST_PAUSE` away. Nothing happens if the class already has a timer that is
+        due no later.
+        """
         now = self._clock.now.ticks
         at = max(self._clock.tick_of(moment), now + SMALLEST_PAUSE)
-        if waiting.arm(at, now):
+        if waiting.set_retry_at(at, now):
             self._timers.at(
                 at,
                 # The class is empty while its only Run is being scheduled, but still needs the timer.
@@ -348,4 +441,5 @@ class SchedulingQueue:
 
 
 def _keyed_for(entry: RunEntry) -> tuple[object, ...]:
+    """Return the parts of a Run whose change makes its queue key outdated."""
     return (entry.run.attempt, entry.run.labels)

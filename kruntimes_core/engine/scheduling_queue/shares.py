@@ -1,20 +1,23 @@
-"""Shares: what each group of a Runtime has been charged, and so which group goes first.
+"""Shares: what each group of a Runtime has been charged, which decides the group that goes first.
 
-A plugin says what the present use of a group costs per second, and the scheduler adds that up over time. The
-sum is the group's *charge*, and the group with the smallest charge goes first, as in fair queueing. For
-example, take two slots, and tenants a and b with the weights 1 and 9. A slot costs a nine times as much as it
-costs b, so their charges stay together only if b gets nine times as much time.
+A plugin says what the current usage of a group *costs* per second, and the scheduler adds that up over time.
+The sum is the group's *charge*. As in fair queueing, the group with the smallest charge goes first
+(`Group.rank` has the exact order). The *level* of the Runtime is the charge of a group that gets exactly its
+share. These invariants apply:
 
-The *level* of the Runtime is the charge of a group that gets just its share. It has two purposes:
+- Charges and the level grow only while some Run of the Runtime waits. They fall only when they are reset or
+  restored from a copy, and they are reset to zero when no Run waits.
+- No group saves up credit. A group that begins to wait is raised to the level. When a Run is placed, its
+  group is raised to the level at which that Run began to wait.
+- No group piles up debt. A charge stops growing when it is `_DEBT_SECONDS` of the group's cost above the
+  level.
 
-- Nobody saves up credit. A group that begins to wait is raised to the level, and when a Run is placed, its
-  group is raised to the level at the arrival of that Run.
-- Nobody piles up debt. A charge stops rising when it is `_DEBT_SECONDS` of the group's cost above the level.
-
-Charges count only while some Run of the Runtime waits, and are reset when none does.
+For example, tenants a and b have the weights 1 and 9, so that a slot costs a 9 per second and b only 1. Both
+have Runs waiting, and each uses one slot for 10 seconds. Their charges are then 90 and 10, so b gets the next
+free slot. Over time, the charges stay together only if b gets nine times as much slot time as a.
 
 Simpler orders would not be fair. A `queue_key` is fixed when the Run arrives, so it can share out placements
-but not time. With an order by present use, a tenant that uses nothing would always go first when slots are
+but not time. With an order by current usage, a tenant that uses nothing would always go first when slots are
 few, whatever its weight.
 """
 
@@ -32,12 +35,13 @@ from kruntimes_core.framework.runtime.watch_reads import ReadKey
 from kruntimes_core.model.pod import Capacity
 
 _AHEAD_SECONDS = 30.0
-"""The present cost counts for so long in advance. That spreads slots that become free together."""
+"""A rank includes this many seconds of cost in advance, which spreads slots that are freed together."""
 _DEBT_SECONDS = 600.0
+"""A charge grows to at most this many seconds of the group's cost above the level."""
 _PLACEMENTS = 16
-"""The level is never below the median of the charges at so many of the last placements."""
+"""The level is at least the median of the groups' charges at this many of the latest placements."""
 _IDLE_GROUPS = 1_024
-"""Users write labels, so at most this many groups without Runs keep their charge."""
+"""At most this many groups without Runs keep their charge, because users can invent any number of labels."""
 
 Rank = tuple[float, float, int]
 
@@ -50,29 +54,33 @@ class Group:
     namespace: str
     runtime: str
     used: Mapping[str, int] = field(default_factory=dict)
-    """What its active and assumed Runs request. It is never changed in place, so any thread may read it."""
+    """The sum of the requests of its active and assumed Runs. It is replaced, so any thread may read it."""
     waiting: int = 0
-    """How many of its Runs wait for a Pod."""
+    """The number of its Runs that are waiting for a Pod."""
     since: int = 0
     """The earliest `arrival` of the Runs that have waited since the group began to wait. It breaks ties."""
     key: float = 0.0
     """The result of `group_key`."""
     cost: float = 0.0
-    """The result of `group_cost`; 0 while it uses nothing."""
+    """The cost per second: the result of `group_cost`, or else its dominant share. 0 without usage."""
     charge: float = 0.0
+    """Its cost added up over time. The module's docstring says how it is raised and limited."""
     error: PluginError | None = None
-    """Why the plugin gave no key or cost."""
+    """The plugin's error, if the last call for the key or the cost failed."""
     watch_reads: frozenset[ReadKey] = frozenset()
     """The keys of `watched` that the plugin read for the key and the cost."""
 
     @property
     def rank(self) -> Rank:
-        """Its place among the groups; the smallest goes first. It moves with time only if there is a cost."""
+        """The sort key of the group: its key, its charge plus some cost in advance, and `since`.
+
+        The smallest rank goes first. A rank changes with time only while the group has a cost.
+        """
         return self.key, self.charge + _AHEAD_SECONDS * self.cost, self.since
 
 
 class GroupRecord(NamedTuple):
-    """A copy of a group's state. since: None if no Run of it waits."""
+    """A copy of a group's state. `since` is None if none of its Runs is waiting."""
 
     charge: float
     since: int | None = None
@@ -86,25 +94,29 @@ class SharesRecord(NamedTuple):
 
     level: float = 0.0
     placements: tuple[float, ...] = ()
-    """The charges at the last placements."""
+    """The charge of the placed Run's group at each of the latest placements."""
     groups: Mapping[str, GroupRecord] = {}
 
 
 class Shares:
-    """The groups of one Runtime. Call `advance` before any change, so that past time counts at past costs."""
+    """The groups of one Runtime, with their charges and the level.
+
+    Call `advance` before any change, so that the time that has passed is charged at the old costs.
+    """
 
     def __init__(self, namespace: str, runtime: str, profile: Profile, now: int) -> None:
         self.namespace = namespace
         self.runtime = runtime
         self.profile = profile
         self.capacity = Capacity()
-        """The sum over the Pods that are available and not drained."""
+        """The total capacity of the Pods that are available and not drained."""
         self.level = 0.0
         self.groups: dict[str, Group] = {}
-        """The groups that run or wait."""
+        """The groups that use capacity or have waiting Runs, by name."""
         self.running: dict[Group, None] = {}
+        """The groups that use capacity, as an ordered set."""
         self.waiting = 0
-        """How many groups wait."""
+        """The number of groups that have waiting Runs."""
         self.outdated: dict[Group, None] = {}
         """The groups for which the plugin has to be called again."""
         self._idle_charges: dict[str, float] = {}
@@ -112,7 +124,10 @@ class Shares:
         self._counted_at = now
 
     def group(self, name: str) -> Group:
-        """The group of this name. Call `update` after changing it."""
+        """Return the group with this name, creating it if necessary. Call `update` after changing its usage.
+
+        A group that comes back after being idle gets the charge that was remembered for it.
+        """
         group = self.groups.get(name)
         if group is None:
             charge = self._idle_charges.pop(name, 0.0)
@@ -120,7 +135,11 @@ class Shares:
         return group
 
     def update(self, group: Group) -> None:
-        """Note whether a group runs, and forget it if it neither runs nor waits."""
+        """Add a group to `running` or remove it, according to whether it uses capacity.
+
+        A group that uses nothing gets the cost 0. If it has no waiting Runs either, it is dropped, and its
+        charge is remembered only if that is above the level.
+        """
         if group.used:
             self.running[group] = None
             return
@@ -136,7 +155,10 @@ class Shares:
                 del self._idle_charges[next(iter(self._idle_charges))]
 
     def advance(self, now: int) -> None:
-        """Charge the groups for the time up to `now`, in ticks."""
+        """Raise the level and the charges of the running groups for the time up to `now`, in ticks.
+
+        Time during which no Run waits is skipped.
+        """
         seconds, self._counted_at = (now - self._counted_at) / SECOND, now
         if seconds > 0 and self.waiting:
             self.level = level = self._level_after(seconds)
@@ -144,7 +166,10 @@ class Shares:
                 group.charge = _charge_after(group, seconds, level)
 
     def begin_waiting(self, group: Group, arrival: int) -> None:
-        """One more Run of a group waits."""
+        """Count one more waiting Run of a group. If it is the only one, raise the charge to the level.
+
+        arrival: the Run's arrival number, for `Group.since`.
+        """
         group.waiting += 1
         if group.waiting == 1:
             self.waiting += 1
@@ -152,7 +177,10 @@ class Shares:
         group.since = min(group.since, arrival)
 
     def end_waiting(self, group: Group) -> None:
-        """One Run fewer waits."""
+        """Count one waiting Run fewer in a group, and drop the group if it is now idle.
+
+        If no Run of the Runtime waits any more, all charges are reset.
+        """
         group.waiting -= 1
         if not group.waiting:
             self.waiting -= 1
@@ -161,13 +189,16 @@ class Shares:
             self.reset()
 
     def placed(self, group: Group, level_at_arrival: float) -> None:
-        """A Run of the group got a Pod."""
+        """Record a placement: raise the group's charge to at least `level_at_arrival`, and update the level.
+
+        The level is raised to the median of the charges at the latest placements, if it is below that.
+        """
         group.charge = max(group.charge, level_at_arrival)
         self._placements.append(group.charge)
         self.level = max(self.level, median_low(self._placements))
 
     def reset(self) -> None:
-        """Let all charges begin at zero."""
+        """Set the level and all charges to zero, and forget the latest placements and the idle groups."""
         self.level = 0.0
         self._placements.clear()
         self._idle_charges.clear()
@@ -175,7 +206,7 @@ class Shares:
             group.charge = 0.0
 
     def record(self, now: int) -> SharesRecord:
-        """A copy as of `now`, in ticks. It changes nothing."""
+        """Return a copy of the level and the groups as they would be at `now`, in ticks."""
         seconds, level = self._projected(now)
         groups = {name: GroupRecord(charge) for name, charge in self._idle_charges.items()}
         for name, one in self.groups.items():
@@ -186,9 +217,11 @@ class Shares:
         return SharesRecord(level, tuple(self._placements), groups)
 
     def standings(self, groups: Sequence[Group], now: int) -> list[str | None]:
-        """For people: whether each group is `ahead` of its share, `behind` it, or `even`. It changes nothing.
+        """Return for each group whether it is `ahead` of its share, `behind` it, or `even`.
 
-        A group is compared with one that is at the level and has the mean cost. None while nobody competes.
+        `ahead` means that it was charged clearly more than a group that is at the level and has the mean
+        cost. All results are None if no Run waits or the Runtime has fewer than two groups. They are only
+        shown to people, and the call changes nothing.
         """
         if not self.waiting or len(self.groups) < 2:
             return [None] * len(groups)
@@ -203,7 +236,10 @@ class Shares:
         ]
 
     def restore(self, record: SharesRecord) -> None:
-        """Take over the charges of a copy. A group that waits here and did not wait there begins to wait."""
+        """Replace the level, the latest placements and the charges with those of a copy.
+
+        A group that is waiting now, but was not waiting in the copy, is raised to the level.
+        """
         self.level = record.level
         self._placements = deque(record.placements, maxlen=_PLACEMENTS)
         self._idle_charges = {
@@ -218,7 +254,11 @@ class Shares:
                 group.charge = max(known.charge, self.level)
 
     def _level_after(self, seconds: float) -> float:
-        """The level rises by the mean cost, but no faster than any group that runs and waits."""
+        """Return the level after this many more seconds.
+
+        It grows by the mean cost per second, but no faster than the cost of any group that both runs and
+        waits.
+        """
         costs = [group.cost for group in self.running if group.waiting]
         return self.level + seconds * min([self._mean_cost(), *costs])
 
@@ -226,17 +266,21 @@ class Shares:
         return sum([group.cost for group in self.running]) / len(self.groups)
 
     def _projected(self, now: int) -> tuple[float, float]:
-        """The seconds up to `now` that are not charged yet, and the level after them."""
+        """Return the seconds up to `now` that are still to be charged, and the level after them."""
         seconds = max(now - self._counted_at, 0) / SECOND if self.waiting else 0
         return seconds, self._level_after(seconds) if seconds else self.level
 
 
 def dominant_share(used: Mapping[str, int], capacity: Capacity) -> float:
-    """The greatest fraction that is used of any resource."""
+    """Return the largest fraction of any resource in `capacity` that is used, or 0 if none is used."""
     return float(
         max([amount / capacity[name] for name, amount in used.items() if name in capacity], default=0)
     )
 
 
 def _charge_after(group: Group, seconds: float, level: float) -> float:
+    """Return a group's charge after this many more seconds, given the level at that time.
+
+    The charge never falls, and it does not grow past the limit on debt.
+    """
     return max(group.charge, min(group.charge + group.cost * seconds, level + _DEBT_SECONDS * group.cost))

@@ -1,7 +1,12 @@
-"""Unschedulable Runs, and what wakes them: a change wakes the Runs whose last results depend on it.
+"""The Runs that found no Pod, and the wakeups that make the scheduler try them again.
 
-Changes are noted as they happen and turned into queue entries when the next work is taken, so a hundred
-changes of one Runtime's Pods wake a class once at most (docs/design/scheduling.md).
+Each such Run is in one equivalence class, and is indexed by what the plugins read for it. A change therefore
+wakes only the Runs whose last results depend on it. If the change affects what `prefilter` read, the Run may
+belong in another class now, so it is *activated*: it leaves its class and is queued by itself. For other
+changes its class is *woken*, which queues the class as a whole.
+
+Changes of Pods are only recorded when they happen, and `flush_changes` wakes the classes when the next work
+is taken. So 100 changes of one Runtime's Pods wake a class at most once (docs/design/scheduling.md).
 """
 
 from __future__ import annotations
@@ -13,22 +18,19 @@ from kruntimes_core.engine.counters import Counters, WakeupSource
 from kruntimes_core.engine.current_profiles import ProfileDependencies
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue
-from kruntimes_core.engine.scheduling_queue.capacity_offer import CapacityOffer
 from kruntimes_core.engine.scheduling_queue.dependency_index import DependencyIndex, UsageIndex, discard
 from kruntimes_core.engine.scheduling_queue.equivalence_class import (
     ClassKey,
     EquivalenceClass,
-    HoldTurn,
     WakesAt,
     class_key,
 )
 from kruntimes_core.engine.scheduling_queue.groups import Groups
-from kruntimes_core.engine.scheduling_queue.hold_search import HoldSearch
 from kruntimes_core.engine.scheduling_queue.holds import Holds
 from kruntimes_core.engine.scheduling_queue.need_index import Need
 from kruntimes_core.engine.scheduling_queue.pace import Paces
 from kruntimes_core.engine.scheduling_queue.shares import Group
-from kruntimes_core.engine.scheduling_queue.waiting_classes import WaitingClasses
+from kruntimes_core.engine.scheduling_queue.waiting_runtime import WaitingRuntime
 from kruntimes_core.framework.runtime import NO_PODS, HoldsView, Unschedulable
 from kruntimes_core.framework.runtime.watch_reads import ReadKey
 from kruntimes_core.model.pod import RuntimePod
@@ -38,24 +40,7 @@ from kruntimes_core.model.targets import Targets
 from kruntimes_core.model.usage import Usage
 
 _OF_THE_POD_ITSELF = (WakeupSource.RUNTIME_POD, WakeupSource.TIMER)
-"""With any other cause, only the Runs on a Pod have changed."""
-
-
-class _WaitingRuntime:
-    """The classes of one Runtime, and the changes of its Pods that have not reached them yet."""
-
-    def __init__(self, key: ClassKey, groups: Groups, holds: bool) -> None:
-        self.key = (key.namespace, key.runtime)
-        self.classes: dict[EquivalenceClass, None] = {}
-        self.woken_by_any_change: dict[EquivalenceClass, None] = {}
-        self.order = WaitingClasses(groups)
-        self.offer = CapacityOffer(self.order)
-        self.search = HoldSearch(self.order) if holds else None
-        self.changes = 0
-        """How often its Pods and holds have changed."""
-        self.pod_changed: WakeupSource | None = None
-        """The cause of a change of a Pod itself, which wakes all classes."""
-        self.anything_changed: WakeupSource | None = None
+"""The causes that mean that a Pod or its heartbeat changed. With any other, only the Runs on it changed."""
 
 
 class UnschedulableRuns:
@@ -73,19 +58,19 @@ class UnschedulableRuns:
         self._clock = clock
         self._counters = counters
         self.pods_of: Callable[[str, str], Pods] = lambda namespace, runtime: Pods()
-        """Gives the present Pods of a namespace and Runtime."""
+        """Returns the current Pods of a namespace and Runtime."""
         self.keeps_reasons_current = True
-        """False where nobody reads why Runs wait. Then no class is woken for a Pod that it does not fit."""
+        """Whether to wake classes just to update why they wait. False where nobody reads the reasons."""
         self.paces = Paces(clock)
         self._classes: dict[ClassKey, EquivalenceClass] = {}
-        self._runtimes: dict[tuple[str, str], _WaitingRuntime] = {}
+        self._runtimes: dict[tuple[str, str], WaitingRuntime] = {}
         self._any_change: dict[str, dict[EquivalenceClass, None]] = {}
-        """By namespace."""
+        """The classes that any change in their namespace wakes, by namespace."""
         self._reading_usage = UsageIndex()
         self._reading_watched: dict[str, dict[EquivalenceClass, None]] = {}
-        """By profile."""
+        """The classes for which a hook after `prefilter` has read `watched`, by profile."""
         self._dependencies = DependencyIndex()
-        self._changed_runtimes: dict[_WaitingRuntime, None] = {}
+        self._changed_runtimes: dict[WaitingRuntime, None] = {}
         """The Runtimes in which `flush_changes` may find a class to wake."""
         self._changed_namespaces: dict[str, WakeupSource] = {}
 
@@ -100,9 +85,15 @@ class UnschedulableRuns:
         current: bool,
         view: HoldsView | None,
     ) -> EquivalenceClass:
-        """Add a Run to its class, or keep it there. view: the holds that its plan saw.
+        """Put a Run that found no Pod into its class, store the plan's result there, and return the class.
 
-        current: whether the plan has seen all changes so far. Only then does the class go to sleep.
+        The class is created if necessary. A Run that is still in a class stays there, unless it has gained or
+        lost a hold.
+
+        current: whether the plan has seen all changes so far. If so, the class goes to sleep, but with holds
+        only if this is its first Run. If not, a class that the Run joins is woken.
+
+        view: the holds that the plan saw, or None if the profile has no holds.
         """
         waiting, state = entry.equivalence_class, outcome.prefilter_state
         if not isinstance(waiting, EquivalenceClass) or (waiting.key.holder is not None) != entry.holder:
@@ -120,23 +111,27 @@ class UnschedulableRuns:
             self._dependencies.add(entry, state)
         if entry.prefilter_state is not state:
             entry.answered_from(state)
-        runtime = self._runtimes[waiting.key[:2]]
+        runtime = self._runtimes[waiting.key.runtime_key]
         runtime.order.moved(waiting)
         self._changed_runtimes[runtime] = None
-        self._answered(runtime, waiting, outcome)
+        self._record_result(runtime, waiting, outcome)
         if outcome.held:
-            self._barred(runtime, waiting, entry, outcome)
+            runtime.blocked_by_holds(waiting, entry, outcome)
         elif current:
             waiting.tried(runtime.changes)
-        # A hold may bind a later Run and not the first, and only the first is asked to begin one.
+        # With holds, only a plan of the first Run may put the class to sleep: a hold can block a later Run
+        # without blocking the first, and only the first Run may begin a hold.
         if not dependencies.holds or waiting.first() is entry:
-            self._first_answered(runtime, waiting, entry, outcome, view if current else None)
+            runtime.record_first_result(waiting, entry, outcome, view if current else None)
             if current:
                 waiting.sleep()
         return waiting
 
     def remove(self, entry: RunEntry) -> None:
-        """Take a Run out of its class and of every index; nothing happens if it does not wait."""
+        """Remove a Run from its class and from the indexes. Do nothing if it is in no class.
+
+        A class that becomes empty is dropped, unless it is being tried.
+        """
         waiting, state = entry.equivalence_class, entry.prefilter_state
         if not isinstance(waiting, EquivalenceClass) or state is None:
             return
@@ -145,7 +140,10 @@ class UnschedulableRuns:
         self._tidy(waiting)
 
     def begin_cycle(self, waiting: EquivalenceClass) -> RunEntry | None:
-        """Take the first Run of a class to try it; no other one is tried until `end_cycle`."""
+        """Remove and return the first Run of a class in order to try it. Return None if it has no Runs.
+
+        The class is not tried again until `end_cycle` is called.
+        """
         entry = waiting.first()
         if entry is None:
             return None
@@ -154,36 +152,43 @@ class UnschedulableRuns:
         return entry
 
     def end_cycle(self, waiting: EquivalenceClass) -> None:
-        """The first Run was tried: go on with the next one unless the class sleeps."""
+        """End the cycle of a class. Queue it again if it is still awake, and drop it if it is empty."""
         waiting.end_cycle()
         if waiting.awake:
             self._active.push_class(waiting)
         self._tidy(waiting)
 
     def may_hold(self, waiting: EquivalenceClass) -> frozenset[str] | None:
-        """The Pods on which the first Run of a class may begin a hold now; None for all."""
-        runtime = self._runtimes.get(waiting.key[:2])
+        """Return the names of the Pods on which the first Run of a class may begin a hold now.
+
+        None stands for all Pods. The set is empty unless the hold search is waiting for this class.
+        """
+        runtime = self._runtimes.get(waiting.key.runtime_key)
         return runtime.search.may_hold(waiting) if runtime and runtime.search else NO_PODS
 
     def is_offered_capacity(self, waiting: EquivalenceClass) -> bool:
-        """Whether an offer that is under way in its Runtime may still wake a class."""
-        runtime = self._runtimes.get(waiting.key[:2])
+        """Return whether a capacity offer is under way in a class's Runtime, and may still wake it."""
+        runtime = self._runtimes.get(waiting.key.runtime_key)
         return runtime is not None and bool(runtime.offer)
 
     def ends_offer(self, waiting: EquivalenceClass) -> bool:
-        """Whether an offer has woken this class last, so that sleeping classes may come next."""
-        runtime = self._runtimes.get(waiting.key[:2])
-        return runtime is not None and runtime.offer.goes_on_behind(waiting)
+        """Return whether this is the last class that the capacity offer in its Runtime has woken so far.
+
+        If so, the offer may wake more classes once this one has been tried, and they may be next in the
+        queue.
+        """
+        runtime = self._runtimes.get(waiting.key.runtime_key)
+        return runtime is not None and runtime.offer.continues_after(waiting)
 
     def classes(self) -> list[EquivalenceClass]:
-        """All classes."""
+        """Return a new list of all classes, whether they are asleep or awake."""
         return list(self._classes.values())
 
     def __len__(self) -> int:
         return sum(waiting.size for waiting in self._classes.values())
 
     def close(self) -> None:
-        """See `SchedulingQueue.close`."""
+        """Break the reference cycles of the classes and the hold searches, after their last use."""
         for waiting in self._classes.values():
             for entry in waiting.members():
                 entry.stop_waiting()
@@ -196,7 +201,12 @@ class UnschedulableRuns:
     def pod_changed(
         self, namespace: str, runtime: str, name: str, pod: RuntimePod | None, cause: WakeupSource
     ) -> None:
-        """Note which classes of the Runtime are to be tried again."""
+        """Record that a Pod or the Runs on it changed, so that `flush_changes` wakes the classes concerned.
+
+        If the Pod is held, the hold gets the new value of the Pod, and the holder's class is woken at once.
+
+        pod: the new value, or None if the Pod is gone.
+        """
         if pod is not None:
             self._holds.follow(pod)
         self._namespace_changed(namespace, cause)
@@ -213,7 +223,11 @@ class UnschedulableRuns:
             self.wake_class_of(holder, cause)
 
     def hold_changed(self, pod: RuntimePod, renewed: bool) -> None:
-        """A hold began or ended on a Pod, or was renewed and allows other Runs than before."""
+        """Record that the hold on a Pod changed, so that `flush_changes` offers the Pod to the classes.
+
+        renewed: whether the hold only allows other Runs than before. If it began or ended instead, the
+        classes that wake at any change will be woken too.
+        """
         waiting = self._runtimes.get((pod.namespace, pod.runtime))
         if waiting is not None:
             self._offer(waiting, pod.name, WakeupSource.RESERVATION_RELEASED)
@@ -221,7 +235,7 @@ class UnschedulableRuns:
                 waiting.anything_changed = waiting.anything_changed or WakeupSource.RESERVATION_RELEASED
 
     def rerank(self, group: Group) -> None:
-        """The rank of a group has changed."""
+        """Move the classes of a group to its new rank, and mark their Runtime for `flush_changes`."""
         if (runtime := self._runtimes.get((group.namespace, group.runtime))) is not None:
             runtime.order.rerank(group)
             self._changed_runtimes[runtime] = None
@@ -229,25 +243,34 @@ class UnschedulableRuns:
     def targets_changed(
         self, namespace: str, labels: LabelSet, before: Targets, after: Targets, cause: WakeupSource
     ) -> None:
-        """Requeue the Runs whose prefilters would now get a different answer from the targets."""
+        """Activate the Runs whose prefilters may read something else after a target was added or removed.
+
+        Like a change of a Pod or a workspace, this also counts as a change in the namespace.
+        """
         self._namespace_changed(namespace, cause)
-        for entry in self._dependencies.answered_otherwise(namespace, labels, before, after):
+        for entry in self._dependencies.affected_by_target(namespace, labels, before, after):
             self.activate(entry, WakeupSource.TARGET)
 
     def usage_changed(self, namespace: str, labels: LabelSet, usage: Usage, cause: WakeupSource) -> None:
-        """Wake the classes for which `admit` would now read something else."""
+        """Wake the classes for which `admit` read a usage that has now changed.
+
+        labels: the labels of the Run that began or ended.
+        """
         for waiting in self._reading_usage.reading(namespace, labels):
             if waiting.usage_reads is not None and not waiting.usage_reads.hold(usage):
                 self._wake(waiting, cause)
 
     def workspace_changed(self, namespace: str, name: str) -> None:
-        """Requeue the Runs that name the workspace."""
+        """Activate the Runs that use a workspace, and record a change in its namespace."""
         self._namespace_changed(namespace, WakeupSource.WORKSPACE)
-        for entry in self._dependencies.naming_workspace(namespace, name):
+        for entry in self._dependencies.using_workspace(namespace, name):
             self.activate(entry, WakeupSource.WORKSPACE)
 
     def watched_changed(self, profile: str, keys: Sequence[ReadKey]) -> None:
-        """Requeue the Runs whose prefilters read one of these keys, and wake classes for later hooks."""
+        """Retry the Runs of a profile for which a hook read one of these keys of `watched`.
+
+        A Run is activated if its prefilter read the key. Its class is woken if a later hook did.
+        """
         for entry in self._dependencies.reading_watched(keys):
             if (
                 isinstance(waiting := entry.equivalence_class, EquivalenceClass)
@@ -261,7 +284,10 @@ class UnschedulableRuns:
     # Waking
 
     def flush_changes(self) -> None:
-        """Turn the changes noted so far into queue entries."""
+        """Wake the classes, and activate the Runs, that the changes recorded so far could help.
+
+        This also continues the capacity offers and the hold searches that are under way.
+        """
         while self._changed_namespaces:
             namespaces, self._changed_namespaces = self._changed_namespaces, {}
             for namespace, cause in namespaces.items():
@@ -275,33 +301,37 @@ class UnschedulableRuns:
                 self._changed_runtimes.pop(runtime, None)
 
     def wake(self, waiting: EquivalenceClass, cause: WakeupSource) -> None:
-        """Try one class again, if it still exists."""
+        """Wake a class, unless it has been dropped or is awake already."""
         if self._classes.get(waiting.key) is waiting:
             self._wake(waiting, cause)
 
     def wake_class_of(self, entry: RunEntry, cause: WakeupSource) -> None:
-        """Try the class of a Run again, if the Run waits in one."""
+        """Wake the class in which a Run waits. Do nothing if the Run is in no class."""
         if isinstance(entry.equivalence_class, EquivalenceClass):
             self._wake(entry.equivalence_class, cause)
 
     def activate(self, entry: RunEntry, cause: WakeupSource | None) -> None:
-        """Queue one Run by itself, whether it waits or not."""
+        """Put a Run into the active queue by itself, removing it from its class if it is in one.
+
+        cause: the change that woke it, which is stored with the Run and counted for the metrics.
+        """
         self.remove(entry)
         entry.wake(cause)
         self._active.push(entry)
         self._counters.woken(cause)
 
     def activate_profile(self, profile: str) -> None:
-        """Queue the waiting Runs of a profile: the objects that it watches have come, or are lost."""
+        """Activate all waiting Runs of a profile, after its watched objects have arrived or were lost."""
         for waiting in self.classes():
             for entry in waiting.members() if waiting.key.profile == profile else ():
                 self.activate(entry, WakeupSource.WATCH)
 
     def activate_all(self, cause: WakeupSource) -> None:
-        """Queue every waiting Run by itself: its profile, or the right to read workspaces, has changed.
+        """Activate every waiting Run and drop all classes.
 
-        A class whose first Run is being scheduled is dropped too, so that no Run joins a class with the
-        dependencies of the old profile.
+        This is needed when the profiles, or the permission to read workspaces, have changed. A class whose
+        first Run is being scheduled is dropped too, so that no Run joins a class with the dependencies of an
+        old profile.
         """
         for waiting in self.classes():
             for entry in waiting.members():
@@ -317,17 +347,19 @@ class UnschedulableRuns:
         pace = self.paces.class_created(key.without_holder)
         waiting = EquivalenceClass(key, dependencies, outcome.waiting_message, need, pace)
         self._classes[key] = waiting
-        if key[:2] not in self._runtimes:
-            self._runtimes[key[:2]] = _WaitingRuntime(key, self._groups, dependencies.holds)
-        self._runtimes[key[:2]].classes[waiting] = None
+        if key.runtime_key not in self._runtimes:
+            self._runtimes[key.runtime_key] = WaitingRuntime(key, self._groups, dependencies.holds)
+        self._runtimes[key.runtime_key].classes[waiting] = None
         if dependencies.any_change:
             self._any_change.setdefault(key.namespace, {})[waiting] = None
         return waiting
 
-    def _answered(self, runtime: _WaitingRuntime, waiting: EquivalenceClass, outcome: Unschedulable) -> None:
-        """Keep the result of a plan with the class, and index the class by what that result depends on."""
+    def _record_result(
+        self, runtime: WaitingRuntime, waiting: EquivalenceClass, outcome: Unschedulable
+    ) -> None:
+        """Store the result of a plan in the class, and index the class by what that result depends on."""
         self._reading_usage.remove(waiting)
-        waiting.answered(outcome, self._wakes_at(waiting, outcome))
+        waiting.record_result(outcome, self._wakes_at(waiting, outcome))
         self._reading_usage.add(waiting)
         if outcome.watch_reads:
             self._reading_watched.setdefault(waiting.key.profile, {})[waiting] = None
@@ -336,31 +368,8 @@ class UnschedulableRuns:
         else:
             runtime.woken_by_any_change.pop(waiting, None)
 
-    def _barred(
-        self, runtime: _WaitingRuntime, waiting: EquivalenceClass, entry: RunEntry, outcome: Unschedulable
-    ) -> None:
-        """Only holds keep a Run waiting, so a Run of its class with a shorter timeout may still pass."""
-        if waiting.size > 1 and (waiting.awake or waiting.swept):
-            waiting.tried(-1)
-            runtime.offer.add(outcome.held, WakeupSource.RESERVATION_RELEASED)
-        runtime.offer.barred(entry)
-
-    def _first_answered(
-        self,
-        runtime: _WaitingRuntime,
-        waiting: EquivalenceClass,
-        entry: RunEntry,
-        outcome: Unschedulable,
-        view: HoldsView | None,
-    ) -> None:
-        turn, former_turn = None, waiting.hold_turn
-        if view is not None and view.asked and outcome.postfilter is not None:
-            turn = HoldTurn(entry.arrival, runtime.changes, view.may_hold, outcome.postfilter.left)
-        waiting.first_answered(outcome, turn)
-        if former_turn is not None and waiting.hold_turn is None and runtime.search is not None:
-            runtime.search.restart()  # whatever woke the class may have changed which Pods it waits for
-
     def _wakes_at(self, waiting: EquivalenceClass, outcome: Unschedulable) -> WakesAt:
+        """Return which changes of Pods can change this result, and must therefore wake the class."""
         message = outcome.waiting_message
         if message.limit is not None or message.broken:
             return WakesAt.POD_ITSELF
@@ -373,15 +382,16 @@ class UnschedulableRuns:
             else WakesAt.ANY_CHANGE
         )
 
-    def _offer(self, runtime: _WaitingRuntime, pod: str, cause: WakeupSource) -> None:
-        runtime.changes += 1
-        runtime.offer.changed(pod, cause)
-        if runtime.search is not None:
-            runtime.search.pod_changed(pod, runtime.changes)
+    def _offer(self, runtime: WaitingRuntime, pod: str, cause: WakeupSource) -> None:
+        runtime.offer_pod(pod, cause)
         self._changed_runtimes[runtime] = None
 
-    def _wake_classes_of(self, runtime: _WaitingRuntime) -> None:
-        """Wake the classes that the changes concern, and those whose turn it is to be placed or to hold."""
+    def _wake_classes_of(self, runtime: WaitingRuntime) -> None:
+        """Wake the classes of a Runtime that its recorded changes concern, and continue its offer and search.
+
+        The offer wakes the next classes or Runs that fit on the changed Pods. The search wakes the next class
+        that may begin a hold.
+        """
         if (cause := runtime.pod_changed or runtime.anything_changed) is not None:
             for waiting in runtime.classes if runtime.pod_changed else runtime.woken_by_any_change:
                 self._wake(waiting, cause)
@@ -403,24 +413,27 @@ class UnschedulableRuns:
             self._wake(asked, runtime.offer.cause if changes else None)
 
     def _tidy(self, waiting: EquivalenceClass) -> None:
-        """Note that a class may have another first Run, and forget it if it has none."""
+        """Drop a class that is empty and not being tried. Otherwise, note that its first Run may be new."""
         if not waiting.size and not waiting.in_cycle:
             self._drop(waiting)
-        elif (runtime := self._runtimes.get(waiting.key[:2])) is not None and waiting in runtime.classes:
+        elif (
+            runtime := self._runtimes.get(waiting.key.runtime_key)
+        ) is not None and waiting in runtime.classes:
             runtime.order.moved(waiting)
             self._changed_runtimes[runtime] = None
 
     def _drop(self, waiting: EquivalenceClass) -> None:
+        """Remove a class from the active queue and from all indexes. Do nothing if it was dropped already."""
         key = waiting.key
         if self._classes.get(key) is not waiting:
             return
-        waiting.void()
+        waiting.invalidate_queue_entries()
         del self._classes[key]
         self.paces.class_dropped(key.without_holder, waiting.pace)
         discard(self._any_change, key.namespace, waiting)
         discard(self._reading_watched, key.profile, waiting)
         self._reading_usage.remove(waiting)
-        runtime = self._runtimes[key[:2]]
+        runtime = self._runtimes[key.runtime_key]
         del runtime.classes[waiting]
         runtime.woken_by_any_change.pop(waiting, None)
         runtime.order.remove(waiting)
@@ -428,9 +441,10 @@ class UnschedulableRuns:
         if not runtime.classes:
             del self._runtimes[runtime.key], self._changed_runtimes[runtime]
             if runtime.search is not None:
-                runtime.search.restart()  # a paused search refers to itself
+                runtime.search.restart()  # an unfinished search is a reference cycle
 
     def _wake(self, waiting: EquivalenceClass, cause: WakeupSource | None) -> None:
+        """Mark a sleeping class as awake and count the wakeup. Queue it too, unless it is being tried."""
         if waiting.awake:
             return
         waiting.wake(cause)
@@ -439,6 +453,7 @@ class UnschedulableRuns:
         self._counters.woken(cause)
 
     def _wake_for_any_change(self, waiting: EquivalenceClass, cause: WakeupSource) -> None:
+        """Wake a class, or activate each of its Runs if their prefilters have to be called again."""
         if not waiting.dependencies.prefilter_again:
             self._wake(waiting, cause)
             return
@@ -446,5 +461,6 @@ class UnschedulableRuns:
             self.activate(entry, cause)
 
     def _namespace_changed(self, namespace: str, cause: WakeupSource) -> None:
+        """Record a change in a namespace for `flush_changes`, if some class there depends on every change."""
         if namespace in self._any_change:
             self._changed_namespaces.setdefault(namespace, cause)

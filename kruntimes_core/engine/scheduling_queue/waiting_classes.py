@@ -1,4 +1,4 @@
-"""The equivalence classes of one Runtime in the order of the queue."""
+"""The equivalence classes of one Runtime, in queue order."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from kruntimes_core.engine.runs import Order, RunEntry
 from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass, WakesAt
 from kruntimes_core.engine.scheduling_queue.group_order import GroupOrder
 from kruntimes_core.engine.scheduling_queue.groups import Groups
-from kruntimes_core.engine.scheduling_queue.need_index import Need, NeedIndex, Wanted
+from kruntimes_core.engine.scheduling_queue.need_index import Need, NeedIndex, NeedPredicate
 from kruntimes_core.engine.scheduling_queue.shares import Group
 
 
@@ -22,63 +22,66 @@ class _Place(NamedTuple):
 
 
 class WaitingClasses:
-    """Finds the classes whose Runs could use some capacity: by group, and within a group by their first Runs.
+    """An index that finds, in queue order, the classes whose Runs could use some capacity.
 
-    A class that no Pod can help, because `admit` rejects it, is left out. Moves are noted as they happen and
-    applied by `refresh`, so a class moves once however many Runs joined or left it.
+    Classes are ordered by the rank of their group, and within a group by their first Runs. A class that no
+    free capacity can help, for example because `admit` rejects it, is left out. Moves are recorded by `moved`
+    and applied by `refresh`, so a class moves once however many Runs have joined or left it.
     """
 
     def __init__(self, groups: Groups) -> None:
         self._groups = groups
         self.version = 0
-        """Grows when the order changes. A search must then begin again."""
+        """Increases whenever the order changes. A search that is under way must then begin again."""
         self._by_group: dict[Group | None, NeedIndex[EquivalenceClass]] = {}
         self._group_order = GroupOrder()
         self._places: dict[EquivalenceClass, _Place] = {}
         self._moved: dict[EquivalenceClass, None] = {}
 
     def moved(self, waiting: EquivalenceClass) -> None:
-        """A class may have another first Run."""
+        """Record that a class is new or may have another first Run or need, so that `refresh` moves it."""
         self._moved[waiting] = None
 
     def remove(self, waiting: EquivalenceClass) -> None:
-        """A class does not exist any more."""
+        """Remove a class from the index at once."""
         self._moved.pop(waiting, None)
         self._move(waiting, None)
 
     def rerank(self, group: Group) -> None:
-        """The rank of a group has changed."""
+        """Move a group to the position of its new rank and increase `version`, if it has classes here."""
         if self._group_order.rerank(group):
             self.version += 1
 
     def refresh(self) -> None:
-        """Apply the moves."""
+        """Reposition the classes that were passed to `moved`. Remove those that are empty or left out."""
         moved, self._moved = self._moved, {}
         for waiting in moved:
             first = waiting.first() if waiting.wakes_at is not WakesAt.POD_ITSELF else None
             self._move(waiting, _Place(self._groups.of(first), first.order, waiting.need) if first else None)
 
-    def matching(self, wanted: Wanted) -> Iterator[EquivalenceClass]:
-        """The classes whose need is wanted, in the order of the queue."""
-        for group in self._matching_groups(wanted):
-            yield from self._by_group[group].matching(wanted)
+    def matching(self, accepts: NeedPredicate) -> Iterator[EquivalenceClass]:
+        """Yield the classes whose need passes `accepts`, in queue order."""
+        for group in self._matching_groups(accepts):
+            yield from self._by_group[group].matching(accepts)
 
     def candidates(
-        self, wanted: Wanted, changes: int, barred: Container[RunEntry]
+        self, accepts: NeedPredicate, changes: int, barred: Container[RunEntry]
     ) -> Iterator[EquivalenceClass | RunEntry]:
-        """For each untried class, its first Run whose need is wanted, in the order of the queue.
+        """Yield, in queue order, the first Run of each untried class whose need passes `accepts`.
 
-        The class stands for its first Run. barred: Runs to leave out. changes: see
-        `EquivalenceClass.tried_at`.
+        If that Run is the first of its class, the class is yielded in its place. A class without such a Run
+        is skipped.
+
+        changes: the current value of `WaitingRuntime.changes`. barred: the Runs to skip.
         """
-        for group in self._matching_groups(wanted):
+        for group in self._matching_groups(accepts):
             later: list[tuple[Order, int, RunEntry]] = []
-            for waiting in self._by_group[group].matching(wanted):
+            for waiting in self._by_group[group].matching(accepts):
                 while later and later[0][0] < self._places[waiting].order:
                     yield heapq.heappop(later)[-1]
                 if not waiting.is_untried(changes):
                     continue
-                entry = waiting.first_wanted(wanted, barred)
+                entry = waiting.first_matching(accepts, barred)
                 if entry is None:
                     self.moved(waiting)  # its need may have grown
                 elif entry is waiting.first():
@@ -87,17 +90,18 @@ class WaitingClasses:
                     heapq.heappush(later, (entry.order, entry.arrival, entry))
             yield from (entry for *_, entry in sorted(later))
 
-    def before(self, group: Group | None, order: Order, wanted: Wanted) -> Iterator[EquivalenceClass]:
-        """The same for the classes of one group that are before this place."""
-        for waiting in self._by_group[group].matching(wanted) if group in self._by_group else ():
+    def before(self, group: Group | None, order: Order, accepts: NeedPredicate) -> Iterator[EquivalenceClass]:
+        """Yield, in queue order, the classes of a group that are ahead of `order` and pass `accepts`."""
+        for waiting in self._by_group[group].matching(accepts) if group in self._by_group else ():
             if not self._places[waiting].order < order:
                 return
             yield waiting
 
-    def _matching_groups(self, wanted: Wanted) -> Iterator[Group | None]:
-        return iter([None]) if None in self._by_group else self._group_order.matching(wanted)
+    def _matching_groups(self, accepts: NeedPredicate) -> Iterator[Group | None]:
+        return iter([None]) if None in self._by_group else self._group_order.matching(accepts)
 
     def _move(self, waiting: EquivalenceClass, place: _Place | None) -> None:
+        """Store the new position of a class, or remove the class if `place` is None."""
         former = self._places.get(waiting)
         if place is former or (place and former and all(map(is_, place, former))):
             return
@@ -114,7 +118,7 @@ class WaitingClasses:
                 self._update(place.group)
 
     def _update(self, group: Group | None) -> None:
-        """A group has one class more or fewer, or one with another need."""
+        """Recompute the least need of a group's classes, or remove the group if it has no classes left."""
         classes = self._by_group[group]
         if not classes:
             del self._by_group[group]
