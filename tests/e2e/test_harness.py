@@ -13,7 +13,6 @@ import pytest
 
 from contrast.cases import named, run_spec
 from realcluster import guard
-from realcluster.assets import KUBE_APISERVER, AssetsError, cached, locate, require, version_of
 from realcluster.client import PODS, RUNS, Client
 from realcluster.fixtures import ServiceAccounts
 from realcluster.processes import ServerError, ServerProcess
@@ -107,36 +106,3 @@ def test_a_server_that_never_gets_ready_is_not_awaited_for_ever(tmp_path: Path) 
     with pytest.raises(ServerError, match=r"^etcd: no connection within 0 s"):
         stuck.wait_until(lambda: False, 0, "connection")
     stuck.stop()
-
-
-def program(path: Path) -> Path:
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text("#!/bin/sh\n")
-    path.chmod(0o755)
-    return path
-
-
-def test_binaries_are_looked_for_in_order(tmp_path: Path) -> None:
-    environment = {"XDG_CACHE_HOME": str(tmp_path / "cache")}
-    assert locate(KUBE_APISERVER, environment) is None
-    kept = program(cached(KUBE_APISERVER, environment))
-    assert version_of(KUBE_APISERVER) in str(kept)
-    assert locate(KUBE_APISERVER, environment) == kept
-    environment["KUBEBUILDER_ASSETS"] = str(tmp_path / "bin")
-    folder = program(tmp_path / "bin" / "kube-apiserver")
-    assert locate(KUBE_APISERVER, environment) == folder
-    environment["TEST_ASSET_KUBE_APISERVER"] = str(own := program(tmp_path / "own"))
-    assert locate(KUBE_APISERVER, environment) == own
-
-
-def test_a_binary_that_is_named_and_not_there_is_an_error(tmp_path: Path) -> None:
-    environment = {"TEST_ASSET_KUBE_APISERVER": str(tmp_path / "gone")}
-    with pytest.raises(
-        AssetsError, match=r"^TEST_ASSET_KUBE_APISERVER leads to .*gone, .*: correct or unset"
-    ):
-        locate(KUBE_APISERVER, environment)
-
-
-def test_a_missing_binary_says_how_to_get_it(tmp_path: Path) -> None:
-    with pytest.raises(AssetsError, match=r"^no kube-apiserver: install Go and run `tox -e cluster`"):
-        require(KUBE_APISERVER, {"XDG_CACHE_HOME": str(tmp_path)})

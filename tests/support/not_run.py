@@ -4,25 +4,25 @@ import sys
 from collections.abc import Iterator
 from shutil import which
 
-from programs import HELM, OLDEST_SERVER
-from realcluster.assets import TOOLS, locate
-from realcluster.build import find_go
+from programs import PROGRAMS
+from realcluster.assets import TOOLS, AssetsError, require
 
-_NEEDS = {
+_NOT_DOWNLOADED = {
     "chromium or chromium-browser": "the tests of the live page in a browser",
     "python3.15": "the tests on the newest Python",
     "promtool": "the tests of the alerts",
-    "zsh": "the test of completion in zsh",
-    "fish": "the test of completion in fish",
 }
 
 
 def not_run() -> Iterator[str]:
-    """A line for each missing program."""
-    if find_go() is None and not all(map(locate, TOOLS)):
-        yield "NOT RUN: the tests on a real API server: install Go, or set KUBEBUILDER_ASSETS\n"
-    yield from (f"NOT RUN: {one.advice}\n" for one in (HELM, OLDEST_SERVER) if not one.find())
-    for program, tests in _NEEDS.items():
+    """Yield a line for each missing program."""
+    tests_of = dict.fromkeys(TOOLS, "the tests on a real API server") | {one: one.tests for one in PROGRAMS}
+    for tool, tests in tests_of.items():
+        try:
+            require(tool)
+        except AssetsError as error:
+            yield f"NOT RUN: {tests}: {error}\n"
+    for program, tests in _NOT_DOWNLOADED.items():
         if not any(map(which, program.split(" or "))):
             yield f"NOT RUN: {tests}: install {program}\n"
 

@@ -1,40 +1,48 @@
-"""Programs that tests take from the machine: the one that a variable names, or the one on the PATH."""
+"""The programs that tests need besides the API server. They are downloaded and found in the same way."""
 
 import os
 from dataclasses import dataclass
-from shutil import which
 
 import pytest
 
+from realcluster.assets import KUBE_APISERVER, AssetsError, Package, Tool, locate, require
 
-@dataclass(frozen=True)
-class Program:
-    """name: on the PATH; variable: may name its file instead; tests: what does not run without it."""
 
-    name: str
-    variable: str
+@dataclass(frozen=True, kw_only=True)
+class Program(Tool):
+    """A tool, and the tests that cannot run without it."""
+
     tests: str
 
-    @property
-    def advice(self) -> str:
-        return f"{self.tests}: install {self.name}, or set {self.variable}"
-
     def find(self) -> str | None:
-        return os.environ.get(self.variable) or which(self.name)
+        """Return its path, or None if it is missing."""
+        path = locate(self)
+        return str(path) if path else None
 
     def need(self) -> str:
-        """Its path. Without it the test is skipped, and under CI it fails."""
-        if path := self.find():
-            return path
-        if os.environ.get("CI"):
-            pytest.fail(self.advice)
-        pytest.skip(self.advice, allow_module_level=True)
+        """Return its path. If it is missing, skip the test, or fail it under CI."""
+        try:
+            return str(require(self))
+        except AssetsError as error:
+            if os.environ.get("CI"):
+                raise
+            pytest.skip(str(error), allow_module_level=True)
 
 
-HELM = Program("helm", "TEST_ASSET_HELM", "the tests of the chart")
+HELM = Program("helm", Package("kubernetes-helm", "4.2.0"), tests="the tests of the chart")
 OLDEST_SERVER = Program(
-    "kube-apiserver-1.30", "TEST_ASSET_OLDEST_KUBE_APISERVER", "the tests on the oldest Kubernetes"
+    "oldest-kube-apiserver",
+    Package("kubernetes-server", "1.30.3"),
+    file="kube-apiserver",
+    tests="the tests on the oldest Kubernetes",
 )
+ZSH = Program("zsh", Package("zsh", "5.9", with_dependencies=True), tests="the test of completion in zsh")
+FISH = Program(
+    "fish", Package("fish", "4.6.0", with_dependencies=True), tests="the test of completion in fish"
+)
+PROGRAMS = (HELM, OLDEST_SERVER, ZSH, FISH)
+
+# Only `tox -e platform` needs it.
 CONTROLLER_MANAGER = Program(
-    "kube-controller-manager", "TEST_ASSET_KUBE_CONTROLLER_MANAGER", "the checks on the platform"
+    "kube-controller-manager", KUBE_APISERVER.package, tests="the checks on the platform"
 )

@@ -1,9 +1,8 @@
-"""`python -m realcluster`: have the binaries ready before any test's time runs.
+"""`python -m realcluster`: downloads the programs that the tests need.
 
-`python -m realcluster serve KUBECONFIG` starts them too, writes that file, and serves until Ctrl-C.
+If one is still missing, the tests that need it are skipped. The exit code is then 0, but 1 under CI.
 
-Exit 0 when they are there, or when nobody can get them and the tests will be skipped; 1 under CI, where
-they must not be skipped, and for a build that fails.
+`python -m realcluster serve KUBECONFIG` starts an API server, writes that file, and serves until Ctrl-C.
 """
 
 from __future__ import annotations
@@ -15,9 +14,10 @@ import tempfile
 from pathlib import Path
 
 from kruntimes_core.crds import crds
+from programs import CONTROLLER_MANAGER, PROGRAMS
 from realcluster.access import install_crds
-from realcluster.assets import TOOLS, AssetsError, locate
-from realcluster.build import ensure, find_go
+from realcluster.assets import TOOLS, AssetsError, require
+from realcluster.download import ensure
 from realcluster.servers import running_cluster
 
 _ENDS = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP}
@@ -40,17 +40,16 @@ def serve(kubeconfig: Path) -> None:
 
 
 def main() -> int:
-    """Print each binary's path, or serve; returns the exit code."""
+    """Download or serve, and return the exit code."""
     try:
         if sys.argv[1:2] == ["serve"] and len(sys.argv) == 3:
             serve(Path(sys.argv[2]).absolute())
             return 0
-        missing = [tool.name for tool in TOOLS if locate(tool) is None]
-        if missing and find_go() is None and not os.environ.get("CI"):
-            sys.stderr.write(f"no Go to build {', '.join(missing)} with: tests that need them are skipped\n")
-            return 0
-        for name, path in ensure().items():
-            sys.stdout.write(f"{name} {path}\n")
+        tools = (*TOOLS, *PROGRAMS)
+        ensure((*tools, CONTROLLER_MANAGER))
+        if os.environ.get("CI"):
+            for tool in tools:
+                require(tool)
     except AssetsError as error:
         sys.stderr.write(f"{error}\n")
         return 1

@@ -1,89 +1,96 @@
-"""Where the binaries are: the variables of controller test suites, or what was built here before.
-
-The versions are those of `tests/support/realcluster/go.mod`, and stand nowhere else.
-"""
+"""The binaries of the real API server: their pinned versions, and where the tests look for them."""
 
 from __future__ import annotations
 
 import os
 import platform
-import re
+import shutil
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-MODULE = Path(__file__).parent
-"""The Go module that names the tools and their versions."""
-
-_KUBERNETES = "k8s.io/kubernetes"
-_ETCD = "go.etcd.io/etcd/server/v3"
-
 
 class AssetsError(Exception):
-    """A binary that is needed and not there, with what to do about it."""
+    """A binary that the tests need is missing. The message says what to do."""
+
+
+@dataclass(frozen=True)
+class Package:
+    """A package of conda-forge at a pinned version."""
+
+    name: str
+    version: str
+    with_dependencies: bool = False
+    """Programs written in Go run without their dependencies, which can be as large as a kubelet."""
+
+    def __str__(self) -> str:
+        return f"{self.name} {self.version}"
 
 
 @dataclass(frozen=True)
 class Tool:
-    """One binary: its file name, the Go package that it is built from, and that package's module."""
+    """A binary, and the package that contains it."""
 
     name: str
-    package: str
-    module: str
+    package: Package
+    file: str = ""
+    """Its name in the package, if that differs from `name`."""
 
     @property
     def variable(self) -> str:
-        """The environment variable that names a binary to be used, as in controller test suites."""
+        """Return the environment variable with which a user chooses another binary, as with envtest."""
         return f"TEST_ASSET_{self.name.upper().replace('-', '_')}"
 
 
-ETCD = Tool("etcd", _ETCD, _ETCD)
-KUBE_APISERVER = Tool("kube-apiserver", f"{_KUBERNETES}/cmd/kube-apiserver", _KUBERNETES)
-KUBECTL = Tool("kubectl", f"{_KUBERNETES}/cmd/kubectl", _KUBERNETES)
+KUBERNETES = "1.34.3"
+ETCD = Tool("etcd", Package("etcd", "3.4.16"))
+KUBE_APISERVER = Tool("kube-apiserver", Package("kubernetes-server", KUBERNETES))
+KUBECTL = Tool("kubectl", Package("kubernetes-client", KUBERNETES))
 TOOLS = (ETCD, KUBE_APISERVER, KUBECTL)
 
 
-def version_of(tool: Tool) -> str:
-    """The version that the Go module requires, such as `v1.37.2`."""
-    text = (MODULE / "go.mod").read_text()
-    found = re.search(rf"^\s*{re.escape(tool.module)} (v\S+)", text, re.MULTILINE)
-    if found is None:
-        raise AssetsError(f"{MODULE / 'go.mod'} requires no version of {tool.module}: add it")
-    return found[1]
+def cache(environment: Mapping[str, str] = os.environ) -> Path:
+    """Return the folder of the downloaded and the built binaries for this kind of machine."""
+    root = Path(environment.get("XDG_CACHE_HOME") or Path.home() / ".cache").absolute()
+    return root / "kruntimes" / "test-assets" / f"{platform.system()}-{platform.machine()}".lower()
+
+
+def folder_of(package: Package, environment: Mapping[str, str] = os.environ) -> Path:
+    """Return the folder of a package in the cache. It exists only after a complete download."""
+    return cache(environment) / f"{package.name}-{package.version}"
 
 
 def cached(tool: Tool, environment: Mapping[str, str] = os.environ) -> Path:
-    """Where a built binary is kept, whether or not it is there: a folder for each version and machine."""
-    root = Path(environment.get("XDG_CACHE_HOME") or Path.home() / ".cache")
-    machine = f"{platform.system()}-{platform.machine()}".lower()
-    return root / "kruntimes" / "test-assets" / machine / f"{tool.name}-{version_of(tool)}" / tool.name
+    """Return the path of the tool in the cache, whether or not it has been downloaded."""
+    return folder_of(tool.package, environment) / "bin" / (tool.file or tool.name)
+
+
+def chosen(tool: Tool, environment: Mapping[str, str] = os.environ) -> Path | None:
+    """Return the binary that the user chose with a variable, or None. Raise if it is not a program."""
+    if value := environment.get(tool.variable):
+        variable, path = tool.variable, Path(value)
+    elif tool in TOOLS and (folder := environment.get("KUBEBUILDER_ASSETS")):
+        variable, path = "KUBEBUILDER_ASSETS", Path(folder) / tool.name
+    else:
+        return None
+    if not os.access(path, os.X_OK):
+        raise AssetsError(f"{variable} leads to {path}, which is no program: correct or unset it")
+    return path
 
 
 def locate(tool: Tool, environment: Mapping[str, str] = os.environ) -> Path | None:
-    """The binary to use, or None when there is none. A variable that names no file is an error."""
-    if named := _named(tool, environment):
-        variable, path = named
-        if not os.access(path, os.X_OK):
-            raise AssetsError(f"{variable} leads to {path}, which is no program: correct or unset it")
+    """Return the user's choice, else the pinned version in the cache, else the one on the PATH, else None."""
+    if path := chosen(tool, environment):
         return path
-    path = cached(tool, environment)
-    return path if path.exists() else None
-
-
-def _named(tool: Tool, environment: Mapping[str, str]) -> tuple[str, Path] | None:
-    if value := environment.get(tool.variable):
-        return tool.variable, Path(value)
-    if folder := environment.get("KUBEBUILDER_ASSETS"):
-        return "KUBEBUILDER_ASSETS", Path(folder) / tool.name
-    return None
+    if (path := cached(tool, environment)).exists():
+        return path
+    found = shutil.which(tool.name, path=environment.get("PATH", ""))
+    return Path(found) if found else None
 
 
 def require(tool: Tool, environment: Mapping[str, str] = os.environ) -> Path:
-    """The binary to use; an AssetsError that says how to get it when there is none."""
+    """Return what `locate` finds, or raise an AssetsError that says how to get the binary."""
     path = locate(tool, environment)
     if path is None:
-        raise AssetsError(
-            f"no {tool.name}: install Go and run `tox -e cluster`, which builds it once,"
-            f" or set {tool.variable} or KUBEBUILDER_ASSETS"
-        )
+        raise AssetsError(f"no {tool.name}: run tox where it can reach conda-forge, or set {tool.variable}")
     return path

@@ -1,108 +1,108 @@
-"""Builds what is missing with Go: once, under a lock, whole or not at all, and with progress to see.
+"""`python -m realcluster.build FOLDER`: builds the newest Kubernetes with Go, and links to it from FOLDER.
 
-A cold build takes minutes, so it never happens inside a test: `python -m realcluster` comes first.
+conda-forge is some releases behind, so `tox -e newest-kubernetes` uses these binaries instead. Their versions
+are in the `go.mod` beside this file. The first build takes minutes, and its result stays in the cache.
 """
 
 from __future__ import annotations
 
-import fcntl
 import os
+import re
 import shutil
 import subprocess
 import sys
 import time
 from collections import deque
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Iterable
 from pathlib import Path
 
-from realcluster.assets import MODULE, TOOLS, AssetsError, Tool, cached, locate, version_of
+from realcluster.assets import AssetsError, cache
+from realcluster.download import ensure, locked, say
 
+__all__ = ["ensure", "main"]
+
+_HERE = Path(__file__).parent
+_KUBERNETES = "k8s.io/kubernetes"
+_ETCD = "go.etcd.io/etcd/server/v3"
+# The Go module and the Go package of each binary.
+_SOURCES = {
+    "etcd": (_ETCD, _ETCD),
+    "kube-apiserver": (_KUBERNETES, f"{_KUBERNETES}/cmd/kube-apiserver"),
+    "kubectl": (_KUBERNETES, f"{_KUBERNETES}/cmd/kubectl"),
+}
 _USUAL_GO = "/usr/local/go/bin/go"
 _LINES_KEPT = 30
 _SECONDS_BETWEEN_LINES = 20
 
 
-def ensure(tools: Iterable[Tool] = TOOLS) -> dict[str, Path]:
-    """Every tool's binary by its name, building what is not there."""
-    return {tool.name: locate(tool) or _build_once(tool) for tool in tools}
+def main(folder: Path) -> None:
+    """Build the binaries that are not in the cache yet, and put a link to each one into the folder."""
+    folder.mkdir(parents=True, exist_ok=True)
+    for name, (module, package) in _SOURCES.items():
+        version = _version_of(module)
+        target = cache() / f"{name}-{version}" / name
+        with locked("build"):
+            if not target.exists():
+                _build(package, _link_flags(module, version), target)
+        (folder / name).unlink(missing_ok=True)
+        (folder / name).symlink_to(target)
 
 
-def find_go() -> str | None:
-    """The Go command, also where it is installed but not on the path."""
-    return shutil.which("go") or shutil.which(_USUAL_GO)
+def _version_of(module: str) -> str:
+    found = re.search(rf"^\s*{re.escape(module)} (v\S+)", (_HERE / "go.mod").read_text(), re.MULTILINE)
+    if found is None:
+        raise AssetsError(f"{_HERE / 'go.mod'} requires no version of {module}: add it")
+    return found[1]
 
 
-def _build_once(tool: Tool) -> Path:
-    target = cached(tool)
-    target.parent.mkdir(parents=True, exist_ok=True)
-    with _locked(target.parent / "lock", tool):
-        if not target.exists():
-            _build(tool, target)
-    return target
-
-
-@contextmanager
-def _locked(path: Path, tool: Tool) -> Iterator[None]:
-    with path.open("w") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            _say(f"waiting for another process that builds {tool.name}")
-            fcntl.flock(lock, fcntl.LOCK_EX)
-        yield
-
-
-def _build(tool: Tool, target: Path) -> None:
+def _build(package: str, link_flags: str, target: Path) -> None:
+    go = shutil.which("go") or shutil.which(_USUAL_GO)
+    if go is None:
+        raise AssetsError(f"no Go to build {target.name} with: install it from https://go.dev/dl/")
+    target.parent.mkdir(exist_ok=True)
     unfinished = target.with_suffix(".unfinished")
-    command = [_go(), "build", "-v", "-o", str(unfinished), f"-ldflags={_link_flags(tool)}", tool.package]
+    command = [go, "build", "-v", "-o", str(unfinished), f"-ldflags={link_flags}", package]
     environment = {**os.environ, "CGO_ENABLED": "0", "GOWORK": "off"}
-    # Of low priority: it fills every core for minutes, beside whatever else the machine does.
+    # The build fills every core for minutes, so it gets a low priority.
     with subprocess.Popen(
-        ["/usr/bin/env", "nice", *command], cwd=MODULE, env=environment, stderr=subprocess.PIPE, text=True
+        ["/usr/bin/env", "nice", *command], cwd=_HERE, env=environment, stderr=subprocess.PIPE, text=True
     ) as process:
         assert process.stderr is not None
-        last = _show_progress(f"building {tool.name} {version_of(tool)}", process.stderr)
+        last = _show_progress(f"building {target.parent.name}", process.stderr)
     if process.returncode:
-        raise AssetsError(f"{tool.name} could not be built in {MODULE}:\n" + "\n".join(last))
+        raise AssetsError(f"{target.name} could not be built in {_HERE}:\n" + "\n".join(last))
     unfinished.replace(target)
 
 
-def _go() -> str:
-    go = find_go()
-    if go is None:
-        raise AssetsError("no Go to build the API server with: install it from https://go.dev/dl/")
-    return go
-
-
-def _link_flags(tool: Tool) -> str:
-    """Without symbols; Kubernetes' programs are told their version, or they call themselves v0.0.0."""
-    version = version_of(tool)
-    if tool.module != "k8s.io/kubernetes":
+def _link_flags(module: str, version: str) -> str:
+    """Return flags that drop the symbols, and set the version of Kubernetes, which is otherwise v0.0.0."""
+    if module != _KUBERNETES:
         return "-s -w"
     major, minor, _ = version.removeprefix("v").split(".", 2)
-    told = {"gitVersion": version, "gitMajor": major, "gitMinor": minor}
+    values = {"gitVersion": version, "gitMajor": major, "gitMinor": minor}
     return " ".join(
-        ["-s -w", *(f"-X k8s.io/component-base/version.{key}={value}" for key, value in told.items())]
+        ["-s -w", *(f"-X k8s.io/component-base/version.{key}={value}" for key, value in values.items())]
     )
 
 
 def _show_progress(what: str, lines: Iterable[str]) -> deque[str]:
-    """Count the packages that Go names as it compiles them; returns the last lines, for an error."""
+    """Count the packages that Go lists as it compiles them, and return the last lines for an error."""
     terminal, last = sys.stderr.isatty(), deque[str](maxlen=_LINES_KEPT)
     started = shown = time.monotonic()
-    _say(what)
+    say(what)
     for count, line in enumerate(lines, 1):
         last.append(line.rstrip())
         now = time.monotonic()
         if now - shown > (1 if terminal else _SECONDS_BETWEEN_LINES):
             shown = now
             text = f"{what}: {count} packages, {now - started:.0f} s"
-            _say(text, end="\r" if terminal else "\n")
-    _say(f"{what}: done in {time.monotonic() - started:.0f} s")
+            say(text, end="\r" if terminal else "\n")
+    say(f"{what}: done in {time.monotonic() - started:.0f} s".ljust(70 * terminal))
     return last
 
 
-def _say(text: str, end: str = "\n") -> None:
-    sys.stderr.write(f"{text}   {end}")
-    sys.stderr.flush()
+if __name__ == "__main__":
+    try:
+        main(Path(sys.argv[1]))
+    except AssetsError as error:
+        sys.exit(str(error))

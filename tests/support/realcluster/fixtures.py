@@ -15,6 +15,7 @@ import pytest
 from kruntimes_core.crds import crds
 from realcluster.access import Rule, ServiceAccount, install_crds, make_namespace, make_service_account
 from realcluster.assets import ETCD, KUBE_APISERVER, KUBECTL, AssetsError, Tool, locate, require
+from realcluster.changed import CHANGED, FOLLOWED_MINOR
 from realcluster.servers import Cluster, running_cluster
 
 __all__ = ["ServiceAccounts", "cluster", "cluster_if_any", "kubectl", "namespace", "service_account"]
@@ -38,9 +39,14 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.fixture
 def cluster_if_any(request: pytest.FixtureRequest) -> Cluster | None:
-    """`cluster`, or None where that would skip the test."""
-    expected = os.environ.get("CI") or all(map(locate, (ETCD, KUBE_APISERVER)))
-    return request.getfixturevalue("cluster") if expected else None
+    """Return `cluster`, or None if its binaries are missing or too old for this test."""
+    if not os.environ.get("CI") and not all(map(locate, (ETCD, KUBE_APISERVER))):
+        return None
+    real: Cluster = request.getfixturevalue("cluster")
+    if request.node.name.partition("@")[0] in CHANGED:
+        minor = real.client().request("GET", "/version").body["minor"]
+        return real if int(minor.rstrip("+")) >= FOLLOWED_MINOR else None
+    return real
 
 
 @pytest.fixture

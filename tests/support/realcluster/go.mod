@@ -1,4 +1,4 @@
-// The real servers that tests/cluster runs against, and kubectl: built by tests/cluster/binaries.py.
+// The newest etcd, kube-apiserver and kubectl, which build.py builds for `tox -e newest-kubernetes`.
 // Kubernetes keeps its staging modules in one repository and points at them by local folders, which does
 // not hold for a module that requires it: so each is replaced by its own published version.
 // To move to another version, change the requires and the replaces and run `go mod tidy`.
