@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 
 import pytest
 from counting.effort import counted_lines
@@ -82,4 +83,7 @@ def test_groups_count_each_run_once_although_classes_end_meanwhile() -> None:
     before, steps = driver.engine.pending.groups(driver.now), groups(driver)
     next(steps)
     free_slots(driver, cluster, 3, Stopwatch())
-    assert finished(steps) == before
+    # The input of the expected start is read in later steps, so it may already reflect these placements.
+    assert [replace(one, last_places=()) for one in finished(steps)] == [
+        replace(one, last_places=()) for one in before
+    ]
