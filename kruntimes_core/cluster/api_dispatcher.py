@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Coroutine, Sequence
 from typing import NamedTuple
 
-from kruntimes_core.cluster.api_answers import FailureLog, read_answer, write_answer
+from kruntimes_core.cluster.api_responses import FailureLog, read_result, write_result
 from kruntimes_core.cluster.client.resources import RUNS
 from kruntimes_core.cluster.client.transport import Call, NotSentError, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock
@@ -19,11 +19,11 @@ from kruntimes_core.engine.api_calls import (
     CallPriority,
     OutcomeUnknown,
     Read,
-    ReadAnswer,
+    ReadResponse,
     Refused,
     Request,
     Write,
-    WriteAnswer,
+    WriteResponse,
 )
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.engine import Engine
@@ -110,7 +110,7 @@ class ApiDispatcher:
         clock: Clock,
         decoder: Decoder,
         log: Log,
-        on_result: Callable[[Request, WriteAnswer | ReadAnswer], None],
+        on_result: Callable[[Request, WriteResponse | ReadResponse], None],
         freed: Callable[[], None],
         take_write: Callable[[Write], None] | None = None,
         in_flight: int = 32,
@@ -236,9 +236,9 @@ class ApiDispatcher:
                 Call(method="GET", path=path, timeout_seconds=self._timeout_seconds)
             )
         except TransportError:
-            result: ReadAnswer = OutcomeUnknown()
+            result: ReadResponse = OutcomeUnknown()
         else:
-            result = read_answer(read, response, self._clock.now().wall, self._decoder)
+            result = read_result(read, response, self._clock.now().wall, self._decoder)
         self._engine.read(read, result, self._clock.now())
         self._note(read, "read", result)
 
@@ -246,11 +246,11 @@ class ApiDispatcher:
         try:
             response = await self._transport.request(self._patch(write))
         except TransportError as error:
-            result: WriteAnswer = NOT_SENT if isinstance(error, NotSentError) else OutcomeUnknown()
+            result: WriteResponse = NOT_SENT if isinstance(error, NotSentError) else OutcomeUnknown()
             now = self._clock.now()
         else:
             now = self._clock.now()
-            result = write_answer(write, response, now.wall, self._decoder)
+            result = write_result(write, response, now.wall, self._decoder)
         self._written(write, result, now)
         self._note(write, write.kind.value, result)
 
@@ -264,11 +264,11 @@ class ApiDispatcher:
             timeout_seconds=self._timeout_seconds,
         )
 
-    def _written(self, write: Write, result: WriteAnswer, now: Now) -> None:
+    def _written(self, write: Write, result: WriteResponse, now: Now) -> None:
         self._unknown.written(write, result, now.ticks)
         self._engine.written(write, result, now)
 
-    def _note(self, request: Request, kind: str, result: WriteAnswer | ReadAnswer) -> None:
+    def _note(self, request: Request, kind: str, result: WriteResponse | ReadResponse) -> None:
         """Count and log a result that the engine has received, and call `on_result`."""
         self.outcomes[kind, type(result).__name__] += 1
         if isinstance(result, Refused | OutcomeUnknown):
@@ -302,7 +302,7 @@ class UnknownOutcomes:
         self._left = 0
         """The number of writes that were left when resolved ones were last dropped."""
 
-    def written(self, write: Write, result: WriteAnswer, now: int) -> None:
+    def written(self, write: Write, result: WriteResponse, now: int) -> None:
         """Record the result of a write. Call this before the engine receives it. now: in ticks."""
         if isinstance(result, OutcomeUnknown):
             # Nothing reports that a write is resolved, and `since` may never be called. A search each time

@@ -97,7 +97,7 @@ class MissingPermissions:
         watching = {Permission(verb, one.plural, one.group) for one in sources for verb in one.verbs}
         self._required = (*REQUIRED, *sorted(watching))
 
-    def answered(self, call: Call, response: Response) -> None:
+    def note_response(self, call: Call, response: Response) -> None:
         """Update the missing permissions from a response. This costs one comparison while none is missing."""
         if response.status == 403:
             self._refused(call, response)
@@ -161,7 +161,7 @@ class PermissionTransport:
     async def request(self, call: Call) -> Response:
         """See `Transport`."""
         response = await self._transport.request(call)
-        self._permissions.answered(call, response)
+        self._permissions.note_response(call, response)
         return response
 
     async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
@@ -172,10 +172,10 @@ class PermissionTransport:
                 async for chunk in chunks:
                     if not opened:
                         opened = True
-                        self._permissions.answered(call, Response(200))
+                        self._permissions.note_response(call, Response(200))
                     yield chunk
             except StreamRefusedError as error:
-                self._permissions.answered(call, error.response)
+                self._permissions.note_response(call, error.response)
                 raise
 
     async def close(self) -> None:

@@ -15,7 +15,7 @@ from kruntimes_core.cluster.client.transport import Call, Transport, TransportEr
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.observability.log import Log, RareWarning
 from kruntimes_core.engine.api_calls import OutcomeUnknown
-from kruntimes_core.engine.stranded_runs import LookupAnswer, PodFound, PodLookup, PodNotFound
+from kruntimes_core.engine.stranded_runs import LookupResponse, PodFound, PodLookup, PodNotFound
 from kruntimes_core.model.fields import members, text
 from kruntimes_core.model.pod import has_ended
 
@@ -32,7 +32,7 @@ class PodLookups:
         self._timeout_seconds = timeout_seconds
         self._warn = RareWarning(log, clock)
 
-    async def send(self, lookup: PodLookup) -> LookupAnswer:
+    async def send(self, lookup: PodLookup) -> LookupResponse:
         """The Pod that bears the name, if the API server tells."""
         try:
             return _pod_named(lookup.name, await self._list(lookup))

@@ -38,7 +38,7 @@ class WriteKind(Enum):
     TAKE_BACK = "take_back"
     """Makes a stranded Run Pending again."""
     TERMINAL = "terminal"
-    TEXT = "text"
+    MESSAGE = "text"
 
     @property
     def priority(self) -> CallPriority:
@@ -74,12 +74,12 @@ class PendingTerminal:
 
 
 @dataclass(frozen=True, slots=True)
-class PendingText:
+class PendingMessage:
     """A queued write of the message that says why a Run waits."""
 
     message: str
 
-    kind = WriteKind.TEXT
+    kind = WriteKind.MESSAGE
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +108,7 @@ class PendingTakeBack:
     kind = WriteKind.TAKE_BACK
 
 
-Pending = PendingBind | PendingTakeBack | PendingTerminal | PendingText | PendingWithdrawal
+Pending = PendingBind | PendingTakeBack | PendingTerminal | PendingMessage | PendingWithdrawal
 
 
 # What is handed to the driver.
@@ -219,11 +219,11 @@ class NotFound:
     """There is no Run of that name."""
 
 
-WriteAnswer = Applied | Refused | OutcomeUnknown
-ReadAnswer = Found | NotFound | OutcomeUnknown
+WriteResponse = Applied | Refused | OutcomeUnknown
+ReadResponse = Found | NotFound | OutcomeUnknown
 
 
-def failure_text(response: Refused | OutcomeUnknown) -> str:
+def failure_description(response: Refused | OutcomeUnknown) -> str:
     """Return one line that tells an operator why a request failed, with the server's message if any."""
     return f"{response.headline}: {response.message}" if response.message else response.headline
 
@@ -289,7 +289,7 @@ class CallQueue:
     def pending_message(self, entry: RunEntry) -> str | None:
         """Return the Run's unsent waiting message, queued or delayed, or None if it has none."""
         calls = self._calls.get(entry)
-        if calls is not None and isinstance(calls.pending, PendingText | _DelayedMessage):
+        if calls is not None and isinstance(calls.pending, PendingMessage | _DelayedMessage):
             return calls.pending.message
         return None
 
@@ -320,14 +320,14 @@ class CallQueue:
         calls = self._calls[entry]
         if isinstance(calls.pending, _DelayedMessage):
             calls.pending.message = message
-        elif isinstance(calls.pending, PendingText):
-            self.put(entry, PendingText(message))
+        elif isinstance(calls.pending, PendingMessage):
+            self.put(entry, PendingMessage(message))
         else:
             calls.pending = delayed = _DelayedMessage(message)
             self._timers.at(
                 until,
                 lambda: self._is_pending(entry, delayed),
-                lambda: self.put(entry, PendingText(delayed.message)),
+                lambda: self.put(entry, PendingMessage(delayed.message)),
             )
 
     def drop(self, entry: RunEntry) -> None:
@@ -356,7 +356,7 @@ class CallQueue:
         calls.pending = None
         calls.in_flight = write
 
-    def answered(self, entry: RunEntry) -> None:
+    def note_response(self, entry: RunEntry) -> None:
         """Record that the write in flight has ended, and queue the Run's next write unless it is delayed."""
         calls = self._calls[entry]
         calls.in_flight = None

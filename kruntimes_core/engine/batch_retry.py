@@ -183,7 +183,7 @@ class BatchRetry:
         if retry.void or waiting is None:  # the Run left the class: try the next Run
             self._cycle.end(retry)
         elif isinstance(outcome, Unschedulable) and outcome.prefilter_state.class_key == waiting.key.states:
-            if self._cycle.still_holds(retry, outcome):
+            if self._cycle.inputs_unchanged(retry, outcome):
                 self._counters.rejected(outcome.rejections)
                 self._failures.unschedulable(retry, outcome, current)
             self._queue.unschedulable.end_cycle(waiting)

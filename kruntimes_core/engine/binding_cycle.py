@@ -27,8 +27,8 @@ from kruntimes_core.engine.api_calls import (
     Read,
     Refused,
     Write,
-    WriteAnswer,
-    failure_text,
+    WriteResponse,
+    failure_description,
 )
 from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.clock import EngineClock
@@ -155,7 +155,7 @@ class BindingCycle:
 
     # Handling the response to a write
 
-    def written(self, write: Write, response: WriteAnswer) -> None:
+    def written(self, write: Write, response: WriteResponse) -> None:
         """Handle the response to a write. Ignore it if the Run is gone or this write is no longer in flight.
 
         An applied write updates what the engine knows about the Run. A failure is recorded, and leads to a
@@ -164,7 +164,7 @@ class BindingCycle:
         entry = self._runs.get((write.namespace, write.uid))
         if entry is None or self._calls.in_flight(entry) is not write:
             return
-        self._calls.answered(entry)
+        self._calls.note_response(entry)
         if isinstance(response, Applied):
             self._applied(entry, write, response)
             return
@@ -193,7 +193,7 @@ class BindingCycle:
                 # Do this before the reservation ends, because a webhook may have put the Run on another Pod.
                 self._run_handlers.observed(response.stored)
                 version = response.stored.version
-        entry.write_failed(failure_text(response), version)
+        entry.write_failed(failure_description(response), version)
 
     def _applied(self, entry: RunEntry, write: Write, response: Applied) -> None:
         pending = write.pending

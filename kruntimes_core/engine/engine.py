@@ -15,11 +15,11 @@ from kruntimes_core.engine.api_calls import (
     CallPriority,
     CallQueue,
     Read,
-    ReadAnswer,
+    ReadResponse,
     Request,
     Write,
-    WriteAnswer,
     WriteKind,
+    WriteResponse,
 )
 from kruntimes_core.engine.batch_retry import BatchRetry
 from kruntimes_core.engine.binding_cycle import BindingCycle
@@ -31,6 +31,7 @@ from kruntimes_core.engine.decisions import Journal
 from kruntimes_core.engine.dry_run import DryRun
 from kruntimes_core.engine.failure_handling import FailureHandler
 from kruntimes_core.engine.keep_work import KeepWork
+from kruntimes_core.engine.message_corrections import MessageCorrections
 from kruntimes_core.engine.outcome_resolver import OutcomeResolver
 from kruntimes_core.engine.pending_runs import PendingRuns
 from kruntimes_core.engine.plugin_work import BatchRetryWork, UnreserveWork, Work, WorkResult
@@ -42,9 +43,8 @@ from kruntimes_core.engine.schedule_one import ScheduleOne
 from kruntimes_core.engine.scheduling_cycle import SchedulingCycle
 from kruntimes_core.engine.scheduling_queue import RunBackoff, SchedulingQueue
 from kruntimes_core.engine.state_dump import StateDump
-from kruntimes_core.engine.stranded_runs import LookupAnswer, PodLookup, StrandedRuns
+from kruntimes_core.engine.stranded_runs import LookupResponse, PodLookup, StrandedRuns
 from kruntimes_core.engine.stuck_runs import StuckRuns
-from kruntimes_core.engine.text_corrections import MessageCorrections
 from kruntimes_core.engine.watches import Watches
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import Profile
@@ -64,7 +64,7 @@ class Settings:
     backoff_initial: int = SECOND
     backoff_max: int = 60 * SECOND
     sweep_interval: int = 30 * SECOND
-    text_delay: int = 0
+    message_delay: int = 0
     """How long the write of a waiting message is delayed.
 
     A Run that is placed meanwhile never gets the message, which saves the API server a write when it is
@@ -84,7 +84,7 @@ class Settings:
             backoff_initial=ticks(configuration.backoff.initial_seconds),
             backoff_max=ticks(configuration.backoff.max_seconds),
             sweep_interval=ticks(configuration.sweep_interval_seconds),
-            text_delay=_MESSAGE_DELAY,
+            message_delay=_MESSAGE_DELAY,
             take_back=configuration.take_back_stranded_runs,
         )
 
@@ -132,7 +132,7 @@ class Engine:
 
         corrections = MessageCorrections(settings.correction_delay, clock, timers, queue, self._writes_wait)
         failures = FailureHandler(
-            settings.text_delay, clock, current, queue, calls, journal, counters, corrections
+            settings.message_delay, clock, current, queue, calls, journal, counters, corrections
         )
         cycle = SchedulingCycle(clock, current, cache, queue, assumed, calls, failures, journal, counters)
         batch = BatchRetry(current, queue, cycle, failures, counters)
@@ -244,19 +244,19 @@ class Engine:
         """
         return self._calls.waits(priority) or (priority is PodLookup.priority and self.stranded.lookup_waits)
 
-    def written(self, write: Write, response: WriteAnswer, now: Now) -> None:
+    def written(self, write: Write, response: WriteResponse, now: Now) -> None:
         """Handle the response to a write that `next_request` returned."""
         self._clock.advance(now)
-        self.stuck_runs.answered((write.namespace, write.uid))
+        self.stuck_runs.note_response((write.namespace, write.uid))
         if write.kind is WriteKind.TAKE_BACK:
             self.stranded.written(write, response)
         else:
             self._binding_cycle.written(write, response)
 
-    def read(self, read: Read, response: ReadAnswer, now: Now) -> None:
+    def read(self, read: Read, response: ReadResponse, now: Now) -> None:
         """Handle the response to a read that `next_request` returned."""
         self._clock.advance(now)
-        self.stuck_runs.answered((read.namespace, read.uid))
+        self.stuck_runs.note_response((read.namespace, read.uid))
         self._resolver.read(read, response)
         self.stranded.read(read, response)
 
@@ -268,7 +268,7 @@ class Engine:
         self._clock.advance(now)
         return self.stranded.next_lookup() if self.stranded.lookup_waits and self.deciding else None
 
-    def looked_up(self, lookup: PodLookup, response: LookupAnswer, now: Now) -> None:
+    def looked_up(self, lookup: PodLookup, response: LookupResponse, now: Now) -> None:
         """Handle the response to a Pod lookup, and queue a read of each Run whose Pod is gone."""
         self._clock.advance(now)
         self.stranded.looked_up(lookup, response)

@@ -5,16 +5,16 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from kruntimes_core.engine.api_calls import CallQueue, PendingTerminal, PendingText
+from kruntimes_core.engine.api_calls import CallQueue, PendingMessage, PendingTerminal
 from kruntimes_core.engine.clock import EngineClock, ticks
 from kruntimes_core.engine.counters import OTHER, Counters, SyncResult
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.cycle import Cycle
 from kruntimes_core.engine.decisions import PLUGIN_ERROR, Cause, Decision, Journal, Outcome
+from kruntimes_core.engine.message_corrections import MessageCorrections
 from kruntimes_core.engine.plugin_work import QueueKeyWork
 from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue import SMALLEST_PAUSE, EquivalenceClass, SchedulingQueue
-from kruntimes_core.engine.text_corrections import MessageCorrections
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import BASE_COMPLETION, Unschedulable, WaitingMessage, waiting_text
 from kruntimes_core.model.run import InvalidReason, Phase, Run
@@ -114,7 +114,7 @@ class FailureHandler:
         if self._message_delay:
             self._calls.delay(entry, message, self._clock.now.ticks + self._message_delay)
         else:
-            self._calls.put(entry, PendingText(message))
+            self._calls.put(entry, PendingMessage(message))
 
     # Endings and plugin errors
 

@@ -14,9 +14,9 @@ from kruntimes_core.engine.api_calls import (
     NotFound,
     OutcomeUnknown,
     PendingBind,
-    PendingText,
+    PendingMessage,
     Read,
-    ReadAnswer,
+    ReadResponse,
 )
 from kruntimes_core.engine.binding_cycle import BindingCycle
 from kruntimes_core.engine.clock import Timers
@@ -39,7 +39,7 @@ class OutcomeResolver:
     _run_handlers: RunEventHandlers
     _binding_cycle: BindingCycle
 
-    def read(self, read: Read, response: ReadAnswer) -> None:
+    def read(self, read: Read, response: ReadResponse) -> None:
         """Handle the response to a consistent read, and resume whatever was waiting for it.
 
         If the read failed, repeat it after a backoff. If the Run is gone, or another Run has its name, forget
@@ -81,7 +81,7 @@ class OutcomeResolver:
             # A retry that is under way writes no message unless its result is new.
             message = entry.waiting_text
             if message is not None and not in_flight and waiting_patch(seen, message) is not None:
-                self._calls.put(entry, PendingText(message))
+                self._calls.put(entry, PendingMessage(message))
 
     def _unchanged(self, entry: RunEntry, version: str) -> None:
         """Retry a Run that the read showed unchanged (a newer version would already have queued it).

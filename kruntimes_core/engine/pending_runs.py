@@ -87,7 +87,7 @@ class PendingGroup:
     """When the oldest Run became Pending (see `runs.pending_since`)."""
     arrival: int
     """The place of the oldest Run in the order of arrival, which tells Runs of the same second apart."""
-    held_since: int
+    blocked_since: int
     """When the cause for which the oldest Run waits entered its current tier, in ticks."""
     next_try: datetime | None
     """When a timer will retry the oldest Run; None if there is no such timer."""
@@ -339,7 +339,7 @@ def _place(
 
     usable: returns the capacities of a Runtime's Pods that accept new Runs.
     """
-    waiting = bucket.key.held_by
+    waiting = bucket.key.blocked_by
     if isinstance(waiting, Cause) or not waiting.pace.gaps or not _waits_for_other_runs(waiting):
         return None
     capacities = usable(bucket.key.namespace, bucket.key.runtime)
@@ -386,7 +386,7 @@ def _group(
         oldest=run,
         since=oldest.since,
         arrival=oldest.arrival,
-        held_since=oldest.held_since,
+        blocked_since=oldest.blocked_since,
         next_try=_next_try(oldest, now),
         last_places=last_places,
     )

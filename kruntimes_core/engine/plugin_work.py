@@ -228,7 +228,7 @@ class BatchRetryWork(RunWork):
 
 
 @dataclass(frozen=True, slots=True)
-class ReserveAnswer:
+class ReserveResult:
     """The result of `ReserveWork`: the plugins that were called, and the first rejection or
     failure, if any.
     """
@@ -244,7 +244,7 @@ class ReserveWork(RunWork):
 
     assumption: Assumption
 
-    def execute(self, runners: Runners) -> ReserveAnswer:
+    def execute(self, runners: Runners) -> ReserveResult:
         """Call each plugin's `reserve` until one rejects or fails. Return who was called, and the result."""
         pod, states = self.assumption.pod, self.assumption.prefilter_state.states
         called: list[ActivePlugin] = []
@@ -259,12 +259,12 @@ class ReserveWork(RunWork):
                     result = call(pod, states[place], self.run, dry_run is not DryRun.OFF)
                     reject = plugin_calls.check_rejection(plugin, result, "reserve")
             except PluginError as error:
-                return ReserveAnswer(tuple(called), broken=error)
+                return ReserveResult(tuple(called), broken=error)
             if reject is not None:
-                return ReserveAnswer(tuple(called), turned_down=(plugin, reject))
-        return ReserveAnswer(tuple(called))
+                return ReserveResult(tuple(called), turned_down=(plugin, reject))
+        return ReserveResult(tuple(called))
 
-    def failed(self, error: PluginError) -> ReserveAnswer:
+    def failed(self, error: PluginError) -> ReserveResult:
         """Return the result to use if this work hung, with `error` as its failure.
 
         If `error` reports a call of `reserve`, that plugin and those before it count as called, and so get an
@@ -273,7 +273,7 @@ class ReserveWork(RunWork):
         calling = self.assumption.dry_run.reserving(self.profile)
         names = [plugin.name for plugin in calling] if error.hook == "reserve" else []
         called = calling[: names.index(error.plugin) + 1] if error.plugin in names else ()
-        return ReserveAnswer(called, broken=error)
+        return ReserveResult(called, broken=error)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -368,7 +368,7 @@ def _evaluate(profile: Profile, given: EvaluationInput) -> Evaluation:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class AnswerWork:
+class ExplanationWork:
     """Work for a driver: compute the next part of an explanation. It changes nothing in an engine."""
 
     profile: Profile
@@ -380,7 +380,7 @@ class AnswerWork:
         return or_failure(lambda: self.advance(runners.of(self.profile).profile))
 
 
-PluginWork = Work | EvaluateWork | AnswerWork
+PluginWork = Work | EvaluateWork | ExplanationWork
 """Any work that runs the code of plugins: the engine's own, an evaluation, or a part of an explanation."""
 
 

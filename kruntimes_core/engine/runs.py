@@ -202,7 +202,7 @@ class RunEntry:
             run.namespace,
             seen.assigned_pod,
             seen.assigned_pod_uid,
-            seen.held,
+            seen.uses,
             run.labels,
             run.name,
             run.runtime,
@@ -291,7 +291,7 @@ class RunEntry:
         self.enter(Stage.IDLE)
         self.equivalence_class = None
 
-    def answered_from(self, prefilter_state: PreFilterState) -> None:
+    def store_prefilter_state(self, prefilter_state: PreFilterState) -> None:
         """Store the prefilters' state of a plan that found no Pod, so that a retry can reuse it."""
         self.prefilter_state = prefilter_state
 

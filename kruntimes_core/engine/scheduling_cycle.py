@@ -19,7 +19,7 @@ from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.cycle import Cycle
 from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY, Journal, Outcome
 from kruntimes_core.engine.failure_handling import FailureHandler
-from kruntimes_core.engine.plugin_work import CheckWork, PlanWork, ReserveAnswer, ReserveWork
+from kruntimes_core.engine.plugin_work import CheckWork, PlanWork, ReserveResult, ReserveWork
 from kruntimes_core.engine.profile_queue import ProfileQueue
 from kruntimes_core.engine.reserve import AssumedRuns
 from kruntimes_core.engine.runs import Assumption, RunEntry, Stage
@@ -118,7 +118,7 @@ class SchedulingCycle:
             self.end(work.cycle)
         return None
 
-    def finish(self, work: CycleWork, result: PlanOutcome | ReserveAnswer | None) -> None:
+    def finish(self, work: CycleWork, result: PlanOutcome | ReserveResult | None) -> None:
         """Continue a cycle with the result of its work, and queue its next work or end it.
 
         If the result is None, the Run is planned again. An obsolete cycle is ended, and its result is ignored
@@ -158,7 +158,7 @@ class SchedulingCycle:
             if isinstance(outcome, PluginFailure):
                 self._failures.plugin_failed(cycle, outcome.error)
                 return
-            if outcome is not None and self.still_holds(cycle, outcome):
+            if outcome is not None and self.inputs_unchanged(cycle, outcome):
                 if isinstance(outcome, InvalidRunResult):
                     self._failures.end(cycle.entry, Phase.FAILED, outcome.reason, outcome.message)
                     return
@@ -223,7 +223,7 @@ class SchedulingCycle:
         plugin failed, or the reservation ended meanwhile.
         """
         entry = cycle.entry
-        result: ReserveAnswer = yield ReserveWork(
+        result: ReserveResult = yield ReserveWork(
             cycle=cycle, run=cycle.run, profile=cycle.profile, assumption=assumption
         )
         assumption.reserved_by(result.called)
@@ -283,7 +283,7 @@ class SchedulingCycle:
 
     # What changed since the snapshot
 
-    def still_holds(self, cycle: Cycle, outcome: PlanResult | InvalidRunResult) -> bool:
+    def inputs_unchanged(self, cycle: Cycle, outcome: PlanResult | InvalidRunResult) -> bool:
         """Return whether the inputs of a plan, other than its Pods and the holds, are unchanged.
 
         These are the watched values, the usage and affinity targets that `admit` and `prefilter` read, and
@@ -297,10 +297,10 @@ class SchedulingCycle:
             return True
         state = outcome.prefilter_state if isinstance(outcome, PlanResult) else outcome
         used = outcome.usage_reads if isinstance(outcome, PlanResult) else None
-        if used is not None and not used.hold(self._cache.usage(run.namespace)):
+        if used is not None and not used.is_valid_for(self._cache.usage(run.namespace)):
             return False
         targets = self._cache.targets(run.namespace)
-        if targets is not cycle.snapshot.targets and not state.reads.hold(targets):
+        if targets is not cycle.snapshot.targets and not state.reads.is_valid_for(targets):
             return False
         if run.workspace is None:
             return True
@@ -329,7 +329,7 @@ class SchedulingCycle:
         snapshot_counts = self._profiles.dependencies(cycle.profile).snapshot_counts
         if snapshot_counts and cycle.version != self._cache.version(run.namespace):
             return False
-        return self.still_holds(cycle, chosen)
+        return self.inputs_unchanged(cycle, chosen)
 
     def _enter(self, cycle: Cycle) -> None:
         """Take the Run out of its equivalence class, and enter the stage SCHEDULING."""

@@ -25,9 +25,9 @@ from kruntimes_core.engine.api_calls import (
     OutcomeUnknown,
     PendingTakeBack,
     Read,
-    ReadAnswer,
+    ReadResponse,
     Write,
-    WriteAnswer,
+    WriteResponse,
 )
 from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.clock import Timers
@@ -65,7 +65,7 @@ class PodNotFound:
     """The lookup found no Pod with that name."""
 
 
-LookupAnswer = PodFound | PodNotFound | OutcomeUnknown
+LookupResponse = PodFound | PodNotFound | OutcomeUnknown
 
 
 class _Step(Enum):
@@ -195,7 +195,7 @@ class StrandedRuns:
                 return pod.sent
         return None
 
-    def looked_up(self, lookup: PodLookup, response: LookupAnswer) -> None:
+    def looked_up(self, lookup: PodLookup, response: LookupResponse) -> None:
         """Handle the response to a lookup: queue a read of each suspect Run whose Pod is gone or has ended.
 
         If other suspects remain, look the Pod up again after a backoff. An obsolete lookup is ignored.
@@ -213,7 +213,7 @@ class StrandedRuns:
         if _awaiting_lookup(pod):
             self._rest(pod, response.retry_after if isinstance(response, OutcomeUnknown) else None)
 
-    def read(self, read: Read, response: ReadAnswer) -> None:
+    def read(self, read: Read, response: ReadResponse) -> None:
         """Handle the read of a suspect Run: queue its take-back if it is still on the Pod that is gone.
 
         If it has changed, or an earlier read failed, begin again with a lookup. Reads of other Runs are
@@ -237,7 +237,7 @@ class StrandedRuns:
         else:
             self._repeat(pod, entry, suspect)
 
-    def written(self, write: Write, response: WriteAnswer) -> None:
+    def written(self, write: Write, response: WriteResponse) -> None:
         """Handle the response to a take-back: count it and call the listeners if it was applied.
 
         One with an unknown outcome is counted once the Run is seen as Pending. While the Run still appears as
@@ -246,7 +246,7 @@ class StrandedRuns:
         """
         entry = self._runs.get((write.namespace, write.uid))
         if entry is not None and self._calls.in_flight(entry) is write:
-            self._calls.answered(entry)
+            self._calls.note_response(entry)
         pending = entry is not None and entry.observation.phase is Phase.PENDING
         if isinstance(response, Applied) or (isinstance(response, OutcomeUnknown) and pending):
             self._count(write)
@@ -342,7 +342,7 @@ def _placement(seen: RunObservation) -> _Placement:
     return seen.assigned_pod, seen.assigned_pod_uid, "" if seen.assigned_pod_uid else seen.version
 
 
-def _shows_gone(response: LookupAnswer, uid: str | None) -> bool:
+def _shows_gone(response: LookupResponse, uid: str | None) -> bool:
     if isinstance(response, PodFound):
         return response.ended or uid not in (None, response.uid)
     return isinstance(response, PodNotFound)

@@ -40,7 +40,7 @@ class StuckRuns:
     listeners: list[Callable[[Run, Stage], None]] = field(default_factory=list)
     """Called with each Run that is recovered, and the stage in which it was stuck."""
 
-    def answered(self, key: RunKey) -> None:
+    def note_response(self, key: RunKey) -> None:
         """Restart the time after which the Run counts as stuck, because a request for it has ended.
 
         A failed request counts too, so that an outage of the API server makes no Run stuck.

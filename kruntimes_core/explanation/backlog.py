@@ -35,12 +35,12 @@ class Waiter(NamedTuple):
 
     It consists of the Run's equivalence class, and of whatever could tell two Runs of that class apart.
     """
-    held_by: str | None = None
+    blocked_by: str | None = None
     """The plugin whose rejection or error makes the Run wait."""
     due: datetime | None = None
     """When the Run's backoff ends; None if it is not in backoff, or is `failing`."""
     failing: bool = False
-    """Whether an error blocks the Run. It then competes only if the plugin `held_by` is disabled."""
+    """Whether an error blocks the Run. It then competes only if the plugin `blocked_by` is disabled."""
     level_at_arrival: float | None = None
     """See `RunEntry.level_at_arrival`; None for a Run that does not wait for a Pod yet."""
 
@@ -70,13 +70,13 @@ def waiters_of(
         if not number % RUNS_A_STEP:
             yield
         entry, bucket, seen = member.entry, member.bucket, member.entry.observation
-        if bucket.key[:2] != runtime or bucket.key.state is PendingState.BINDING:
+        if (bucket.key.namespace, bucket.key.runtime) != runtime or bucket.key.state is PendingState.BINDING:
             continue
         if seen.cancel_requested or seen.invalid is not None:
             continue
         cause = cause_of(bucket)
         failing = cause.tier is Tier.ERROR
-        state = entry.prefilter_state if entry.equivalence_class is bucket.key.held_by else None
+        state = entry.prefilter_state if entry.equivalence_class is bucket.key.blocked_by else None
         alike: tuple[Hashable, ...] = (id(entry),)
         if state is not None:
             # Two `prefilter` states that are equal now can differ after the affinity targets change,
@@ -121,7 +121,7 @@ class Backlog:
         place, waiter = maxsize, Waiter((3,), maxsize, run, (None,))
         if self.own is not None and not again:
             place, was = self.own
-            waiter = was._replace(run=run, held_by=None, due=None, failing=False)
+            waiter = was._replace(run=run, blocked_by=None, due=None, failing=False)
         holds = [one for one in self.standing.holds if one.hold.run.uid != run.uid or one.hold.run == run]
         standing = replace(self.standing, holds=tuple(holds))
         return Backlog([*self.lines, [(place, waiter)]], self.own, _least(self.least, run), standing)
@@ -153,7 +153,7 @@ def backlog_of(
             own_due = one.due
         yield
     for number, one in enumerate(waiters):
-        if one.run.uid == own or one.held_by not in unasked:
+        if one.run.uid == own or one.blocked_by not in unasked:
             # A Run in backoff competes only after a change that lets time pass. By then it has had its try
             # before the Run of the question, unless that Run's own backoff ends earlier.
             early = one.due is not None and (own_due is None or one.due < own_due)

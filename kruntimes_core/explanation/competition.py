@@ -131,7 +131,7 @@ class Competition:
             return Standings(holds)
         shares, limited = [], []
         for bucket in list(self._queue.index.buckets()):
-            if bucket.size and wanted(*bucket.key[:2]):
+            if bucket.size and wanted(bucket.key.namespace, bucket.key.runtime):
                 limited += _limited([bucket])
             yield
         for one in [one for one in self._queue.groups if wanted(one.namespace, one.runtime)]:
@@ -197,9 +197,9 @@ def tenant_text(tenant: str | None) -> str:
 def _limited(buckets: Iterable[Bucket]) -> list[_Limited]:
     found = []
     for bucket in buckets:
-        waiting, oldest = bucket.key.held_by, bucket.heap[0]
+        waiting, oldest = bucket.key.blocked_by, bucket.heap[0]
         if isinstance(waiting, EquivalenceClass) and waiting.message.limit is not None:
-            tenant, name = (*waiting.key[:2], waiting.group), oldest.entry.run.name
+            tenant, name = (*waiting.key.runtime_key, waiting.group), oldest.entry.run.name
             found.append(_Limited(oldest.since, oldest.arrival, name, tenant, waiting.message, bucket.size))
     return found
 

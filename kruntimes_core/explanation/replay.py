@@ -207,7 +207,7 @@ class Replay:
 
 def _competes(waiter: Waiter, snapshot: Snapshot, without: frozenset[str]) -> bool:
     if waiter.failing:
-        return waiter.held_by in without
+        return waiter.blocked_by in without
     return waiter.due is None or waiter.due <= snapshot.now
 
 

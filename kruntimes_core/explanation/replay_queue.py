@@ -212,7 +212,7 @@ class ReplayQueue:
         """Copy a Run, and count it as waiting in its group."""
         place, waiter = line[position]
         entry = RunEntry(
-            RunObservation(run=waiter.run, held=waiter.run.request),
+            RunObservation(run=waiter.run, uses=waiter.run.request),
             arrival=waiter.arrival,
             order=by_arrival(place),
         )

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from itertools import count
 
-from kruntimes_core.engine.api_calls import Found, NotFound, Read, ReadAnswer, Write, WriteAnswer
+from kruntimes_core.engine.api_calls import Found, NotFound, Read, ReadResponse, Write, WriteResponse
 from kruntimes_core.engine.clock import Now, ticks
 from kruntimes_core.engine.engine import Engine, Settings
 from kruntimes_core.engine.events import Event
@@ -54,10 +54,10 @@ class VirtualTimeDriver(ABC):
     # The cluster
 
     @abstractmethod
-    def serve_write(self, write: Write) -> WriteAnswer | None:
+    def serve_write(self, write: Write) -> WriteResponse | None:
         """Return the response to a write, or None if the subclass gives it to the engine later."""
 
-    def serve_read(self, read: Read) -> ReadAnswer | None:
+    def serve_read(self, read: Read) -> ReadResponse | None:
         """The same for a read. By default the cluster has the Run as the engine knows it."""
         entry = self.engine.find(read.namespace, read.name)
         return Found(entry.observation) if entry is not None else NotFound()

@@ -48,7 +48,7 @@ def encode_run(seen: RunObservation, now: datetime) -> Object:
     )
     spec = omit_empty(
         runtime=run.runtime,
-        resources={"requests": {resource: str(amount) for resource, amount in seen.held.items()}},
+        resources={"requests": {resource: str(amount) for resource, amount in seen.uses.items()}},
         affinity=omit_empty(
             runAffinity=_terms(affinity.required, affinity.preferred),
             runAntiAffinity=_terms(affinity.required_anti, affinity.preferred_anti),

@@ -228,7 +228,7 @@ class RunObservation:
     cancel_requested: bool = False
     deleting: bool = False
     invalid: InvalidInput | None = None
-    held: Request = field(default_factory=lambda: Request({"runs": 1}))
+    uses: Request = field(default_factory=lambda: Request({"runs": 1}))
     """What the Run occupies while active: its request, or the readable part of an invalid request."""
 
     def without_affinity(self) -> RunObservation:
@@ -261,7 +261,7 @@ class _Resources(NamedTuple):
     """The result of compiling `spec.resources`."""
 
     request: Request
-    held: Request
+    uses: Request
     invalid: InvalidInput | None
 
 
@@ -303,7 +303,7 @@ class RunDecoder:
             cancel_requested=desired.cancel_requested,
             deleting=marked_for_deletion(metadata),
             invalid=desired.invalid,
-            held=desired.held,
+            uses=desired.uses,
         )
 
     def _asks_the_same(self, fields: Mapping[str, object], before: RunObservation) -> bool:
@@ -366,7 +366,7 @@ class RunDecoder:
             backoff_seconds=_backoff_seconds(retry_policy.get("backoff")),
             cancel_requested=spec.get("cancelRequested") is True,
             invalid=_invalid_object(fields, run) or resources.invalid or bad_affinity or bad_workspace,
-            held=resources.held,
+            uses=resources.uses,
         )
 
     def _compile_resources(self, value: object) -> _Resources:
@@ -388,10 +388,10 @@ class RunDecoder:
                 invalid = invalid or _invalid(InvalidReason.RESOURCES, error)
                 amounts[resource] = _readable(resource, quantity)
         one = {_RUNS: 1}
-        held = self._requests.of(
+        uses = self._requests.of(
             one | {resource: amount for resource, amount in amounts.items() if amount > 0}
         )
-        return _Resources(held if invalid is None else self._requests.of(one), held, invalid)
+        return _Resources(uses if invalid is None else self._requests.of(one), uses, invalid)
 
     def _compile_affinity(self, value: object) -> tuple[Affinity, InvalidInput | None]:
         try:

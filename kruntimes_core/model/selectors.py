@@ -39,7 +39,7 @@ T = TypeVar("T")
 RUNTIME_POD_TOPOLOGY = "kruntimes.io/runtime-pod"
 """The only topology that v1alpha1 of the API knows: the Runtime Pod itself."""
 
-ANSWER_BYTES = 16 * MIB
+RESULT_BYTES = 16 * MIB
 """The memory budget for the cached matches of all label sets."""
 COMPILED_BYTES = 16 * MIB
 """The memory budget for compiled selectors."""
@@ -87,7 +87,7 @@ class _CachedMatches:
         matches[selector] = matched
         self._tables[id(matches)] = matches
         self._size += selector_size(selector) + _MATCH_ENTRY
-        if self._size > ANSWER_BYTES:
+        if self._size > RESULT_BYTES:
             tables, self._tables, self._size = self._tables, {}, 0
             for table in list(tables.values()):
                 table.clear()

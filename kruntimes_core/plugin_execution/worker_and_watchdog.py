@@ -22,7 +22,7 @@ from weakref import WeakSet
 from kruntimes_core.engine.plugin_work import (
     PluginWork,
     QueueKeyWork,
-    ReserveAnswer,
+    ReserveResult,
     ReserveWork,
     RunWork,
     UnreserveWork,
@@ -74,9 +74,9 @@ class Block:
     """Reports the plugin and its hook."""
     since: float
     """When the call was abandoned, by the loop's clock."""
-    holds_profile: bool
+    blocks_profile: bool
     """Whether the call blocks all hooks of its profile, because their instances may be in any state."""
-    holds_queue: bool
+    blocks_queue: bool
     """Whether it is a call of `queue_key`, which is then not called for the Runs of the profile."""
 
 
@@ -254,7 +254,7 @@ class ThreadPluginWorker:
 
     def _profile_block(self, profile: Profile) -> Block | None:
         blocks = self._abandoned.values()
-        return next((one for one in blocks if one.holds_profile and one.profile is profile), None)
+        return next((one for one in blocks if one.blocks_profile and one.profile is profile), None)
 
     def _must_wait(self, profile: Profile) -> bool:
         """Whether an `unreserve` for the profile has to wait."""
@@ -262,7 +262,7 @@ class ThreadPluginWorker:
 
     def _queue_block(self, profile: Profile) -> Block | None:
         blocks = self._abandoned.values()
-        return next((one for one in blocks if one.holds_queue and one.profile is profile), None)
+        return next((one for one in blocks if one.blocks_queue and one.profile is profile), None)
 
     # One call
 
@@ -336,8 +336,8 @@ class ThreadPluginWorker:
             profile=profile,
             error=error,
             since=asyncio.get_running_loop().time(),
-            holds_profile=call.place == _Place(profile),
-            holds_queue=isinstance(call.work, QueueKeyWork),
+            blocks_profile=call.place == _Place(profile),
+            blocks_queue=isinstance(call.work, QueueKeyWork),
         )
         self._log.warning(
             "abandoned a call",
@@ -595,4 +595,4 @@ def failed(work: PluginWork, error: PluginError) -> WorkResult:
 
 def not_begun(work: PluginWork, error: PluginError) -> WorkResult:
     """The result of work that called no plugin: without a call of `reserve`, no `unreserve` is due."""
-    return ReserveAnswer((), broken=error) if isinstance(work, ReserveWork) else PluginFailure(error)
+    return ReserveResult((), broken=error) if isinstance(work, ReserveWork) else PluginFailure(error)

@@ -179,7 +179,7 @@ def report_lines(document: Mapping[str, Any], screen: Screen) -> Iterator[str]:
 
 def dry_run_report(comparer: DryRunComparer, clock: Clock) -> dict[str, Any]:
     """The report up to now, as a document."""
-    return report_document(comparer.report, comparer.held, clock.now().wall)
+    return report_document(comparer.report, comparer.unsent, clock.now().wall)
 
 
 def _without_names(document: Mapping[str, Any]) -> dict[str, Any]:

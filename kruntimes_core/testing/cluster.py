@@ -12,7 +12,7 @@ from http import HTTPStatus
 from itertools import count
 from typing import Any, TypedDict, Unpack
 
-from kruntimes_core.engine.api_calls import Refused, Write, WriteAnswer
+from kruntimes_core.engine.api_calls import Refused, Write, WriteResponse
 from kruntimes_core.engine.decisions import Decision, candidates_document
 from kruntimes_core.engine.events import ObjectsGiven
 from kruntimes_core.framework.configuration import SUPPLIED, Profiles
@@ -426,7 +426,7 @@ def _is_bind(write: Write) -> bool:
     return bool(write.body["status"].get("assignedPod"))
 
 
-def _refuse_bind(host: Host, write: Write) -> WriteAnswer:
+def _refuse_bind(host: Host, write: Write) -> WriteResponse:
     """A fault that lets waiting messages through until the bind comes."""
     if _is_bind(write):
         return Refused(HTTPStatus.FORBIDDEN)

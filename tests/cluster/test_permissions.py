@@ -116,15 +116,15 @@ def test_a_status_that_may_not_be_written_is_named_once_and_until_it_may(
     rights: MissingPermissions, lines: io.StringIO
 ) -> None:
     for _ in range(3):
-        rights.answered(STATUS, denied(required_permission(STATUS)[0]))
+        rights.note_response(STATUS, denied(required_permission(STATUS)[0]))
     assert rights.check().why == NAMED
     assert missing(rights) == {("patch", "runs/status.kruntimes.io"): 1}
     for code in (401, 408, 429, 500, 504):
-        rights.answered(STATUS, status(code))
-    rights.answered(READ, Response(200))
+        rights.note_response(STATUS, status(code))
+    rights.note_response(READ, Response(200))
     assert rights.check().why == NAMED
-    rights.answered(STATUS, status(409, "Conflict"))
-    assert rights.check().holds
+    rights.note_response(STATUS, status(409, "Conflict"))
+    assert rights.check().passes
     assert missing(rights) == {}
     assert lines.getvalue().count(NAMED) == 1
     assert "can patch runs/status.kruntimes.io in team-a again" in lines.getvalue()
@@ -133,8 +133,8 @@ def test_a_status_that_may_not_be_written_is_named_once_and_until_it_may(
 def test_each_namespace_is_named(rights: MissingPermissions) -> None:
     for namespace in ("team-b", "team-a"):
         call = Call(method="PATCH", path=RUNS.path(namespace, "r1", "status"), timeout_seconds=4)
-        rights.answered(call, denied(required_permission(call)[0]))
-    rights.answered(READ, denied(required_permission(READ)[0]))
+        rights.note_response(call, denied(required_permission(call)[0]))
+    rights.note_response(READ, denied(required_permission(READ)[0]))
     assert rights.check().why.split("; ") == [
         "cannot get runs.kruntimes.io in team-b: forbidden: grant the verb",
         NAMED,
@@ -147,25 +147,25 @@ def test_what_lists_and_watches_say_themselves_is_counted_and_not_said_again(
     rights: MissingPermissions, lines: io.StringIO
 ) -> None:
     for call in (LIST, WATCH):
-        rights.answered(call, denied(required_permission(call)[0]))
-    assert rights.check().holds
+        rights.note_response(call, denied(required_permission(call)[0]))
+    assert rights.check().passes
     assert missing(rights) == {("list", "pods"): 1, ("watch", "persistentworkspaces.kruntimes.io"): 1}
     assert lines.getvalue() == ""
 
 
 def test_a_webhook_that_denies_one_run_is_no_missing_right(rights: MissingPermissions) -> None:
     denial = 'admission webhook "policy.example.com" denied the request: cannot do that on a Friday'
-    rights.answered(STATUS, status(403, "Forbidden", denial))
-    assert rights.check().holds
+    rights.note_response(STATUS, status(403, "Forbidden", denial))
+    assert rights.check().passes
 
 
 def test_a_namespace_that_is_being_deleted_is_no_missing_right(
     rights: MissingPermissions, lines: io.StringIO
 ) -> None:
     said = "cannot patch resource runs: unable to write in namespace team-a because it is being terminated"
-    rights.answered(STATUS, status(403, "Forbidden", said))
-    rights.answered(READ, status(403, "NamespaceTerminating", "cannot get resource runs"))
-    assert rights.check().holds
+    rights.note_response(STATUS, status(403, "Forbidden", said))
+    rights.note_response(READ, status(403, "NamespaceTerminating", "cannot get resource runs"))
+    assert rights.check().passes
     assert missing(rights) == {}
     assert lines.getvalue() == ""
 
@@ -173,11 +173,11 @@ def test_a_namespace_that_is_being_deleted_is_no_missing_right(
 def test_a_right_that_is_not_asked_for_any_more_is_not_known_to_be_missing(
     rights: MissingPermissions, clock: HandClock
 ) -> None:
-    rights.answered(STATUS, denied(required_permission(STATUS)[0]))
+    rights.note_response(STATUS, denied(required_permission(STATUS)[0]))
     clock.seconds = 299
-    assert not rights.check().holds
+    assert not rights.check().passes
     clock.seconds = 301
-    assert rights.check().holds
+    assert rights.check().passes
 
 
 def test_requests_and_streams_are_heard_and_passed_on(rights: MissingPermissions) -> None:
@@ -250,7 +250,7 @@ def test_no_probe_tells_the_name_of_a_namespace(profiles: Profiles, code: int) -
 def test_a_refused_write_is_told_without_its_namespace(rights: MissingPermissions) -> None:
     for namespace in SECRET:
         call = Call(method="PATCH", path=RUNS.path(namespace, "secret-run", "status"), timeout_seconds=4)
-        rights.answered(call, denied(WRITE))
+        rights.note_response(call, denied(WRITE))
     told = probe_text([rights.check()], verbose=False)
     why = "cannot patch runs/status.kruntimes.io: forbidden: grant the verb"
     assert told == f"[-]permissions failed: {why}\nnot ok\n"

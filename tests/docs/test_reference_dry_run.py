@@ -9,7 +9,6 @@ import pytest
 import yaml
 
 from kruntimes_core.cluster.clock import SystemClock
-from kruntimes_core.cluster.dry_run.held_decisions import PATIENCE_SECONDS
 from kruntimes_core.cluster.dry_run.report import (
     API_VERSION,
     BLAMED,
@@ -22,6 +21,7 @@ from kruntimes_core.cluster.dry_run.report import (
     ScorePair,
     report_document,
 )
+from kruntimes_core.cluster.dry_run.unsent_decisions import PATIENCE_SECONDS
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.permissions import REQUIRED, Permission
 from kruntimes_core.output.screen import Screen

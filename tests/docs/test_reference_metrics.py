@@ -5,7 +5,7 @@ from typing import get_args
 
 import pytest
 
-from kruntimes_core.engine.api_calls import ReadAnswer, WriteAnswer, WriteKind
+from kruntimes_core.engine.api_calls import ReadResponse, WriteKind, WriteResponse
 from kruntimes_core.engine.counters import ConflictStage, SyncResult, WakeupSource
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.pending_runs import PendingState
@@ -28,5 +28,5 @@ def test_labels_are_closed_sets(labels: type[SyncResult | ConflictStage | Wakeup
 
 def test_the_labels_of_requests_are_listed() -> None:
     assert first_column(METRICS.section("request")) == [*(kind.value for kind in WriteKind), "read"]
-    answers = {kind.__name__ for kind in (*get_args(WriteAnswer), *get_args(ReadAnswer))}
+    answers = {kind.__name__ for kind in (*get_args(WriteResponse), *get_args(ReadResponse))}
     assert set(first_column(METRICS.section("request outcome"))) == answers

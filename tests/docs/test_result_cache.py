@@ -11,11 +11,11 @@ from tests.docs.pages import page
 
 SCHEDULING = page("docs/design/scheduling.md")
 BUDGETS = [
-    prefilter.ANSWER_BYTES,
+    prefilter.RESULT_BYTES,
     prefilter.STATE_BYTES,
     result_cache.STATE_BYTES,
     selectors.COMPILED_BYTES,
-    selectors.ANSWER_BYTES,
+    selectors.RESULT_BYTES,
     frozen.REMEMBERED_TEXTS_BYTES,
     JOURNAL_BYTES,
 ]
@@ -29,7 +29,7 @@ def test_the_page_gives_the_bound_and_the_budgets_of_the_code() -> None:
 def test_the_bounds_are_unchanged() -> None:
     """The advice on memory in the manual depends on them: measure again after a change."""
     assert (result_cache.KEPT_STATES, result_cache.KEPT_COMBINATIONS) == (32_768, 65_536)
-    assert (filters.KEPT_ANSWERS, filters.KEPT_WHOLE, score.KEPT_ANSWERS) == (40_000_000, 250_000, 250_000)
+    assert (filters.KEPT_RESULTS, filters.KEPT_WHOLE, score.KEPT_RESULTS) == (40_000_000, 250_000, 250_000)
     assert runner.KEPT_POD_SETS == 4_096
     assert [budget // MIB for budget in BUDGETS] == [8, 16, 16, 16, 16, 8, 8]
     largest_entries = [prefilter.LARGEST_RUN, result_cache.LARGEST_STATE, LARGE, frozen.LONGEST_TEXT]

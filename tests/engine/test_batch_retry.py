@@ -13,7 +13,7 @@ from kruntimes_core.engine.plugin_work import PlanWork
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import InterruptedCallError
 from kruntimes_core.testing.builders import NAMESPACE
-from kruntimes_core.testing.harness import PODS, Host, hold_request
+from kruntimes_core.testing.harness import PODS, Host, defer_request
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 from tests.engine.capacity_offer_scene import ALL, FIRST, ON_POD, WAITS, Scene
 
@@ -154,7 +154,7 @@ def test_a_run_that_is_deleted_before_its_bind_is_sent_gives_its_room_to_the_nex
 
 
 def test_a_run_that_is_deleted_while_its_bind_is_under_way_gives_its_room_to_the_next(scene: Scene) -> None:
-    scene.host.disturb("c1-0", hold_request)
+    scene.host.disturb("c1-0", defer_request)
     scene.gpus(1)
     scene.host.settle()
     scene.host.delete("c1-0")

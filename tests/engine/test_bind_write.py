@@ -15,7 +15,7 @@ from kruntimes_core.testing.harness import (
     PODS,
     RUNS,
     Host,
-    hold_request,
+    defer_request,
 )
 
 # What a bind looks like
@@ -73,7 +73,7 @@ def test_a_bind_clears_a_waiting_text_and_leaves_the_text_of_somebody_else(host:
 
 def test_a_status_edit_between_take_and_write_is_never_overwritten(contested: Host) -> None:
     contested.work()
-    contested.watches.hold(RUNS)
+    contested.watches.pause(RUNS)
     contested.change("r1", status={"conditions": [condition_object("Painted")], "outputs": {"k": "v"}})
     contested.settle()
     assert contested.engine.counters.reservation_conflicts == {ConflictStage.BIND: 1}
@@ -111,7 +111,7 @@ def test_a_bind_that_is_not_wanted_any_more_gives_its_room_before_its_turn_comes
 
 
 def test_at_most_one_write_for_a_run_is_in_flight(host: Host) -> None:
-    host.disturb("r", hold_request)
+    host.disturb("r", defer_request)
     host.run("r")
     host.settle()
     host.pod("py-0")
@@ -132,10 +132,10 @@ def test_a_bind_replaces_a_text_that_was_not_sent_yet(host: Host) -> None:
 
 
 def test_a_bind_waits_for_a_text_under_way_and_uses_the_version_of_its_answer(host: Host) -> None:
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.run("r")
     host.relist(RUNS)
-    host.disturb("r", hold_request)
+    host.disturb("r", defer_request)
     host.settle()
     host.pod("py-0")
     host.settle()

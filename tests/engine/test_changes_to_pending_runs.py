@@ -9,7 +9,7 @@ import pytest
 from kruntimes_core.engine.api_calls import Refused
 from kruntimes_core.testing import affinity_object, condition_object, term_object
 from kruntimes_core.testing.builders import NOW
-from kruntimes_core.testing.harness import Host, hold_request, refuse
+from kruntimes_core.testing.harness import Host, defer_request, refuse
 
 
 def near(app: str) -> dict[str, Any]:
@@ -76,7 +76,7 @@ def test_a_run_that_is_being_deleted_is_left_alone(host: Host) -> None:
 def test_a_run_that_somebody_else_ended_while_its_own_end_was_under_way_is_left_alone(
     host: Host, status: int
 ) -> None:
-    host.disturb("r", hold_request)
+    host.disturb("r", defer_request)
     host.run("r", spec={"cancelRequested": True})
     host.settle()
     host.change("r", status={"phase": "Failed", "message": "by somebody else"})

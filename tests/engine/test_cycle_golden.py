@@ -74,7 +74,7 @@ def one_cycle() -> list[str]:
         host.pod(name, runs=1)
     host.run("r")
     host.observe()
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.work()
     while host.send():
         lines.append(f"API server: bind r to {host.pod_of('r')}")

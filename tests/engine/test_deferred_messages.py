@@ -7,7 +7,7 @@ from collections import Counter
 import pytest
 from engine_scenes import BASE_TEXT, NO_PODS_TEXT
 
-from kruntimes_core.engine.api_calls import CallPriority, CallQueue, PendingText, Write, WriteKind
+from kruntimes_core.engine.api_calls import CallPriority, CallQueue, PendingMessage, Write, WriteKind
 from kruntimes_core.engine.clock import SECOND, Timers
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.runs import RunEntry, Runs
@@ -20,7 +20,7 @@ from kruntimes_core.testing.harness import Host
 @pytest.fixture
 def patient(profiles: Profiles) -> Host:
     """A host that holds texts back for a second, with one Pod that is taken."""
-    host = Host(profiles, settings=Settings(text_delay=SECOND))
+    host = Host(profiles, settings=Settings(message_delay=SECOND))
     host.pod("py-0", runs=1)
     host.run("x", pod="py-0")
     host.settle()
@@ -43,7 +43,7 @@ def test_a_run_that_waits_on_is_told_why_after_a_second(patient: Host) -> None:
     patient.advance(0.001)
     assert patient.status("r")["message"] == BASE_TEXT
     patient.advance(600)
-    assert kinds(patient, "r") == {WriteKind.TEXT: 1}
+    assert kinds(patient, "r") == {WriteKind.MESSAGE: 1}
 
 
 def test_a_run_that_is_placed_meanwhile_gets_no_text(patient: Host) -> None:
@@ -77,7 +77,7 @@ def test_a_text_that_keeps_changing_is_said_at_last(patient: Host) -> None:
         patient.workspace("ws", phase=phase)
     patient.advance(0.2)
     assert "lost" in patient.status("r")["message"]
-    assert kinds(patient, "r") == {WriteKind.TEXT: 1}
+    assert kinds(patient, "r") == {WriteKind.MESSAGE: 1}
 
 
 def test_a_run_that_is_gone_or_cancelled_meanwhile_gets_no_text(patient: Host) -> None:
@@ -95,17 +95,17 @@ def test_a_text_whose_time_comes_while_another_write_is_in_flight_waits_for_its_
     timers = Timers()
     queue = CallQueue(Runs(), timers)
     entry = RunEntry(RunObservation(run=make_run("r"), version="1"), floor="1")
-    text = PendingText("waiting for")
+    text = PendingMessage("waiting for")
     write = Write(
-        namespace="team-a", name="r", uid="uid-r", kind=WriteKind.TEXT, guard="1", body={}, pending=text
+        namespace="team-a", name="r", uid="uid-r", kind=WriteKind.MESSAGE, guard="1", body={}, pending=text
     )
     queue.sent(entry, write)
     queue.delay(entry, "waiting for more", until=5)
     fire(timers, 4)
-    queue.answered(entry)
+    queue.note_response(entry)
     assert queue.next_write(CallPriority.OTHER) is None  # the answer came first, and its time has not come
     fire(timers, 5)
-    assert queue.next_write(CallPriority.OTHER) == (entry, PendingText("waiting for more"))
+    assert queue.next_write(CallPriority.OTHER) == (entry, PendingMessage("waiting for more"))
     assert timers.next is None
 
 
@@ -113,16 +113,16 @@ def test_a_text_whose_time_has_come_waits_until_the_write_in_flight_is_answered(
     timers = Timers()
     queue = CallQueue(Runs(), timers)
     entry = RunEntry(RunObservation(run=make_run("r"), version="1"), floor="1")
-    text = PendingText("waiting for")
+    text = PendingMessage("waiting for")
     write = Write(
-        namespace="team-a", name="r", uid="uid-r", kind=WriteKind.TEXT, guard="1", body={}, pending=text
+        namespace="team-a", name="r", uid="uid-r", kind=WriteKind.MESSAGE, guard="1", body={}, pending=text
     )
     queue.sent(entry, write)
     queue.delay(entry, "waiting for more", until=5)
     fire(timers, 5)
     assert queue.next_write(CallPriority.OTHER) is None
-    queue.answered(entry)
-    assert queue.next_write(CallPriority.OTHER) == (entry, PendingText("waiting for more"))
+    queue.note_response(entry)
+    assert queue.next_write(CallPriority.OTHER) == (entry, PendingMessage("waiting for more"))
     assert timers.next is None
 
 
@@ -143,7 +143,7 @@ def test_without_a_delay_texts_are_said_at_once(host: Host) -> None:
 
 
 def test_a_scheduler_holds_texts_back_for_a_second() -> None:
-    assert Settings.of(Configuration()).text_delay == SECOND
+    assert Settings.of(Configuration()).message_delay == SECOND
 
 
 def test_a_text_whose_time_has_come_gives_its_turn_to_a_newer_one(patient: Host) -> None:

@@ -84,7 +84,7 @@ def test_a_waiting_run_takes_little_more_than_the_text_of_its_terms(met: bool) -
     """96 terms of 14 to 20 characters: 480,000 of them fit into 200 MB."""
     scheduler = Scheduler(pods=3, slots=1)
     fill(scheduler, 25, met, "first")
-    budgets = (selectors.ANSWER_BYTES, selectors.COMPILED_BYTES)
+    budgets = (selectors.RESULT_BYTES, selectors.COMPILED_BYTES)
     before = megabytes(scheduler)
     fill(scheduler, 25, met, "second")
     shared = 25 * 96 * 700 / 1_000_000  # what the two caches of selectors still grow by, up to their budgets

@@ -7,7 +7,7 @@ import pytest
 from kruntimes_core.engine import events
 from kruntimes_core.testing import run_object
 from kruntimes_core.testing.builders import NAMESPACE
-from kruntimes_core.testing.harness import PODS, RUNS, Host, hold_request
+from kruntimes_core.testing.harness import PODS, RUNS, Host, defer_request
 
 
 def test_a_run_that_vanished_while_the_watch_was_down_frees_its_room(host: Host) -> None:
@@ -15,7 +15,7 @@ def test_a_run_that_vanished_while_the_watch_was_down_frees_its_room(host: Host)
     host.run("x", pod="py-0")
     host.run("r")
     host.settle()
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.delete("x")
     host.watches.resume(RUNS)
     host.relist(RUNS)
@@ -39,7 +39,7 @@ def test_a_pod_that_a_list_does_not_have_is_never_chosen(host: Host) -> None:
     host.pod("py-0")
     host.pod("py-1")
     host.settle()
-    host.watches.hold(PODS)
+    host.watches.pause(PODS)
     host.delete("py-0", kind=PODS)
     host.relist(PODS)
     host.run("r")
@@ -52,11 +52,11 @@ def test_a_run_that_is_created_again_under_its_name_is_another_run(host: Host, d
     """The late deletion of the first does not take what the second holds, and its write changes nothing."""
     host.pod("py-0", runs=1)
     host.run("r1", uid="U1")
-    host.disturb("r1", hold_request)
+    host.disturb("r1", defer_request)
     host.settle()
-    write, _ = host.held["U1"]
+    write, _ = host.deferred["U1"]
     gone = events.RunGone(namespace=NAMESPACE, name="r1", uid="U1", version="900")
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.run("r1", uid="U2", labels={"second": "yes"})
     host.watches.skip(RUNS)
     host.watches.resume(RUNS)

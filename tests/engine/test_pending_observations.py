@@ -9,19 +9,19 @@ from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import (
     RUNS,
     Host,
-    hold_answer,
-    hold_request,
+    defer_request,
+    defer_response,
     lose_request,
 )
 
 
 def test_a_pending_echo_from_before_the_bind_keeps_the_reservation(contested: Host) -> None:
     host = contested
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.change("r1", metadata={"annotations": {"a": "b"}})
     host.watches.resume(RUNS)
     host.observe()
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.settle()
     old = host.server.told(host.server.changes(RUNS)[0])
     host.tell(events.RunObserved(host.server.decoder.run(old)))
@@ -33,7 +33,7 @@ def test_a_pending_echo_from_before_the_bind_keeps_the_reservation(contested: Ho
 def test_a_newer_pending_observation_releases_the_reservation(contested: Host) -> None:
     """Bound, ran, lost its Pod, and Pending again while the watch was down: nothing else would tell."""
     host = contested
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.settle()
     assert host.pod_of("r1") == "py-0"
     host.change(
@@ -66,8 +66,8 @@ def test_in_doubt_a_pending_observation_newer_than_the_guard_releases(contested:
 
 def test_a_pending_observation_that_overtakes_the_answer_is_looked_at_then(contested: Host) -> None:
     host = contested
-    host.disturb("r1", hold_answer)
-    host.watches.hold(RUNS)
+    host.disturb("r1", defer_response)
+    host.watches.pause(RUNS)
     host.settle()
     host.change("r1", status={"phase": "Pending", "assignedPod": None, "assignedPodUID": None, "attempt": 2})
     host.relist(RUNS)
@@ -81,7 +81,7 @@ def test_a_pending_observation_that_overtakes_the_answer_is_looked_at_then(conte
 
 def test_a_run_that_ended_before_its_assignment_was_seen_frees_its_room(contested: Host) -> None:
     host = contested
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.settle()
     host.end("r1")
     host.relist(RUNS)
@@ -91,9 +91,9 @@ def test_a_run_that_ended_before_its_assignment_was_seen_frees_its_room(conteste
 
 def test_answers_for_a_run_that_is_forgotten_or_to_an_older_write_change_nothing(contested: Host) -> None:
     host = contested
-    host.disturb("r1", hold_request)
+    host.disturb("r1", defer_request)
     host.settle()
-    write, _ = host.held["uid-r1"]
+    write, _ = host.deferred["uid-r1"]
     stranger = Write(
         namespace=NAMESPACE,
         name="nobody",
@@ -103,7 +103,7 @@ def test_answers_for_a_run_that_is_forgotten_or_to_an_older_write_change_nothing
         body={},
         pending=write.pending,
     )
-    host.answer(stranger, Refused(409))
+    host.respond(stranger, Refused(409))
     host.engine.read(
         Read(namespace=NAMESPACE, name="nobody", uid="uid-nobody", priority=CallPriority.OTHER),
         OutcomeUnknown(),
@@ -111,6 +111,6 @@ def test_answers_for_a_run_that_is_forgotten_or_to_an_older_write_change_nothing
     )
     assert host.usage() == {"runs": 1}
     host.release("r1")
-    host.answer(write, Refused(409))
+    host.respond(write, Refused(409))
     host.settle()
     assert host.usage() == {"runs": 1}

@@ -10,7 +10,7 @@ from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import (
     RUNS,
     Host,
-    hold_request,
+    defer_request,
     refuse,
 )
 
@@ -42,7 +42,7 @@ def test_a_conflict_keeps_the_runs_place_in_the_queue(contested: Host) -> None:
 def test_a_conflict_reads_the_newer_run_when_no_event_told_of_it(contested: Host) -> None:
     host = contested
     host.work()
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.change("r1", metadata={"annotations": {"a": "b"}})
     host.settle()
     assert host.reads("r1") == 1
@@ -51,7 +51,7 @@ def test_a_conflict_reads_the_newer_run_when_no_event_told_of_it(contested: Host
 
 def test_a_conflict_needs_no_read_when_the_event_came_first(contested: Host) -> None:
     host = contested
-    host.disturb("r1", hold_request)
+    host.disturb("r1", defer_request)
     host.settle()
     host.change("r1", metadata={"annotations": {"a": "b"}})
     host.settle()
@@ -63,7 +63,7 @@ def test_a_conflict_needs_no_read_when_the_event_came_first(contested: Host) -> 
 
 def test_a_404_forgets_the_run(contested: Host) -> None:
     host = contested
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.delete("r1")
     host.settle()
     assert host.engine.find(NAMESPACE, "r1") is None
@@ -100,12 +100,12 @@ def test_room_freed_by_a_refusal_goes_to_the_older_of_two_that_wait(host: Host) 
     host.pod("py-0", runs=1)
     for name in ("r1", "r2", "r3"):
         host.run(name)
-    host.disturb("r1", hold_request)
+    host.disturb("r1", defer_request)
     host.settle()
     host.advance(3)
     assert [host.pod_of(name) for name in ("r1", "r2", "r3")] == [None] * 3
     host.delete("r1")
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.release("r1", Refused(404))
     host.settle()
     assert [host.pod_of(name) for name in ("r2", "r3")] == ["py-0", None]
@@ -114,11 +114,11 @@ def test_room_freed_by_a_refusal_goes_to_the_older_of_two_that_wait(host: Host) 
 def test_a_backoff_begins_with_the_answer_however_long_that_took(host: Host) -> None:
     host.pod("py-0")
     host.run("r")
-    host.disturb("r", hold_request)
+    host.disturb("r", defer_request)
     host.settle()
     host.pass_time(3, tick=False)
-    write, _ = host.held["uid-r"]
-    host.answer(write, Refused(422))
+    write, _ = host.deferred["uid-r"]
+    host.respond(write, Refused(422))
     host.advance(0.999)
     assert host.pod_of("r") is None
     host.advance(0.001)

@@ -12,10 +12,10 @@ from kruntimes_core.testing.harness import (
     PODS,
     RUNS,
     Host,
-    hold_answer,
-    hold_request,
-    lose_answer,
+    defer_request,
+    defer_response,
     lose_request,
+    lose_response,
     refuse,
 )
 from kruntimes_core.testing.plugins import fake_plugin
@@ -190,7 +190,7 @@ def test_a_plan_that_comes_back_after_leadership_was_lost_reserves_nothing(log: 
     """Also when a text of the Run is under way meanwhile."""
     host = host_of(Keeper("A", log).plugin())
     host.run("r")
-    host.disturb("r", hold_request)
+    host.disturb("r", defer_request)
     host.settle()
     host.pod("py-0", runs=1)
     host.observe()
@@ -271,7 +271,7 @@ def test_a_run_that_is_to_end_while_its_reserve_is_under_way_is_not_bound(
 
 def test_unreserve_is_asked_when_the_assignment_is_seen_and_not_before(host: Host, log: Log) -> None:
     host.observe()
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.advance(4)
     assert host.pod_of("r") == "py-0"
     assert log == RESERVED
@@ -291,7 +291,7 @@ def test_a_refused_bind_ends_the_reservation_at_once(host: Host, log: Log, statu
 
 
 def test_a_deleted_run_ends_its_reservation(host: Host, log: Log) -> None:
-    host.disturb("r", hold_request)
+    host.disturb("r", defer_request)
     host.settle()
     host.delete("r")
     host.settle()
@@ -327,7 +327,7 @@ def test_a_bind_that_waits_is_dropped_when_leadership_is_lost(host: Host, log: L
 def test_a_bind_that_waits_behind_a_text_is_dropped_when_leadership_is_lost(log: Log) -> None:
     host = host_of(Keeper("A", log).plugin())
     host.run("r")
-    host.disturb("r", hold_request)
+    host.disturb("r", defer_request)
     host.settle()
     assert [write.body["status"]["phase"] for write in host.writes("r")] == ["Pending"]
     host.pod("py-0", runs=1)
@@ -340,7 +340,7 @@ def test_a_bind_that_waits_behind_a_text_is_dropped_when_leadership_is_lost(log:
 
 
 @pytest.mark.parametrize(
-    ("fault", "bound"), [(lose_answer, True), (lose_request, True)], ids=["applied", "not applied"]
+    ("fault", "bound"), [(lose_response, True), (lose_request, True)], ids=["applied", "not applied"]
 )
 def test_a_bind_in_doubt_keeps_its_reservation_and_asks_once(
     host: Host, log: Log, fault: Any, bound: bool
@@ -352,7 +352,7 @@ def test_a_bind_in_doubt_keeps_its_reservation_and_asks_once(
 
 
 def test_an_assignment_to_another_pod_by_somebody_else_ends_it_as_not_bound(host: Host, log: Log) -> None:
-    host.disturb("r", hold_request)
+    host.disturb("r", defer_request)
     host.settle()
     host.change("r", status={"phase": "Scheduled", "assignedPod": "py-9", "assignedPodUID": "uid-py-9"})
     host.settle()
@@ -364,7 +364,7 @@ def test_an_assignment_to_another_pod_by_somebody_else_ends_it_as_not_bound(host
 
 
 def test_the_echo_may_come_before_the_answer(host: Host, log: Log) -> None:
-    host.disturb("r", hold_answer)
+    host.disturb("r", defer_response)
     host.settle()
     assert log == RESERVED + unreserved(bound=True)
     host.release("r")

@@ -13,7 +13,7 @@ from kruntimes_core.engine.counters import ConflictStage
 from kruntimes_core.engine.plugin_work import CheckWork
 from kruntimes_core.testing import affinity_object, term_object
 from kruntimes_core.testing.builders import NAMESPACE, matching
-from kruntimes_core.testing.harness import PODS, RUNS, Host, hold_request
+from kruntimes_core.testing.harness import PODS, RUNS, Host, defer_request
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 
 # What is taken first: nothing before all is known, and then in order of arrival.
@@ -50,7 +50,7 @@ def test_a_host_that_does_not_lead_decides_and_writes_nothing(make_host: Callabl
 
 
 def test_runs_of_one_list_leave_in_order_of_creation_then_by_name(host: Host) -> None:
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.pod("py-0", runs=2)
     for name, second in (("c", 1), ("b", 2), ("a", 2), ("d", 0)):
         host.run(name, metadata={"creationTimestamp": f"2026-01-02T03:04:0{second}Z"})
@@ -193,7 +193,7 @@ def test_a_runs_own_reservation_is_never_seen_by_a_plugin(host: Host) -> None:
     """Anti-affinity against its own label: with the assumption counted it would reject its own Pod."""
     host.pod("py-0", runs=2)
     host.run("r", labels={"app": "a"}, affinity=affinity_object(required_anti=[term_object({"app": "a"})]))
-    host.disturb("r", hold_request)
+    host.disturb("r", defer_request)
     host.settle()
     host.change("r", status={"outputs": {"a": "b"}})
     host.ready("py-0", False)

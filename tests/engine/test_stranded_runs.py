@@ -10,21 +10,21 @@ import pytest
 
 from kruntimes_core.engine.api_calls import OutcomeUnknown, Write, WriteKind
 from kruntimes_core.engine.engine import Settings
-from kruntimes_core.engine.stranded_runs import LookupAnswer, PodFound, PodLookup, PodNotFound
+from kruntimes_core.engine.stranded_runs import LookupResponse, PodFound, PodLookup, PodNotFound
 from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.model.pod import has_ended
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES, Host, ObjectTracker
 from kruntimes_core.testing.harness.host import (
-    answer_late,
     apply,
-    hold_answer,
-    hold_request,
+    defer_request,
+    defer_response,
     land_late,
-    lose_answer,
     lose_request,
+    lose_response,
     refuse,
+    respond_late,
 )
 from kruntimes_core.testing.objects import condition_object
 
@@ -51,7 +51,7 @@ class LookingHost(Host):
             self.engine.looked_up(lookup, answer, self.now)
         return True
 
-    def _answer(self, lookup: PodLookup) -> LookupAnswer:
+    def _answer(self, lookup: PodLookup) -> LookupResponse:
         if self.lookups_fail:
             return OutcomeUnknown()
         if not self.server.exists(PODS, lookup.namespace, lookup.name):
@@ -170,7 +170,7 @@ def test_a_pod_that_lost_its_label_keeps_its_run_until_it_is_gone(bound: Looking
     bound.advance(200)
     # At once, and then after 1, 2, 4, 8, 16, 32, 60 and 60 seconds.
     assert (bound.pod_of("r"), len(bound.lookups), bound.reads("r")) == ("py-0", 9, 0)
-    bound.watches.hold(PODS)
+    bound.watches.pause(PODS)
     bound.delete("py-0", kind=PODS)
     bound.advance(60)
     assert bound.phase() == "Pending"
@@ -178,7 +178,7 @@ def test_a_pod_that_lost_its_label_keeps_its_run_until_it_is_gone(bound: Looking
 
 @pytest.mark.parametrize("uid", ["old", None])
 def test_a_pod_that_the_watch_has_not_shown_yet_keeps_its_run(host: LookingHost, uid: str | None) -> None:
-    host.watches.hold(PODS)
+    host.watches.pause(PODS)
     host.pod("py-0", uid="old")
     host.scheduled("r", "py-0", uid)
     host.settle()
@@ -212,7 +212,7 @@ def test_without_a_uid_the_name_decides(host: LookingHost, fate: str) -> None:
 
 def test_a_lookup_is_no_evidence_about_a_later_bind(host: LookingHost) -> None:
     host.lookup_seconds = 2
-    host.watches.hold(PODS)
+    host.watches.pause(PODS)
     host.scheduled("r", "py-0", None)
     host.advance(1)
     host.pod("py-0", runs=4, uid="new")
@@ -287,7 +287,7 @@ def test_a_standby_takes_nothing_back_until_it_leads(profiles: Profiles) -> None
 
 
 def test_evidence_does_not_outlast_a_term(host: LookingHost) -> None:
-    host.watches.hold(PODS)
+    host.watches.pause(PODS)
     host.scheduled("r", "py-0", None)
     while not host.reads("r"):
         assert host.step()
@@ -313,8 +313,8 @@ def test_the_setting_turns_it_off(profiles: Profiles) -> None:
 @pytest.mark.parametrize(
     ("fault", "patches"),
     [
-        (lose_answer, 1),
-        (answer_late(3), 1),
+        (lose_response, 1),
+        (respond_late(3), 1),
         (land_late(0.5), 1),
         (lose_request, 2),
         (refuse(409), 2),
@@ -350,7 +350,7 @@ def test_reads_that_always_fail_back_off(bound: LookingHost) -> None:
 
 
 def test_a_run_that_was_claimed_at_the_last_moment_stays(bound: LookingHost) -> None:
-    bound.disturb("r", hold_request)
+    bound.disturb("r", defer_request)
     bound.delete("py-0", kind=PODS)
     bound.settle()
     bound.change("r", status={"phase": "Running"})
@@ -360,7 +360,7 @@ def test_a_run_that_was_claimed_at_the_last_moment_stays(bound: LookingHost) -> 
 
 
 def test_the_read_shows_a_claim_that_the_watch_has_not_shown(bound: LookingHost) -> None:
-    bound.watches.hold(RUNS)
+    bound.watches.pause(RUNS)
     bound.change("r", status={"phase": "Running"})
     bound.delete("py-0", kind=PODS)
     bound.advance(30)
@@ -379,7 +379,7 @@ def test_a_condition_that_is_added_after_the_read_survives(bound: LookingHost) -
 
 def test_the_next_bind_waits_for_the_answer_to_the_take_back(bound: LookingHost) -> None:
     bound.pod("py-1")
-    bound.disturb("r", hold_answer)
+    bound.disturb("r", defer_response)
     bound.delete("py-0", kind=PODS)
     bound.advance(2)
     assert bound.phase() == "Pending"
@@ -389,7 +389,7 @@ def test_the_next_bind_waits_for_the_answer_to_the_take_back(bound: LookingHost)
 
 
 def test_a_lagging_watch_causes_no_second_patch(bound: LookingHost) -> None:
-    bound.watches.hold(RUNS)
+    bound.watches.pause(RUNS)
     bound.delete("py-0", kind=PODS)
     bound.advance(30)
     assert (len(bound.take_backs()), bound.engine.find(NAMESPACE, "r").observation.phase) == (1, "Pending")
@@ -400,7 +400,7 @@ def test_after_any_rollout_every_run_is_on_a_living_pod(profiles: Profiles, seed
     """The server's checker fails the test at a take-back from a living Pod, or an oversold Pod."""
     random = Random(seed)
     host = LookingHost(profiles, server=ObjectTracker(pods_may_go=True))
-    faults = [apply, apply, lose_answer, lose_request, refuse(409), land_late(2), answer_late(2)]
+    faults = [apply, apply, lose_response, lose_request, refuse(409), land_late(2), respond_late(2)]
     host.transport = lambda host, write: random.choice(faults)(host, write)
     pods, runs = ["py-0", "py-1", "py-2"], [f"r{number}" for number in range(6)]
     for name in runs:
@@ -417,7 +417,7 @@ def test_after_any_rollout_every_run_is_on_a_living_pod(profiles: Profiles, seed
                 case 4:
                     host.change_pod(pod, status={"phase": "Failed"})
                 case 5:
-                    host.watches.hold(kind)
+                    host.watches.pause(kind)
                 case 6:
                     host.watches.resume(kind)
                 case 7:

@@ -8,7 +8,7 @@ from kruntimes_core.engine.api_calls import OutcomeUnknown
 from kruntimes_core.engine.plugin_work import QueueKeyWork, ReserveWork
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.builders import NAMESPACE
-from kruntimes_core.testing.harness import RUNS, Host, apply, hold_request, lose_request, refuse
+from kruntimes_core.testing.harness import RUNS, Host, apply, defer_request, lose_request, refuse
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 
 
@@ -74,7 +74,7 @@ def test_a_reserve_that_ends_after_the_recovery_still_gets_its_unreserve(profile
 def test_a_bind_without_an_answer_keeps_its_room_until_a_read_shows_the_outcome(
     contested: Host, lands: bool
 ) -> None:
-    contested.disturb("r1", hold_request)
+    contested.disturb("r1", defer_request)
     contested.read_faults.extend([lambda *_: OutcomeUnknown()] * 8)
     assert recovered(contested) == {"binding": 1}
     assert contested.reads("r1") > 1
@@ -87,7 +87,7 @@ def test_a_bind_without_an_answer_keeps_its_room_until_a_read_shows_the_outcome(
 
 
 def test_a_bind_that_the_watch_never_shows_is_confirmed_by_a_read(host: Host) -> None:
-    with_one_run(host).watches.hold(RUNS)
+    with_one_run(host).watches.pause(RUNS)
     assert recovered(host) == {"binding": 1}
     entry = host.engine.find(NAMESPACE, "r1")
     assert entry is not None
@@ -104,7 +104,7 @@ def test_a_read_without_an_answer_is_sent_again(host: Host) -> None:
 def test_a_terminal_status_without_an_answer_is_written_again(host: Host) -> None:
     host.run("r1")
     host.change("r1", NAMESPACE, spec={"cancelRequested": True})
-    host.disturb("r1", hold_request)
+    host.disturb("r1", defer_request)
     assert recovered(host) == {"ending": 1}
     assert [write.body["status"]["phase"] for write in host.server.accepted] == ["Cancelled"]
 

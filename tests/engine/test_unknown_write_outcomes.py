@@ -16,13 +16,13 @@ from kruntimes_core.testing.harness import (
     PODS,
     RUNS,
     Host,
-    answer_late,
     apply,
-    hold_request,
+    defer_request,
     land_late,
-    lose_answer,
     lose_request,
+    lose_response,
     refuse,
+    respond_late,
 )
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 
@@ -36,9 +36,9 @@ def test_a_bind_that_was_applied_and_not_answered_is_found_by_a_read(
 ) -> None:
     """The room is sold once, whether or not the watch is late and the reads fail too."""
     host = contested
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.later(held_back, lambda: host.watches.resume(RUNS))
-    host.disturb("r1", lose_answer)
+    host.disturb("r1", lose_response)
     host.read_faults.extend([lambda host, read: OutcomeUnknown()] * lost_reads)
     host.settle()
     assert host.pod_of("r2") is None
@@ -50,7 +50,7 @@ def test_a_bind_that_was_applied_and_not_answered_is_found_by_a_read(
     assert host.pod_of("r2") == "py-0"
 
 
-@pytest.mark.parametrize("fault", [apply, lose_answer, answer_late(3), land_late(3), refuse(409)])
+@pytest.mark.parametrize("fault", [apply, lose_response, respond_late(3), land_late(3), refuse(409)])
 def test_each_bind_is_counted_once_however_it_became_known(host: Host, fault: Any) -> None:
     host.pod("py-0", runs=1)
     host.run("r1")
@@ -90,7 +90,7 @@ def test_a_bind_that_was_read_twice_is_not_repeated_once_it_is_applied(host: Hos
     host.run("r2")
     host.disturb("r1", refuse(422), lose_request)
     host.advance(0.5)
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.pod("py-0", runs=1)
     host.advance(0.9)
     assert (host.reads("r1"), host.pod_of("r1")) == (2, None)
@@ -103,7 +103,7 @@ def test_a_bind_that_was_read_twice_is_not_repeated_once_it_is_applied(host: Hos
 def test_a_failed_repeat_of_an_applied_bind_frees_nothing(contested: Host, fault: Any) -> None:
     """No such repeat should be sent, so the test queues it."""
     host = contested
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.settle()
     entry = host.engine.find(NAMESPACE, "r1")
     host.disturb("r1", fault)
@@ -153,7 +153,7 @@ def test_a_pod_that_goes_after_a_refused_repeat_moves_the_version_on_too(
 ) -> None:
     """The first patch may still land: the room is free when another write has made that impossible."""
     host = contested
-    host.disturb("r1", land_late(20), refuse(status), hold_request)
+    host.disturb("r1", land_late(20), refuse(status), defer_request)
     host.advance(1)
     assert len(host.writes("r1")) == 2
     host.ready("py-0", False)
@@ -181,7 +181,7 @@ def test_a_read_that_shows_that_the_bind_can_never_be_applied_frees_the_room(
 ) -> None:
     host = contested
     host.work()
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     change(host)
     host.disturb("r1", lose_request)
     host.settle()
@@ -193,9 +193,9 @@ def test_a_read_that_shows_that_the_bind_can_never_be_applied_frees_the_room(
 def test_a_read_that_was_under_way_before_the_doubt_is_no_evidence(host: Host) -> None:
     """It shows an older version than the guarded one, not another one."""
     host.run("r1")
-    host.disturb("r1", hold_request)
+    host.disturb("r1", defer_request)
     host.settle()
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.change("r1", metadata={"annotations": {"a": "1"}})
     late: list[Callable[[], None]] = []
 
@@ -209,7 +209,7 @@ def test_a_read_that_was_under_way_before_the_doubt_is_no_evidence(host: Host) -
     host.change("r1", metadata={"annotations": {"a": "2"}})
     host.watches.resume(RUNS)
     host.pod("py-0", runs=1, capacity={"gpu": "1"})
-    host.disturb("r1", land_late(3), hold_request)
+    host.disturb("r1", land_late(3), defer_request)
     host.settle()
     assert host.usage() == {"runs": 1}
     host.pod("py-1", runs=9)
@@ -237,7 +237,7 @@ def test_a_pod_that_goes_while_its_bind_is_in_doubt_moves_the_version_on(contest
 def test_a_withdrawal_that_comes_too_late_finds_the_assignment(contested: Host) -> None:
     host = contested
     host.server.invariants.pods_may_go = True
-    host.disturb("r1", land_late(1.5), hold_request)
+    host.disturb("r1", land_late(1.5), defer_request)
     host.settle()
     host.ready("py-0", False)
     host.advance(5)
@@ -261,7 +261,7 @@ def test_a_withdrawal_in_doubt_is_repeated_and_changes_the_text(contested: Host)
 
 def test_a_text_under_way_does_not_confuse_a_cancellation(host: Host) -> None:
     host.run("r")
-    host.disturb("r", hold_request)
+    host.disturb("r", defer_request)
     host.settle()
     host.change("r", spec={"cancelRequested": True})
     host.settle()
@@ -270,7 +270,7 @@ def test_a_text_under_way_does_not_confuse_a_cancellation(host: Host) -> None:
     assert host.status("r")["phase"] == "Cancelled"
 
 
-@pytest.mark.parametrize("fault", [lose_answer, lose_request, land_late(3), refuse(409), refuse(422)])
+@pytest.mark.parametrize("fault", [lose_response, lose_request, land_late(3), refuse(409), refuse(422)])
 @pytest.mark.parametrize(
     ("run", "phase"), [({"requests": {"gpu": "0.5"}}, "Failed"), ({}, "Pending")], ids=["terminal", "text"]
 )
@@ -290,7 +290,7 @@ def test_a_text_that_met_an_edit_is_written_if_it_is_still_true(host: Host) -> N
     host.run("r")
     host.observe()
     host.work()
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.change("r", metadata={"labels": {"a": "b"}})
     host.settle()
     assert host.status("r")["message"] == NO_PODS_TEXT
@@ -303,7 +303,7 @@ def test_a_text_that_changed_back_while_another_was_under_way_is_corrected(host:
     host.run("r", workspace="ws")
     host.settle()
     first = host.status("r")["message"]
-    host.disturb("r", hold_request)
+    host.disturb("r", defer_request)
     host.workspace("ws", phase="Lost", bound_pod=None)
     host.settle()
     host.workspace("ws", phase="Pending", bound_pod=None)
@@ -316,7 +316,7 @@ def test_a_text_that_changed_back_while_another_was_under_way_is_corrected(host:
 def test_a_read_that_failed_is_repeated_some_time_after_its_answer(host: Host) -> None:
     host.pod("py-0")
     host.run("r")
-    host.disturb("r", lose_answer)
+    host.disturb("r", lose_response)
     sent: list[Read] = []
     host.read_faults.append(lambda host, read: sent.append(read))
     host.settle()

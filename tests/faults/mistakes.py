@@ -13,7 +13,7 @@ from dataclasses import replace
 import pytest
 
 from kruntimes_core import Hold
-from kruntimes_core.cluster import api_answers
+from kruntimes_core.cluster import api_responses
 from kruntimes_core.cluster.informers.reflector import Informers
 from kruntimes_core.engine import run_event_handlers
 from kruntimes_core.engine.api_calls import Applied, OutcomeUnknown, Refused
@@ -61,7 +61,7 @@ def status_200_counts_as_applied(patch: pytest.MonkeyPatch) -> None:
     def stored(write, run, decoder):
         return Applied(run["metadata"]["resourceVersion"])
 
-    patch.setattr(api_answers, "_stored", stored)
+    patch.setattr(api_responses, "_stored", stored)
 
 
 def list_does_not_overrule_the_cache(patch: pytest.MonkeyPatch) -> None:
@@ -114,13 +114,13 @@ def any_timeout_passes_a_hold(patch: pytest.MonkeyPatch) -> None:
 
 def usage_unchecked_at_commit(patch: pytest.MonkeyPatch) -> None:
     """Two profiles both give a tenant the last of its limit."""
-    still_holds = SchedulingCycle.still_holds
+    inputs_unchanged = SchedulingCycle.inputs_unchanged
 
     def without_usage(self, cycle, outcome):
         chosen = isinstance(outcome, ScheduleResult)
-        return still_holds(self, cycle, replace(outcome, usage_reads=None) if chosen else outcome)
+        return inputs_unchanged(self, cycle, replace(outcome, usage_reads=None) if chosen else outcome)
 
-    patch.setattr(SchedulingCycle, "still_holds", without_usage)
+    patch.setattr(SchedulingCycle, "inputs_unchanged", without_usage)
 
 
 def end_of_a_hold_wakes_nobody(patch: pytest.MonkeyPatch) -> None:

@@ -55,7 +55,7 @@ class Recovery:
     def _restart_the_unaware(self) -> None:
         """No client can notice a rewind once the versions have caught up: the operator must restart it."""
         for replica in self._deployment.living:
-            if self._unaware(replica) and all(one.holds for one in replica.host.ready()):
+            if self._unaware(replica) and all(one.passes for one in replica.host.ready()):
                 self._record.count("apart: rewind unnoticed")
                 replica.kill()
 

@@ -84,7 +84,7 @@ class Replica:
             backoff_initial=ticks(BACKOFF_SECONDS[0]),
             backoff_max=ticks(BACKOFF_SECONDS[1]),
             sweep_interval=ticks(scenario.sweep_seconds),
-            text_delay=ticks(scenario.text_delay),
+            message_delay=ticks(scenario.message_delay),
         )
         self.host = Scheduler(
             profiles=profiles,

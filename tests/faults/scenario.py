@@ -192,7 +192,7 @@ class Scenario:
     """Whether each namespace has watches of its own."""
     in_flight: int
     page_size: int | None
-    text_delay: float
+    message_delay: float
     sweep_seconds: float
     network_seconds: float
     plugin_seconds: float
@@ -222,7 +222,7 @@ def draw(seed: int) -> Scenario:
         namespaced=choices.chance("namespaced", 0.3),
         in_flight=choices.one("in flight", (1, 2, 32)),
         page_size=choices.one("page size", (None, None, 5)),
-        text_delay=choices.one("text delay", (0.0, 1.0, 1.0)),
+        message_delay=choices.one("text delay", (0.0, 1.0, 1.0)),
         sweep_seconds=choices.one("sweep", (3.0, 6.0)),
         network_seconds=choices.one("network", (0.002, 0.02, 0.05)),
         plugin_seconds=choices.one("plugin seconds", (0.001, 0.02, 0.08)),

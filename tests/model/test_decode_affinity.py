@@ -127,5 +127,5 @@ def test_a_selector_that_cannot_be_compiled_harms_no_active_run() -> None:
     spec = {"affinity": bad, "resources": {"requests": {"gpu": "2"}}}
     observation = Decoder().run(run_object(pod="py-0", labels={"app": "a"}, spec=spec))
     assert observation.active
-    assert dict(observation.held) == {"gpu": 2, "runs": 1}
+    assert dict(observation.uses) == {"gpu": 2, "runs": 1}
     assert dict(observation.run.labels) == {"app": "a"}

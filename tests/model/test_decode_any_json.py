@@ -115,8 +115,8 @@ def whole_pod() -> dict[str, Any]:
 
 
 def check(observation: RunObservation) -> None:
-    assert observation.held["runs"] >= 1
-    assert all(type(amount) is int and 0 < amount < 2**63 for amount in observation.held.values())
+    assert observation.uses["runs"] >= 1
+    assert all(type(amount) is int and 0 < amount < 2**63 for amount in observation.uses.values())
     assert all(isinstance(value, str) for value in observation.run.labels.values())
     assert observation.run.attempt >= 1
     assert 0 < observation.backoff_seconds < 1e10
@@ -127,8 +127,8 @@ def check(observation: RunObservation) -> None:
         assert observation.run.name
         assert observation.run.namespace
         assert observation.run.runtime
-        assert observation.run.request == observation.held
-    hash((observation.run, observation.held))
+        assert observation.run.request == observation.uses
+    hash((observation.run, observation.uses))
 
 
 @given(with_damage(whole_run))
@@ -136,7 +136,7 @@ def test_a_run_with_any_fields_is_decoded(obj: dict[str, Any]) -> None:
     observation = DECODER.run(obj)
     check(observation)
     again = Decoder().run(obj)
-    assert (again.run, again.held, again.invalid) == (observation.run, observation.held, observation.invalid)
+    assert (again.run, again.uses, again.invalid) == (observation.run, observation.uses, observation.invalid)
 
 
 @given(with_damage(whole_pod))

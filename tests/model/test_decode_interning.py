@@ -63,7 +63,7 @@ def test_a_run_without_anything_shares_all_of_it() -> None:
     first, second = decoder.run(run_object("a")), decoder.run(run_object("b", metadata={"labels": {}}))
     assert first.run.labels is second.run.labels
     assert first.run.affinity is second.run.affinity
-    assert first.held is first.run.request is second.run.request
+    assert first.uses is first.run.request is second.run.request
 
 
 def test_equal_parts_of_pods_are_the_same_objects() -> None:

@@ -34,7 +34,7 @@ def test_a_complete_request_has_positive_integers_and_runs(
 ) -> None:
     observation = decoded(resources)
     assert observation.invalid is None
-    assert observation.run.request == observation.held
+    assert observation.run.request == observation.uses
     assert dict(observation.run.request) == request_
 
 
@@ -73,14 +73,14 @@ def test_an_amount_that_is_not_allowed_fails_its_run_and_still_holds_what_can_be
     assert observation.invalid.message.startswith("spec.resources.requests['gpu']: ")
     assert observation.invalid.unreadable is unreadable
     readable = {"slots": 2, "runs": 1} | ({} if held is None else {"gpu": held})
-    assert dict(observation.held) == readable
+    assert dict(observation.uses) == readable
 
 
 @pytest.mark.parametrize(("runs", "held"), [("abc", 1), ("-4", 1), ("1500m", 2), (None, 1)])
 def test_a_run_whose_runs_cannot_be_read_holds_at_least_one(runs: object, held: int) -> None:
     observation = decoded({"requests": {"runs": runs}})
     assert observation.invalid is not None
-    assert dict(observation.held) == {"runs": held}
+    assert dict(observation.uses) == {"runs": held}
 
 
 @pytest.mark.parametrize("resources", [[], "1", 1, True, {"requests": []}, {"requests": "1"}])
@@ -89,7 +89,7 @@ def test_resources_of_a_wrong_type_fail_their_run(resources: object) -> None:
     assert observation.invalid is not None
     assert observation.invalid.reason == "InvalidResources"
     assert observation.invalid.unreadable
-    assert dict(observation.held) == {"runs": 1}
+    assert dict(observation.uses) == {"runs": 1}
 
 
 def test_the_first_bad_amount_is_the_one_that_is_named() -> None:

@@ -142,5 +142,5 @@ def test_a_prefilter_depends_on_what_the_conveniences_read() -> None:
     for ask in (Targets.total, lambda read: read.matching(SELECTORS[0])):
         read = ReadTargets(targets)
         ask(read)
-        assert read.reads.hold(targets)
-        assert not read.reads.hold(targets.changed_by(SETS[1], 1))
+        assert read.reads.is_valid_for(targets)
+        assert not read.reads.is_valid_for(targets.changed_by(SETS[1], 1))

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from kruntimes_core.engine.plugin_work import PlanWork, ReserveAnswer, ReserveWork, UnreserveWork
+from kruntimes_core.engine.plugin_work import PlanWork, ReserveResult, ReserveWork, UnreserveWork
 from kruntimes_core.framework.profile import ActivePlugin, CurrentCall, InterruptedCallError, Profile
 from kruntimes_core.framework.runtime import PluginFailure
 from kruntimes_core.plugin_execution.culprit import failure
@@ -122,7 +122,7 @@ def test_a_hanging_reserve_is_owed_an_unreserve() -> None:
         two = fake_plugin("Two", reserve=hanging)
         three = fake_plugin("Three", reserve=passing)
         answer = await executed(planner, reserve_of(one, two, three))
-        assert isinstance(answer, ReserveAnswer)
+        assert isinstance(answer, ReserveResult)
         assert [plugin.name for plugin in answer.called] == ["One", "Two"]
         assert answer.broken is not None
         assert answer.broken.plugin == "Two"
@@ -143,7 +143,7 @@ def test_nobody_is_owed_anything_for_a_reserve_that_was_not_begun_because_a_plug
         begun = await executed(planner, work)
         assert [plugin.name for plugin in begun.called] == ["One", "Hanger"]
         answer = await executed(planner, work)
-        assert answer == ReserveAnswer((), broken=answer.broken)
+        assert answer == ReserveResult((), broken=answer.broken)
         assert answer.broken.plugin == "Hanger"
         release.set()
         await returned(planner)
@@ -191,5 +191,5 @@ def test_a_constructor_that_returns_after_its_call_was_abandoned_leads_to_no_fur
 def test_a_plugin_that_was_not_asked_is_owed_nothing() -> None:
     work = reserve_of(fake_plugin("One", reserve=passing))
     answer = failed(work, failure(None, "it broke"))
-    assert answer == ReserveAnswer((), broken=answer.broken)
+    assert answer == ReserveResult((), broken=answer.broken)
     assert answer.broken.plugin == "PluginWorker"

@@ -67,21 +67,21 @@ BAD = {
         """,
     ),
     "a misspelt attribute": (
-        "warning (load): the host ignores the attribute statefull\n  help: write stateful",
+        "warning (load): the scheduler ignores the attribute statefull\n  help: write stateful",
         """
         statefull = True  # here
         hook score(self): return 0
         """,
     ),
     "a misspelt attribute that the constructor sets": (
-        "warning (load): the host ignores the attribute onByDefault\n  help: write on_by_default",
+        "warning (load): the scheduler ignores the attribute onByDefault\n  help: write on_by_default",
         """
         def __init__(self): self.onByDefault = False  # here
         hook score(self): return 0
         """,
     ),
     "a declaration outside of the class": (
-        "warning (load): the host ignores stateful outside of the class",
+        "warning (load): the scheduler ignores stateful outside of the class",
         """
         global stateful
         stateful = True  # here
@@ -89,7 +89,7 @@ BAD = {
         """,
     ),
     "a score that reads what unreserve wrote": (
-        "warning (determinism): unreserve changes what filter or score answer",
+        "warning (determinism): unreserve changes what filter or score return",
         """
         def __init__(self): self.last = {}
         hook score(self, pod, run): return 100 * (self.last.get(run.labels.get("repo")) == pod.uid)
@@ -132,7 +132,7 @@ BAD = {
         """,
     ),
     "a quota that counts for itself": (
-        "failed (determinism): admit answers",
+        "failed (determinism): admit returns",
         """
         admitted = 0
         hook admit(self):
@@ -358,7 +358,7 @@ BAD = {
         'hook queue_key(self, run): return run.labels.get("priority", 0)  # here',
     ),
     "capacity that counts only Runs": (
-        "failed (answers): it provides capacity, but filter accepts a Pod without room",
+        "failed (answers): it provides capacity, but filter accepts a full Pod",
         """
         provides = {"capacity"}
         hook filter(self, pod):  # here
@@ -496,7 +496,7 @@ BAD = {
         'hook filter(self, pod): object.__setattr__(pod, "node", pod.node or "")  # here',
     ),
     "round robin without stateful": (
-        "failed (determinism): score answers",
+        "failed (determinism): score returns",
         """
         turn = 0
         hook score(self):  # here
@@ -505,28 +505,28 @@ BAD = {
         """,
     ),
     "a cache by the name of the Pod": (
-        "failed (determinism): filter answers",
+        "failed (determinism): filter returns",
         """
         def __init__(self): self.known = {}
         hook filter(self, pod): return self.known.setdefault(pod.name, NO if pod.usage else None)  # here
         """,
     ),
     "the Run kept in self": (
-        "failed (determinism): filter answers",
+        "failed (determinism): filter returns",
         """
         hook prefilter(self, labels): self.zone = labels.get("zone")
         hook filter(self, pod): return None if pod.labels.get("zone") == self.zone else NO  # here
         """,
     ),
     "texts compared with is": (
-        "failed (determinism): filter answers",
+        "failed (determinism): filter returns",
         """
         hook prefilter(self, labels): return labels.get("zone")
         hook filter(self, pod, state): return None if pod.labels.get("zone") is state else NO  # here
         """,
     ),
     "a state whose equality leaves a field out": (
-        "failed (determinism): filter answers",
+        "failed (determinism): filter returns",
         """
         @dataclasses.dataclass(frozen=True)
         class Wish:
@@ -536,7 +536,7 @@ BAD = {
         """,
     ),
     "a filter that reads reservations without stateful": (
-        "failed (determinism): reserve changes what filter or score answer",
+        "failed (determinism): reserve changes what filter or score return",
         """
         def __init__(self): self.held = set()
         hook filter(self): return NO if len(self.held) > 3 else None
@@ -577,7 +577,7 @@ BAD = {
         """,
     ),
     "a scratch list that all instances share": (
-        "failed (threads): score answers",
+        "failed (threads): score returns",
         """
         scratch = []
         hook score(self, pod):  # here

@@ -53,7 +53,7 @@ BAD = {
         rule("return time.time()  # here", more="stateful = True"),
     ),
     "a counter": (
-        "failed (determinism): keep answers",
+        "failed (determinism): keep returns",
         rule().replace("keep(obj): " + GPU, "keep(obj, seen=[]): return seen.append(1) or len(seen)  # here"),
     ),
     "conditions with their heartbeats": (

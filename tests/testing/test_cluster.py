@@ -196,7 +196,7 @@ def test_mistakes_of_the_test_are_named(cluster: Cluster) -> None:
         cluster.enable("LeastLoded")
     with pytest.raises(LookupError, match="did you mean LeastLoaded"):
         cluster.disable("LeastLoded")
-    with pytest.raises(ValueError, match="room for 1 Run or more, not 0"):
+    with pytest.raises(ValueError, match="capacity for 1 Run or more, not 0"):
         cluster.pods("py-0", runs=0)
     with pytest.raises(TypeError, match="3 is not the name of a Pod"):
         cluster.pods(3)  # type: ignore[arg-type]

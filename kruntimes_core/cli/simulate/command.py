@@ -94,8 +94,8 @@ def simulate(
     from kruntimes_core.cli.simulate.plugin_notes import plugin_lines, unused_dump_lines
     from kruntimes_core.cli.simulate.running import simulate_once, tenant_label
     from kruntimes_core.framework.configuration import configuration_from
+    from kruntimes_core.lab.simulation.cluster_objects import lacking_resources
     from kruntimes_core.lab.simulation.fingerprint import fingerprint
-    from kruntimes_core.lab.simulation.fleet import lacking_resources
     from kruntimes_core.lab.simulation.results import result_of
     from kruntimes_core.lab.simulation.sizing import parse_target, size_runtimes
     from kruntimes_core.lab.simulation.traces import write_runs
@@ -126,12 +126,12 @@ def simulate(
             lambda one, description: simulate_once(one, configuration, plugin_files, description),
             tenant_label([configuration], plugin_files),
         )
-        workloads = replace(workloads, fleet=replace(workloads.fleet, pods=drawn.pods))
+        workloads = replace(workloads, cluster=replace(workloads.cluster, pods=drawn.pods))
     else:
         simulator, findings = simulate_once(drawn, configuration, plugin_files, "simulating"), []
     print_notes(plugin_lines(simulator.engine.profiles, whose))
     if config is None:
-        print_notes(unused_dump_lines(simulator.engine.profiles, workloads.fleet.dumped_plugins))
+        print_notes(unused_dump_lines(simulator.engine.profiles, workloads.cluster.dumped_plugins))
     document = result_of(simulator, other_pods=workloads.other_pods or bool(targets))
     document |= {"workload": fingerprint(drawn), "podsFor": findings}
     # The files first: the reader of the output may go away.

@@ -151,9 +151,9 @@ def _simulated(
 ) -> list[list[Document]]:
     """For each configuration, its result with each seed."""
     from kruntimes_core.cli.simulate.running import started, tenant_label
+    from kruntimes_core.lab.simulation.cluster_objects import lacking_resources
     from kruntimes_core.lab.simulation.conditions import check_rows
     from kruntimes_core.lab.simulation.figures import figures_to_expect
-    from kruntimes_core.lab.simulation.fleet import lacking_resources
     from kruntimes_core.lab.simulation.results import result_of
 
     results: list[list[Document]] = [[], []]

@@ -25,7 +25,7 @@ def write_page(
 ) -> None:
     """rules: the files of the configuration and of plugins. Raises `InputError` if the write fails."""
     # Without folders: a report is passed on, and should not depend on where it was made.
-    described = f"{_names(workloads.files)} on {counted(len(workloads.fleet.pods), 'Pod')}"
+    described = f"{_names(workloads.files)} on {counted(len(workloads.cluster.pods), 'Pod')}"
     described += f", with {_names(rules) or 'the default configuration'}"
     described += f"; seed {workloads.seed}" if workloads.random else ""
     text = page(document, simulator.runs, simulator.capacity_changes, described)
@@ -70,7 +70,7 @@ def _use_charts(
     entries: Sequence[Document], use: series.ResourceUse, buckets: series.Buckets
 ) -> Iterator[tuple[Document, dict[str, Any]]]:
     for entry in sorted(entries, key=lambda one: (one["runtime"], one["resource"])):
-        used = use.held(entry["runtime"], entry["resource"])
+        used = use.used(entry["runtime"], entry["resource"])
         capacity = use.capacity(entry["runtime"], entry["resource"]).peak
         unit = next((one for one in _BINARY_UNITS if max(capacity) >= 4 * one[1]), ("", 1))
         yield entry, _over_time(buckets, {"peak": used.peak, "mean": used.mean, "capacity": capacity}, unit)

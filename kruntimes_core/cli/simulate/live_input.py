@@ -145,7 +145,7 @@ def _read_back(files: dict[str, bytes], workload: WorkloadOptions, where: str) -
             )
         except InputError as error:
             raise InputError(reworded(str(error))) from error
-    return replace(workloads, fleet=replace(workloads.fleet, files=()))
+    return replace(workloads, cluster=replace(workloads.cluster, files=()))
 
 
 # The configuration

@@ -41,30 +41,30 @@ class WorkloadOptions(NamedTuple):
         """Read all input, and give the notes about it. scenario: its file; None for the trace or example."""
         self._check(scenario)
         # Imported late: help needs neither YAML nor the engine.
-        from kruntimes_core.lab.simulation import fleet, streams
+        from kruntimes_core.lab.simulation import cluster_objects, streams
         from kruntimes_core.lab.simulation.scenario_reader import EXAMPLE, read_scenario
         from kruntimes_core.lab.simulation.workloads import Workloads
 
         if "-" in self.filenames:
             note_waiting("manifests")
-        dump = fleet.read_dump(self.filenames, note) if self.filenames else None
+        dump = cluster_objects.read_dump(self.filenames, note) if self.filenames else None
         if self.trace is not None:
             if self.trace == "-":
                 note_waiting("rows")
-            pods = dump or fleet.Fleet()
+            pods = dump or cluster_objects.ClusterObjects()
             durations = self.duration and streams.Between(*self.duration)
             stream = streams.TraceStream.read(self.trace, self.columns or {}, pods.pool, durations, note)
-            workloads = Workloads(fleet=pods, streams=[stream], source_files=(self.trace,))
+            workloads = Workloads(cluster=pods, streams=[stream], source_files=(self.trace,))
         else:
             if scenario is None:
                 note("simulating the example scenario: name a scenario file, or give --trace FILE")
             workloads = read_scenario(str(EXAMPLE) if scenario is None else scenario, note, dump)
-        if self.pods or self.capacity or not workloads.fleet.pods:
-            equal = workloads.fleet.of_equal_pods(workloads.pools, self.pods, self.capacity, note)
-            workloads = replace(workloads, fleet=equal, other_pods=dump is not None)
+        if self.pods or self.capacity or not workloads.cluster.pods:
+            equal = workloads.cluster.of_equal_pods(workloads.pools, self.pods, self.capacity, note)
+            workloads = replace(workloads, cluster=equal, other_pods=dump is not None)
             if dump is not None:
                 note(f"replacing them with {counted(len(equal.pods), 'equal Pod')} without labels")
-        workloads.fleet.note_missing(workloads.pools, note)
+        workloads.cluster.note_missing(workloads.pools, note)
         if self.seed is not None:
             workloads = replace(workloads, seed=self.seed)
         return workloads.with_start_latency(self.start_latency, note)

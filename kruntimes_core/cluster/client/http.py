@@ -19,13 +19,13 @@ from aiohttp.abc import AbstractStreamWriter
 from kruntimes_core.cluster.client.connection import Connection
 from kruntimes_core.cluster.client.tls import RotatingTls
 from kruntimes_core.cluster.client.transport import (
-    AnswerTooLongError,
     Call,
     Gate,
     MaybeSentError,
     NotSentError,
     Query,
     Response,
+    ResponseTooLongError,
     StreamRefusedError,
     TransportError,
 )
@@ -193,7 +193,7 @@ async def _read_at_most(response: aiohttp.ClientResponse, most_bytes: int) -> by
         chunks.append(chunk)
         length += len(chunk)
         if length > most_bytes:
-            raise AnswerTooLongError(f"the answer has more than {most_bytes} bytes")
+            raise ResponseTooLongError(f"the answer has more than {most_bytes} bytes")
     return b"".join(chunks)
 
 

@@ -24,7 +24,7 @@ class Call:
     gate: Gate | None = field(default=None, repr=False, compare=False)
     """Called beside the transport's own gate, in the step that hands over the body."""
     most_bytes: int | None = None
-    """A longer response is not read to its end, and raises `AnswerTooLongError`."""
+    """A longer response is not read to its end, and raises `ResponseTooLongError`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +54,7 @@ class MaybeSentError(TransportError):
     """The server may have acted on the request."""
 
 
-class AnswerTooLongError(MaybeSentError):
+class ResponseTooLongError(MaybeSentError):
     """The response has more bytes than the call allows."""
 
 

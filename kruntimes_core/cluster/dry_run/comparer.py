@@ -12,13 +12,6 @@ from dataclasses import dataclass
 from kruntimes_core.cluster.api_dispatcher import NOT_SENT
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.dry_run.classification import DivergentPlacement, PlacementEvaluator
-from kruntimes_core.cluster.dry_run.held_decisions import (
-    PATIENCE_SECONDS,
-    HeldDecision,
-    HeldDecisions,
-    is_pending,
-)
-from kruntimes_core.cluster.dry_run.held_take_backs import HeldTakeBacks
 from kruntimes_core.cluster.dry_run.report import (
     Difference,
     DifferenceKind,
@@ -28,6 +21,13 @@ from kruntimes_core.cluster.dry_run.report import (
     ours,
     register_dry_run_metrics,
 )
+from kruntimes_core.cluster.dry_run.unsent_decisions import (
+    PATIENCE_SECONDS,
+    UnsentDecision,
+    UnsentDecisions,
+    is_pending,
+)
+from kruntimes_core.cluster.dry_run.unsent_take_backs import UnsentTakeBacks
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.observability.metrics import Metrics
@@ -67,7 +67,7 @@ class ComparedRun:
     seen: RunObservation
     decision: Decision | None
     """See `current_decision`."""
-    unsent: HeldDecision | None
+    unsent: UnsentDecision | None
     """The write by which that decision would be carried out."""
     same_pod: bool
     """Whether the Run is observed on the Pod that was chosen here."""
@@ -115,10 +115,10 @@ class DryRunComparer(Observer):
         self.report = DryRunReport(began=clock.now().wall, log=log)
         self._engine = engine
         self._clock = clock
-        self._unsent = HeldDecisions(
+        self._unsent = UnsentDecisions(
             engine=engine, clock=clock, report=self.report, patience_seconds=settings.patience_seconds
         )
-        self._take_backs = HeldTakeBacks(
+        self._take_backs = UnsentTakeBacks(
             engine=engine, clock=clock, report=self.report, patience_seconds=settings.patience_seconds
         )
         self._placements = PlacementEvaluator(report=self.report, plugin_worker=plugin_worker, wake=wake)
@@ -136,7 +136,7 @@ class DryRunComparer(Observer):
                 self._log.warning(SKIPPED, plugin=name)
 
     @property
-    def held(self) -> int:
+    def unsent(self) -> int:
         """The number of unsent decisions that are not compared yet."""
         return len(self._unsent) + len(self._take_backs)
 
@@ -148,7 +148,7 @@ class DryRunComparer(Observer):
 
     def register_metrics(self, metrics: Metrics) -> None:
         """Add the counts of the report."""
-        register_dry_run_metrics(metrics, self.report, lambda: self.held)
+        register_dry_run_metrics(metrics, self.report, lambda: self.unsent)
 
     def checks(self) -> list[HealthCheck]:
         """Return a check that always passes, and says that this is a dry run."""
@@ -318,7 +318,7 @@ def pending_run(engine: Engine, event: events.RunObserved) -> RunEntry | None:
     return entry if older(entry.floor, seen.version) else None
 
 
-def current_decision(entry: RunEntry, unsent: HeldDecision | None) -> Decision | None:
+def current_decision(entry: RunEntry, unsent: UnsentDecision | None) -> Decision | None:
     """The dry run's decision for the Run; None if there is none yet, or none since the Run changed."""
     decision = entry.decision
     if decision is None or decision.run != entry.run or entry.stage in _UNDECIDED:
@@ -327,7 +327,7 @@ def current_decision(entry: RunEntry, unsent: HeldDecision | None) -> Decision |
     return None if decision.outcome is Outcome.SCHEDULED and unsent is None else decision
 
 
-def is_same_pod(decision: Decision | None, unsent: HeldDecision | None, seen: RunObservation) -> bool:
+def is_same_pod(decision: Decision | None, unsent: UnsentDecision | None, seen: RunObservation) -> bool:
     """Whether the Run is observed on the Pod that was chosen here."""
     chosen = decision.pod if decision is not None else None
     if unsent is None or chosen is None or not seen.active:

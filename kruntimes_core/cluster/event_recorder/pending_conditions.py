@@ -93,7 +93,7 @@ class SharedCause:
 
     def due_at(self, after: int) -> int:
         """Return when the Event is due, in ticks. after: how long one of the Runs must have been blocked."""
-        since = [one.since for one in self.conditions.values()] + [one.held_since for one in self.groups]
+        since = [one.since for one in self.conditions.values()] + [one.blocked_since for one in self.groups]
         return max(self.next_at, min(since) + after)
 
     def content(self) -> EventContent:

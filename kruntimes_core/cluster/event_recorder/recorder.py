@@ -36,7 +36,7 @@ from kruntimes_core.cluster.event_recorder.pending_conditions import (
     PendingConditions,
     SharedCause,
 )
-from kruntimes_core.cluster.event_recorder.sources import ConditionEvents, EventSources, HeldBack
+from kruntimes_core.cluster.event_recorder.sources import BlockedRun, ConditionEvents, EventSources
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.observability.metrics import Metrics, Samples, counted
@@ -68,7 +68,7 @@ class EventQueue:
     def __init__(
         self,
         conditions: PendingConditions,
-        evaluate: Callable[[PendingCondition], HeldBack | EventContent | NoEvent],
+        evaluate: Callable[[PendingCondition], BlockedRun | EventContent | NoEvent],
     ) -> None:
         """evaluate: returns what blocks a Run, if something still does."""
         self._conditions = conditions
@@ -119,7 +119,7 @@ class EventQueue:
         if condition is None:
             return False
         match self._evaluate(condition):
-            case HeldBack(cause, arrival):
+            case BlockedRun(cause, arrival):
                 self._conditions.blocks(condition, cause, arrival)
             case NoEvent.EARLY:
                 self._conditions.early(condition)

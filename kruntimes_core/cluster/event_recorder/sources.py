@@ -32,11 +32,11 @@ from kruntimes_core.engine.api_calls import (
     OutcomeUnknown,
     PendingBind,
     PendingTerminal,
-    ReadAnswer,
+    ReadResponse,
     Refused,
     Request,
     Write,
-    WriteAnswer,
+    WriteResponse,
 )
 from kruntimes_core.engine.cache import RunKey
 from kruntimes_core.engine.clock import Now
@@ -85,7 +85,7 @@ class EventSources:
         elif decision.outcome not in _TO_BE_WRITTEN or not self._is_unwritten(key):
             self._conditions.end(key)
 
-    def request_ended(self, request: Request, result: WriteAnswer | ReadAnswer) -> None:
+    def request_ended(self, request: Request, result: WriteResponse | ReadResponse) -> None:
         """Record the result of a bind, or of a write that ends a Run. A failure marks the Run as blocked.
 
         Other requests are ignored. A failed write of a status message does not matter, because Events carry
@@ -144,7 +144,7 @@ class EventSources:
 
 
 @dataclass(frozen=True, slots=True)
-class HeldBack:
+class BlockedRun:
     """What blocks a Run, and the Run's place in the order of arrival."""
 
     cause: PendingCause
@@ -159,7 +159,7 @@ class ConditionEvents:
         self._engine = engine
         self._after = after
 
-    def of(self, condition: PendingCondition) -> HeldBack | EventContent | NoEvent:
+    def of(self, condition: PendingCondition) -> BlockedRun | EventContent | NoEvent:
         """Return what blocks the Run at this moment, or the Event of a Run that has ended."""
         entry = self._engine.find(condition.key[0], condition.name)
         if entry is None or entry.key != condition.key or entry.decision is None:
@@ -170,7 +170,7 @@ class ConditionEvents:
             # A single failure is not a lasting one, however long the Run waited before or after it.
             return NoEvent.EARLY
         cause = self._cause(condition, entry.decision)
-        return HeldBack(cause, entry.arrival) if cause is not None else NoEvent.OVER
+        return BlockedRun(cause, entry.arrival) if cause is not None else NoEvent.OVER
 
     def _cause(self, condition: PendingCondition, decision: Decision) -> PendingCause | None:
         run = decision.run

@@ -20,10 +20,10 @@ from kruntimes_core.cluster.client.errors import (
 from kruntimes_core.cluster.client.json_body import read_json_async
 from kruntimes_core.cluster.client.resources import ApiResource
 from kruntimes_core.cluster.client.transport import (
-    AnswerTooLongError,
     Call,
     Query,
     Response,
+    ResponseTooLongError,
     StreamRefusedError,
     Transport,
     TransportError,
@@ -186,7 +186,7 @@ class ListerWatcher:
             return await self._get(
                 tuple(query), _PAGE_TIMEOUT_SECONDS, _MOST_PAGE_BYTES if can_shrink else None
             )
-        except AnswerTooLongError:
+        except ResponseTooLongError:
             pages.limit = _SMALLEST_PAGE
             return await self._get_page(pages)
 
@@ -197,7 +197,7 @@ class ListerWatcher:
         )
         try:
             response = await self._transport.request(call)
-        except AnswerTooLongError:
+        except ResponseTooLongError:
             raise
         except TransportError as error:
             raise unavailable("list", self._title, error) from error

@@ -37,21 +37,21 @@ class HealthCheck:
     """
 
     @property
-    def holds(self) -> bool:
+    def passes(self) -> bool:
         """Whether the check passes."""
         return not self.why
 
 
 def probe_text(checks: Sequence[HealthCheck], verbose: bool, *, names: bool = False) -> str:
     """The checks in the form of Kubernetes' own components; failed checks are always listed."""
-    lines = [_line(check, names) for check in checks if verbose or not check.holds]
-    verdict = "ok" if all(check.holds for check in checks) else "not ok"
+    lines = [_line(check, names) for check in checks if verbose or not check.passes]
+    verdict = "ok" if all(check.passes for check in checks) else "not ok"
     return "\n".join([*lines, verdict]) + "\n"
 
 
 def _line(check: HealthCheck, names: bool) -> str:
     text = ("" if names else check.without_names) or check.why or check.note
-    if not check.holds:
+    if not check.passes:
         return f"[-]{check.name} failed: {text}"
     return f"[+]{check.name} ok: {text}" if text else f"[+]{check.name} ok"
 
@@ -185,7 +185,7 @@ def _probe(checks: Checks) -> RequestFunction:
     async def respond(request: web.BaseRequest) -> web.Response:
         found = list(checks())
         found += [replace(one, name=FORMER_CHECKS[one.name]) for one in found if one.name in FORMER_CHECKS]
-        status = 200 if all(check.holds for check in found) else 503
+        status = 200 if all(check.passes for check in found) else 503
         return web.Response(text=probe_text(found, "verbose" in request.query), status=status)
 
     return respond

@@ -12,7 +12,7 @@ from weakref import WeakKeyDictionary
 from kruntimes_core.cluster.clock import Clock, in_short_slices
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.engine import Engine
-from kruntimes_core.engine.plugin_work import AnswerWork, WorkResult
+from kruntimes_core.engine.plugin_work import ExplanationWork, WorkResult
 from kruntimes_core.explanation import (
     Answer,
     AnswerDocument,
@@ -57,7 +57,7 @@ class AnswerRequests:
         self._worker = worker
         self._clock = clock
         self._wake = wake
-        self._due: list[tuple[AnswerWork, asyncio.Future[WorkResult]]] = []
+        self._due: list[tuple[ExplanationWork, asyncio.Future[WorkResult]]] = []
         self._shares: defaultdict[str, _Share] = defaultdict(_Share)
         """By the name of the profile."""
         self._hung: WeakKeyDictionary[Profile, str] = WeakKeyDictionary()
@@ -92,7 +92,7 @@ class AnswerRequests:
         """The document, or why the plugins could not be asked. None if a reload replaced the profile."""
         done: asyncio.Future[WorkResult] = asyncio.get_running_loop().create_future()
         advance = partial(self._slice, answer, self._shares[profile.name], self._clock.now().ticks + _HURRY)
-        self._due.append((AnswerWork(profile=profile, advance=advance), done))
+        self._due.append((ExplanationWork(profile=profile, advance=advance), done))
         self._wake()
         try:
             async with asyncio.timeout(LIMIT_SECONDS):
@@ -137,7 +137,7 @@ class AnswerRequests:
         return False
 
     def _finished(
-        self, work: AnswerWork, done: asyncio.Future[WorkResult], began: int, result: WorkResult
+        self, work: ExplanationWork, done: asyncio.Future[WorkResult], began: int, result: WorkResult
     ) -> None:
         ended, share = self._clock.now().ticks, self._shares[work.profile.name]
         share.overdue_at = ended + _PLANS_PER_SLICE * (ended - began)

@@ -109,7 +109,7 @@ class HealthChecks:
     def unfit(self) -> str:
         """Why this scheduler cannot lead, in one line; empty if it can, or may soon recover."""
         for check in self.alive():
-            if not check.holds:
+            if not check.passes:
                 return check.why
         lost = (one for one in self._reflectors if one.liveness.worked_seconds > _LOST_SECONDS)
         return next((one.problem or "" for one in lost), "")

@@ -35,7 +35,7 @@ class _Suspect:
     """The Run whose event raised the suspicion, if any."""
 
 
-class OversoldPods(Observer):
+class OvercommittedPods(Observer):
     """Counts how often a Pod became overcommitted.
 
     The watches of Runs and of Pods are seldom at the same version, and a Run that was read alone is ahead of
@@ -153,7 +153,7 @@ class _WatchedNamespaces:
         run, pod = seen.run, seen.assigned_pod
         allocation = None
         if pod is not None and seen.active:
-            allocation = Allocation(run.namespace, pod, seen.assigned_pod_uid, seen.held, _NO_LABELS)
+            allocation = Allocation(run.namespace, pod, seen.assigned_pod_uid, seen.uses, _NO_LABELS)
         return self._allocate((run.namespace, run.name), allocation)
 
     def _allocate(self, run: tuple[str, str], allocation: Allocation | None) -> list[PodKey]:

@@ -26,7 +26,7 @@ from kruntimes_core.cluster.scheduler.cache_comparer import CacheComparer
 from kruntimes_core.cluster.scheduler.health_checks import HealthChecks, plugin_watch_checks
 from kruntimes_core.cluster.scheduler.leader_callbacks import SchedulerLeadership
 from kruntimes_core.cluster.scheduler.missing_pod_counts import MissingPodCounts
-from kruntimes_core.cluster.scheduler.oversold_pods import OversoldPods
+from kruntimes_core.cluster.scheduler.oversold_pods import OvercommittedPods
 from kruntimes_core.cluster.scheduler.scheduler_metrics import (
     register_missing_pods,
     register_pending_runs,
@@ -37,7 +37,7 @@ from kruntimes_core.cluster.scheduler.take_backs import report_take_backs
 from kruntimes_core.cluster.scheduler.unreadable_runs import UnreadableRuns
 from kruntimes_core.cluster.scheduler.waiting_log import log_waiting_runs
 from kruntimes_core.engine import events as engine_events
-from kruntimes_core.engine.api_calls import Applied, ReadAnswer, Request, Write, WriteAnswer, WriteKind
+from kruntimes_core.engine.api_calls import Applied, ReadResponse, Request, Write, WriteKind, WriteResponse
 from kruntimes_core.engine.clock import Now, ticks
 from kruntimes_core.engine.dry_run import DryRun
 from kruntimes_core.engine.engine import Engine, Settings
@@ -111,7 +111,7 @@ class Scheduler:
                 may_record=lambda: self.leadership.deciding and leadership.leading,
                 timeout_seconds=leadership.limits.write_seconds,
             )
-        self.oversold_pods = OversoldPods(
+        self.oversold_pods = OvercommittedPods(
             log,
             namespaces,
             self.event_recorder.sources.oversold if self.event_recorder is not None else None,
@@ -239,7 +239,7 @@ class Scheduler:
             self.event_recorder.sources.observed(event)
         self._wakeup.set()
 
-    def _request_ended(self, request: Request, result: WriteAnswer | ReadAnswer) -> None:
+    def _request_ended(self, request: Request, result: WriteResponse | ReadResponse) -> None:
         """Handle a request that has ended. The engine has already received its result."""
         bound = isinstance(request, Write) and request.kind is WriteKind.BIND and isinstance(result, Applied)
         if bound:

@@ -15,7 +15,7 @@ from kruntimes_core.cluster.observability.metrics import Labels, Metrics, Sample
 from kruntimes_core.cluster.permissions import MissingPermissions
 from kruntimes_core.cluster.scheduler.leader_callbacks import SchedulerLeadership
 from kruntimes_core.cluster.scheduler.missing_pod_counts import MissingPodCounts
-from kruntimes_core.cluster.scheduler.oversold_pods import OversoldPods
+from kruntimes_core.cluster.scheduler.oversold_pods import OvercommittedPods
 from kruntimes_core.engine.api_calls import (
     Applied,
     Found,
@@ -40,7 +40,7 @@ def register_scheduler_metrics(
     metrics: Metrics,
     *,
     dispatcher: ApiDispatcher,
-    oversold_pods: OversoldPods,
+    oversold_pods: OvercommittedPods,
     leadership: SchedulerLeadership,
     plugin_worker: PluginWorker,
     reflectors: Sequence[Reflector],
@@ -183,7 +183,9 @@ def _register_requests(metrics: Metrics, dispatcher: ApiDispatcher) -> None:
     )
 
 
-def _register_placing(metrics: Metrics, oversold_pods: OversoldPods, leadership: SchedulerLeadership) -> None:
+def _register_placing(
+    metrics: Metrics, oversold_pods: OvercommittedPods, leadership: SchedulerLeadership
+) -> None:
     metrics.counter(
         "oversold_pods",
         "How often a Runtime Pod was seen to go over its advertised capacity.",

@@ -119,7 +119,7 @@ class EquivalenceClass:
     need: Need
     """A lower bound of what each of its Runs needs of a Pod."""
     pace: Pace
-    former_text: str | None = None
+    former_message: str | None = None
     """The waiting message from the plan before the latest one."""
     wakes_at: WakesAt = WakesAt.ENOUGH_CAPACITY
     tried_at: int = -1
@@ -246,9 +246,9 @@ class EquivalenceClass:
     def record_result(self, outcome: Unschedulable, wakes_at: WakesAt) -> None:
         """Store the message, usage reads and wakeup rule of a plan that found no Pod for one of its Runs.
 
-        The previous message becomes `former_text`.
+        The previous message becomes `former_message`.
         """
-        self.former_text, self.message = self.message.text, outcome.waiting_message
+        self.former_message, self.message = self.message.text, outcome.waiting_message
         self.usage_reads = outcome.usage_reads
         self.wakes_at = wakes_at
 

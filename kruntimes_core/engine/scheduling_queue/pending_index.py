@@ -47,7 +47,7 @@ class BucketKey(NamedTuple):
     state: PendingState
     needs: Hashable
     """The request, the required affinity and anti-affinity, and the workspace."""
-    held_by: EquivalenceClass | Cause
+    blocked_by: EquivalenceClass | Cause
     """Why the Runs wait: a fixed cause, or their class, whose cause changes for all its Runs at once."""
 
 
@@ -60,7 +60,7 @@ class BucketMember(NamedTuple):
     """Unique, so that no later field is compared."""
     entry: RunEntry
     bucket: Bucket
-    held_since: int
+    blocked_since: int
     """When the cause of the Run's wait entered its current tier, in ticks."""
     until: int | None
     """When its backoff ends, in ticks."""
@@ -68,8 +68,8 @@ class BucketMember(NamedTuple):
     @property
     def next_try(self) -> int | None:
         """When a timer will retry the Run, in ticks, or None if there is no timer. It may be in the past."""
-        held_by = self.bucket.key.held_by
-        return self.until if isinstance(held_by, Cause) else held_by.retry_at
+        blocked_by = self.bucket.key.blocked_by
+        return self.until if isinstance(blocked_by, Cause) else blocked_by.retry_at
 
 
 @dataclass(slots=True, eq=False)
@@ -86,8 +86,8 @@ class Bucket:
     @property
     def cause(self) -> Cause:
         """Why the Runs are waiting now."""
-        held_by = self.key.held_by
-        return held_by if isinstance(held_by, Cause) else Cause.of_message(held_by.message)
+        blocked_by = self.key.blocked_by
+        return blocked_by if isinstance(blocked_by, Cause) else Cause.of_message(blocked_by.message)
 
 
 class PendingIndex:
@@ -123,7 +123,7 @@ class PendingIndex:
         self,
         entry: RunEntry,
         state: PendingState,
-        held_by: EquivalenceClass | Cause = _NO_CAUSE,
+        blocked_by: EquivalenceClass | Cause = _NO_CAUSE,
         until: int | None = None,
     ) -> None:
         """Add a Run to the bucket for this state and cause, and remove it from its former bucket.
@@ -135,17 +135,17 @@ class PendingIndex:
         """
         run, former, now = entry.run, self._members.get(entry), self._clock.now
         needs = (run.request, run.affinity.required, run.affinity.required_anti, run.workspace)
-        key = BucketKey(run.namespace, run.runtime, state, needs, held_by)
+        key = BucketKey(run.namespace, run.runtime, state, needs, blocked_by)
         if former is not None and former.until == until and former.bucket.key == key:
             return
         self.remove(entry)
-        pace = None if isinstance(held_by, Cause) else held_by.pace
+        pace = None if isinstance(blocked_by, Cause) else blocked_by.pace
         bucket = self._buckets.setdefault(key, Bucket(key, pace))
-        since, held_since = former.since if former else pending_since(entry, now), now.ticks
+        since, blocked_since = former.since if former else pending_since(entry, now), now.ticks
         if former is not None and former.bucket.cause.tier is bucket.cause.tier:
-            held_since = former.held_since
+            blocked_since = former.blocked_since
         self._number += 1
-        member = BucketMember(since, entry.arrival, self._number, entry, bucket, held_since, until)
+        member = BucketMember(since, entry.arrival, self._number, entry, bucket, blocked_since, until)
         self._members[entry] = member
         bucket.size += 1
         heapq.heappush(bucket.heap, member)

@@ -110,7 +110,7 @@ class UnschedulableRuns:
             self._dependencies.remove(entry, entry.prefilter_state)
             self._dependencies.add(entry, state)
         if entry.prefilter_state is not state:
-            entry.answered_from(state)
+            entry.store_prefilter_state(state)
         runtime = self._runtimes[waiting.key.runtime_key]
         runtime.order.moved(waiting)
         self._changed_runtimes[runtime] = None
@@ -257,7 +257,7 @@ class UnschedulableRuns:
         labels: the labels of the Run that began or ended.
         """
         for waiting in self._reading_usage.reading(namespace, labels):
-            if waiting.usage_reads is not None and not waiting.usage_reads.hold(usage):
+            if waiting.usage_reads is not None and not waiting.usage_reads.is_valid_for(usage):
                 self._wake(waiting, cause)
 
     def workspace_changed(self, namespace: str, name: str) -> None:

@@ -24,7 +24,7 @@ from kruntimes_core.framework.plugin_registry.discovery import (
 from kruntimes_core.framework.plugin_registry.source_tree import SourceTree
 from kruntimes_core.model.messages import InputError
 
-_BESIDE_HOST = Path(__file__).parents[3]
+_BESIDE_PACKAGE = Path(__file__).parents[3]
 # The folder of the bundled plugins in a wheel (see pyproject.toml), and in an editable install.
 _FOLDERS = ("kruntimes_core.bundled", "plugins")
 
@@ -62,7 +62,7 @@ def make_importable(entry_point: EntryPoint) -> None:
 
 
 def _bundled() -> Iterator[DiscoveredPlugin]:
-    found = (sorted(_BESIDE_HOST.glob(f"{name}/kruntimes-*/pyproject.toml")) for name in _FOLDERS)
+    found = (sorted(_BESIDE_PACKAGE.glob(f"{name}/kruntimes-*/pyproject.toml")) for name in _FOLDERS)
     for file in next(filter(None, found), []):
         try:
             claims = discover([SourceTree(file.parent)])

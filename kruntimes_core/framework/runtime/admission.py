@@ -21,7 +21,7 @@ from kruntimes_core.model.usage import Usage
 class UsageReads(dict[tuple[str, str], Mapping[str, int]]):
     """The usage that `admit` hooks read: for each (label, value), the amounts that they saw."""
 
-    def hold(self, usage: Usage) -> bool:
+    def is_valid_for(self, usage: Usage) -> bool:
         """Return whether `usage` has the same amounts for every label and value that was read."""
         for key, known in self.items():
             if (current := usage.of(*key)) is not known and current != known:

@@ -23,11 +23,11 @@ from kruntimes_core.framework.runtime.waiting_message import (
 
 # The most results of one filter that are cached, over all states and Pods. They take at most about 20 MB as
 # bits, or 25 MB if each `Reject` is kept.
-KEPT_ANSWERS = 40_000_000
+KEPT_RESULTS = 40_000_000
 KEPT_WHOLE = 250_000
 
 
-class FilterAnswers(PodResults):
+class CachedVerdicts(PodResults):
     """One filter's cached results for one state, stored as one set of Pods for each kind of result.
 
     That takes a few hundred bytes for a thousand Pods, so the results for a hundred thousand waiting Runs
@@ -36,7 +36,7 @@ class FilterAnswers(PodResults):
 
     __slots__ = ("_last", "_rejected", "passed", "version")
 
-    most = KEPT_ANSWERS
+    most = KEPT_RESULTS
 
     def __init__(self) -> None:
         super().__init__()
@@ -124,7 +124,7 @@ def _alike(
     return alike
 
 
-class DetailedVerdicts(FilterAnswers):
+class DetailedVerdicts(CachedVerdicts):
     """Cached results that also keep each Pod's `Reject` with its detail, for the record of a decision."""
 
     __slots__ = ("rejections",)
@@ -155,7 +155,7 @@ class Rejecting:
 
     place: int
     """The index of the plugin among the filters."""
-    results: FilterAnswers
+    results: CachedVerdicts
     came: int
     """The set of the Pods that reached this filter, because all earlier filters accepted them."""
 
@@ -191,11 +191,11 @@ class Filters:
 
     def __init__(self, profile: Profile, reuse: bool = True, whole: bool = False) -> None:
         """With `whole`, each Pod's `Reject` is kept, which `FilterResult.verdicts` needs."""
-        new = DetailedVerdicts if whole else FilterAnswers
+        new = DetailedVerdicts if whole else CachedVerdicts
         self._plugins = profile.implementing("filter")
         self.caches = tuple(HookCache(profile, plugin, "filter", new, reuse) for plugin in self._plugins)
 
-    def run(self, inputs: PlanInputs, filters: Sequence[FilterAnswers], among: int) -> FilterResult:
+    def run(self, inputs: PlanInputs, filters: Sequence[CachedVerdicts], among: int) -> FilterResult:
         """Pass the Pods in the set `among` through the filters, and return which of them passed.
 
         `filters` has the cached results of each filter for this Run. A filter is called only for the Pods

@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary
 from kruntimes_core.framework.hookspecs import Nomination
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import plugin_calls
-from kruntimes_core.framework.runtime.filter import FilterAnswers, Filters
+from kruntimes_core.framework.runtime.filter import CachedVerdicts, Filters
 from kruntimes_core.framework.runtime.holds_view import HoldsView
 from kruntimes_core.framework.runtime.plan_results import HoldResult
 from kruntimes_core.framework.runtime.pod_set import PodSet, bits_of, members
@@ -46,7 +46,7 @@ class PostFilter:
         # never see a Pod that does not exist.
         pure = Profile(plugins=tuple(replace(p, hooks={}) if p.stateful else p for p in profile.plugins))
         self._filters = Filters(pure, reuse)
-        self._cache: ResultCache[FilterAnswers, Any] = ResultCache(self._filters.caches, ())
+        self._cache: ResultCache[CachedVerdicts, Any] = ResultCache(self._filters.caches, ())
         self._facts: WeakKeyDictionary[PodSet, _PodFacts] = WeakKeyDictionary()
         self._lacking: BoundedCache[tuple[PodSet, Request], tuple[int, int]] = BoundedCache(
             _LACKING_BYTES, _LACKING_BYTES

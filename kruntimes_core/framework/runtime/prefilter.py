@@ -29,7 +29,7 @@ from kruntimes_core.model.workspace import Workspace
 _DECIDING = ("prefilter", "admit", "filter", "reserve")
 # The arguments that count as changed only if a part that the prefilter read has changed.
 _TRACKED = ("targets", "watched")
-ANSWER_BYTES = 8 * MIB
+RESULT_BYTES = 8 * MIB
 """The memory budget for the cached results of one prefilter, including their inputs."""
 STATE_BYTES = 16 * MIB
 """The memory budget for a profile's cached states that no Run uses now."""
@@ -58,7 +58,7 @@ class TargetReads:
     def __bool__(self) -> bool:
         return bool(self.any_of or self.count_of or self.whole is not None)
 
-    def hold(self, targets: Targets) -> bool:
+    def is_valid_for(self, targets: Targets) -> bool:
         """Return whether every recorded read would give the same value in `targets`."""
         for selector, known in self.any_of.items():
             if targets.any(selector) != known:
@@ -149,9 +149,9 @@ class PreFilterState:
         """
         # A plain loop is faster than `all`, and almost every plan calls this.
         for reads in self.reads_by_plugin:
-            if not reads.hold(snapshot.targets):
+            if not reads.is_valid_for(snapshot.targets):
                 return False
-        return self.watch_reads is None or self.watch_reads.hold(snapshot.watched)
+        return self.watch_reads is None or self.watch_reads.is_valid_for(snapshot.watched)
 
 
 @dataclass(frozen=True, slots=True)
@@ -256,9 +256,9 @@ class _PreFilterResult:
 
     def is_valid_for(self, snapshot: Snapshot) -> bool:
         """Return whether the targets and watched values that the prefilter read are unchanged."""
-        if self.reads is not None and not self.reads.hold(snapshot.targets):
+        if self.reads is not None and not self.reads.is_valid_for(snapshot.targets):
             return False
-        return self.watch_reads is None or self.watch_reads.hold(snapshot.watched)
+        return self.watch_reads is None or self.watch_reads.is_valid_for(snapshot.watched)
 
 
 class _PluginPreFilter:
@@ -270,7 +270,7 @@ class _PluginPreFilter:
         self._names = hook.names
         self.of_the_run = [name for name in hook.names if name not in (*_TRACKED, "snapshot", "workspace")]
         self.reusable = reuse and not plugin.stateful and "snapshot" not in hook.names
-        self._results: BoundedCache[Hashable, _PreFilterResult] = BoundedCache(ANSWER_BYTES, LARGEST_RUN)
+        self._results: BoundedCache[Hashable, _PreFilterResult] = BoundedCache(RESULT_BYTES, LARGEST_RUN)
 
     def call(
         self, run: Run, snapshot: Snapshot, workspace: Workspace | None

@@ -12,14 +12,14 @@ from dataclasses import replace
 from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime.admission import Admission, UsageReads
-from kruntimes_core.framework.runtime.filter import FilterAnswers, FilterResult, Filters
+from kruntimes_core.framework.runtime.filter import CachedVerdicts, FilterResult, Filters
 from kruntimes_core.framework.runtime.holds_view import HoldsView
 from kruntimes_core.framework.runtime.plan_results import PodScores, ScheduleResult, Unschedulable, Verdict
 from kruntimes_core.framework.runtime.pod_set import PodSet, bits_of, members
 from kruntimes_core.framework.runtime.postfilter import PostFilter
 from kruntimes_core.framework.runtime.prefilter import InvalidRunResult, PreFilters, PreFilterState
 from kruntimes_core.framework.runtime.result_cache import CachedResults, PlanInputs, ResultCache
-from kruntimes_core.framework.runtime.score import ScoreAnswers, Scorers
+from kruntimes_core.framework.runtime.score import CachedScores, Scorers
 from kruntimes_core.framework.runtime.state_equality import StateKey
 from kruntimes_core.framework.runtime.waiting_message import (
     HELD_COMPLETION,
@@ -31,7 +31,7 @@ from kruntimes_core.model.kept_values import MissingObjects
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
 
-Results = CachedResults[FilterAnswers, ScoreAnswers]
+Results = CachedResults[CachedVerdicts, CachedScores]
 
 # The most Runtimes for which one runner caches results.
 KEPT_POD_SETS = 4_096

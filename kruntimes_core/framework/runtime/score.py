@@ -18,7 +18,7 @@ from kruntimes_core.framework.runtime.pod_set import bits_of, members
 from kruntimes_core.framework.runtime.result_cache import HookCache, PlanInputs, PodResults
 
 # The most raw scores of one scorer that are cached, over all states and Pods: about 120 MB if all differ.
-KEPT_ANSWERS = 250_000
+KEPT_RESULTS = 250_000
 # Empty levels are kept, because a score often comes back. They are dropped once they outnumber the used
 # levels by more than this.
 _SPARE_LEVELS = 16
@@ -39,7 +39,7 @@ class _Level:
         self.pods = 0
 
 
-class ScoreAnswers(PodResults):
+class CachedScores(PodResults):
     """One scorer's cached raw scores for one state, and a level (a set of Pods) for each distinct score.
 
     If only one scorer distinguishes the feasible Pods, and normalizing keeps the best raw score best, then
@@ -48,7 +48,7 @@ class ScoreAnswers(PodResults):
 
     __slots__ = ("_at", "_levels", "_live", "_ordered", "raw")
 
-    most = KEPT_ANSWERS
+    most = KEPT_RESULTS
 
     def __init__(self) -> None:
         super().__init__()
@@ -207,7 +207,7 @@ class Scorers:
 
     def __init__(self, profile: Profile, reuse: bool = True) -> None:
         scorers = profile.implementing("score")
-        self.caches = tuple(HookCache(profile, plugin, "score", ScoreAnswers, reuse) for plugin in scorers)
+        self.caches = tuple(HookCache(profile, plugin, "score", CachedScores, reuse) for plugin in scorers)
         self.stateful = any(plugin.stateful for plugin in scorers)
         # Whether raw scores are enough to find a scorer's best Pods: every `normalize` keeps equal scores
         # equal, and gives its highest value only to the best raw score.
@@ -216,7 +216,7 @@ class Scorers:
             for cache in self.caches
         )
 
-    def best(self, inputs: PlanInputs, scores: Sequence[ScoreAnswers], feasible: int) -> int:
+    def best(self, inputs: PlanInputs, scores: Sequence[CachedScores], feasible: int) -> int:
         """Return the position of the best Pod in the set `feasible`, which is not empty.
 
         `scores` has the cached results of each scorer for this Run, and is updated first. `normalize` is
@@ -233,7 +233,7 @@ class Scorers:
         _, totals = self._normalize(inputs, scores, order)
         return order[totals.index(max(totals))]
 
-    def table(self, inputs: PlanInputs, scores: Sequence[ScoreAnswers], feasible: int) -> ScoreTable:
+    def table(self, inputs: PlanInputs, scores: Sequence[CachedScores], feasible: int) -> ScoreTable:
         """Return all scores of the Pods in the set `feasible`, which is not empty. Raises `PluginError`."""
         self._update(inputs, scores, feasible)
         order = inputs.pods.ordered_by_name(feasible)
@@ -241,11 +241,11 @@ class Scorers:
         raw = [[results.raw[position] for position in order] for results in scores]
         return ScoreTable([inputs.pods.pod(position).name for position in order], raw, normalized, totals)
 
-    def _update(self, inputs: PlanInputs, scores: Sequence[ScoreAnswers], feasible: int) -> None:
+    def _update(self, inputs: PlanInputs, scores: Sequence[CachedScores], feasible: int) -> None:
         for cache, results in zip(self.caches, scores, strict=True):
             cache.update(results, inputs, feasible)
 
-    def _best_raw(self, place: int, scores: Sequence[ScoreAnswers], among: int) -> int:
+    def _best_raw(self, place: int, scores: Sequence[CachedScores], among: int) -> int:
         """Return the Pods in `among` with the best raw score of the scorer at index `place`.
 
         Raises `PluginError` for that scorer if its scores cannot be compared.
@@ -256,7 +256,7 @@ class Scorers:
             raise plugin_calls.plugin_error(self.caches[place].plugin, "score", error) from None
 
     def _normalize(
-        self, inputs: PlanInputs, scores: Sequence[ScoreAnswers], order: Sequence[int]
+        self, inputs: PlanInputs, scores: Sequence[CachedScores], order: Sequence[int]
     ) -> tuple[list[list[int]], list[int]]:
         """Return each scorer's normalized scores, and the weighted totals, for the positions in `order`."""
         normalized = []
@@ -269,7 +269,7 @@ class Scorers:
         return normalized, totals
 
 
-def _normalized(scorer: HookCache[ScoreAnswers], inputs: PlanInputs, raw: list[Any]) -> list[int]:
+def _normalized(scorer: HookCache[CachedScores], inputs: PlanInputs, raw: list[Any]) -> list[int]:
     plugin = scorer.plugin
     hook = plugin.hooks.get("normalize")
     if hook is None:

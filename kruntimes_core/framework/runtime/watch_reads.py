@@ -36,7 +36,7 @@ class WatchReads(dict[ReadKey, Any]):
     It is None for an absent object, and the whole `KeptValues` if a hook read all objects of a watch.
     """
 
-    def hold(self, watched: Watched) -> bool:
+    def is_valid_for(self, watched: Watched) -> bool:
         """Return whether every recorded read would give the same value in `watched`."""
         for (plugin, watch, key), known in self.items():
             kept = watched.values.get((plugin, watch), NO_VALUES)

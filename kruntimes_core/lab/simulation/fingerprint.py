@@ -5,7 +5,7 @@ from __future__ import annotations
 from hashlib import sha256
 from struct import Struct
 
-from kruntimes_core.lab.simulation.workload import FleetPod, RunTemplate, Workload
+from kruntimes_core.lab.simulation.workload import RunTemplate, Workload, WorkloadPod
 from kruntimes_core.model.pod import offers_capacity
 
 _LETTERS = 16
@@ -38,7 +38,7 @@ def _template(template: RunTemplate) -> str:
     return ascii((template.pool, request, labels, required, preferred))
 
 
-def _pod(one: FleetPod) -> str:
+def _pod(one: WorkloadPod) -> str:
     pod = one.pod
     times = float(one.joins), None if one.leaves is None else float(one.leaves)
     capacity, labels = sorted(pod.capacity.items()), sorted(pod.labels.items())

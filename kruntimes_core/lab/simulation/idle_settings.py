@@ -87,7 +87,7 @@ class _Scope:
         if request is not None and not any(request in one.request for one in self._matching(selector)):
             if request not in self._requested:
                 return f"no Run requests {request}{_hint(request, self._requested)}"
-            return f"no Run with {selector!s} requests {request}"
+            return f"no Run that matches {selector!s} has a request for {request}"
         if capacity is not None and capacity not in self._offered:
             return f"no Pod has the resource {capacity}{_hint(capacity, self._offered)}"
         return None

@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from math import sqrt
 from typing import Any
 
+from kruntimes_core.model.messages import counted
+
 _Part = Mapping[str, Any]
 
 _MOST_DIFFERENCE = 0.25
@@ -33,8 +35,9 @@ def real_wait_warnings(overall: _Part | None, tenants: Mapping[str | None, _Part
     # While Runs still queue, those that have started are the lucky ones, so their mean is too low.
     if (without := placed - overall["runs"]) > _MOST_WITHOUT_REAL_WAIT * placed:
         return [
-            f"no real wait is known for {without} of {placed} Runs, and the real waits are only of those that"
-            " had started, so they say little about the simulation: if Runs still queue, try again later"
+            f"no real wait is known for {without} of {counted(placed, 'Run')}, and the real waits are only of"
+            " those that had started, so they say little about the simulation: if Runs still queue, try again"
+            " later"
         ]
     return lines
 

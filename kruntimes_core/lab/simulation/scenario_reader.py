@@ -14,10 +14,10 @@ from typing import Any
 from kruntimes_core.framework.configuration.files import load_section
 from kruntimes_core.framework.configuration.models import Origin
 from kruntimes_core.framework.configuration.models import Path as FieldPath
-from kruntimes_core.lab.simulation.fleet import Fleet, Note, read_dump
+from kruntimes_core.lab.simulation.cluster_objects import ClusterObjects, Note, read_dump
 from kruntimes_core.lab.simulation.scenario import SCENARIO_API_VERSION, PodsSection, Scenario, StreamSection
 from kruntimes_core.lab.simulation.streams import Bursts, Poisson, Stream, TraceStream
-from kruntimes_core.lab.simulation.workload import MOST_PODS, MOST_RUNS, FleetPod, Pool, RunTemplate
+from kruntimes_core.lab.simulation.workload import MOST_PODS, MOST_RUNS, Pool, RunTemplate, WorkloadPod
 from kruntimes_core.lab.simulation.workloads import Workloads
 from kruntimes_core.model.fields import DecodeError
 from kruntimes_core.model.messages import InputError, plural
@@ -29,8 +29,8 @@ from kruntimes_core.model.yaml_files import SETTINGS_BYTES, read_file
 EXAMPLE = Path(__file__).with_name("example.yaml")
 
 
-def read_scenario(path: str, note: Note, fleet: Fleet | None = None) -> Workloads:
-    """The workloads of a scenario. fleet: replaces its Pods. Raises `InputError` with file and line."""
+def read_scenario(path: str, note: Note, cluster: ClusterObjects | None = None) -> Workloads:
+    """The workloads of a scenario. cluster: replaces its Pods. Raises `InputError` with file and line."""
     try:
         origin = Origin(path, read_file(path, SETTINGS_BYTES))
     except OSError as error:
@@ -38,12 +38,12 @@ def read_scenario(path: str, note: Note, fleet: Fleet | None = None) -> Workload
         raise InputError(f"{path!r}: {reason}: name a readable scenario file") from error
     scenario = load_section(Scenario, origin, SCENARIO_API_VERSION)
     reader = _Reader(origin, note)
-    fleet = fleet or reader.fleet(scenario)
+    cluster = cluster or reader.cluster(scenario)
     if scenario.objects is not None:
-        fleet = fleet.with_objects(reader.file(scenario.objects, ("objects",)))
-    streams = reader.streams(scenario.streams, fleet.pool)
+        cluster = cluster.with_objects(reader.file(scenario.objects, ("objects",)))
+    streams = reader.streams(scenario.streams, cluster.pool)
     return Workloads(
-        fleet=fleet,
+        cluster=cluster,
         streams=streams,
         seed=scenario.seed,
         start_latency=scenario.start_latency if "start_latency" in scenario.model_fields_set else None,
@@ -59,8 +59,8 @@ class _Reader:
         self._note = note
         self.files = [origin.source]
 
-    def fleet(self, scenario: Scenario) -> Fleet:
-        dump = Fleet()
+    def cluster(self, scenario: Scenario) -> ClusterObjects:
+        dump = ClusterObjects()
         if scenario.dump is not None:
             dump = read_dump([self.file(scenario.dump, ("dump",))], self._note)
         if len(dump.pods) + sum(pod_set.pods for pod_set in scenario.fleet) > MOST_PODS:
@@ -90,7 +90,7 @@ class _Reader:
                     capacity=capacity,
                     node=next(nodes),
                 )
-                pods.append(FleetPod(pod, pod_set.start, pod_set.until))
+                pods.append(WorkloadPod(pod, pod_set.start, pod_set.until))
         return replace(dump, pods=pods)
 
     def streams(self, sections: Sequence[StreamSection], usual: Pool) -> list[Stream]:

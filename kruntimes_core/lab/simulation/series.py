@@ -87,7 +87,7 @@ class ResourceUse:
             if run.placed is not None:
                 self._placed[run.arrival.template.runtime].append(run)
 
-    def held(self, runtime: str, resource: str) -> Series:
+    def used(self, runtime: str, resource: str) -> Series:
         """Return the use over time. A Run counts from its placement to its end."""
 
         def changes(moment: str, sign: int) -> Iterator[_Change]:

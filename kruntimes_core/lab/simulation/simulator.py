@@ -25,7 +25,7 @@ from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import CurrentCall, PluginError
 from kruntimes_core.framework.runtime import PluginFailure
 from kruntimes_core.lab.simulation.own_objects import OwnPods, OwnRuns, remove_unsimulated
-from kruntimes_core.lab.simulation.workload import Arrival, FleetPod, Workload
+from kruntimes_core.lab.simulation.workload import Arrival, Workload, WorkloadPod
 from kruntimes_core.lab.virtual_time import VirtualTimeDriver
 from kruntimes_core.lab.watch_feed import PODS, RUNS, WatchFeed
 from kruntimes_core.model.frozen import FrozenMap
@@ -93,7 +93,7 @@ class Simulator(VirtualTimeDriver):
             Settings.of(configuration),
             heartbeat_staleness=_NEVER,
             sweep_interval=_NEVER,
-            text_delay=_NEVER,
+            message_delay=_NEVER,
             correction_delay=None,
             dry_run=DryRun.OFFLINE,
         )
@@ -218,7 +218,7 @@ class Simulator(VirtualTimeDriver):
             affinity=template.affinity,
             timeout=timedelta(seconds=arrival.timeout) if arrival.timeout else None,
         )
-        seen = RunObservation(run=run, version=self._version(), held=run.request)
+        seen = RunObservation(run=run, version=self._version(), uses=run.request)
         self.tell(events.RunObserved(seen))
         if self._own_runs:
             self._own_runs.arrived(seen)
@@ -256,7 +256,7 @@ class Simulator(VirtualTimeDriver):
             phase=Phase.RUNNING,
             assigned_pod=pod.name,
             assigned_pod_uid=pod.uid,
-            held=run.request,
+            uses=run.request,
             started_at=self.now.wall + timedelta(microseconds=self._latency),
         )
         self._watch.append(events.RunObserved(running))
@@ -273,7 +273,7 @@ class Simulator(VirtualTimeDriver):
 
     # Pods
 
-    def _join(self, one: FleetPod) -> None:
+    def _join(self, one: WorkloadPod) -> None:
         self._show(one.pod)
         if offers_capacity(one.pod):
             self.capacity_changes.append(CapacityChange(self.seconds, one.pod, 1))

@@ -22,7 +22,14 @@ from kruntimes_core.lab.simulation.figures import (
 )
 from kruntimes_core.lab.simulation.results import Document, simulation_document, tenant_label_of
 from kruntimes_core.lab.simulation.simulator import Simulator
-from kruntimes_core.lab.simulation.workload import MOST_PODS, TENANT_LABEL, Arrival, FleetPod, Pool, Workload
+from kruntimes_core.lab.simulation.workload import (
+    MOST_PODS,
+    TENANT_LABEL,
+    Arrival,
+    Pool,
+    Workload,
+    WorkloadPod,
+)
 from kruntimes_core.model.messages import InputError, counted, quoted
 from kruntimes_core.model.pod import RuntimePod, nameless_order, typical_pods, undrained
 
@@ -75,7 +82,7 @@ def _searches(
         pods[_pool(one.pod)].append(one.pod)
     searches, known = [], set()
     for pool in sorted(arrivals):
-        models = [FleetPod(replace(undrained(pod), unavailable=None)) for pod in typical_pods(pods[pool])]
+        models = [WorkloadPod(replace(undrained(pod), unavailable=None)) for pod in typical_pods(pods[pool])]
         alone = replace(workload, arrivals=arrivals[pool], pods=models)
         figures = figures_to_expect(alone, tenant_label)
         known |= figures
@@ -145,7 +152,7 @@ class _Search:
             one.figure.breakdown != UTILIZATION or not one.limit for one in trial.unmet
         )
 
-    def pods(self, number: int) -> list[FleetPod]:
+    def pods(self, number: int) -> list[WorkloadPod]:
         """So many Pods: the given ones, and then copies of them."""
         namespace, runtime = self.pool
         taken = {pod.name for pod in self._models}
@@ -155,7 +162,7 @@ class _Search:
             for pod, name in zip(cycle(self._models), names, strict=False)
         )
         given = self._models[:number]
-        return [FleetPod(pod) for pod in (*given, *islice(copies, number - len(given)))]
+        return [WorkloadPod(pod) for pod in (*given, *islice(copies, number - len(given)))]
 
     def _trial(self, number: int) -> _Trial:
         if number not in self._trials:

@@ -60,7 +60,7 @@ class Arrival(NamedTuple):
         return self.duration if self.timeout is None else min(self.duration, self.timeout)
 
 
-class FleetPod(NamedTuple):
+class WorkloadPod(NamedTuple):
     """An idle Pod. From `leaves` on it takes no Runs, and it is gone when its last Run has ended."""
 
     pod: RuntimePod
@@ -72,7 +72,7 @@ class FleetPod(NamedTuple):
 class Workload:
     """All that a simulation needs besides the plugins."""
 
-    pods: Sequence[FleetPod]
+    pods: Sequence[WorkloadPod]
     arrivals: Sequence[Arrival]
     """In order of time."""
     workspaces: Sequence[Workspace] = ()
@@ -84,12 +84,12 @@ class Workload:
     """What the plugins' clock shows at the start."""
 
 
-def equal_pods(pool: Pool, number: int, capacity: Mapping[str, int | Fraction]) -> list[FleetPod]:
+def equal_pods(pool: Pool, number: int, capacity: Mapping[str, int | Fraction]) -> list[WorkloadPod]:
     """So many Pods of one capacity, named after their Runtime."""
     namespace, runtime = pool
     labels, shared = LabelSet({RUNTIME_LABEL: runtime}), Capacity(capacity)
     return [
-        FleetPod(
+        WorkloadPod(
             RuntimePod(
                 namespace=namespace,
                 name=f"{runtime}-{place}",

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from operator import attrgetter
 
-from kruntimes_core.lab.simulation.fleet import Fleet
+from kruntimes_core.lab.simulation.cluster_objects import ClusterObjects
 from kruntimes_core.lab.simulation.start_latency import estimate_start_latency
 from kruntimes_core.lab.simulation.streams import Stream, TraceStream
 from kruntimes_core.lab.simulation.workload import Pool, Workload
@@ -17,7 +17,7 @@ from kruntimes_core.model.messages import counted
 class Workloads:
     """The Pods of a simulation, and the streams of Runs that arrive."""
 
-    fleet: Fleet
+    cluster: ClusterObjects
     streams: Sequence[Stream]
     seed: int = 0
     """The one that the user chose."""
@@ -41,7 +41,7 @@ class Workloads:
     @property
     def files(self) -> tuple[str, ...]:
         """All files that were read."""
-        return *self.source_files, *self.fleet.files
+        return *self.source_files, *self.cluster.files
 
     def with_start_latency(self, given: float | None, note: Callable[[str], None]) -> Workloads:
         """With the given latency, else the scenario's, else an estimate if a trace has real waits.
@@ -68,9 +68,9 @@ class Workloads:
         arrivals = [one for stream in self.streams for one in stream.arrivals(seed)]
         arrivals.sort(key=attrgetter("at"))
         return Workload(
-            pods=self.fleet.pods,
+            pods=self.cluster.pods,
             arrivals=arrivals,
-            workspaces=self.fleet.workspaces,
-            watched=self.fleet.watched,
+            workspaces=self.cluster.workspaces,
+            watched=self.cluster.watched,
             start_latency=self.start_latency or 0.0,
         )

@@ -71,7 +71,9 @@ class LivePage:
             "version": __version__,
             "deciding": scheduler.deciding,
             "dry_run": scheduler.comparer is not None,
-            "failed_checks": [check for check in (*scheduler.alive(), *scheduler.ready()) if not check.holds],
+            "failed_checks": [
+                check for check in (*scheduler.alive(), *scheduler.ready()) if not check.passes
+            ],
         }
         loop = asyncio.get_running_loop()
         return await loop.run_in_executor(self._renderer, lambda: render(template, **frame, **content()))

@@ -10,11 +10,11 @@ from kruntimes_core.cluster.informers.event_handler import ResourceEventHandler,
 from kruntimes_core.engine.api_calls import (
     OutcomeUnknown,
     Read,
-    ReadAnswer,
+    ReadResponse,
     Refused,
     Request,
     Write,
-    WriteAnswer,
+    WriteResponse,
 )
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.engine.engine import Settings
@@ -39,9 +39,9 @@ from kruntimes_core.testing.harness.object_tracker import (
 
 _BEAT_SECONDS = 5.0
 _KINDS = (PODS, WORKSPACES, RUNS)
-WriteFault = Callable[["Host", Write], WriteAnswer | None]
+WriteFault = Callable[["Host", Write], WriteResponse | None]
 """Decides what happens to a write: returns its response, or None if the response comes later."""
-ReadFault = Callable[["Host", Read], ReadAnswer | None]
+ReadFault = Callable[["Host", Read], ReadResponse | None]
 """The same for a read."""
 
 
@@ -68,7 +68,7 @@ class WatchStreams:
         by_plural = {handler.resource.plural: handler for handler in handlers}
         self._cursors = {kind: _Cursor(by_plural[plural]) for kind, plural in PLURALS.items()}
 
-    def hold(self, *kinds: str) -> None:
+    def pause(self, *kinds: str) -> None:
         """Stop delivering the changes of these kinds."""
         for kind in kinds:
             self._cursors[kind].paused = True
@@ -140,7 +140,7 @@ class Host(SimulatedCluster, VirtualTimeDriver):
         """What happens to each write for which `disturb` sets no fault."""
         self.read_faults: deque[ReadFault] = deque()
         """What happens to the next reads, one fault each."""
-        self.held: dict[str, tuple[Write, WriteAnswer | None]] = {}
+        self.deferred: dict[str, tuple[Write, WriteResponse | None]] = {}
         """Writes that are deferred, by Run UID, with the response if the server gave one."""
         self.requests: list[Request] = []
         """All that was handed to the transport."""
@@ -191,13 +191,13 @@ class Host(SimulatedCluster, VirtualTimeDriver):
         """Deliver the next change of a kind that is not paused."""
         return self.watches.step()
 
-    def serve_write(self, write: Write) -> WriteAnswer | None:
+    def serve_write(self, write: Write) -> WriteResponse | None:
         """What the next fault, or else the transport, makes of a write."""
         self.requests.append(write)
         faults = self._write_faults[write.name]
         return (faults.popleft() if faults else self.transport)(self, write)
 
-    def serve_read(self, read: Read) -> ReadAnswer | None:
+    def serve_read(self, read: Read) -> ReadResponse | None:
         """What the next fault, or else the server, makes of a read."""
         self.requests.append(read)
         if self.read_faults:
@@ -215,21 +215,23 @@ class Host(SimulatedCluster, VirtualTimeDriver):
         self._write_faults.clear()
         self.read_faults.clear()
 
-    def answer(self, write: Write, answer: WriteAnswer) -> None:
+    def respond(self, write: Write, response: WriteResponse) -> None:
         """Give the engine the response to a write."""
-        self.engine.written(write, answer, self.now)
+        self.engine.written(write, response, self.now)
 
-    def release(self, name: str, answer: WriteAnswer | None = None, namespace: str = NAMESPACE) -> None:
+    def release(self, name: str, response: WriteResponse | None = None, namespace: str = NAMESPACE) -> None:
         """Release a deferred write of a Run: send it to the server, or deliver its response.
 
-        answer: the response that the client gets; by default that of the server.
+        response: the response that the client gets; by default that of the server.
         """
         uid = next(
-            uid for uid, (write, _) in self.held.items() if (write.namespace, write.name) == (namespace, name)
+            uid
+            for uid, (write, _) in self.deferred.items()
+            if (write.namespace, write.name) == (namespace, name)
         )
-        write, said = self.held.pop(uid)
+        write, said = self.deferred.pop(uid)
         said = said or apply(self, write)
-        self.answer(write, answer or said)
+        self.respond(write, response or said)
 
     # What was done, sent and written, and what the engine knows
 
@@ -282,18 +284,18 @@ class Host(SimulatedCluster, VirtualTimeDriver):
 # What may become of a write
 
 
-def apply(host: Host, write: Write) -> WriteAnswer:
+def apply(host: Host, write: Write) -> WriteResponse:
     """No fault: the server applies the write, or refuses it for a reason of its own."""
     return host.server.patch_status(write)
 
 
-def lose_answer(host: Host, write: Write) -> WriteAnswer:
+def lose_response(host: Host, write: Write) -> WriteResponse:
     """The server applies the write, and then the connection breaks."""
     host.server.patch_status(write)
     return OutcomeUnknown()
 
 
-def lose_request(host: Host, write: Write) -> WriteAnswer:
+def lose_request(host: Host, write: Write) -> WriteResponse:
     """The write never reaches the server, but the client cannot know that."""
     return OutcomeUnknown()
 
@@ -303,31 +305,31 @@ def refuse(status: int, retry_after: float | None = None) -> WriteFault:
     return lambda host, write: Refused(status, retry_after)
 
 
-def hold_request(host: Host, write: Write) -> None:
+def defer_request(host: Host, write: Write) -> None:
     """The write does not reach the server until `Host.release` is called."""
-    host.held[write.uid] = (write, None)
+    host.deferred[write.uid] = (write, None)
 
 
-def hold_answer(host: Host, write: Write) -> None:
+def defer_response(host: Host, write: Write) -> None:
     """The server applies the write; its response is deferred until `Host.release`."""
-    host.held[write.uid] = (write, host.server.patch_status(write))
+    host.deferred[write.uid] = (write, host.server.patch_status(write))
 
 
 def arrive_late(seconds: float) -> WriteFault:
     """The write reaches the server after some time, and then gets its response."""
 
     def fault(host: Host, write: Write) -> None:
-        host.later(seconds, lambda: host.answer(write, apply(host, write)))
+        host.later(seconds, lambda: host.respond(write, apply(host, write)))
 
     return fault
 
 
-def answer_late(seconds: float) -> WriteFault:
+def respond_late(seconds: float) -> WriteFault:
     """The server applies the write at once, but the response comes after some time."""
 
     def fault(host: Host, write: Write) -> None:
-        answer = apply(host, write)
-        host.later(seconds, lambda: host.answer(write, answer))
+        response = apply(host, write)
+        host.later(seconds, lambda: host.respond(write, response))
 
     return fault
 
@@ -335,7 +337,7 @@ def answer_late(seconds: float) -> WriteFault:
 def land_late(seconds: float) -> WriteFault:
     """The client gives up at once (outcome unknown); the write reaches the server after some time."""
 
-    def fault(host: Host, write: Write) -> WriteAnswer:
+    def fault(host: Host, write: Write) -> WriteResponse:
         host.later(seconds, lambda: host.server.patch_status(write))
         return OutcomeUnknown()
 

@@ -12,7 +12,7 @@ from random import Random
 from typing import Any
 
 from kruntimes_core.crds import crds
-from kruntimes_core.engine.api_calls import Applied, Found, NotFound, ReadAnswer, Refused, Write
+from kruntimes_core.engine.api_calls import Applied, Found, NotFound, ReadResponse, Refused, Write
 from kruntimes_core.lab.apiserver.errors import ApiError
 from kruntimes_core.lab.apiserver.kinds.strategy import MERGE
 from kruntimes_core.lab.apiserver.objects import with_metadata
@@ -118,7 +118,7 @@ class ObjectTracker:
         body = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
         self.api.create(self.api.resources.named("namespaces"), None, body)
 
-    def read(self, namespace: str, name: str) -> ReadAnswer:
+    def read(self, namespace: str, name: str) -> ReadResponse:
         """A consistent read of a Run."""
         if not self.exists(RUNS, namespace, name):
             return NotFound()

@@ -69,7 +69,12 @@ def test_a_limit_for_no_tenant_and_one_for_no_resource_are_reported(command):
     [
         ("FairShare", "weights: {wbe: 2}", ["weights.wbe"], "no Run has tenant=wbe: did you mean web?"),
         ("FairShare", "weights: {'': 2}", ['weights.""'], "every Run has the label tenant"),
-        ("FairShare", "limits: {web: {cpu: 1}}", ["limits.web.cpu"], "no Run with tenant=web requests cpu"),
+        (
+            "FairShare",
+            "limits: {web: {cpu: 1}}",
+            ["limits.web.cpu"],
+            "no Run that matches tenant=web has a request for cpu",
+        ),
         ("FairShare", "tenantLabel: taem, weights: {red: 2}", ["tenantLabel", "weights.red"], "mean team?"),
         ("FairQueue", "shares: {lab: 2}", ["shares.lab"], "tenant=lab (the workload has ci and web)"),
         ("FairQueue", "shares: {'ci,web': 2}", ["shares.ci,web"], "no Run has tenant=ci,web"),

@@ -16,12 +16,12 @@ from aiohttp import web
 from kruntimes_core.cluster.client.connection import Connection
 from kruntimes_core.cluster.client.http import HttpTransport
 from kruntimes_core.cluster.client.transport import (
-    AnswerTooLongError,
     Call,
     Gate,
     MaybeSentError,
     NotSentError,
     Response,
+    ResponseTooLongError,
     StreamRefusedError,
     TransportError,
 )
@@ -98,7 +98,7 @@ def test_an_answer_past_its_bound_is_not_read_to_its_end() -> None:
         return web.Response(body=b"x" * 1_000)
 
     bounded = replace(call(), most_bytes=1_000)
-    assert isinstance(failed(endless, bounded), AnswerTooLongError)
+    assert isinstance(failed(endless, bounded), ResponseTooLongError)
     assert answered(fitting, bounded).body == b"x" * 1_000
 
 

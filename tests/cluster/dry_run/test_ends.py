@@ -22,11 +22,11 @@ from tests.cluster.played import dry_run_scene
 @dry_run_scene()
 async def test_both_end_it(site: SchedulerCluster, other: Beside, fields: dict[str, Any], phase: str) -> None:
     await other.starts_with("r1", **fields)
-    assert other.comparer.held == 1
+    assert other.comparer.unsent == 1
     other.ends("r1", phase)
     await site.passes(1)
     assert other.counts() == (1, 0, {})
-    assert other.comparer.held == 0
+    assert other.comparer.unsent == 0
 
 
 @dry_run_scene()

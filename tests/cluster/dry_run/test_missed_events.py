@@ -36,7 +36,7 @@ async def test_what_a_list_shows_was_not_seen_to_happen(site: SchedulerCluster, 
         stream.silence(False)
     await lists_anew(site)
     assert other.counts() == (0, 0, {"gap": 1, "gone": 1})
-    assert other.comparer.held == 0
+    assert other.comparer.unsent == 0
 
 
 @dry_run_scene()
@@ -70,7 +70,7 @@ def test_no_time_runs_out_while_nothing_is_decided(profiles: Profiles) -> None:
         await site.passes(PATIENCE_SECONDS + 2)
         assert any("forbidden" in why for why in site.why_not_ready())
         assert other.counts() == (0, 0, {"gap": 1})
-        assert other.comparer.held == 0
+        assert other.comparer.unsent == 0
         site.api.faults.clear()
         await site.passes(5)
         other.binds("r1", "py-0")
@@ -92,7 +92,7 @@ def test_what_is_placed_while_nothing_is_decided_is_not_compared(profiles: Profi
         other.binds("r1", "py-0")
         await site.passes(1)
         assert other.counts() == (0, 0, {"gap": 1})
-        assert other.comparer.held == 0
+        assert other.comparer.unsent == 0
 
     play(profiles, scene)
 
@@ -112,4 +112,4 @@ async def test_what_only_a_read_shows_was_not_seen_to_happen(
     await site.passes(1)
     assert site.api.count("get", "runs") == 1
     assert other.counts() == (0, 0, {"gap": 1})
-    assert other.comparer.held == 0
+    assert other.comparer.unsent == 0

@@ -17,11 +17,11 @@ from tests.cluster.played import dry_run_scene
 @dry_run_scene()
 async def test_the_same_pod(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", pods=TWO_PODS)
-    assert other.comparer.held == 1
+    assert other.comparer.unsent == 1
     other.binds("r1", "py-0")
     await site.passes(1)
     assert other.counts() == (1, 0, {})
-    assert other.comparer.held == 0
+    assert other.comparer.unsent == 0
 
 
 @dry_run_scene()
@@ -171,7 +171,7 @@ async def test_room_that_came_free_and_is_reserved_here_for_another_is_hinted_at
 @dry_run_scene()
 async def test_what_is_held_counts_for_later_decisions(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", "r2", "r3", pods={"py-0": 1, "py-1": 1})
-    assert other.comparer.held == 2
+    assert other.comparer.unsent == 2
     other.binds("r1", "py-0")
     other.binds("r2", "py-1")
     await site.passes(1)

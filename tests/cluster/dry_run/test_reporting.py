@@ -83,7 +83,7 @@ async def test_a_live_host_shows_no_such_metric(site: SchedulerCluster, other: B
 async def test_the_probe_says_how_it_goes(site: SchedulerCluster, other: Beside) -> None:
     await some_of_each(site, other)
     (check,) = (one for one in site.host.ready() if one.name == "dry-run")
-    assert (check.holds, check.note) == (True, "nothing is written; 1 agreed, 2 differed")
+    assert (check.passes, check.note) == (True, "nothing is written; 1 agreed, 2 differed")
 
 
 @dry_run_scene()
@@ -121,7 +121,7 @@ def test_json_lines_carry_the_same(profiles: Profiles) -> None:
 
 
 def document(site: SchedulerCluster, other: Beside) -> dict[str, Any]:
-    return report_document(other.report, other.comparer.held, site.clock.now().wall)
+    return report_document(other.report, other.comparer.unsent, site.clock.now().wall)
 
 
 @dry_run_scene()

@@ -194,4 +194,4 @@ async def test_what_was_held_at_a_stop(site: SchedulerCluster, other: Beside) ->
     await other.starts_with("r1", pods={"py-0": 1})
     await site.end_host()
     assert other.counts() == (0, 0, {"stopped": 1})
-    assert other.comparer.held == 0
+    assert other.comparer.unsent == 0

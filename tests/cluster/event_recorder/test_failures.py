@@ -88,7 +88,7 @@ def test_binds_go_on_while_events_do_not(announced: Play, fault: str) -> None:
         assert counts[EventReason.INVALID_RUN, outcome] == times
         assert {kind for _, kind in counts} == {outcome}
         assert way.events == []
-        assert all(check.holds for check in site.host.ready())
+        assert all(check.passes for check in site.host.ready())
 
     announced(scene)
 
@@ -197,7 +197,7 @@ async def test_while_nothing_gets_through_it_is_tried_ever_more_seldom(
     assert 5 <= len(way.calls) <= 9
     assert site.log.count("cannot create events.events.k8s.io in team-a: forbidden: grant") == 1
     (check,) = recorder_of(site).checks()
-    assert check.holds
+    assert check.passes
     assert "grant the verb" in check.note
     way.faults.clear()
     await site.passes(70)

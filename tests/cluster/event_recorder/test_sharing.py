@@ -25,7 +25,7 @@ from kruntimes_core.cluster.event_recorder.pending_conditions import (
     PendingConditions,
 )
 from kruntimes_core.cluster.event_recorder.recorder import EventQueue
-from kruntimes_core.cluster.event_recorder.sources import HeldBack
+from kruntimes_core.cluster.event_recorder.sources import BlockedRun
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.objects import affinity_object, term_object
@@ -276,19 +276,19 @@ def test_events_that_need_action_are_sent_before_events_about_waiting(announced:
 
 
 def queue_of(
-    conditions: PendingConditions, causes: dict[str, HeldBack | EventContent | NoEvent]
+    conditions: PendingConditions, causes: dict[str, BlockedRun | EventContent | NoEvent]
 ) -> tuple[EventQueue, Counter[str]]:
     looked: Counter[str] = Counter()
 
-    def look(condition: PendingCondition) -> HeldBack | EventContent | NoEvent:
+    def look(condition: PendingCondition) -> BlockedRun | EventContent | NoEvent:
         looked[condition.name] += 1
         return causes[condition.name]
 
     return EventQueue(conditions, look), looked
 
 
-def held(reason: EventReason, arrival: int = 0, runtime: str = "py") -> HeldBack:
-    return HeldBack(PendingCause("a", runtime, reason, "waits"), arrival)
+def held(reason: EventReason, arrival: int = 0, runtime: str = "py") -> BlockedRun:
+    return BlockedRun(PendingCause("a", runtime, reason, "waits"), arrival)
 
 
 def looked_through(queue: EventQueue, at: int) -> None:
@@ -357,7 +357,7 @@ def test_an_event_that_could_not_be_written_is_due_again_after_a_while() -> None
 
 def test_what_was_not_sent_in_time_is_queued_anew_behind_what_is_urgent() -> None:
     conditions = PendingConditions(60 * SECOND, 1_800 * SECOND, lambda now: ())
-    causes: dict[str, HeldBack | EventContent | NoEvent] = {
+    causes: dict[str, BlockedRun | EventContent | NoEvent] = {
         name: held(EventReason.FAILED_SCHEDULING, runtime=name) for name in ("r0", "r1", "r2")
     }
     queue, _ = queue_of(conditions, causes)
@@ -370,7 +370,7 @@ def test_what_was_not_sent_in_time_is_queued_anew_behind_what_is_urgent() -> Non
 
 def test_a_cause_that_is_over_before_its_event_is_sent_makes_none() -> None:
     conditions = PendingConditions(60 * SECOND, 1_800 * SECOND, lambda now: ())
-    causes: dict[str, HeldBack | EventContent | NoEvent] = {
+    causes: dict[str, BlockedRun | EventContent | NoEvent] = {
         name: held(EventReason.FAILED_SCHEDULING, runtime=name) for name in ("gone", "over", "early", "other")
     }
     queue, _ = queue_of(conditions, causes)
@@ -386,7 +386,7 @@ def test_a_cause_that_is_over_before_its_event_is_sent_makes_none() -> None:
 
 def test_urgent_ones_come_first_and_take_turns_with_those_that_are_sent_at_once() -> None:
     conditions = PendingConditions(SECOND, SECOND, lambda now: ())
-    causes: dict[str, HeldBack | EventContent | NoEvent] = {}
+    causes: dict[str, BlockedRun | EventContent | NoEvent] = {}
     for number in range(2):
         causes[f"waits-{number}"] = held(EventReason.FAILED_SCHEDULING, runtime=f"w{number}")
         causes[f"never-{number}"] = held(EventReason.NEVER_FITS, runtime=f"n{number}")

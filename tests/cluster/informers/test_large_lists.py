@@ -10,7 +10,7 @@ from typing import Any
 from virtual.calls import line
 from virtual.time import VirtualClock, run_virtual
 
-from kruntimes_core.cluster.client.transport import AnswerTooLongError, Call, Response
+from kruntimes_core.cluster.client.transport import Call, Response, ResponseTooLongError
 from kruntimes_core.cluster.informers.event_handler import resource_event_handlers
 from kruntimes_core.cluster.informers.lister_watcher import ListerWatcher, ResourceList
 from kruntimes_core.model.decode import Decoder
@@ -33,7 +33,7 @@ class Pages:
         self.limits.append(limit)
         end = min(start + limit, self.count)
         if call.most_bytes is not None and (end - start) * self.size > call.most_bytes:
-            raise AnswerTooLongError("too long")
+            raise ResponseTooLongError("too long")
         metadata: dict[str, Any] = {"resourceVersion": "77"}
         if end < self.count:
             metadata["continue"] = str(end)

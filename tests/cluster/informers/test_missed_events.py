@@ -86,7 +86,7 @@ async def test_a_server_that_was_restored_to_an_older_state_is_found_and_calls_f
     site.run("r1")
     await site.passes(65)
     assert site.log.count("returned outdated data") == 1
-    assert [check.name for check in site.host.alive() if not check.holds] == ["versions"]
+    assert [check.name for check in site.host.alive() if not check.passes] == ["versions"]
     assert "the cache is ahead of the API server: runs" in site.host.leadership.why_not_go_on()
     assert site.pod_of("r1") is None
 
@@ -108,7 +108,7 @@ async def test_a_history_that_was_rewritten_stays_so_when_its_versions_have_caug
     site.api.faults.clear()
     await site.passes(70)
     assert site.why_not_ready() == []
-    assert [check.name for check in site.host.alive() if not check.holds] == dead
+    assert [check.name for check in site.host.alive() if not check.passes] == dead
 
 
 @scheduler_scene()

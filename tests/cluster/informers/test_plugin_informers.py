@@ -137,7 +137,7 @@ def test_a_source_that_cannot_be_read_stops_only_its_profile_until_it_can(verbs,
         await site.passes(200)
         assert (site.pod_of("r"), site.pod_of("free")) == (None, "other-0")
         assert [group.reason for group in site.host.pending_groups()] == [reason]
-        assert all(check.holds for check in [*site.host.ready(), *site.host.alive()])
+        assert all(check.passes for check in [*site.host.ready(), *site.host.alive()])
         assert said in note(site)
         assert "team-a" not in note(site)
         assert "in team-a" in note(site, names=True)

@@ -106,7 +106,7 @@ async def test_without_the_right_to_workspaces_only_runs_that_name_one_wait(
     await site.passes(600)
     assert (site.pod_of("r1"), site.pod_of("tied"), site.why_not_ready()) == ("py-0", None, [])
     assert "grant it list and watch on persistentworkspaces" in site.status("tied")["message"]
-    assert all(check.holds for check in site.host.alive())
+    assert all(check.passes for check in site.host.alive())
     assert any(f"cannot {verb} persistentworkspaces" in check.note for check in site.host.ready())
     assert (site.log.count("forbidden"), site.api.count("patch", "runs")) == (1, 3)
     assert site.api.count("list", "persistentworkspaces") < 30

@@ -68,7 +68,7 @@ class Replica:
 
     def why_not_ready(self) -> list[str]:
         """What keeps it from being ready."""
-        return [check.why for check in self.host.ready() if not check.holds]
+        return [check.why for check in self.host.ready() if not check.passes]
 
     async def stop(self) -> None:
         """SIGTERM, and what follows."""

@@ -133,6 +133,6 @@ async def test_a_leader_that_can_follow_no_more_lets_another_lead(site: Replicat
     said = [line for line in first.log.splitlines() if "stopped renewing the lease" in line]
     # Once for each reason, though it is looked at twice a second.
     assert [line.partition("cannot list ")[2].split(":")[0] for line in said] == ["pods"]
-    assert all(check.holds for check in first.host.alive())
+    assert all(check.passes for check in first.host.alive())
     await site.passes(2)
     assert site.pod_of("r1") == "py-0"

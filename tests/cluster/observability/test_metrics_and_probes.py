@@ -103,7 +103,7 @@ def test_the_reference_names_all_metrics_of_a_host(profiles: Profiles) -> None:
         await site.passes(1)
         register_election_metrics(site.host.metrics, elector_of(site))
         dry_run = comparer_of(site)
-        register_dry_run_metrics(site.host.metrics, dry_run.report, lambda: dry_run.held)
+        register_dry_run_metrics(site.host.metrics, dry_run.report, lambda: dry_run.unsent)
         site.host.metrics.register_process()
         shown = site.host.metrics.exposition().decode()
         families = re.findall(r"^# HELP (\S+) (?!Deprecated)", shown, re.MULTILINE)

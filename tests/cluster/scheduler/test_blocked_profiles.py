@@ -45,7 +45,7 @@ class HangingWorker(InlinePlanner):
         profile = work.profile if isinstance(work, QueueKeyWork) else profile
         if all(one.profile is not profile for one in self.blocks):
             now = asyncio.get_running_loop().time()
-            self.blocks.append(Block(profile, ERROR, now, holds_profile=True, holds_queue=queue))
+            self.blocks.append(Block(profile, ERROR, now, blocks_profile=True, blocks_queue=queue))
         done(not_begun(work, ERROR))
 
     def calls_return(self) -> None:
@@ -67,7 +67,7 @@ def two_profiles(profiles: Profiles) -> Profiles:
 
 
 def dead(site: SchedulerCluster) -> list[str]:
-    return [check.name for check in site.host.alive() if not check.holds]
+    return [check.name for check in site.host.alive() if not check.passes]
 
 
 def scene_of(

@@ -13,7 +13,7 @@ from tests.cluster.played import scheduler_scene
 
 
 def dead(site: SchedulerCluster) -> list[str]:
-    return [check.name for check in site.host.alive() if not check.holds]
+    return [check.name for check in site.host.alive() if not check.passes]
 
 
 @scheduler_scene()

@@ -21,10 +21,10 @@ _SMALL_BUDGET = 2_000
 def _small_caches(monkeypatch: pytest.MonkeyPatch) -> None:
     """The caches are full after a few Runs instead of after tens of thousands."""
     for owner, budget in (
-        (prefilter, "ANSWER_BYTES"),
+        (prefilter, "RESULT_BYTES"),
         (prefilter, "STATE_BYTES"),
         (result_cache, "STATE_BYTES"),
-        (selectors, "ANSWER_BYTES"),
+        (selectors, "RESULT_BYTES"),
         (selectors._COMPILED, "budget"),
         (frozen, "REMEMBERED_TEXTS_BYTES"),
     ):

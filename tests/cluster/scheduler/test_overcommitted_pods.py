@@ -11,7 +11,7 @@ from counting.crowd import Crowd
 from kruntimes_core.cluster.client.resources import PODS, RUNS
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.cluster.scheduler.oversold_pods import OversoldPods
+from kruntimes_core.cluster.scheduler.oversold_pods import OvercommittedPods
 from kruntimes_core.engine import events
 from kruntimes_core.engine.cache import Allocations, PodAllocations
 from kruntimes_core.framework.configuration import Profiles
@@ -21,14 +21,14 @@ from kruntimes_core.testing.builders import NAMESPACE
 
 
 class Followed(Crowd):
-    """A crowd whose events `OversoldPods` hears, as a host lets it; and what it told.
+    """A crowd whose events `OvercommittedPods` hears, as a host lets it; and what it told.
 
     Each event is followed by bookmarks of both watches.
     """
 
     def __init__(self, profiles: Profiles, monkeypatch: pytest.MonkeyPatch) -> None:
         super().__init__(profiles)
-        self.oversold = OversoldPods(Log(io.StringIO(), SystemClock()), None, self._hear)
+        self.oversold = OvercommittedPods(Log(io.StringIO(), SystemClock()), None, self._hear)
         self.told: list[tuple[str, str | None]] = []
         tell = self.host.tell
 
@@ -134,7 +134,7 @@ def test_what_is_only_reserved_is_not_held_until_it_is_seen(crowd: Followed) -> 
 
 
 def _looks(crowd: Followed, event: events.Event, monkeypatch: pytest.MonkeyPatch) -> int:
-    """At how many Pods `OversoldPods` looks for an event."""
+    """At how many Pods `OvercommittedPods` looks for an event."""
     looks: list[str] = []
     on_pod = Allocations.on_pod
 

@@ -17,7 +17,7 @@ from kruntimes_core.cluster.client.resources import PODS, RUNS, ApiResource
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.cluster.scheduler.oversold_pods import OversoldPods
+from kruntimes_core.cluster.scheduler.oversold_pods import OvercommittedPods
 from kruntimes_core.engine import events
 from kruntimes_core.model.pod import PodObservation, RuntimePod
 from kruntimes_core.model.run import Phase, Run, RunObservation
@@ -205,14 +205,14 @@ def oversold(runs: dict[str, RunObservation], pods: dict[str, RuntimePod]) -> se
 
 
 class Watcher:
-    """`OversoldPods` with its watches, and a check of each alarm."""
+    """`OvercommittedPods` with its watches, and a check of each alarm."""
 
     def __init__(self, cluster: Cluster, scope: str | None) -> None:
         self.cluster, self.scope = cluster, scope
         self.shown: dict[ApiResource, int] = {}
         self.alarms: list[str] = []
         namespaces = [scope] if scope is not None else None
-        self.oversold = OversoldPods(Log(io.StringIO(), SystemClock()), namespaces, self._told)
+        self.oversold = OvercommittedPods(Log(io.StringIO(), SystemClock()), namespaces, self._told)
         for resource in (PODS, RUNS):
             self.list(resource)
 
@@ -280,7 +280,7 @@ def _play(cluster: Cluster, watcher: Watcher, step: tuple[object, ...]) -> None:
     match step:
         case ("bind", str(name), str(pod), int(number)) if pod in cluster.pods:
             run = make_run(name, request={"runs": number})
-            seen = RunObservation(run=run, phase=Phase.SCHEDULED, assigned_pod=pod, held=run.request)
+            seen = RunObservation(run=run, phase=Phase.SCHEDULED, assigned_pod=pod, uses=run.request)
             cluster.store(RUNS, name, replace(seen, assigned_pod_uid=cluster.pods[pod].uid))
         case ("touch", str(name)) if name in cluster.runs:
             cluster.store(RUNS, name, replace(cluster.runs[name], message=str(next(cluster.numbers))))

@@ -86,7 +86,7 @@ def test_a_list_from_before_the_answer_to_an_own_bind_does_not_undo_it(host: Hos
     host.run("r1")
     host.observe()
     before = host.server.list(RUNS)
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.settle()
     host.relist(RUNS, listing=before)
     host.run("r2")
@@ -120,7 +120,7 @@ def test_versions_without_an_order_do_not_end_a_reservation_before_its_echo(
     host.run("r1")
     host.run("r2")
     host.observe()
-    host.watches.hold(RUNS)
+    host.watches.pause(RUNS)
     host.settle()
     assert (host.pod_of("r1"), host.pod_of("r2")) == ("py-0", None)
 

@@ -13,11 +13,11 @@ from kruntimes_core.engine import events
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import PreFilterState
-from kruntimes_core.framework.runtime.filter import FilterAnswers
+from kruntimes_core.framework.runtime.filter import CachedVerdicts
 from kruntimes_core.framework.runtime.pod_set import PodSet
 from kruntimes_core.framework.runtime.prefilter import PreFilters
 from kruntimes_core.framework.runtime.result_cache import HookCache, PlanInputs, ResultCache
-from kruntimes_core.framework.runtime.score import ScoreAnswers
+from kruntimes_core.framework.runtime.score import CachedScores
 from kruntimes_core.model.run import RunObservation
 from kruntimes_core.testing import make_run, make_snapshot
 from kruntimes_core.testing.builders import NAMESPACE, NOW
@@ -100,9 +100,9 @@ def test_pods_and_runs_that_come_and_go_leave_no_objects_behind(host: Host) -> N
 def test_states_of_runtimes_without_pods_are_forgotten_in_time() -> None:
     plugin = fake_plugin(filter=lambda pod, state: None, prefilter=lambda request: request)
     profile = Profile(plugins=(plugin,))
-    answers = HookCache(profile, plugin, "filter", FilterAnswers)
+    answers = HookCache(profile, plugin, "filter", CachedVerdicts)
     prefilters = PreFilters(profile)
-    cache: ResultCache[FilterAnswers, ScoreAnswers] = ResultCache((answers,), ())
+    cache: ResultCache[CachedVerdicts, CachedScores] = ResultCache((answers,), ())
     nothing, pods = make_snapshot(), PodSet()
     for number in range(40_000):
         run = make_run(request={"size": number + 1})

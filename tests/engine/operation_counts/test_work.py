@@ -204,7 +204,7 @@ def test_only_what_is_not_true_any_more_is_written(former: Crowd, profiles: Prof
     for number in range(7):
         host.observation(f"r-{number:05}", message="waiting for something else")
     done = host.count(lambda: start(host))
-    assert done.kinds == {WriteKind.TEXT: 7}
+    assert done.kinds == {WriteKind.MESSAGE: 7}
 
 
 def test_room_that_is_found_at_the_start_is_given_to_the_first(former: Crowd, profiles: Profiles) -> None:
@@ -242,7 +242,7 @@ def full(crowd: Crowd) -> Crowd:
 
 def test_each_run_that_waits_says_so_once(crowd: Crowd) -> None:
     done = crowd.count(lambda: fill(crowd, 500))
-    assert done.kinds == {WriteKind.TEXT: 500}
+    assert done.kinds == {WriteKind.MESSAGE: 500}
     assert done.written_bytes <= 500 * TEXT_BYTES
     assert done.asked["filter"] <= FILTERS * 10
     assert done.asked["score"] == 0
@@ -284,7 +284,7 @@ def test_a_pod_that_has_no_room_after_its_change_either_is_one_evaluation(full: 
 
 def test_one_more_run_that_waits_is_one_cycle_and_one_text(full: Crowd) -> None:
     done = full.count(lambda: full.see_run("late"))
-    assert (done.cycles, done.kinds) == (1, {WriteKind.TEXT: 1})
+    assert (done.cycles, done.kinds) == (1, {WriteKind.MESSAGE: 1})
     assert done.asked == {}
 
 

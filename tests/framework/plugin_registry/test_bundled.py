@@ -35,7 +35,7 @@ def project(environment, monkeypatch, caplog):
         'entry-points."kruntimes.plugins".RunAffinity = "the_rule:Rule"\n'
     )
     environment.modules.append("the_rule")
-    monkeypatch.setattr(bundled, "_BESIDE_HOST", environment.root)
+    monkeypatch.setattr(bundled, "_BESIDE_PACKAGE", environment.root)
     monkeypatch.setattr(registry, "distributions", lambda path: environment.distributions())
     caplog.set_level(logging.INFO, "RunAffinity")
     return folder / "pyproject.toml"

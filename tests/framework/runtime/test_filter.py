@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kruntimes_core import Reject
-from kruntimes_core.framework.runtime.filter import FilterAnswers
+from kruntimes_core.framework.runtime.filter import CachedVerdicts
 from kruntimes_core.framework.runtime.pod_set import bits_of
 from kruntimes_core.testing.builders import NOW
 
@@ -38,7 +38,7 @@ rounds = st.lists(
 
 @given(rounds)
 def test_sets_follow_the_answers(rounds: list[tuple[list[int], Reject | None, dict[int, Reject]]]) -> None:
-    sets, naive = FilterAnswers(), dict[int, Reject | None]()
+    sets, naive = CachedVerdicts(), dict[int, Reject | None]()
     for positions, answer, others in rounds:
         answers = [others.get(position, answer) for position in positions]
         sets.learn(positions, bits_of(positions), answers)

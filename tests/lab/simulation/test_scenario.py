@@ -66,7 +66,7 @@ def test_a_trace_beside_the_file_is_shifted_cut_and_completed(read, tmp_path):
 def test_a_fleet_adds_pods_to_a_dump(read):
     dump = Path(__file__).parents[3] / "docs/examples/cluster-dump.yaml"
     more = "fleet: [{namespace: team-a, runtime: py, pods: 1, capacity: {memory: 1Ki}, labels: {zone: a}}]\n"
-    *dumped, added = read(RANDOM, head=f"{HEAD}dump: {dump}\n{more}").fleet.pods
+    *dumped, added = read(RANDOM, head=f"{HEAD}dump: {dump}\n{more}").cluster.pods
     assert "py-7d4f9-0" in [one.pod.name for one in dumped]
     assert dict(added.pod.capacity) == {"runs": 2, "memory": 1024}
     assert dict(added.pod.labels) == {"runtime": "py", "zone": "a"}

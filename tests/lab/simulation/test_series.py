@@ -53,7 +53,7 @@ def test_means_and_peaks_are_those_of_counting_in_each_second(seed):
 
     waiting = counted(lambda at: sum(one.arrived <= at < one.placed for one in runs))
     assert series.queue_length(runs, buckets) == waiting
-    assert series.ResourceUse(runs, [], buckets).held("py", "cpu") == counted(cpu)
+    assert series.ResourceUse(runs, [], buckets).used("py", "cpu") == counted(cpu)
 
 
 def test_a_burst_of_a_millisecond_shows_in_a_year():

@@ -11,7 +11,7 @@ from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.lab.simulation.results import simulation_document, waits_of
 from kruntimes_core.lab.simulation.simulator import Simulator
 from kruntimes_core.lab.simulation.sizing import parse_target, size_runtimes
-from kruntimes_core.lab.simulation.workload import Arrival, FleetPod, RunTemplate, Workload, equal_pods
+from kruntimes_core.lab.simulation.workload import Arrival, RunTemplate, Workload, WorkloadPod, equal_pods
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 from kruntimes_core.model.run import Request
@@ -63,7 +63,7 @@ def test_each_runtime_gets_its_own_answer_unless_the_condition_names_one():
 
 
 def test_the_mix_of_pods_is_kept():
-    large = FleetPod(replace(pods(runs=1, gpu=1)[0].pod, name="large", uid="large"))
+    large = WorkloadPod(replace(pods(runs=1, gpu=1)[0].pod, name="large", uid="large"))
     found, _, (answer,) = sized(
         Workload(pods=[*pods(2), large], arrivals=burst(3, gpu=1)), "waitSeconds.max<=0"
     )
@@ -107,7 +107,7 @@ def test_a_condition_that_pods_do_not_help_with_is_refused(condition):
 
 
 def changed(one, **fields):
-    return FleetPod(replace(one.pod, **fields))
+    return WorkloadPod(replace(one.pod, **fields))
 
 
 def test_a_drained_pod_is_copied_only_if_there_is_no_other_and_its_copies_are_not_drained():

@@ -12,7 +12,7 @@ import pytest
 
 from kruntimes_core.framework.configuration import build_profiles, load_configuration
 from kruntimes_core.framework.plugin_registry import PluginRegistry
-from kruntimes_core.lab.simulation.fleet import Fleet
+from kruntimes_core.lab.simulation.cluster_objects import ClusterObjects
 from kruntimes_core.lab.simulation.scenario_reader import read_scenario
 from kruntimes_core.lab.simulation.simulator import Simulator
 from kruntimes_core.lab.simulation.streams import TraceStream
@@ -33,7 +33,7 @@ def read(tmp_path):
         path = tmp_path / "t.csv"
         path.write_text(text)
         stream = TraceStream.read(str(path), {}, POOL, None, lambda _: None)
-        return Workloads(fleet=Fleet(pods=pods), streams=[stream])
+        return Workloads(cluster=ClusterObjects(pods=pods), streams=[stream])
 
     return workloads
 

@@ -96,7 +96,7 @@ class Surroundings:
             assigned_pod=pod,
             assigned_pod_uid=None if pod is None else f"uid-{pod}",
             message=message,
-            held=run.request,
+            uses=run.request,
         )
         self.runs[run.namespace, name] = seen
         return seen

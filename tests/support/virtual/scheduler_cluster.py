@@ -118,7 +118,7 @@ class SchedulerCluster(VirtualCluster):
 
     def why_not_ready(self) -> list[str]:
         """What keeps the host from being ready."""
-        return [check.why for check in self.host.ready() if not check.holds]
+        return [check.why for check in self.host.ready() if not check.passes]
 
     @property
     def log(self) -> str:

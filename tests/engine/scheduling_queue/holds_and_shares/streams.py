@@ -35,7 +35,7 @@ class Competition(Simulator):
 
     def fail_over(self):
         seen = list(self.engine.dump(self.now).observations())
-        settings = replace(Settings(), heartbeat_staleness=10**20, text_delay=10**20)
+        settings = replace(Settings(), heartbeat_staleness=10**20, message_delay=10**20)
         self.engine = Engine(self.engine.profiles, settings, self.now)
         self.tell(RunsListed(observations=tuple(one for one in seen if isinstance(one, RunObservation))))
         self.tell(PodsListed(observations=tuple(one for one in seen if isinstance(one, PodObservation))))

@@ -8,7 +8,7 @@ from kruntimes_core.engine.api_calls import Refused
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.harness import Host
-from kruntimes_core.testing.harness.host import hold_request, refuse
+from kruntimes_core.testing.harness.host import defer_request, refuse
 from kruntimes_core.testing.harness.object_tracker import PODS
 from kruntimes_core.testing.objects import time_text
 from kruntimes_core.testing.plugins import fake_plugin
@@ -87,15 +87,15 @@ def with_a_bind_under_way(refused_messages=0):
     submit(host, "small", 1, timeout=900)
     host.advance(10)
     assert holds(host) == {"large": "py-0"}
-    host.disturb("large", hold_request)
+    host.disturb("large", defer_request)
     host.end("on")
     assert holds(host) == {"next": "py-0"}
     return host
 
 
 def refuse_the_bind(host):
-    write, _ = host.held.pop("uid-large")
-    host.answer(write, Refused(403, None))
+    write, _ = host.deferred.pop("uid-large")
+    host.respond(write, Refused(403, None))
 
 
 def test_after_a_refused_bind_the_hold_is_resumed_and_a_later_hold_ends():
@@ -112,7 +112,7 @@ def test_a_run_whose_hold_ends_for_a_resumed_one_keeps_its_turn():
         submit(host, f"on-{pod}", 4, timeout=timeout, pod=pod)
     submit(host, "large", 8, timeout=900)
     assert holds(host) == {"large": "py-0"}
-    host.disturb("large", hold_request)
+    host.disturb("large", defer_request)
     host.end("on-py-0")
     for name in ("next", "second", "third"):
         submit(host, name, 6)
@@ -124,8 +124,8 @@ def test_a_run_whose_hold_ends_for_a_resumed_one_keeps_its_turn():
 @pytest.mark.parametrize("status", [403, 409])
 def test_earlier_failures_of_other_writes_do_not_cost_a_holder_its_hold_at_the_first_refusal(status):
     host = with_a_bind_under_way(refused_messages=2)
-    write, _ = host.held.pop("uid-large")
-    host.answer(write, Refused(status, None))
+    write, _ = host.deferred.pop("uid-large")
+    host.respond(write, Refused(status, None))
     host.advance(5)
     assert placed(host) == ["large"]
 

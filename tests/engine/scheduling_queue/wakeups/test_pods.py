@@ -10,7 +10,7 @@ from engine_scenes import full
 
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.testing.builders import NAMESPACE
-from kruntimes_core.testing.harness import PODS, Host, hold_request
+from kruntimes_core.testing.harness import PODS, Host, defer_request
 
 
 @pytest.mark.parametrize(
@@ -65,7 +65,7 @@ def test_an_active_run_that_moves_its_claim_frees_its_former_pod(host: Host) -> 
 
 def test_a_reservation_that_is_released_wakes_by_reservation_released(host: Host) -> None:
     host.pod("py-0", runs=1)
-    host.disturb("r1", hold_request)
+    host.disturb("r1", defer_request)
     host.run("r1")
     host.settle()
     host.run("r2")

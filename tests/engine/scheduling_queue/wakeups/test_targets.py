@@ -8,7 +8,7 @@ import pytest
 
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.testing import affinity_object, term_object
-from kruntimes_core.testing.harness import Host, hold_request
+from kruntimes_core.testing.harness import Host, defer_request
 
 
 def near(app: str) -> dict[str, Any]:
@@ -44,7 +44,7 @@ def test_a_target_that_is_assumed_counts_before_it_is_written(host: Host) -> Non
     host.pod("py-0", runs=2)
     host.run("r", affinity=near("a"))
     host.settle()
-    host.disturb("t", hold_request)
+    host.disturb("t", defer_request)
     host.run("t", labels={"app": "a"})
     host.settle()
     assert host.pod_of("t") is None
@@ -80,7 +80,7 @@ def test_an_assumption_that_is_undone_is_a_change_of_targets_for_other_runtimes(
     """A cohort that cannot be seeded while a target is assumed elsewhere can be when that is undone."""
     host.pod("py-0", runs=4)
     host.pod("js-0", runtime="js", runs=1)
-    host.disturb("t", hold_request)
+    host.disturb("t", defer_request)
     host.run("t", runtime="js", labels={"app": "a"})
     host.settle()
     host.run("r", labels={"app": "a"}, affinity=near("a"))

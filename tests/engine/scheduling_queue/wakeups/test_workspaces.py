@@ -64,7 +64,7 @@ def test_a_workspace_that_is_deleted_is_missing(host: Host, gone_by: str) -> Non
     host.run("r", workspace="ws")
     host.settle()
     if gone_by == "list":
-        host.watches.hold(WORKSPACES)
+        host.watches.pause(WORKSPACES)
     host.delete("ws", kind=WORKSPACES)
     if gone_by == "list":
         host.relist(WORKSPACES)

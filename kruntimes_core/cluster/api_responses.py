@@ -22,13 +22,13 @@ from kruntimes_core.engine.api_calls import (
     NotFound,
     OutcomeUnknown,
     Read,
-    ReadAnswer,
+    ReadResponse,
     Refused,
     Request,
     Write,
-    WriteAnswer,
     WriteKind,
-    failure_text,
+    WriteResponse,
+    failure_description,
 )
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.model.decode import Decoder
@@ -40,7 +40,7 @@ _IF_THE_RUN_EXISTS = "if the Run exists, check that the Run CRD is installed and
 _WEBHOOKS = "check the mutating admission webhooks of runs/status"
 
 
-def write_answer(write: Write, response: Response, wall: datetime, decoder: Decoder) -> WriteAnswer:
+def write_result(write: Write, response: Response, wall: datetime, decoder: Decoder) -> WriteResponse:
     """Applied, refused, or with an unknown outcome."""
     if response.status in (200, 201):
         run = _run_in(response, write)
@@ -52,7 +52,7 @@ def write_answer(write: Write, response: Response, wall: datetime, decoder: Deco
     return Refused(status.code, status.retry_after, "; ".join(filter(None, said)))
 
 
-def read_answer(read: Read, response: Response, wall: datetime, decoder: Decoder) -> ReadAnswer:
+def read_result(read: Read, response: Response, wall: datetime, decoder: Decoder) -> ReadResponse:
     """Return the Run that was read, or that it does not exist. Any other response is an unknown outcome."""
     if response.status == 200:
         run = _run_in(response, read)
@@ -73,7 +73,7 @@ def _run_in(response: Response, request: Request) -> Mapping[str, object] | None
     return obj if stored and named == ("Run", request.namespace, request.name) else None
 
 
-def _stored(write: Write, run: Mapping[str, object], decoder: Decoder) -> WriteAnswer:
+def _stored(write: Write, run: Mapping[str, object], decoder: Decoder) -> WriteResponse:
     """Whether the Run that a write returned shows the write."""
     metadata = members(run["metadata"])
     if metadata["uid"] != write.uid:
@@ -90,7 +90,7 @@ def _stored(write: Write, run: Mapping[str, object], decoder: Decoder) -> WriteA
 def _other_fields(write: Write, stored: Mapping[str, object]) -> list[str]:
     """The fields of the status that the write is for, and that were not stored as written."""
     written, fields = write.body["status"], ["phase"]
-    if write.kind in (WriteKind.TEXT, WriteKind.WITHDRAW):
+    if write.kind in (WriteKind.MESSAGE, WriteKind.WITHDRAW):
         fields.append("message")
     elif write.kind is WriteKind.BIND:
         # A CRD that does not know the UID prunes it; then the name alone says which Pod is meant.
@@ -121,7 +121,7 @@ class FailureLog:
             what = "read a run" if isinstance(request, Read) else "write the status of a run"
             run = f"{request.namespace}/{request.name}"
             self._warnings[kind, result.headline](
-                f"cannot {what}", request=kind, run=run, why=failure_text(result)
+                f"cannot {what}", request=kind, run=run, why=failure_description(result)
             )
 
     def _is_notable(self, request: Request, result: Refused | OutcomeUnknown) -> bool:

@@ -60,11 +60,11 @@ class MessageCorrections:
         of this Run and for the former message of the class's other Runs, if they differ from the current one.
         """
         current = waiting.message.text
-        if self._delay is None or (entry.waiting_text == current == waiting.former_text):
+        if self._delay is None or (entry.waiting_text == current == waiting.former_message):
             return
         self._false.pop((waiting, current), None)
         self._due.pop((waiting, current), None)
-        for message in (entry.waiting_text, waiting.former_text if waiting.size > 1 else None):
+        for message in (entry.waiting_text, waiting.former_message if waiting.size > 1 else None):
             if message is not None and message != current:
                 self._false.setdefault((waiting, message), self._clock.now.ticks + self._delay)
         self._arm()

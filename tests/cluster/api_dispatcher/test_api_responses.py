@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from kruntimes_core.cluster.api_answers import read_answer, write_answer
+from kruntimes_core.cluster.api_responses import read_result, write_result
 from kruntimes_core.cluster.client.transport import Response
 from kruntimes_core.engine.api_calls import (
     Applied,
@@ -41,7 +41,7 @@ def refusal(code: int, reason: str, message: str = "", **details: str) -> Respon
 
 def answer_to(response: Response, kind: WriteKind = WriteKind.BIND, status: Any = BOUND) -> Any:
     write = Write(**RUN, kind=kind, guard="6", body={"status": status}, pending=None)
-    return write_answer(write, response, NOW, Decoder())
+    return write_result(write, response, NOW, Decoder())
 
 
 OTHER_OBJECTS = [
@@ -68,7 +68,7 @@ MISSING = refusal(404, "NotFound", kind="runs", name="r")
     [
         (WriteKind.BIND, BOUND, BOUND),
         (WriteKind.BIND, BOUND, {"phase": "Scheduled", "assignedPod": "py-0"}),
-        (WriteKind.TEXT, WAITING, WAITING | {"added": "by a webhook"}),
+        (WriteKind.MESSAGE, WAITING, WAITING | {"added": "by a webhook"}),
         (WriteKind.TERMINAL, {"phase": "Failed", "message": "a"}, {"phase": "Failed", "message": "b"}),
         (WriteKind.TAKE_BACK, {"phase": "Pending", "assignedPod": None}, {"phase": "Pending"}),
     ],
@@ -84,7 +84,7 @@ def test_a_run_that_shows_the_write_proves_it(kind: WriteKind, written: object, 
         (WriteKind.BIND, BOUND, BOUND | {"phase": "Pending"}, "phase"),
         (WriteKind.BIND, BOUND, BOUND | {"assignedPod": "py-1"}, "assignedPod"),
         (WriteKind.BIND, BOUND, BOUND | {"assignedPodUID": "q"}, "assignedPodUID"),
-        (WriteKind.TEXT, WAITING, {"phase": "Pending"}, "message"),
+        (WriteKind.MESSAGE, WAITING, {"phase": "Pending"}, "message"),
         (WriteKind.TERMINAL, {"phase": "Cancelled"}, WAITING, "phase"),
         (WriteKind.TAKE_BACK, {"phase": "Pending", "assignedPod": None}, BOUND, "phase"),
     ],
@@ -131,4 +131,4 @@ def test_an_answer_keeps_the_pause_and_a_bounded_line_of_the_servers_words() -> 
     ],
 )
 def test_what_an_answer_proves_about_a_run(response: Response, kind: type) -> None:
-    assert isinstance(read_answer(Read(**RUN, priority=CallPriority.OTHER), response, NOW, Decoder()), kind)
+    assert isinstance(read_result(Read(**RUN, priority=CallPriority.OTHER), response, NOW, Decoder()), kind)

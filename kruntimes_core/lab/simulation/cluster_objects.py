@@ -16,9 +16,9 @@ from kruntimes_core.lab.simulation.workload import (
     DEFAULT_NAMESPACE,
     DEFAULT_RUNTIME,
     MOST_PODS,
-    FleetPod,
     Pool,
     Workload,
+    WorkloadPod,
     equal_pods,
 )
 from kruntimes_core.model.decode import Decoder
@@ -37,10 +37,10 @@ _MOST_LACKING = 5
 
 
 @dataclass(frozen=True, slots=True)
-class Fleet:
+class ClusterObjects:
     """Idle Pods, the other objects that came with them, and the files that they were read from."""
 
-    pods: Sequence[FleetPod] = ()
+    pods: Sequence[WorkloadPod] = ()
     workspaces: Sequence[Workspace] = ()
     files: Sequence[str] = ()
     watched: WatchedInput = field(default_factory=lambda: WatchedInput(follows_dump=False))
@@ -59,7 +59,7 @@ class Fleet:
             runtimes.pop() if len(runtimes) == 1 else DEFAULT_RUNTIME,
         )
 
-    def with_objects(self, filename: str) -> Fleet:
+    def with_objects(self, filename: str) -> ClusterObjects:
         """With the manifests of a file or folder, for the watches of plugins. Raises `InputError`."""
         sources = tuple(read_sources([filename], sys.stdin.buffer))
         for source in sources:  # a broken file is reported even if no plugin needs it
@@ -76,7 +76,7 @@ class Fleet:
 
     def of_equal_pods(
         self, pools: Sequence[Pool], number: int | None, capacity: Mapping[str, str] | None, note: Note
-    ) -> Fleet:
+    ) -> ClusterObjects:
         """Equal Pods for each pool, in the place of these, and in turn on their Nodes.
 
         number, capacity: None for the number of the pool's Pods here, and the capacity of its first.
@@ -98,13 +98,13 @@ class Fleet:
             given = {"runs": DEFAULT_RUNS, **amounts}
             if "runs" not in capacity:
                 note(f"--capacity names no runs, so each Pod takes {counted(DEFAULT_RUNS, 'Run')} at a time")
-        pods: list[FleetPod] = []
+        pods: list[WorkloadPod] = []
         for pool in pools:
             known = typical_pods(present[pool])
             offered = given or (known[0].capacity if known else _USUAL_CAPACITY)
             equal = equal_pods(pool, number or len(known) or _USUAL_PODS, offered)
             nodes = cycle([pod.node for pod in known] or [None])
-            pods += [FleetPod(replace(one.pod, node=next(nodes))) for one in equal]
+            pods += [WorkloadPod(replace(one.pod, node=next(nodes))) for one in equal]
         return replace(self, pods=pods)
 
 
@@ -115,7 +115,7 @@ def lacking_resources(workload: Workload) -> list[str]:
         offered[one.pod.namespace, one.pod.runtime].update(one.pod.capacity)
     lacking: dict[str, Pool] = {}
     for template in {id(one.template): one.template for one in workload.arrivals}.values():
-        if template.pool in offered:  # `Fleet.note_missing` tells of Runs that have no Pod at all
+        if template.pool in offered:  # `ClusterObjects.note_missing` tells of Runs that have no Pod at all
             for resource in set(template.request) - offered[template.pool]:
                 lacking.setdefault(resource, template.pool)
     return [
@@ -133,7 +133,7 @@ def _lacking_line(resource: str, pool: Pool, offered: set[str]) -> str:
     )
 
 
-def read_dump(filenames: Sequence[str], note: Note) -> Fleet:
+def read_dump(filenames: Sequence[str], note: Note) -> ClusterObjects:
     """The Runtime Pods in manifests, without their Runs. Raises `InputError` if there are none."""
     reader, files = Reader(Decoder()), []
     for source in read_sources(filenames, sys.stdin.buffer):
@@ -142,7 +142,7 @@ def read_dump(filenames: Sequence[str], note: Note) -> Fleet:
             pass
     reading = reader.reading()
     world, named = reading.world, ", ".join(filenames)
-    pods = [FleetPod(seen.pod) for seen in world.pods]
+    pods = [WorkloadPod(seen.pod) for seen in world.pods]
     if not pods:
         raise InputError(f"{named} has no Runtime Pods: give what {DUMP_COMMAND} prints")
     if len(pods) > MOST_PODS:
@@ -161,4 +161,6 @@ def read_dump(filenames: Sequence[str], note: Note) -> Fleet:
         simulated_pods={f"{one.pod.namespace}/{one.pod.name}": one.pod.uid for one in pods},
         left_out_runs=[f"{seen.run.namespace}/{seen.run.name}" for seen in world.runs],
     )
-    return Fleet(pods, [seen.workspace for seen in world.workspaces], files, watched, reading.dumped_plugins)
+    return ClusterObjects(
+        pods, [seen.workspace for seen in world.workspaces], files, watched, reading.dumped_plugins
+    )

@@ -23,8 +23,8 @@ from kruntimes_core.engine.api_calls import (
     PendingBind,
     Refused,
     Write,
-    WriteAnswer,
     WriteKind,
+    WriteResponse,
 )
 from kruntimes_core.engine.cache import RunKey
 from kruntimes_core.engine.clock import ticks
@@ -46,7 +46,7 @@ _NOT_FOLLOWED = Refused(0, retry_after=3600.0)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class HeldDecision:
+class UnsentDecision:
     """A decision whose write was never sent."""
 
     write: Write
@@ -59,7 +59,7 @@ class HeldDecision:
         return self.write.namespace, self.write.uid
 
 
-class HeldDecisions:
+class UnsentDecisions:
     """At most one for each Run, the oldest first. Those that are not followed in time are reported."""
 
     def __init__(
@@ -70,7 +70,7 @@ class HeldDecisions:
         self._clock = clock
         self._report = report
         self._patience = ticks(patience_seconds)
-        self._unsent: dict[RunKey, HeldDecision] = {}
+        self._unsent: dict[RunKey, UnsentDecision] = {}
         self._diverged: deque[tuple[str, int, int]] = deque(maxlen=_REMEMBERED)
         """Binds that were not followed: the namespace, and when the reservation began and ended."""
         self._reported: set[RunKey] = set()
@@ -78,16 +78,16 @@ class HeldDecisions:
     def __len__(self) -> int:
         return len(self._unsent)
 
-    def of(self, key: RunKey) -> HeldDecision | None:
+    def of(self, key: RunKey) -> UnsentDecision | None:
         """Return the unsent decision of a Run, or None if it has none."""
         return self._unsent.get(key)
 
     def add(self, write: Write) -> None:
         """Keep a write as an unsent decision, and start its waiting time."""
-        unsent = HeldDecision(write, self._clock.now().ticks)
+        unsent = UnsentDecision(write, self._clock.now().ticks)
         self._unsent[unsent.key] = unsent
 
-    def release(self, unsent: HeldDecision, result: WriteAnswer, *, followed: bool = False) -> None:
+    def release(self, unsent: UnsentDecision, result: WriteResponse, *, followed: bool = False) -> None:
         """Remove an unsent decision, and give the engine a result for its write.
 
         followed: the Run is where the write would have placed it.
@@ -98,7 +98,7 @@ class HeldDecisions:
             self._diverged.append((write.namespace, unsent.at, now.ticks))
         self._engine.written(write, result, now)
 
-    def follows_divergence(self, unsent: HeldDecision) -> bool:
+    def follows_divergence(self, unsent: UnsentDecision) -> bool:
         """Whether this decision counted a bind in its namespace that was later not followed."""
         namespace = unsent.write.namespace
         return any(where == namespace and begin <= unsent.at <= end for where, begin, end in self._diverged)
@@ -160,14 +160,14 @@ class HeldDecisions:
 
     # Inside
 
-    def _pending_entry(self, unsent: HeldDecision) -> RunEntry | None:
+    def _pending_entry(self, unsent: UnsentDecision) -> RunEntry | None:
         """The Run of a decision, while the running scheduler has yet to decide on it."""
         entry = self._engine.find(unsent.write.namespace, unsent.write.name)
         if entry is None or self._engine.in_flight(entry) is not unsent.write or not is_pending(entry):
             return None
         return entry
 
-    def _expire(self, unsent: HeldDecision, entry: RunEntry) -> None:
+    def _expire(self, unsent: UnsentDecision, entry: RunEntry) -> None:
         decision = entry.decision
         if decision is not None and unsent.key not in self._reported:
             self._reported.add(unsent.key)
@@ -186,12 +186,12 @@ class HeldDecisions:
             )
         self.release(unsent, _NOT_FOLLOWED)
 
-    def _drop(self, unsent: HeldDecision, why: NotCompared) -> None:
+    def _drop(self, unsent: UnsentDecision, why: NotCompared) -> None:
         if unsent.key not in self._reported:
             self._report.skip(why)
         self.release(unsent, NOT_SENT)
 
-    def _why_closed(self, unsent: HeldDecision) -> NotCompared:
+    def _why_closed(self, unsent: UnsentDecision) -> NotCompared:
         return NotCompared.GAP if self._engine.knows(unsent.key) else NotCompared.GONE
 
 

@@ -14,7 +14,7 @@ from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.model.run import Phase, RunObservation
 
 
-class HeldTakeBacks:
+class UnsentTakeBacks:
     """The unsent take-backs of a dry run.
 
     The engine gets no result for a take-back until its Run moves on, so a Run that stays stranded costs no
