@@ -32,7 +32,7 @@ spec:
           restartPolicy: Never
           containers:
             - name: scale
-              image: registry.example.com/kruntimes-scheduler:0.2.0
+              image: registry.example.com/kruntimes-scheduler:0.3.0
               command: [kruntimes, scale, py, --replicas=8]
               resources:
                 requests: {cpu: 100m, memory: 256Mi}
@@ -62,7 +62,7 @@ spec:
           restartPolicy: Never
           containers:
             - name: scale
-              image: registry.example.com/kruntimes-scheduler:0.2.0
+              image: registry.example.com/kruntimes-scheduler:0.3.0
               command: [kruntimes, scale, py, --replicas=2, --timeout=30m]
               resources:
                 requests: {cpu: 100m, memory: 256Mi}
