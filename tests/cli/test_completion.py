@@ -1,7 +1,6 @@
 """Real shells complete the command by its scripts, and kubectl gets the answers that it expects."""
 
 import os
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -9,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from kruntimes_core.cli.main import main
+from programs import FISH, ZSH
 
 PRESS_TAB = {
     "bash": "source <(kruntimes completion bash); COMP_WORDS=(kruntimes plan -o j) COMP_CWORD=3;"
@@ -22,10 +22,9 @@ PRESS_TAB = {
 
 @pytest.mark.parametrize("shell", PRESS_TAB)
 def test_a_shell_completes_the_value_of_an_option(shell: str, tmp_path: Path) -> None:
-    if shutil.which(shell) is None:
-        pytest.skip(f"completion was not tried in {shell}: install it")
+    program = shell if shell == "bash" else {"zsh": ZSH, "fish": FISH}[shell].need()
     environment = {"HOME": str(tmp_path), "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
-    assert subprocess.check_output([shell, "-c", PRESS_TAB[shell]], env=environment, text=True) == "json\n"
+    assert subprocess.check_output([program, "-c", PRESS_TAB[shell]], env=environment, text=True) == "json\n"
 
 
 def test_a_shell_offers_files_where_the_command_has_no_words(

@@ -20,7 +20,7 @@ from typing import Any
 
 from kruntimes_core.crds import crds
 from realcluster.access import install_crds
-from realcluster.build import ensure
+from realcluster.download import ensure
 from realcluster.servers import running_cluster
 
 Report = Mapping[str, Any]

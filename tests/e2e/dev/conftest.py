@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -11,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from devcluster import Dev, Stream, environment, running
-from realcluster.assets import KUBECTL, locate, require
+from realcluster.assets import KUBECTL, require
+from realcluster.fixtures import need
 
 Kubectl = Callable[..., str]
 
@@ -19,8 +19,8 @@ Kubectl = Callable[..., str]
 @pytest.fixture(scope="session")
 def kubectl_path() -> str:
     """A kubectl: the one of the tests on a real API server, else whichever is installed."""
-    found = locate(KUBECTL)
-    return str(found) if found else shutil.which("kubectl") or str(require(KUBECTL))
+    need(KUBECTL)
+    return str(require(KUBECTL))
 
 
 @pytest.fixture

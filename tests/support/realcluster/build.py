@@ -17,9 +17,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from realcluster.assets import AssetsError, cache
-from realcluster.download import ensure, locked, say
-
-__all__ = ["ensure", "main"]
+from realcluster.download import locked, say
 
 _HERE = Path(__file__).parent
 _KUBERNETES = "k8s.io/kubernetes"
