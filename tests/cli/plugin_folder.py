@@ -15,6 +15,7 @@ from sysconfig import get_path
 from textwrap import dedent
 
 import kruntimes_core
+from tests.cli.forked import run_forked
 
 Completed = subprocess.CompletedProcess[str]
 COMMAND = Path(sys.executable).with_name("kruntimes")
@@ -64,6 +65,8 @@ def run_together(sites: Mapping[str, PluginFolder], *arguments: str | Path) -> d
 
 def _run_in(site: PluginFolder, arguments: tuple[str | Path, ...]) -> Completed:
     environment = {**os.environ, "NO_COLOR": "1", "PYTHONPATH": str(site.root), "HOME": str(site.root)}
+    if arguments[0] == "plan":
+        return run_forked([COMMAND, *arguments], environment)
     return subprocess.run(
         [COMMAND, *arguments], env=environment, capture_output=True, text=True, check=False, timeout=50
     )
@@ -109,6 +112,11 @@ class PluginFolder:
     def run(self, *arguments: str | Path, variables: Mapping[str, str] | None = None) -> Completed:
         """`kruntimes` in an environment that has these distributions too."""
         return run_command(*arguments, path=[self.root], variables=variables)
+
+    def plan(self, *arguments: str | Path) -> Completed:
+        """Like `run("plan", ...)`, but much quicker: the process is a fork that has imported the command."""
+        environment = {**os.environ, "NO_COLOR": "1", "PYTHONPATH": str(self.root)}
+        return run_forked([COMMAND, "plan", *arguments], environment)
 
 
 class Without:

@@ -136,7 +136,7 @@ def test_a_manifest_that_is_nested_deeply_is_one_line(tmp_path: Path, place: str
     """It is read where the limit of recursion is Python's own: beyond it, the interpreter would crash."""
     site = install(tmp_path, place, CHANGES["the recursion limit"])
     (tmp_path / "deep.json").write_text("[" * 200_000)
-    shown = site.run("plan", "-f", "deep.json")
+    shown = site.plan("-f", "deep.json")
     assert (shown.returncode, shown.stdout) == (2, "")
     assert shown.stderr == "error: deep.json: this is not valid JSON: nested too deeply\n"
 
@@ -162,7 +162,7 @@ def test_a_warning_is_an_error_for_the_plugin_alone_that_wants_it(
 ) -> None:
     site = install(tmp_path, place, f"warnings.{filters}")
     site.install("later", {"Warner": WARNER})
-    shown = site.run("plan", "-f", "cluster.yaml", "-o", "name")
+    shown = site.plan("-f", "cluster.yaml", "-o", "name")
     assert (shown.returncode, len(shown.stdout.splitlines())) == (0, 2)
 
 

@@ -87,7 +87,7 @@ def test_configured_it_stops_the_host(
 def test_a_broken_plugin_also_stops_a_command_without_a_configuration(
     broken: str, site: PluginFolder, one_run: Path
 ) -> None:
-    line = the_line(site.run("plan", "-f", one_run))
+    line = the_line(site.plan("-f", one_run))
     assert is_about(line, broken)
     assert f"to start without it, configure plugins: {{disabled: [{broken}]}}" in line
 
@@ -129,11 +129,11 @@ def test_one_that_is_disabled_is_not_imported(
     trace = tmp_path / "imported"
     site.install("acme-trap", {"Trap": f"open({str(trace)!r}, 'w')\nraise SystemExit(7)\n"})
     config = configured("plugins: {disabled: [Trap]}")
-    assert site.run("plan", "-f", one_run, "--config", config).returncode == 0
+    assert site.plan("-f", one_run, "--config", config).returncode == 0
     listed = json.loads(site.run("plugins", "list", "--config", config, "-o", "json").stdout)["plugins"]
     assert {one["name"]: (one["state"], one["version"]) for one in listed}["Trap"] == ("disabled", "1.0")
     assert not trace.exists()
-    assert "Trap" in the_line(site.run("plan", "-f", one_run))
+    assert "Trap" in the_line(site.plan("-f", one_run))
     assert trace.exists()
 
 
@@ -141,7 +141,7 @@ def test_two_distributions_that_claim_one_name_are_both_named(
     site: PluginFolder, one_run: Path, configured: Configure
 ) -> None:
     site.install("acme-load", {"LeastLoaded": "class {name}:\n    pass\n"}, version="9.9")
-    line = the_line(site.run("plan", "-f", one_run))
+    line = the_line(site.plan("-f", one_run))
     assert "LeastLoaded" in line
     assert "acme-load 9.9" in line
     assert "kruntimes-least-loaded" in line
@@ -149,7 +149,7 @@ def test_two_distributions_that_claim_one_name_are_both_named(
     claims = [one["distribution"] for one in rows if one["state"] == "duplicate"]
     assert claims == ["acme-load", "kruntimes-least-loaded"]
     without = configured("plugins: {disabled: [LeastLoaded]}")
-    assert site.run("plan", "-f", one_run, "--config", without).returncode == 0
+    assert site.plan("-f", one_run, "--config", without).returncode == 0
 
 
 class TestDisabling:

@@ -89,7 +89,7 @@ def decide(site: PluginFolder, config: str, runtimes: Iterable[str]) -> Outcome:
     )
     (site.root / "config.yaml").write_text(config)
     arguments = ("-f", site.root / "objects.json", "--config", site.root / "config.yaml", "-o", "json")
-    result = site.run("plan", *arguments, "--explain")
+    result = site.plan(*arguments, "--explain")
     decisions = {one["runtime"]: one for one in json.loads(result.stdout)["decisions"]}
     return result.returncode, decisions, result.stderr.splitlines()
 
@@ -128,7 +128,7 @@ def test_a_plugin_that_fails_for_many_runs_is_one_line(site: PluginFolder, manif
     source = BAD_FILTER.replace("{act}", "exits").replace("on_by_default = False", "")
     site.install("acme-bad", {"Bad": source})
     file = manifests(pod_object("py-0"), *[run_object(f"r{number}") for number in range(20)])
-    result = site.run("plan", "-f", file, "-o", "name")
+    result = site.plan("-f", file, "-o", "name")
     assert len(result.stdout.splitlines()) == 20
     assert len(result.stderr.splitlines()) == 1
 

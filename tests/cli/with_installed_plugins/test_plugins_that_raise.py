@@ -52,7 +52,7 @@ def install(site: PluginFolder, kind: str) -> tuple[str, str]:
 def test_plan_names_the_line_of_the_plugins_own_code(tmp_path: Path, cluster: Path, kind: str) -> None:
     site = PluginFolder(tmp_path / "site")
     says, place = install(site, kind)
-    shown = site.run("plan", "-f", cluster)
+    shown = site.plan("-f", cluster)
     error, _ = shown.stderr.splitlines()
     assert error.startswith(f"error: {says}")
     assert f", at {place}; its Runs stay Pending" in error
@@ -133,7 +133,7 @@ def test_the_list_of_plugins_says_it_too(tmp_path: Path, place: str) -> None:
 
 @pytest.mark.parametrize("kind", SIGNALS)
 def test_who_does_it_in_a_hook_is_told_then(tmp_path: Path, cluster: Path, kind: str) -> None:
-    shown = handler(tmp_path, "in_hook", kind).run("plan", "-f", cluster)
+    shown = handler(tmp_path, "in_hook", kind).plan("-f", cluster)
     error, _ = shown.stderr.splitlines()
     assert error.startswith(f"error: plugin Handler (acme 1.0) failed in filter: {OF_SIGNALS}, at ")
     assert shown.returncode == 2
@@ -154,5 +154,5 @@ def test_a_plugin_may_open_a_database_in_its_constructor(tmp_path: Path, cluster
             self.database.execute("select 1")
     """
     site.install("acme", {"Reader": source})
-    shown = site.run("plan", "-f", cluster)
+    shown = site.plan("-f", cluster)
     assert (shown.returncode, shown.stderr) == (0, "1 Run: 1 Scheduled\n")
