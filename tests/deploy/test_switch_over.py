@@ -128,7 +128,7 @@ def test_a_dry_run_the_switch_and_the_way_back(walk: Walk) -> None:
         work.end(["by-go"])
 
         walk.follow("Decide about workspaces")
-        walk.follow("Let the host stand by")
+        walk.follow("Let this scheduler stand by")
         create(work, RUNS, "task", platform.RUN_SPEC)
         of_others = {"artifactStore": platform.S3_STORE, "outputs": {"rows": "1"}, "later": {"field": 1}}
         work.write("task", **of_others)
@@ -152,7 +152,7 @@ def test_a_dry_run_the_switch_and_the_way_back(walk: Walk) -> None:
             walk.follow("Go back")
             assert (walk.replicas(), host.stop(), walk.holder) == ([1, 0], 0, "")
             assert {line["level"] for line in host.all_lines()} == {"info"}
-        walk.follow("Remove the host")
+        walk.follow("Remove this scheduler")
         assert walk.installed(HOST).objects == []
         assert walk.installed(GO).pod["spec"]["containers"][0]["image"] == "go:2"
 
