@@ -240,13 +240,13 @@ SILENCING = {
     "no handlers": "logging.getLogger().handlers.clear()",
     "existing loggers disabled": "from logging import config; config.dictConfig({'version': 1})",
 }
+CONSTRUCTOR = "Speaker.__init__ (plugin Speaker of acme 1.0)"
+# Statements of a constructor, with the level and the logger of what each says.
 LOGGED = {
-    **{
-        name: SPEAKING[name]
-        for name in ("print in the constructor", "print to standard error", "a record of the root")
-    },
-    "a quiet record": Kind("in_constructor", "log.info('said')", ""),
-    "a detail": Kind("in_constructor", "log.debug('never said'); log.error('said')", ""),
+    "print('said')": ("info", CONSTRUCTOR),
+    "print('said', file=sys.stderr)": ("info", CONSTRUCTOR),
+    "log.info('said')": ("info", "acme"),
+    "log.debug('never said'); log.error('said')": ("error", "acme"),
 }
 
 
@@ -270,26 +270,29 @@ def lines_of_a_scheduler(
         scheduler.kill()
 
 
-@pytest.mark.parametrize("kind", LOGGED)
+@pytest.mark.parametrize(
+    ("kind", "expected"),
+    [
+        (Kind("in_constructor", "; ".join(LOGGED), ""), list(LOGGED.values())),
+        (SPEAKING["a record of the root"], [("error", "root")]),
+    ],
+    ids=["in the constructor", "at import"],
+)
 def test_a_schedulers_log_has_the_text_with_its_logger_and_level(
-    tmp_path: Path, kubeconfig: Path, monkeypatch: pytest.MonkeyPatch, kind: str
+    tmp_path: Path,
+    kubeconfig: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    kind: Kind,
+    expected: list[tuple[str, str]],
 ) -> None:
-    lines = lines_of_a_scheduler(tmp_path, kubeconfig, LOGGED[kind], monkeypatch)
+    lines = lines_of_a_scheduler(tmp_path, kubeconfig, kind, monkeypatch)
     assert [line for line in lines if "level" not in line] == [], "no JSON: said beside the log"
     said = [
         (line["level"], line["logger"].partition(".")[2] or line["logger"])
         for line in lines
         if line["message"] == "said"
     ]
-    assert said == [
-        {
-            "print in the constructor": ("info", "Speaker.__init__ (plugin Speaker of acme 1.0)"),
-            "print to standard error": ("info", "Speaker.__init__ (plugin Speaker of acme 1.0)"),
-            "a record of the root": ("error", "root"),
-            "a quiet record": ("info", "acme"),
-            "a detail": ("error", "acme"),
-        }[kind]
-    ]
+    assert said == expected
 
 
 def test_a_scheduler_loses_no_line_of_a_fork_a_failed_thread_or_a_talkative_logger(
