@@ -12,7 +12,7 @@ extraObjects: []
 image:
   # Where the image is. No image is published: build one from deploy/Dockerfile, push it, and name it here.
   repository: registry.example.com/kruntimes-scheduler
-  # Its tag. Empty: the version of the chart's host.
+  # Its tag. Empty: the chart's appVersion.
   tag: ""
   # Its digest, `sha256:...`; the kubelet then pulls exactly that image.
   digest: ""
@@ -43,7 +43,7 @@ revisionHistoryLimit: 10
 dryRun: false
 # Place Runs in these namespaces only, with a Role in each instead of the ClusterRole. Empty: in all namespaces.
 namespaces: []
-# The configuration of the host, as docs/operate/configure.md describes it; a change restarts the Pods.
+# The configuration of the scheduler, as docs/operate/configure.md describes it; a change restarts the Pods.
 config: {}
 log:
   # Format of the log lines: json or text.
@@ -52,11 +52,11 @@ log:
   verbosity: 0
 # More arguments for `kruntimes scheduler`.
 extraArgs: []
-# More environment variables of the host, as core/v1 EnvVar: for example a proxy, or what a plugin reads.
+# More environment variables of the scheduler, as core/v1 EnvVar: for example a proxy, or what a plugin reads.
 env: []
 # More volumes of the Pods, as core/v1 Volume: for example a Secret that a plugin reads.
 extraVolumes: []
-# Where the host finds these volumes, as core/v1 VolumeMount; its root file system stays read-only.
+# Where the scheduler finds these volumes, as core/v1 VolumeMount; its root file system stays read-only.
 extraVolumeMounts: []
 
 plugins:
@@ -77,7 +77,7 @@ serviceAccount:
   # Annotations of the ServiceAccount.
   annotations: {}
 rbac:
-  # Whether the chart gives the ServiceAccount its rights: only those that the host uses.
+  # Whether the chart gives the ServiceAccount its permissions: only those that the scheduler uses.
   create: true
   # Whether two ClusterRoles add rights on Runs, Runtimes and PersistentWorkspaces to Kubernetes' own roles view, edit and admin. Only
   # where the platform's chart does not decide who may create Runs.
@@ -171,11 +171,11 @@ containerSecurityContext:
   seccompProfile: {type: RuntimeDefault}
 # How long a start may take before the liveness probe begins, as core/v1 Probe without the request, which is /livez.
 startupProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 150}
-# When the kubelet restarts a host that does not live, as core/v1 Probe without the request, which is /livez.
+# When the kubelet restarts a scheduler that is not alive, as core/v1 Probe without the request, which is /livez.
 livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
 # When a Pod counts as ready, as core/v1 Probe without the request, which is /readyz.
 readinessProbe: {periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 3}
-# Requests and limits of the host. Memory grows with what the cluster holds: docs/operate/sizing.md has the formula.
+# Requests and limits of the scheduler. Memory grows with the number of Runs and Pods: docs/operate/sizing.md has the formula.
 resources:
   requests: {cpu: 100m, memory: 256Mi}
   limits: {memory: 1Gi}

@@ -1,11 +1,11 @@
-# An image with installed plugins and nothing else, to be mounted as a volume beside the host. HOST_IMAGE is the image that
+# An image with installed plugins and nothing else, to be mounted as a volume beside the scheduler. HOST_IMAGE is the image that
 # deploy/Dockerfile made: its Python decides which wheels fit.
 #
 #   docker build --file plugins-volume.Dockerfile --tag <repository>-plugins:1 \
 #     --build-arg HOST_IMAGE=<repository>:0.3.0@sha256:<digest> .
 #
 # Put the wheels of the plugins into the folder `wheels` beside this file, and a `requirements.txt` that lists them, and what
-# they need beyond the host, each with its hash.
+# they need beyond the scheduler, each with its hash.
 
 ARG HOST_IMAGE
 

@@ -4,13 +4,13 @@
 #     --build-arg HOST_IMAGE=<repository>:0.3.0@sha256:<digest> .
 #
 # Put the wheels of the plugins into the folder `wheels` beside this file, and a `requirements.txt` that lists them, and what
-# they need beyond the host, each with its hash.
+# they need beyond the scheduler, each with its hash.
 
 ARG HOST_IMAGE
 
 FROM ${HOST_IMAGE}
 USER 0:0
-# Without dependencies: the list is complete, and pip must not replace the host of this image.
+# Without dependencies: the list is complete, and pip must not replace the scheduler of this image.
 RUN --mount=type=bind,source=requirements.txt,target=/mnt/requirements.txt \
     --mount=type=bind,source=wheels,target=/mnt/wheels \
     pip --python /opt/kruntimes install --require-hashes --no-deps --only-binary :all: --no-cache-dir \

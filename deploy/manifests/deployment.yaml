@@ -25,7 +25,7 @@ spec:
         app.kubernetes.io/name: kruntimes-scheduler
         app.kubernetes.io/version: 0.3.0
       annotations:
-        # The host reads its configuration at the start, so a changed configuration must replace the Pods.
+        # The scheduler reads its configuration at the start, so a changed configuration must replace the Pods.
         checksum/files: bdd99c9dcddbd5048035d61726abc705757f608d68184eb5112d3e20e75bccee
     spec:
       serviceAccountName: "kruntimes-scheduler-host"

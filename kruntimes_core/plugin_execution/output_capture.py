@@ -138,7 +138,7 @@ class PrintedLines(io.TextIOBase, TextIO):
         self._lock, self._begun = threading.RLock(), ""
 
     def reconfigure(self, **_: object) -> None:
-        """Accept what a real stream accepts. Encoding and buffering stay those of the host."""
+        """Accept what a real stream accepts. Encoding and buffering stay those of the scheduler."""
 
     def writable(self) -> bool:
         """Always true."""

@@ -8,7 +8,7 @@
 {{- if .Values.debug.port }}{{ int .Values.debug.port }}{{ else if .Values.dryRun }}8082{{ end -}}
 {{- end -}}
 
-{{- /* What the values say, as the command line of the host. */ -}}
+{{- /* What the values say, as the command line of the scheduler. */ -}}
 {{- define "kruntimes-scheduler.arguments" -}}
 - --config=/etc/kruntimes/config.yaml
 {{- if .Values.dryRun }}

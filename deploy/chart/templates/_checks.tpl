@@ -13,7 +13,7 @@
 {{- end }}
 {{- if include "kruntimes-scheduler.elects" . }}
 {{- with .Values.leaderElection }}
-{{- /* The rules of LeaseDurations.check in the host, which would refuse to start. */}}
+{{- /* The rules of LeaseDurations.check in the scheduler, which would refuse to start. */}}
 {{- $deadline := include "kruntimes-scheduler.milliseconds" .renewDeadline | int64 }}
 {{- if le (mul $deadline 10) (mul (include "kruntimes-scheduler.milliseconds" .retryPeriod) 12) }}
 {{- fail (printf "leaderElection.renewDeadline: %s is too short: make it longer than 1.2 times retryPeriod, %s" .renewDeadline .retryPeriod) }}

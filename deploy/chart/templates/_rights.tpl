@@ -1,4 +1,4 @@
-{{- /* What the host asks of the API server, and nothing else: a test removes each verb in turn. */ -}}
+{{- /* What the scheduler asks of the API server, and nothing else: a test removes each verb in turn. */ -}}
 {{- define "kruntimes-scheduler.rules" -}}
 - apiGroups: [kruntimes.io]
   resources: [runs]

@@ -32,7 +32,7 @@ spec:
       labels:
         {{- include "kruntimes-scheduler.labelsAnd" (list . (.Values.podLabels | default dict)) | nindent 8 }}
       annotations:
-        # The host reads its configuration at the start, so a changed configuration must replace the Pods.
+        # The scheduler reads its configuration at the start, so a changed configuration must replace the Pods.
         checksum/files: {{ include "kruntimes-scheduler.files" . | sha256sum }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
