@@ -4,7 +4,8 @@
 
 freezes a release. Run it with the Python in which the release is installed; the folder holds a `plugin.py`
 with a class `Frozen`. It may hold a `scenario.yaml`, and a `supplied.yaml`: a configuration of supplied
-plugins, with which the dump is taken and planned. This file uses only what every release has.
+plugins, with which the dump is taken and planned. A release that can simulate also stores a `trace.csv`, and
+its result as `simulation.json`. Apart from that, this file uses only what every release has.
 """
 
 from __future__ import annotations
@@ -268,6 +269,46 @@ def simulation(folder, scratch):
         yield f"plan scenario.yaml: {document['runs']['placed']} placed"
 
 
+def simulated_trace(folder, scratch):
+    """The result for the stored trace, as JSON. On one small Pod for each Runtime, most Runs have to wait."""
+    fleet = ("--pods", "1", "--capacity", "runs=2,cpu=4")
+    return run_with_plugin(folder, scratch, "simulate", "--trace", folder / "trace.csv", *fleet, "-o", "json")
+
+
+def store_trace(folder, scratch):
+    runs = scratch / "runs.yaml"
+    runs.write_text(yaml.safe_dump_all(map(_traced_run, range(12))))
+    (folder / "trace.csv").write_text(run_with_plugin(folder, scratch, "trace", "-f", runs))
+    (folder / "simulation.json").write_text(simulated_trace(folder, scratch))
+
+
+def _traced_run(number):
+    """One of twelve Runs that differ in every column of a trace. All but the last have ended."""
+    created = 2 * number
+    started = created + 1 + number % 3
+    ended = started + 5 + number * 7 % 11
+    created, started, ended = (f"2026-01-01T00:00:{second:02}Z" for second in (created, started, ended))
+    status = {"phase": "Running", "assignedPod": "pod", "startTime": started}
+    if number < 11:
+        status |= {"phase": "Failed" if number == 4 else "Succeeded", "completionTime": ended}
+    return {
+        "apiVersion": "kruntimes.io/v1alpha1",
+        "kind": "Run",
+        "metadata": {
+            "name": f"run-{number}",
+            "namespace": "reports" if number % 4 == 3 else "default",
+            "creationTimestamp": created,
+            "labels": {"tenant": "research" if number % 3 else "ci"},
+        },
+        "spec": {
+            "runtime": "sql" if number % 4 == 3 else "py",
+            "resources": {"requests": {"cpu": str(1 + number % 3)}},
+            **({"timeout": "30s"} if number % 2 else {}),
+        },
+        "status": status,
+    }
+
+
 def _keys(value, above=""):
     if isinstance(value, list):
         for item in value:
@@ -296,6 +337,8 @@ def freeze(checkout, folder, scratch):
     list(served_surface(scratch / "dumped", (folder / "dump.json").write_text, options))
     (folder / "surface.txt").write_text("".join(f"{line}\n" for line in sorted(lines)))
     (folder / "plans.txt").write_text("".join(f"{line}\n" for line in sorted(set(plans(folder, scratch)))))
+    if "command kruntimes trace" in lines:
+        store_trace(folder, scratch)
 
 
 if __name__ == "__main__":

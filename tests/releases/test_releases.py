@@ -28,6 +28,9 @@ CORRECTED = {
 each_release = pytest.mark.parametrize(
     "release", sorted(file.parent for file in HERE.glob("*/surface.txt")), ids=lambda folder: folder.name
 )
+each_release_with_a_trace = pytest.mark.parametrize(
+    "release", sorted(file.parent for file in HERE.glob("*/trace.csv")), ids=lambda folder: folder.name
+)
 
 
 def frozen(release, *kinds, file="surface.txt"):
@@ -103,6 +106,22 @@ def test_its_dump_opens_whole(release):
         one["metadata"]["uid"] for one in json.loads(text)["items"]
     )
     assert not reading.unreadable
+
+
+@each_release_with_a_trace
+def test_its_trace_waits_the_same_and_its_result_can_be_compared(release, tmp_path):
+    stored, today = release / "simulation.json", tmp_path / "today.json"
+    today.write_text(freeze.simulated_trace(release, tmp_path))
+    then, now = (json.loads(file.read_text()) for file in (stored, today))
+    assert then["waitSeconds"]["mean"] > 0
+    assert {key: now["waitSeconds"][key] for key in then["waitSeconds"]} == then["waitSeconds"]
+
+    comparison = json.loads(freeze.run_with_plugin(release, tmp_path, "compare", stored, today, "-o", "json"))
+    figures = comparison["figures"]
+    assert comparison["sameWorkload"]
+    assert figures["waitSeconds.mean"]["a"] == then["waitSeconds"]["mean"]
+    assert figures["byTenant[ci].waitSeconds.max"]["a"] == then["byTenant"][0]["waitSeconds"]["max"]
+    assert {name: one for name, one in figures.items() if one["a"] not in (None, one["b"])} == {}
 
 
 A, B = LabelSelector.parse("a"), LabelSelector.parse("a,b=c")
