@@ -13,6 +13,7 @@ from kruntimes_core.framework.hookspecs import hook_names
 from kruntimes_core.framework.plugin_registry import HOST_API, PluginRegistry
 from kruntimes_core.framework.plugin_registry import checks as declared
 from kruntimes_core.testing import run_object
+from realcluster.assets import KUBERNETES
 from tests.docs.pages import ROOT, first_column, page, rows
 
 API = page("docs/reference/plugin-api.md")
@@ -36,12 +37,15 @@ def test_the_defaults_of_attributes_are_those_of_a_plugin_that_says_nothing() ->
 
 
 def test_the_versions_of_this_release() -> None:
+    (newest,) = re.findall(
+        r"k8s.io/kubernetes (v\S+)", (ROOT / "tests/support/realcluster/go.mod").read_text()
+    )
     assert [row[1] for row in rows(page("docs/operate/upgrade.md").section("This release"))] == [
         kruntimes_core.__version__,
         HOST_API,
         tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["requires-python"],
         yaml.safe_load((ROOT / "deploy/chart/Chart.yaml").read_text())["kubeVersion"],
-        *re.findall(r"k8s.io/kubernetes (v\S+)", (ROOT / "tests/support/realcluster/go.mod").read_text()),
+        f"v{KUBERNETES}, and {newest} on request",
         run_object("a")["apiVersion"],
         Configuration().api_version,
     ]
