@@ -41,3 +41,5 @@ def test_every_object_of_a_dump_is_taken_as_it_is(server: Client, namespace: str
         assert answer.status == 200, answer.body
         for part in ("spec", "status"):
             assert obj.get(part, {}).items() <= answer.body.get(part, {}).items()
+        # These Runs are on Pods that do not exist, so a later test's scheduler would take them back.
+        assert server.delete(RESOURCES[obj["kind"]], made.body["metadata"]["name"], namespace).status == 200

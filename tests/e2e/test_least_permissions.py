@@ -110,10 +110,13 @@ def lose_an_answer(work: Workload, proxy: FaultProxy, scheduler: Scheduler) -> N
     """A bind of which only a read can tell that it was applied."""
     work.run("doubtful", runtime="js")
     work.wait_for("doubtful", lambda now: "message" in now)
+    # A scheduler of all namespaces may already have read Runs that other tests left behind.
+    reads = partial(scheduler.metric, "requests_total", request="read", outcome="Found")
+    before = reads()
     proxy.streams("runs").hold()
     proxy.disturb(Match("patch", "runs", "doubtful"), Fault(dropped=True))
     work.pod("js-0", runtime="js")
-    scheduler.wait_until(lambda: scheduler.metric("requests_total", request="read", outcome="Found") == 1)
+    scheduler.wait_until(lambda: reads() > before)
     proxy.streams("runs").release()
 
 

@@ -1,6 +1,6 @@
 """`python -m badscheduler FAULT --kubeconfig FILE --namespace NAME`: binds what is Pending, and errs.
 
-It knows no room: it gives Runs to the Pods in turn. FAULT is one of `FAULTS`.
+It ignores capacity: it gives Runs to the Pods in turn. FAULT is one of `FAULTS`.
 """
 
 from __future__ import annotations
@@ -39,7 +39,9 @@ class BadScheduler:
 
     def _events(self) -> Iterator[Object]:
         """A busy API server may end a watch with an error. The next one begins with all Runs again."""
-        for event in self._client.watch(RUNS, self._namespace, seconds=_WATCH_SECONDS):
+        # Without a version, the server waits until its cache is known to be current. An old etcd cannot
+        # tell it that, so the watch would fail until the next write of a Run.
+        for event in self._client.watch(RUNS, self._namespace, seconds=_WATCH_SECONDS, resourceVersion=0):
             if event["type"] == "ERROR":
                 yield from self._events()
                 return
