@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -10,6 +10,7 @@ import pytest
 
 from kruntimes_core.model.yaml_files import load_documents
 from realcluster.client import RUNS, WORKSPACES, Client, Object
+from tests.lab.offline_plan.busy_cluster import write_dump
 
 ROOT = Path(__file__).parents[2]
 RESOURCES = {"Run": RUNS, "PersistentWorkspace": WORKSPACES}
@@ -23,9 +24,13 @@ def objects(path: Path) -> Iterator[Object]:
                 yield obj
 
 
-@pytest.mark.parametrize("dump", ["tests/data/dump.yaml", "docs/examples/cluster-dump.yaml"])
-def test_every_object_of_a_dump_is_taken_as_it_is(server: Client, namespace: str, dump: str) -> None:
-    found = list(objects(ROOT / dump))
+@pytest.mark.parametrize(
+    "dump", [write_dump, lambda _: ROOT / "docs/examples/cluster-dump.yaml"], ids=["busy cluster", "example"]
+)
+def test_every_object_of_a_dump_is_taken_as_it_is(
+    server: Client, namespace: str, dump: Callable[[Path], Path], tmp_path: Path
+) -> None:
+    found = list(objects(dump(tmp_path)))
     assert found
     for obj in found:
         new = {**obj, "metadata": {"generateName": "dumped-", "labels": obj["metadata"].get("labels", {})}}

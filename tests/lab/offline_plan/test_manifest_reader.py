@@ -16,9 +16,9 @@ from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.testing import pod_object, run_object, workspace_object
 from kruntimes_core.testing.builders import NOW
+from tests.lab.offline_plan.busy_cluster import write_dump
 
 LIMIT = 15 * SECOND
-DUMP = Path(__file__).parents[2] / "data" / "dump.yaml"
 
 
 def read(*texts: str | Mapping[str, Any], namespace: str = "default") -> Reading:
@@ -41,20 +41,22 @@ def error(*texts: str | Mapping[str, Any]) -> str:
     return str(caught.value)
 
 
-def test_the_dump_of_a_small_busy_cluster() -> None:
+def test_the_dump_of_a_small_busy_cluster(tmp_path: Path) -> None:
+    dump = write_dump(tmp_path)
     reader = Reader(Decoder())
-    counts = [n for source in read_sources([str(DUMP)], io.BytesIO()) for n in reader.read(source)]
+    counts = [n for source in read_sources([str(dump)], io.BytesIO()) for n in reader.read(source)]
     reading = reader.reading()
     world = reading.world
-    assert (len(world.runs), len(world.pods), len(world.workspaces)) == (80, 16, 0)
-    assert {seen.run.namespace for seen in world.runs} == {"analytics", "ml-batch"}
+    # Each of the two namespaces has 7 started Runs, 26 pending Runs and 8 Runtime Pods.
+    assert (len(world.runs), len(world.pods), len(world.workspaces)) == (66, 16, 0)
+    assert {seen.run.namespace for seen in world.runs} == {"shop", "studio"}
     assert reading.skipped == {"Pod without the label runtime": 2}
     assert reading.unreadable == ()
-    assert world.time.heartbeat == datetime(2026, 11, 30, 0, 0, 40, tzinfo=UTC)
+    assert world.time.heartbeat == datetime(2026, 3, 9, 14, 20, 17, tzinfo=UTC)
     assert world.time.newest is not None
-    assert world.time.newest.at == datetime(2026, 11, 30, 0, 0, 39, tzinfo=UTC)
+    assert world.time.newest.at == datetime(2026, 3, 9, 14, 20, 12, tzinfo=UTC)
     assert world.invented_uids == frozenset()
-    assert counts[-1] == 96
+    assert counts[-1] == 82
     assert counts == sorted(counts)
 
 
