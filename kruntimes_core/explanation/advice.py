@@ -49,6 +49,8 @@ class Facts(NamedTuple):
     """The result of `watched_cause` for the plugin that rejects the Run."""
     limits_usage: bool = False
     """Whether that plugin admits Runs by what they use. Other rules of `admit` are no limit to raise."""
+    new_pod_fits: bool = False
+    """Whether the Run would fit a new Pod, although the queue was too long to find how many it needs."""
 
 
 class _Action(NamedTuple):
@@ -129,11 +131,9 @@ def _for_limit(answer: Document, facts: Facts) -> Iterator[_Action]:
 def _for_no_pods(answer: Document, facts: Facts) -> Iterator[_Action]:
     if similar := facts.similar_runtime:
         yield _Action(f"if you meant the Runtime {similar}, create the Run again with that name")
-    else:
-        yield _Action(
-            "check the name, and that the Runtime exists", _describe(answer, "runtime", answer["runtime"])
-        )
-    yield _Action(f"start a Pod of Runtime {answer['runtime']}", _scale(answer, 1))
+    # Scaling is not offered: a Runtime that exists asks for a Pod already, so something keeps it from one.
+    text = "check that the Runtime exists, and why it has no Pods"
+    yield _Action(text, _describe(answer, "runtime", answer["runtime"]))
 
 
 def _for_waiting(answer: Document, facts: Facts) -> Iterator[_Action]:
@@ -148,7 +148,8 @@ def _for_waiting(answer: Document, facts: Facts) -> Iterator[_Action]:
     else:
         yield _Action("wait, because your Run starts by itself when enough Runs have ended")
     expected = answer["expectedStartSeconds"]
-    long = (age_seconds(answer) if expected is None else expected) >= _LONG_WAIT_SECONDS
+    # The age counts too, because the estimate grows only slowly while a queue stands still.
+    long = max(age_seconds(answer), expected or 0) >= _LONG_WAIT_SECONDS
     if not long and not (expected is None and found["queueTooLong"]):
         return
     others = [one for one in _mild(answer) if Job.WAIT not in one["jobs"]]
@@ -156,7 +157,7 @@ def _for_waiting(answer: Document, facts: Facts) -> Iterator[_Action]:
     yield from (_carry_out(answer, one["changes"], facts) for one in others)
     missing = answer["missingPods"]
     counted_already = any(Job.FLEET in one["jobs"] for one in others)
-    if found["queueTooLong"] and not counted_already and missing and missing["pods"]:
+    if facts.new_pod_fits and not counted_already and missing and missing["pods"]:
         effect = f"which would start {counted(missing['runs'], 'waiting Run')}"
         yield _more_pods(answer, facts, missing["pods"], effect)
 

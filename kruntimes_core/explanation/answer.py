@@ -83,6 +83,8 @@ class _Findings:
     groups: list[dict[str, Any]] = field(default_factory=list)
     suggestions: list[Suggestion] = field(default_factory=list)
     complete: bool = True
+    new_pod_fits: bool = False
+    """See `Facts`."""
     crowded: bool = False
     """Whether a replay was given up, because too many Runs go first."""
     backlog: Backlog = field(default_factory=Backlog)
@@ -304,6 +306,7 @@ class Answer(Sliced):
         found.suggestions = [one for one in whole if one.changes]
         found.complete &= search.complete
         found.crowded |= search.crowded
+        found.new_pod_fits = search.gave_up_on_new_pods
 
     # The document
 
@@ -387,6 +390,7 @@ class Answer(Sliced):
             None if pods else similar_object(runtime, question.runtimes),
             watched_cause(rejecting, found.survey.watch_reads) if rejecting else None,
             admit is not None and "usage" in admit.names,
+            found.new_pod_fits,
         )
 
     def _missing(self, found: _Findings) -> Iterator[str]:

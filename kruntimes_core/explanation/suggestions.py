@@ -159,6 +159,11 @@ class HelpSearch:
         """Whether a replay was given up, because too many Runs go first."""
         return bool(self._too_long)
 
+    @property
+    def gave_up_on_new_pods(self) -> bool:
+        """Whether one of those replays was for changes that add a Pod, which the Run would fit."""
+        return any(move.kind is AddPod for moves in self._too_long for move in moves)
+
     def suggestions(self) -> Pausing[list[Suggestion]]:
         """Return the suggestions, the best one first.
 

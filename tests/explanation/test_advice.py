@@ -80,7 +80,7 @@ CAUSES: dict[str, tuple[Callable[[Profiles], Host], list[str]]] = {
     "full": (full, ["both Pods of Runtime py are full.", "About 8 Runs are ahead of it.", "Wait, because"]),
     "no Pods": (
         one_pod({"runtime": "sql"}),
-        ["Runtime sql has no Pods", "kubectl describe runtime sql", "scale sql --replicas 1 -n team-a"],
+        ["Runtime sql has no Pods", "why it has no Pods", "kubectl describe runtime sql -n team-a"],
     ),
     "typo": (one_pod({"runtime": "pyy"}), ["If you meant the Runtime py, create the Run again"]),
     "too large": (
@@ -224,6 +224,12 @@ def test_there_is_no_estimate_where_waiting_does_not_help(profiles: Profiles, ca
     assert estimated(CAUSES[cause][0](profiles), 50)["expectedStartSeconds"] is None
 
 
+def test_a_run_that_has_waited_long_is_offered_pods_even_if_its_estimate_is_short(profiles: Profiles) -> None:
+    host = full(profiles)
+    asked(host, after=1800)
+    assert "kruntimes scale" in shown(estimated(host, 50))
+
+
 def test_a_what_if_has_no_estimate(profiles: Profiles) -> None:
     answer = estimated(full(profiles), 50, pods=["like=py-0"])
     assert (answer["outcome"], answer["expectedStartSeconds"]) == ("Waiting", None)
@@ -232,7 +238,7 @@ def test_a_what_if_has_no_estimate(profiles: Profiles) -> None:
 def test_a_name_in_a_command_stays_one_word(host: Host) -> None:
     host.run("r", runtime="a; b")
     command = asked(host)["explanation"]["actions"][-1]["command"]
-    assert shlex.split(command)[:3] == ["kruntimes", "scale", "a; b"]
+    assert shlex.split(command)[:4] == ["kubectl", "describe", "runtime", "a; b"]
 
 
 def test_the_document_of_release_0_2_0_is_printed_in_full(profiles: Profiles) -> None:

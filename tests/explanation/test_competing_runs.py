@@ -259,3 +259,13 @@ def test_a_count_grows_with_the_runs_although_they_all_differ(profiles: Profiles
         return calls.count("filter")
 
     assert calls_for(80) < 2.2 * calls_for(40)
+
+
+def test_pods_are_not_offered_to_a_run_that_cannot_use_them(
+    host: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(replay, "MOST_PLANS", 101)
+    host.workspace("ws", bound_pod="py-0")
+    answer = ask(behind_small_runs(host, 150, requests={"cpu": 1}, workspace="ws"))
+    assert (answer["help"]["queueTooLong"], answer["missingPods"]["pods"] > 0) == (True, True)
+    assert [one["text"] for one in answer["explanation"]["actions"] if "Pods" in one["text"]] == []

@@ -11,7 +11,7 @@ from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.options import PLUGIN, examples, output_option
 from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.cli.simulate.live_options import LiveOptions, live_options
-from kruntimes_core.cli.simulate.output_files import checked_outputs
+from kruntimes_core.cli.simulate.output_files import checked_outputs, is_in
 from kruntimes_core.cli.simulate.workload_options import WorkloadOptions, workload_options
 from kruntimes_core.output.screen import print_lines, print_notes, standard_output
 
@@ -106,17 +106,20 @@ def simulate(
         # Only a Pod to copy is needed; the note about a default number would mislead.
         workload = workload._replace(pods=1)
     rules = [file for file in (config, *(one.file for one in plugin_files)) if file]
+    wanted = {"--runs-out": runs_out, "--html": html}
     if live is None:
         workloads, whose = workload.read(scenario), config or "the default configuration"
     else:
         from kruntimes_core.cli.simulate.live_input import SCHEDULERS, read_live
 
         workload.check_for_live(scenario)
+        # Check early, or the corrected command would be refused because the folder of --save exists.
+        checked_outputs({key: name for key, name in wanted.items() if not is_in(name, live.save)}, rules)
         read = read_live(live, workload, configuration if config else None, plugin_files)
         read.say_how_to_repeat(workload, {"--pods-for": pods_for}, plugin_files)
         workloads, configuration, whose = read.workloads, read.configuration, config or SCHEDULERS
         rules = rules if config else [SCHEDULERS, *rules]
-    outputs = checked_outputs({"--runs-out": runs_out, "--html": html}, [*workloads.files, *rules])
+    outputs = checked_outputs(wanted, [*workloads.files, *rules])
     drawn = workloads.of(workloads.seed)
     print_notes(lacking_resources(drawn))
     if targets:

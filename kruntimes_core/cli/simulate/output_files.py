@@ -33,6 +33,11 @@ def checked_outputs(
     return checked
 
 
+def is_in(name: str | None, folder: str | None) -> bool:
+    """Return whether both are given, and the file is directly in the folder, which need not exist yet."""
+    return name is not None and folder is not None and Path(name).resolve().parent == Path(folder).resolve()
+
+
 def check_new_folder(option: str, name: str) -> None:
     """Raises `InputError` unless the folder is empty, or can be made."""
     path, problem = Path(name), None

@@ -79,7 +79,7 @@ class ClusterObjects:
     ) -> ClusterObjects:
         """Equal Pods for each pool, in the place of these, and in turn on their Nodes.
 
-        number, capacity: None for the number of the pool's Pods here, and the capacity of its first.
+        number, capacity: None for the number of the pool's available Pods, and the capacity of the first.
         """
         if len(pools) * (number or _USUAL_PODS) > MOST_PODS:
             most = f"{MOST_PODS:,} {plural(MOST_PODS, 'Pod')}"
@@ -100,7 +100,9 @@ class ClusterObjects:
                 note(f"--capacity names no runs, so each Pod takes {counted(DEFAULT_RUNS, 'Run')} at a time")
         pods: list[WorkloadPod] = []
         for pool in pools:
-            known = typical_pods(present[pool])
+            known = typical_pods([pod for pod in present[pool] if pod.available] or present[pool])
+            if not given and len({pod.capacity for pod in known}) > 1:
+                note(f"the Pods of {'/'.join(pool)} differ, so all are simulated like {known[0].name}")
             offered = given or (known[0].capacity if known else _USUAL_CAPACITY)
             equal = equal_pods(pool, number or len(known) or _USUAL_PODS, offered)
             nodes = cycle([pod.node for pod in known] or [None])

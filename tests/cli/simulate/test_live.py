@@ -201,6 +201,12 @@ def test_saved_input_is_private_and_has_no_content_of_runs(command):
     assert {one["kind"] for one in json.loads(files[1].read_text())["items"]} == {"Pod", "ConfigMap"}
 
 
+def test_nothing_is_saved_if_an_output_cannot_be_written(command):
+    command("simulate --live --config defaults.yaml --save today --html missing/r.html", 2)
+    command("simulate --live --config defaults.yaml --save today --html today/r.html")
+    assert Path("today/r.html").exists()
+
+
 def test_nothing_is_overwritten(command):
     assert "is an input" in command(f"simulate {LIVE} --save saved --runs-out saved/runs.csv", 2)[1]
     before = {one: one.read_bytes() for one in Path("saved").iterdir()}

@@ -116,6 +116,15 @@ def test_another_number_of_pods_keeps_the_capacity_of_a_dump(simulate):
     assert starts == [0, 0, 1]
 
 
+def test_another_capacity_does_not_revive_the_unavailable_pods_of_a_dump(simulate):
+    # Of the two Pods of this Runtime, one is not running.
+    Path("t.csv").write_text("arrival,duration,namespace,runtime\n" + "0,1,team-b,py\n" * 3)
+    starts = [
+        start for start, _, _ in lives(simulate, "--trace", "t.csv", "-f", DUMP, "--capacity", "runs=1")
+    ]
+    assert starts == [0, 1, 2]
+
+
 @pytest.mark.parametrize(
     ("arguments", "starts"),
     [("", [2, 14, 26]), ("--start-latency 500ms", [0.5, 11, 21.5]), ("--start-latency 0", [0, 10, 20])],
