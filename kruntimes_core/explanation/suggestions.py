@@ -161,8 +161,8 @@ class HelpSearch:
 
     @property
     def gave_up_on_new_pods(self) -> bool:
-        """Whether one of those replays was for changes that add a Pod, which the Run would fit."""
-        return any(move.kind is AddPod for moves in self._too_long for move in moves)
+        """Whether one of those replays was for a new Pod alone, which the Run would fit as it is."""
+        return any([move.kind for move in moves] == [AddPod] for moves in self._too_long)
 
     def suggestions(self) -> Pausing[list[Suggestion]]:
         """Return the suggestions, the best one first.
