@@ -28,6 +28,7 @@ from kruntimes_core.explanation.waiting_words import about
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.framework.runtime import ROOM_HELD
 from kruntimes_core.framework.runtime.watch_reads import WatchReads
+from kruntimes_core.model.messages import counted
 from kruntimes_core.model.run import Phase
 from kruntimes_core.model.times import format_duration
 from kruntimes_core.model.watch import source_of
@@ -159,14 +160,12 @@ def _pods_are(answer: Document, state: str) -> str:
     pods, runtime = answer["pods"], f"Runtime {answer['runtime']}"
     # No filter has the reason if the scheduler's own check of capacity rejects the Pods.
     count = max((step["reasons"].get(answer["reason"], 0) for step in answer["funnel"]), default=0) or pods
+    every = counted(pods, "Pod")
     if count == pods:
-        return (
-            f"the only Pod of {runtime} is {state}"
-            if pods == 1
-            else f"{'both' if pods == 2 else f'all {pods}'} Pods of {runtime} are {state}"
-        )
+        subject = {1: "the only Pod", 2: "both Pods"}.get(pods, f"all {every}")
+        return f"{subject} of {runtime} {'is' if pods == 1 else 'are'} {state}"
     verb = "is" if count == 1 else "are"
-    return f"{count} of the {pods} Pods of {runtime} {verb} {state}, and the rest cannot take it either"
+    return f"{count} of the {every} of {runtime} {verb} {state}, and the rest cannot take it either"
 
 
 # What will happen
@@ -196,7 +195,8 @@ def _place(answer: Document) -> str | None:
     if not ahead:
         known = ahead == 0 and wait and not whose and lacks_capacity(answer)
         return "No other Run is ahead of it" if known else None
-    return f"1 Run{whose} is ahead of it" if ahead == 1 else f"About {ahead} Runs{whose} are ahead of it"
+    runs = counted(ahead, "Run") + whose
+    return f"{runs} is ahead of it" if ahead == 1 else f"About {runs} are ahead of it"
 
 
 def _estimate(seconds: float | None) -> str | None:

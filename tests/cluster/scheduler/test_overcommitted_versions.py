@@ -200,7 +200,7 @@ def oversold(runs: dict[str, RunObservation], pods: dict[str, RuntimePod]) -> se
     held: dict[str, int] = {}
     for run in runs.values():
         if run.active:
-            held[run.assigned_pod_uid or ""] = held.get(run.assigned_pod_uid or "", 0) + run.held["runs"]
+            held[run.assigned_pod_uid or ""] = held.get(run.assigned_pod_uid or "", 0) + run.uses["runs"]
     return {pod.uid for pod in pods.values() if held.get(pod.uid, 0) > pod.capacity["runs"]}
 
 
