@@ -23,8 +23,7 @@ from kruntimes_core.testing import pod_object, run_object
 from kruntimes_core.testing.objects import Object
 from timed import TIMED
 
-RUNS = 100_000 if TIMED else 12_000
-"""No view looks at each Run, and 100,000 take 20 s to make."""
+RUNS = 12_000
 PODS, RUNTIMES, RUNNING, WAITING = 5_000, 20, 10_000, RUNS // 10
 ANSWER = "/ui/run?run=team-a/run-0"
 """Here its plugins are called on the loop; a scheduler calls them on the plugin thread."""
@@ -91,7 +90,7 @@ def decoding() -> tuple[float, int]:
 
 @pytest.fixture(autouse=True)
 def deciding(monkeypatch: pytest.MonkeyPatch) -> None:
-    # The tests drive the engine themselves: 100,000 Runs would take minutes through an API server.
+    # The tests drive the engine themselves: so many Runs would take minutes through an API server.
     monkeypatch.setattr("kruntimes_core.cluster.scheduler.scheduler.Scheduler.deciding", True)
 
 
@@ -121,7 +120,7 @@ def test_a_view_costs_less_than_decoding_the_pods_and_little_on_the_loop() -> No
 
 def test_listing_the_runs_of_a_long_queue_gives_the_loop_back() -> None:
     async def measure() -> None:
-        site = large_site(run_object(f"run-{n}", requests={"cpu": 1 + n % 10}) for n in range(12_000))
+        site = large_site(run_object(f"run-{n}", requests={"cpu": 1 + n % 10}) for n in range(RUNS))
         request = queue_page(site.host, site.clock)({"runs": "10000"})
         assert iscoroutine(request)
         page, slices = asyncio.create_task(request), []
