@@ -132,7 +132,7 @@ def _for_no_pods(answer: Document, facts: Facts) -> Iterator[_Action]:
     if similar := facts.similar_runtime:
         yield _Action(f"if you meant the Runtime {similar}, create the Run again with that name")
     # Scaling is not offered: a Runtime that exists asks for a Pod already, so something keeps it from one.
-    text = "check that the Runtime exists, and why it has no Pods"
+    text = "check the name, that the Runtime exists, and why it has no Pods"
     yield _Action(text, _describe(answer, "runtime", answer["runtime"]))
 
 
