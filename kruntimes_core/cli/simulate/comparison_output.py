@@ -12,6 +12,7 @@ from kruntimes_core.lab.simulation.figures import (
     SLOT_SHARE,
     UNPLACED,
     UTILIZATION,
+    is_time,
 )
 from kruntimes_core.lab.simulation.results import Document
 from kruntimes_core.model.messages import counted
@@ -156,7 +157,7 @@ def shown_figure(name: str, value: float | None, sign: str = "-") -> str | None:
     """Four digits, or all those before the point. A time has its unit, and a long one is rounded."""
     if value is None:
         return None
-    unit = "s" if SECONDS in _path(name).lower() else ""
+    unit = "s" if is_time(_path(name)) else ""
     if not value:
         return f"0{unit}"
     if unit and abs(value) >= _HOUR:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from kruntimes_core.lab.simulation.figures import WAIT_FIGURES
+from kruntimes_core.lab.simulation.figures import BREAKDOWNS, WAIT_FIGURES
 from kruntimes_core.lab.simulation.results import Document, real_waits_by_tenant
 from kruntimes_core.lab.simulation.workload import TENANT_LABEL
 from kruntimes_core.model.messages import counted
@@ -12,7 +12,6 @@ from kruntimes_core.output.screen import Screen
 from kruntimes_core.output.table import NONE, table
 from kruntimes_core.output.text import printable
 
-_BREAKDOWNS = (("byRuntime", "runtime"), ("byTenant", "tenant"), ("bySize", "request"))
 _SHOWN_ROWS = 20
 _EXACT_SECONDS = 120
 _HOUR = 3600
@@ -52,7 +51,7 @@ def _how_long(waits: Document) -> str:
 
 def _waits(document: Document, screen: Screen) -> Iterator[str]:
     rows, notes = [_row("all", document)], []
-    for field, key in _BREAKDOWNS:
+    for field, key in BREAKDOWNS.items():
         entries = document[field]
         if len(entries) > _SHOWN_ROWS:
             notes.append(

@@ -116,7 +116,7 @@ def lacking_resources(workload: Workload) -> list[str]:
     for one in workload.pods:
         offered[one.pod.namespace, one.pod.runtime].update(one.pod.capacity)
     lacking: dict[str, Pool] = {}
-    for template in {id(one.template): one.template for one in workload.arrivals}.values():
+    for template in workload.templates():
         if template.pool in offered:  # `ClusterObjects.note_missing` tells of Runs that have no Pod at all
             for resource in set(template.request) - offered[template.pool]:
                 lacking.setdefault(resource, template.pool)

@@ -11,13 +11,13 @@ from kruntimes_core.lab.simulation.conditions import Condition, check_rows
 from kruntimes_core.lab.simulation.confidence import CONFIDENCE, interval_of_mean
 from kruntimes_core.lab.simulation.figures import (
     OF_PLACED_RUNS,
-    SECONDS,
     SLOT_SHARE,
     UNPLACED,
     WAIT_FIGURES,
     Figure,
     Figures,
     figures_of,
+    is_time,
 )
 from kruntimes_core.lab.simulation.idle_settings import setting_lines
 from kruntimes_core.lab.simulation.real_waits import real_wait_warnings
@@ -220,7 +220,7 @@ def _judged(condition: Condition, differences: Mapping[Figure, PairedFigure]) ->
         return False, "A has no such figure, as it places none of these Runs"
     before = a or 0.0
     failed = condition.is_true(b, before)
-    unit = "s" if SECONDS in figure.path.lower() else ""
+    unit = "s" if is_time(figure.path) else ""
     why = f"B has {b:.6g}{unit}, and the limit is {condition.threshold(before):.6g}{unit}"
     if any(condition.is_true(before + end, before) != failed for end in difference.interval or ()):
         why += "; the limit is within the interval, so more seeds may change the result"

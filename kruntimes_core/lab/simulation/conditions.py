@@ -15,6 +15,7 @@ from kruntimes_core.lab.simulation.figures import (
     SECONDS,
     UTILIZATION,
     Figure,
+    is_time,
 )
 from kruntimes_core.model.messages import InputError, did_you_mean, quoted
 from kruntimes_core.model.times import parse_duration
@@ -64,7 +65,7 @@ def parse_condition(text: str) -> Condition:
     figure = Figure(found["path"], found["breakdown"] or "", found["row"] or "")
     _check_name(figure)
     of_change, percent = bool(found["sign"]), bool(found["percent"])
-    limit = _number(found["limit"].strip(), is_time=not percent and SECONDS in figure.path.lower())
+    limit = _number(found["limit"].strip(), in_seconds=not percent and is_time(figure.path))
     if limit is None:
         raise InputError(f"{quoted(text)} does not end in a number: write one such as 2 or 0.5")
     if percent and not of_change and figure.breakdown != UTILIZATION:
@@ -91,11 +92,11 @@ def _check_name(figure: Figure) -> None:
     raise InputError(f"unknown figure {quoted(figure.path)}{did_you_mean(figure.path, known)}")
 
 
-def _number(text: str, *, is_time: bool) -> float | None:
+def _number(text: str, *, in_seconds: bool) -> float | None:
     try:
         number = float(text)
     except ValueError:
-        return parse_duration(text) if is_time else None
+        return parse_duration(text) if in_seconds else None
     return number if isfinite(number) else None
 
 

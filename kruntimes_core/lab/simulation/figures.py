@@ -37,6 +37,11 @@ class Figure(NamedTuple):
 Figures = Mapping[Figure, float | None]
 
 
+def is_time(path: str) -> bool:
+    """Return whether the figure with this path, such as `waitSeconds.p99`, is measured in seconds."""
+    return SECONDS in path.lower()
+
+
 def figures_of(document: Document) -> Figures:
     """Each figure of the document. Raises `LookupError` or `TypeError` for a document of another shape."""
     return dict(_figures(document))

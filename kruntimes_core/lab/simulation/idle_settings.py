@@ -22,7 +22,7 @@ _MOST_LINES = 10
 
 def settings_without_effect(workload: Workload, profiles: Profiles) -> list[dict[str, Any]]:
     """One entry for each profile that places no Run, and one for the arguments that share a cause."""
-    templates = list({id(one.template): one.template for one in workload.arrivals}.values())
+    templates = workload.templates()
     everything = _Scope(templates, [one.pod for one in workload.pods])
     return [
         entry for profile in profiles.all if templates for entry in _entries(profile, profiles, everything)

@@ -83,6 +83,10 @@ class Workload:
     began: datetime = datetime(2026, 1, 1, tzinfo=UTC)
     """What the plugins' clock shows at the start."""
 
+    def templates(self) -> list[RunTemplate]:
+        """Return each template of the arrivals once, in the order of its first use."""
+        return list({id(one.template): one.template for one in self.arrivals}.values())
+
 
 def equal_pods(pool: Pool, number: int, capacity: Mapping[str, int | Fraction]) -> list[WorkloadPod]:
     """So many Pods of one capacity, named after their Runtime."""
