@@ -15,6 +15,10 @@ SCALE_MARK = "kruntimes.io/drained-by-scale"
 """On a Pod: JSON with the ID of `scale`, and the earlier values of the annotations that it changes."""
 DRAIN_MARK = "kruntimes.io/drained-by"
 """On a Pod: JSON with the IDs of all calls of `drain` that need it drained, and its earlier annotation."""
+RETIRED = "kruntimes.io/retired"
+"""The label of a Pod that the guard has drained for good, and deletes when its Runs have ended."""
+RETIRED_AT = "kruntimes.io/retired-at"
+"""On a retired Pod: the time at which somebody first tried to delete it."""
 CAPACITY_PREFIX = "kruntimes.io/capacity."
 _LONGEST_VERSION = 40
 """The most digits of a version. No store needs more, and parsing thousands of digits would be slow."""
@@ -80,6 +84,11 @@ class SharedMetadata:
 def is_drained(annotations: Mapping[str, str]) -> bool:
     """Return whether the annotations of a Pod ask for no new Runs."""
     return annotations.get(UNSCHEDULABLE) == "true"
+
+
+def is_retired(labels: Mapping[str, str]) -> bool:
+    """Return whether the labels of a Pod say that the guard will delete it."""
+    return labels.get(RETIRED) == "true"
 
 
 def kept_annotations(annotations: Mapping[str, str]) -> Mapping[str, str]:
