@@ -18,9 +18,12 @@ from kruntimes_core.framework.configuration import (
 from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.framework.profile import ActivePlugin, Hook, Profile
+from kruntimes_core.model.metadata import is_retired
 from kruntimes_core.model.pod import RuntimePod, Unavailability
 from kruntimes_core.model.run import Request
+from kruntimes_core.model.selectors import Affinity, LabelSelector
 from kruntimes_core.model.watch import Watch
+from kruntimes_core.model.workspace import Workspace, WorkspacePhase
 
 
 def installed_plugins() -> tuple[str, ...]:
@@ -75,13 +78,27 @@ def supplied_plugins() -> list[ActivePlugin]:
     if SUPPLIED[0] in registry.names:
         return built
     reasons = ["InsufficientCapacity", *Unavailability, "PodDrained"]
-    return [fake_plugin(SUPPLIED[0], reasons=reasons, prefilter=lambda request: request, filter=_fit), *built]
+    return [fake_plugin(SUPPLIED[0], reasons=reasons, prefilter=_needs, filter=_fit), *built]
 
 
-def _fit(pod: RuntimePod, state: Request) -> Reject | None:
-    if pod.available and pod.drained:
+_Needs = tuple[Request, str | None, tuple[LabelSelector, ...]]
+"""A Run's request, the Pod to which its workspace is bound, and the selectors of its required affinity."""
+
+
+def _needs(request: Request, affinity: Affinity, workspace: Workspace | None) -> _Needs:
+    bound_pod = workspace.bound_pod if workspace and workspace.phase is WorkspacePhase.BOUND else None
+    return request, bound_pod, tuple(term.selector for term in affinity.required)
+
+
+def _fit(pod: RuntimePod, state: _Needs) -> Reject | None:
+    request, bound_pod, selectors = state
+    closed = pod.drained
+    if is_retired(pod.labels):
+        tied = pod.name == bound_pod or (selectors and all(map(pod.targets.any, selectors)))
+        closed = not (tied and any(pod.usage.values()))
+    if pod.available and closed:
         return Reject("PodDrained")
-    return None if pod.available and pod.fits(state) else Reject(pod.unavailable or "InsufficientCapacity")
+    return None if pod.available and pod.fits(request) else Reject(pod.unavailable or "InsufficientCapacity")
 
 
 def fake_plugin(

@@ -5,7 +5,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kruntimes_core import Request, Unavailability
+from kruntimes_core import Affinity, Request, Targets, Unavailability
 from kruntimes_core.testing import Cluster, PluginContract, make_pod
 from kruntimes_runtime_pod_availability import RuntimePodAvailability, fit
 
@@ -133,8 +133,8 @@ def test_it_agrees_with_exact_rationals(
 
 
 def test_runs_with_equal_requests_share_one_state(plugin: RuntimePodAvailability) -> None:
-    first = plugin.prefilter(Request({"runs": 1, "gpu": 2}))
-    second = plugin.prefilter(Request({"gpu": 2, "runs": 1}))
+    first = plugin.prefilter(Request({"runs": 1, "gpu": 2}), Affinity(), None, Targets())
+    second = plugin.prefilter(Request({"gpu": 2, "runs": 1}), Affinity(), None, Targets())
     assert first == second
     assert hash(first) == hash(second)
 

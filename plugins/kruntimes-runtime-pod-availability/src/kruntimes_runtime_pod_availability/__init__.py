@@ -2,15 +2,28 @@
 
 The rule (docs/concepts.md): the Pod runs, is ready, is not drained, its runtimed
 has a fresh heartbeat, and usage + request <= capacity for every requested resource, exactly.
+A retired Pod has a rule of its own (README.md).
 """
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from fractions import Fraction
 from functools import lru_cache
 from types import MappingProxyType
 from typing import ClassVar
 
-from kruntimes_core import Reject, Request, RuntimePod, Unavailability, hookimpl
+from kruntimes_core import (
+    Affinity,
+    LabelSelector,
+    Reject,
+    Request,
+    RuntimePod,
+    Targets,
+    Unavailability,
+    Workspace,
+    WorkspacePhase,
+    hookimpl,
+)
 
 # The base message, which is all that a Run shows when Pods are merely full.
 _TEXT = 'available runtime pods for runtime "{runtime}"'
@@ -20,7 +33,33 @@ POD_DRAINED = "PodDrained"
 
 _UNSCHEDULABLE = "kruntimes.io/unschedulable"
 _DRAINED = Reject(POD_DRAINED, f"it has the annotation {_UNSCHEDULABLE}")
+_RETIRED_LABEL = "kruntimes.io/retired"
+_RETIRED = Reject(POD_DRAINED, "the guard has retired it, and will delete it when its Runs have ended")
 _UNAVAILABLE = MappingProxyType({why: Reject(why.value) for why in Unavailability})
+
+
+@dataclass(frozen=True, slots=True)
+class Tied:
+    """The state of a Run that its workspace or its required affinity may tie to a Pod."""
+
+    request: Request
+    bound_pod: str | None
+    selectors: frozenset[LabelSelector]
+
+    def is_tied_to(self, pod: RuntimePod) -> bool:
+        """Return whether the workspace is bound to the Pod, or each required term has a target on it."""
+        return pod.name == self.bound_pod or (
+            bool(self.selectors) and all(map(pod.targets.any, self.selectors))
+        )
+
+
+def _closed(pod: RuntimePod, state: Request | Tied) -> Reject | None:
+    """Return the rejection of a Pod that is drained or retired, or None if it is open to this Run."""
+    if pod.labels.get(_RETIRED_LABEL) == "true":
+        # The guard deletes the Pod once it is empty, so from then on it must get no Run at all.
+        has_runs = any(pod.usage.values())
+        return None if isinstance(state, Tied) and has_runs and state.is_tied_to(pod) else _RETIRED
+    return _DRAINED if pod.annotations.get(_UNSCHEDULABLE) == "true" else None
 
 
 def fit(pod: RuntimePod, request: Request) -> Reject | None:
@@ -73,21 +112,28 @@ class RuntimePodAvailability:
     )
 
     @hookimpl
-    def prefilter(self, request: Request) -> Request:
-        """The request itself is the state: Runs with equal requests share all results."""
-        return request
+    def prefilter(
+        self, request: Request, affinity: Affinity, workspace: Workspace | None, targets: Targets
+    ) -> Request | Tied:
+        """Return the request, with the Run's ties if it has any. Runs with equal states share all results."""
+        bound_pod = workspace.bound_pod if workspace and workspace.phase is WorkspacePhase.BOUND else None
+        selectors = [term.selector for term in affinity.required]
+        # A term without any target ties the Run to no Pod, so Runs that wait for targets still share a state.
+        if not all(map(targets.any, selectors)):
+            selectors = []
+        return Tied(request, bound_pod, frozenset(selectors)) if bound_pod or selectors else request
 
     @hookimpl
-    def filter(self, pod: RuntimePod, state: Request) -> Reject | None:
-        """Reject a Pod that is too small, not ready, drained, without a fresh heartbeat, or full.
+    def filter(self, pod: RuntimePod, state: Request | Tied) -> Reject | None:
+        """Reject a Pod that is too small, not ready, drained or retired, without a fresh heartbeat, or full.
 
         If several of these apply, the first one is the reason.
         """
-        shortage = fit(pod, state)
+        shortage = fit(pod, state.request if isinstance(state, Tied) else state)
         # Size comes first: a Pod that is too small does not help the Run by becoming available.
         if shortage is not None and shortage.reason == POD_TOO_SMALL:
             return shortage
         why = pod.unavailable
-        if pod.annotations.get(_UNSCHEDULABLE) == "true" and why in (None, Unavailability.HEARTBEAT_STALE):
-            return _DRAINED
+        if (closed := _closed(pod, state)) is not None and why in (None, Unavailability.HEARTBEAT_STALE):
+            return closed
         return shortage if why is None else _UNAVAILABLE[why]
