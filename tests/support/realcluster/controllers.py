@@ -15,6 +15,8 @@ def controller_manager(cluster: Cluster, folder: Path, controllers: str) -> Serv
         CONTROLLER_MANAGER.need(),
         f"--kubeconfig={cluster.kubeconfig}",
         f"--controllers={controllers}",
+        # As in a real cluster. The guard and its webhook configuration know the controllers by these names.
+        "--use-service-account-credentials",
         "--leader-elect=false",
         "--secure-port=0",
         # With the default of 20, tests that share the controllers would wait for each other.
