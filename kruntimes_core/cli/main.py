@@ -40,6 +40,7 @@ _TLS_KEYS = "SSLKEYLOGFILE"
         "config": "kruntimes_core.cli.config:config",
         "dev": "kruntimes_core.cli.dev.command:dev",
         "drain": "kruntimes_core.cli.drain:drain",
+        "guard": "kruntimes_core.cli.guard:guard",
         "plan": "kruntimes_core.cli.plan:plan",
         "plugins": "kruntimes_core.cli.plugins.command:plugins",
         "queue": "kruntimes_core.cli.queue.command:queue",

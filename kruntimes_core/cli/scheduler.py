@@ -10,9 +10,16 @@ from typing import Any
 import click
 
 from kruntimes_core.cli.commands import Exit
-from kruntimes_core.cli.options import CONFIG, NAMESPACE, Command, Count, examples, with_default
+from kruntimes_core.cli.options import CONFIG, Command, Count, examples
 from kruntimes_core.cli.plugin_command import PluginCommand, plugin_output
-from kruntimes_core.model.times import parse_duration
+from kruntimes_core.cli.process_options import (
+    LOG_FORMAT,
+    address_option,
+    connection_options,
+    duration_option,
+    namespace_names,
+    probe_options,
+)
 from kruntimes_core.output.screen import own_errors, print_lines, standard_output
 from kruntimes_core.server.options import SchedulerOptions
 
@@ -34,21 +41,6 @@ class GoBoolean(click.ParamType[bool]):
         return value in _TRUE
 
 
-class GoDuration(click.ParamType[float]):
-    """A duration as Go writes it (`15s`, `1m30s`), in seconds."""
-
-    name = "duration"
-
-    def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> float:
-        """The seconds, or a usage error."""
-        if isinstance(value, float):
-            return value
-        seconds = parse_duration(value)
-        if seconds is None:
-            self.fail(f"{value!r} is not a valid duration: write 15s or 1m30s", param, ctx)
-        return seconds
-
-
 class GoCommand(PluginCommand):
     """A command whose long options may have one dash: `-leader-elect`, `-leader-elect=true`."""
 
@@ -65,14 +57,6 @@ class GoCommand(PluginCommand):
             yield f"-{argument}" if is_long else argument
 
 
-def _names(ctx: click.Context, param: click.Parameter, values: tuple[str, ...]) -> tuple[str, ...]:
-    """Namespaces, given many times or with commas. An empty name is a mistake, not all namespaces."""
-    names = [name.strip() for value in values for name in value.split(",")]
-    if not all(names):
-        raise click.BadParameter("a name is empty: leave the option out for all namespaces")
-    return tuple(dict.fromkeys(NAMESPACE.convert(name, param, ctx) for name in names))
-
-
 def _switch(name: str, about: str) -> Callable[[Command], Command]:
     return click.option(
         name,
@@ -84,16 +68,6 @@ def _switch(name: str, about: str) -> Callable[[Command], Command]:
     )
 
 
-def _duration(name: str, default: str, about: str) -> Callable[[Command], Command]:
-    return click.option(
-        name, type=GoDuration(), metavar="DURATION", default=default, help=with_default(about, default)
-    )
-
-
-def _address(name: str, default: str, about: str) -> Callable[[Command], Command]:
-    return click.option(name, metavar="ADDRESS", default=default, help=with_default(about, default))
-
-
 @click.command(
     cls=GoCommand,
     context_settings={"help_option_names": ["-h", "--help"]},
@@ -103,29 +77,23 @@ def _address(name: str, default: str, about: str) -> Callable[[Command], Command
     ),
 )
 @_switch("--leader-elect", "Elect the scheduler that decides among several, with a Lease.")
-@_duration(
+@duration_option(
     "--leader-elect-lease-duration",
     "15s",
     "How long the Lease must stay unchanged before another scheduler takes it.",
 )
-@_duration(
+@duration_option(
     "--leader-elect-renew-deadline", "10s", "How long a leader writes after its last successful renewal."
 )
-@_duration("--leader-elect-retry-period", "2s", "How often a leader renews the Lease.")
+@duration_option("--leader-elect-retry-period", "2s", "How often a leader renews the Lease.")
 @click.option(
     "--lease-namespace",
     metavar="NAME",
     help="The namespace of the Lease. Default: $POD_NAMESPACE, else the ServiceAccount's namespace,"
     " else the namespace of the kubeconfig's context.",
 )
-@_address("--metrics-bind-address", ":8080", "Where to serve /metrics; 0 switches it off.")
-@_address(
-    "--health-probe-bind-address",
-    ":8081",
-    "Where to serve /healthz, /livez and /readyz; 0 switches them off. May be the same address as that of the"
-    " metrics.",
-)
-@_address(
+@probe_options
+@address_option(
     "--debug-bind-address",
     "0",
     "Where to serve the live page and the debug pages, which why, queue and ui read. They contain names of"
@@ -139,17 +107,12 @@ def _address(name: str, default: str, about: str) -> Callable[[Command], Command
     help="Format of the report that a dry run prints at its end. Default: table.",
 )
 @CONFIG
-@click.option(
-    "--kubeconfig",
-    metavar="FILE",
-    help="How to reach the cluster. Default: $KUBECONFIG, else in-cluster config, else ~/.kube/config.",
-)
-@click.option("--context", metavar="NAME", help="The context of the kubeconfig. Default: the current one.")
+@connection_options
 @click.option(
     "--namespaces",
     metavar="NAMES",
     multiple=True,
-    callback=_names,
+    callback=namespace_names,
     help="Place Runs in these namespaces only, which needs rights in these alone. Separated by commas, or"
     " given many times. Default: all namespaces.",
 )
@@ -162,12 +125,7 @@ def _address(name: str, default: str, about: str) -> Callable[[Command], Command
     default=0,
     help="0: what an operator needs to know, 1: each decision, 2: each request. Default: 0.",
 )
-@click.option(
-    "--log-format",
-    type=click.Choice(["text", "json"]),
-    default="text",
-    help="Format of the log lines. Default: text.",
-)
+@LOG_FORMAT
 def scheduler(**options: object) -> Exit:
     """Place the Runs of a cluster, until SIGTERM or SIGINT.
 

@@ -17,4 +17,6 @@ along this path:
 leadership begins or ends. `informers/plugin_informers.py` runs a reflector for each source that plugins
 watch, and `plugin_rbac.py` derives the rules that these need. `permissions.py` lists the scheduler's own.
 `garbage_collection.py` keeps the collector from pausing the process for long.
+
+`guard/` and `scaling/` are not part of the scheduler. They let Runs end before their Pod is deleted.
 """

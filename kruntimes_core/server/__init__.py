@@ -2,5 +2,5 @@
 
 Start at `serve` in `assembly.py`, which the command calls with the parsed options. That file also decides
 which settings a reload applies. `web/views.py` has the views of the live page, with the templates and styles
-beside it.
+beside it. `guard_assembly.py` assembles the second process, the guard.
 """

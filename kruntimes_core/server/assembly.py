@@ -13,7 +13,7 @@ from random import Random
 from typing import Any, TextIO
 
 from kruntimes_core import __version__
-from kruntimes_core.cluster.client.connection import Connection, ServerAwayError, connect, try_connection
+from kruntimes_core.cluster.client.connection import Connection, connect
 from kruntimes_core.cluster.client.http import HttpTransport
 from kruntimes_core.cluster.client.transport import Gate
 from kruntimes_core.cluster.clock import Clock, SystemClock
@@ -28,7 +28,7 @@ from kruntimes_core.cluster.leader_election.elector import (
 )
 from kruntimes_core.cluster.leader_election.lease_lock import lease_namespace, new_identity
 from kruntimes_core.cluster.leader_election.protocol import AlwaysLeading
-from kruntimes_core.cluster.observability.endpoints import Endpoints, ListenAddress, parse_address
+from kruntimes_core.cluster.observability.endpoints import ListenAddress, parse_address
 from kruntimes_core.cluster.observability.http_server import CONNECTIONS
 from kruntimes_core.cluster.observability.log import Format, Level, Log, PluginLines, log_loop_problems
 from kruntimes_core.cluster.observability.log_writer import BackgroundWriter
@@ -46,6 +46,7 @@ from kruntimes_core.server.debug_pages import dry_run_report, endpoints_of
 from kruntimes_core.server.options import SchedulerOptions
 from kruntimes_core.server.process_setup import require_descriptors, run_loop, stop_on_signals
 from kruntimes_core.server.reloading import Reloading
+from kruntimes_core.server.startup import first_defect, log_writer, say_started, try_once
 
 _USER_AGENT = f"kruntimes-scheduler/{__version__}"
 _STREAMS_A_NAMESPACE = 3
@@ -82,7 +83,7 @@ def serve(options: SchedulerOptions, console: Console) -> None:
     configuration = configuration_from(options.config)
     options = replace(options, config=options.config and os.path.abspath(options.config))
     environment = dict(os.environ)
-    clock, writer = SystemClock(), _log_writer(console.errors)
+    clock, writer = SystemClock(), log_writer(console.errors)
     log = Log(writer, clock, options.verbosity, Format(options.log_format))
     plugin_worker = ThreadPluginWorker(log)
     registry = PluginRegistry()
@@ -121,14 +122,6 @@ def addresses_of(options: SchedulerOptions) -> _Addresses:
         )
     probes = parse_address(options.health_probe_bind_address, "--health-probe-bind-address")
     return probes, parse_address(options.metrics_bind_address, "--metrics-bind-address"), debug
-
-
-def _log_writer(errors: TextIO) -> BackgroundWriter | TextIO:
-    """Standard error, written beside the loop. The descriptor is a copy: a plugin may close the original."""
-    try:
-        return BackgroundWriter(os.dup(errors.fileno()))
-    except (OSError, ValueError):  # no descriptor: a stream in memory
-        return errors
 
 
 async def _read_connection(
@@ -184,25 +177,13 @@ async def _serve(
         try:
             await endpoints.open(*addresses)
             reloading.on_hangup()
-            _say_started(options, connection, endpoints, log)
+            say_started(connection, endpoints, log, dry_run=options.dry_run)
             await _run(scheduler, log)
         finally:
             await endpoints.close()
         log.info("stopped")
     if scheduler.comparer is not None:
         console.show_report(dry_run_report(scheduler.comparer, clock))
-
-
-def _say_started(options: SchedulerOptions, connection: Connection, endpoints: Endpoints, log: Log) -> None:
-    log.info(
-        "started",
-        version=__version__,
-        server=connection.server,
-        origin=connection.origin,
-        dry_run=options.dry_run or None,
-    )
-    for what, (name, port) in sorted(endpoints.listening.items()):
-        log.info("listening", endpoint=what, address=ListenAddress(name, port, what))
 
 
 async def _run(scheduler: Scheduler, log: Log) -> None:
@@ -215,16 +196,9 @@ async def _run(scheduler: Scheduler, log: Log) -> None:
     try:
         await scheduler.run()
     except BaseExceptionGroup as group:
-        raise _first(group) from group
+        raise first_defect(group) from group
     finally:
         freezing.cancel()
-
-
-def _first(error: BaseException) -> BaseException:
-    """Return the defect that ended the scheduler. The other exceptions are its consequences."""
-    while isinstance(error, BaseExceptionGroup):
-        error = error.exceptions[0]
-    return error
 
 
 # The assembly, on connections that are closed when the scheduler ends
@@ -290,7 +264,7 @@ async def scheduler_of(
             await stack.enter_async_context(event_transport)
             instance = elector.identity if elector is not None else new_identity()
             events = events_to(event_transport, instance, EventSettings.of(configuration))
-        await _try_once(transport, connection, clock, log)
+        await try_once(transport, connection, clock, log)
         scheduler = Scheduler(
             profiles=arguments.profiles,
             settings=Settings.of(configuration),
@@ -311,17 +285,6 @@ async def scheduler_of(
         if elector is not None:
             register_election_metrics(scheduler.metrics, elector)
         yield scheduler
-
-
-async def _try_once(transport: HttpTransport, connection: Connection, clock: Clock, log: Log) -> None:
-    """Raises `InputError` for a wrong certificate, credentials or server; not for an outage.
-
-    The reflectors outlast an outage and show it on /readyz. A crash loop would add up to five minutes to it.
-    """
-    try:
-        await try_connection(transport, connection, clock, patience_seconds=0)
-    except ServerAwayError as error:
-        log.warning(str(error), meanwhile="not ready, and trying again")
 
 
 async def _elector(

@@ -1,4 +1,4 @@
-"""What a scheduler is started with. Apart from the assembly, so that help need not import that."""
+"""What a scheduler and a guard are started with. Apart from the assemblies, which help need not import."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SchedulerOptions:
-    """The options of one call."""
+    """The options of `kruntimes scheduler`."""
 
     leader_elect: bool = False
     leader_elect_lease_duration: float = 15.0
@@ -28,3 +28,20 @@ class SchedulerOptions:
     dry_run: bool = False
     output: str | None = None
     """Form of a dry run's report: `table` or `json`; None for the usual one."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GuardOptions:
+    """The options of `kruntimes guard`."""
+
+    cert_dir: str
+    path_secret_file: str
+    webhook_bind_address: str
+    time_limit: float
+    metrics_bind_address: str
+    health_probe_bind_address: str
+    kubeconfig: str | None
+    context: str | None
+    namespaces: tuple[str, ...]
+    verbosity: int
+    log_format: str

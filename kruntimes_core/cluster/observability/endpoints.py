@@ -7,6 +7,7 @@ import re
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
+from ssl import SSLContext
 
 from aiohttp import web
 
@@ -149,8 +150,18 @@ class Endpoints:
                 return web.Response(text=f"{refused}\n", status=403)
             return await _respond(pages, request)
 
+        await self.serve(address, parts, BoundedServer(respond, self._problems))
+
+    async def serve(
+        self,
+        address: ListenAddress,
+        parts: Sequence[str],
+        server: BoundedServer,
+        tls: SSLContext | None = None,
+    ) -> None:
+        """Listen with one more server until `close`. parts: its names in `listening`. Raises as `open`."""
         try:
-            runner = await listen(BoundedServer(respond, self._problems), address.host, address.port)
+            runner = await listen(server, address.host, address.port, tls)
         except OSError as error:
             raise InputError(
                 f"cannot listen on {address}: {_why(error)}: choose another {address.flag}"

@@ -10,6 +10,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterator
 from ipaddress import ip_address
+from ssl import SSLContext
 from urllib.parse import urlsplit
 
 from aiohttp import web
@@ -69,7 +70,9 @@ class BoundedServer(web.Server):
                 yield transport
 
 
-async def listen(server: BoundedServer, host: str | None, port: int) -> web.ServerRunner:
+async def listen(
+    server: BoundedServer, host: str | None, port: int, tls: SSLContext | None = None
+) -> web.ServerRunner:
     """Serve on an address, or on all interfaces if `host` is None. Return aiohttp's runner.
 
     Raises: `OSError` for an address that cannot be bound.
@@ -77,7 +80,7 @@ async def listen(server: BoundedServer, host: str | None, port: int) -> web.Serv
     runner = web.ServerRunner(server, handle_signals=False, shutdown_timeout=1.0)
     await runner.setup()
     try:
-        await web.TCPSite(runner, host, port, backlog=_ACCEPTED_AT_ONCE).start()
+        await web.TCPSite(runner, host, port, ssl_context=tls, backlog=_ACCEPTED_AT_ONCE).start()
     except OSError:
         await runner.cleanup()
         raise

@@ -208,7 +208,7 @@ def decode_deployment(obj: Object) -> Deployment | None:
     """Return the Deployment that an object describes, or None if it is not that of a Runtime."""
     metadata, spec, status = (members(obj.get(part)) for part in ("metadata", "spec", "status"))
     selected = texts(members(spec.get("selector")).get("matchLabels"))
-    if not _selects_replicas(selected):
+    if not selects_replicas(selected):
         return None
     return Deployment(
         runtime=(text(metadata.get("namespace")), selected[RUNTIME_LABEL]),
@@ -227,7 +227,7 @@ def decode_pod(obj: Object, *, with_namespace: bool) -> Pod | None:
     """
     metadata, spec, status = (members(obj.get(part)) for part in ("metadata", "spec", "status"))
     labels, conditions = texts(metadata.get("labels")), status.get("conditions")
-    is_replica = _selects_replicas(labels) and bool(metadata.get("ownerReferences"))
+    is_replica = selects_replicas(labels) and bool(metadata.get("ownerReferences"))
     # Other applications use the label `runtime` too, but their Pods send no heartbeat.
     is_stranger = not is_replica and not condition(conditions, RUNTIMED_READY)
     if is_stranger or has_ended(obj) or marked_for_deletion(metadata):
@@ -251,7 +251,7 @@ def decode_pod(obj: Object, *, with_namespace: bool) -> Pod | None:
     )
 
 
-def _selects_replicas(labels: Mapping[str, str]) -> bool:
+def selects_replicas(labels: Mapping[str, str]) -> bool:
     """Return whether these are the two labels by which the platform's Deployment selects its Pods."""
     return RUNTIME_LABEL in labels and labels.get("app") == f"kruntimes-{labels[RUNTIME_LABEL]}"
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Sequence
 
 from kruntimes_core.cluster.api_dispatcher import ApiDispatcher
-from kruntimes_core.cluster.informers.event_handler import WITHOUT_OPTIONAL, WITHOUT_WATCHED
+from kruntimes_core.cluster.informers.event_handler import WITHOUT_WATCHED
+from kruntimes_core.cluster.informers.health_checks import followed_checks, watch_checks
 from kruntimes_core.cluster.informers.reflector import Reflector
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.engine.engine import Engine
@@ -16,12 +17,6 @@ from kruntimes_core.plugin_execution.worker_and_watchdog import Block, PluginWor
 
 _BLOCKED_SECONDS = 60.0
 """How long hung plugin calls may block all pending Runs before the check fails."""
-_HUNG_SECONDS = 150.0
-"""Far longer than any list, watch or pause can legitimately take."""
-_OUTDATED_SECONDS = 60.0
-"""How long an API server may return outdated versions. One that was restored from a backup always will; only
-a restart of the scheduler forgets what was known before.
-"""
 _LOST_SECONDS = 90.0
 """For how long a leader may fail to list or watch: then another should try. A page may take 60 s."""
 
@@ -79,13 +74,10 @@ class HealthChecks:
 
     def alive(self) -> list[HealthCheck]:
         """Return the checks for problems that a restart would fix. An unresponsive API server is not one."""
-        hung = [one for one in self._reflectors if one.status.liveness.tried_seconds > _HUNG_SECONDS]
-        past = [one for one in self._reflectors if one.status.liveness.outdated_seconds > _OUTDATED_SECONDS]
         overdue = self._dispatcher.overdue
         return [
             HealthCheck("plugin-worker", self._blocked.why()),
-            _of_resources("watches", "a list or watch is stuck", hung),
-            _of_resources("versions", "the cache is ahead of the API server", past),
+            *watch_checks(self._reflectors),
             HealthCheck(
                 "api-dispatcher", f"{counted(overdue, 'request')} did not end in time" if overdue else ""
             ),
@@ -98,7 +90,7 @@ class HealthChecks:
             f"{hook} of {plugin} in profile {profile}" for plugin, hook, profile in self._slow_calls.recent()
         )
         return [
-            *self._followed(),
+            *followed_checks(self._reflectors),
             HealthCheck(
                 "plugin-worker",
                 f"calls of {names} do not return" if names else "",
@@ -113,22 +105,6 @@ class HealthChecks:
                 return check.why
         lost = (one for one in self._reflectors if one.status.liveness.worked_seconds > _LOST_SECONDS)
         return next((one.status.problem or "" for one in lost), "")
-
-    def _followed(self) -> Iterator[HealthCheck]:
-        """Yield a check for each resource, which passes if it is listed and watched in every namespace."""
-        by_resource: dict[str, list[Reflector]] = {}
-        for reflector in self._reflectors:
-            by_resource.setdefault(reflector.handler.resource.title, []).append(reflector)
-        for title, reflectors in by_resource.items():
-            failed = [one for one in reflectors if one.status.problem is not None]
-            if not failed:
-                yield _passing_check(title, reflectors)
-                continue
-            kind = failed[0].status.problem_without_names
-            if len(reflectors) > 1:
-                kind = f"in {len(failed)} of {counted(len(reflectors), 'namespace')}: {kind}"
-            problems = "; ".join(one.status.problem or "" for one in failed)
-            yield HealthCheck(title, problems, without_names=kind)
 
 
 def plugin_watch_checks(reflectors: Collection[Reflector]) -> list[HealthCheck]:
@@ -151,21 +127,3 @@ def plugin_watch_checks(reflectors: Collection[Reflector]) -> list[HealthCheck]:
         advice.append(f"`{RBAC_COMMAND}` prints the rules to grant")
     note, without_names = ("; ".join([*sorted(set(texts)), *advice]) for texts in (notes, kinds))
     return [HealthCheck("plugin-watches", note=note, without_names=without_names)] if reflectors else []
-
-
-def _passing_check(name: str, reflectors: Sequence[Reflector]) -> HealthCheck:
-    """Return the passing check of a resource. Its note reports any optional permission that is missing."""
-    refusals = [one.status.forbidden for one in reflectors if one.status.forbidden is not None]
-    if not refusals:
-        return HealthCheck(name)
-    note = "; ".join([*map(str, refusals), WITHOUT_OPTIONAL])
-    return HealthCheck(name, note=note, without_names=f"{refusals[0].without_names}; {WITHOUT_OPTIONAL}")
-
-
-def _of_resources(name: str, problem: str, reflectors: Sequence[Reflector]) -> HealthCheck:
-    """Return a check that fails with `problem` if there are `reflectors` that have it."""
-    if not reflectors:
-        return HealthCheck(name)
-    titles = ", ".join(one.handler.title for one in reflectors)
-    resources = ", ".join(dict.fromkeys(one.handler.resource.title for one in reflectors))
-    return HealthCheck(name, f"{problem}: {titles}", without_names=f"{problem}: {resources}")

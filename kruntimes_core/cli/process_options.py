@@ -1,0 +1,77 @@
+"""The options that `kruntimes scheduler` and `kruntimes guard` share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import click
+
+from kruntimes_core.cli.options import NAMESPACE, Command, with_default
+from kruntimes_core.model.times import parse_duration
+
+LOG_FORMAT = click.option(
+    "--log-format",
+    type=click.Choice(["text", "json"]),
+    default="text",
+    help="Format of the log lines. Default: text.",
+)
+
+
+class GoDuration(click.ParamType[float]):
+    """A duration as Go writes it (`15s`, `1m30s`), in seconds."""
+
+    name = "duration"
+
+    def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> float:
+        """The seconds, or a usage error."""
+        if isinstance(value, float):
+            return value
+        seconds = parse_duration(value)
+        if seconds is None:
+            self.fail(f"{value!r} is not a valid duration: write 15s or 1m30s", param, ctx)
+        return seconds
+
+
+def namespace_names(ctx: click.Context, param: click.Parameter, values: tuple[str, ...]) -> tuple[str, ...]:
+    """Namespaces, given many times or with commas. An empty name is a mistake, not all namespaces."""
+    names = [name.strip() for value in values for name in value.split(",")]
+    if not all(names):
+        raise click.BadParameter("a name is empty: leave the option out for all namespaces")
+    return tuple(dict.fromkeys(NAMESPACE.convert(name, param, ctx) for name in names))
+
+
+def duration_option(name: str, default: str, about: str) -> Callable[[Command], Command]:
+    """Return an option whose value is a duration in seconds."""
+    return click.option(
+        name, type=GoDuration(), metavar="DURATION", default=default, help=with_default(about, default)
+    )
+
+
+def address_option(name: str, default: str, about: str) -> Callable[[Command], Command]:
+    """Return an option whose value is an address to listen on."""
+    return click.option(name, metavar="ADDRESS", default=default, help=with_default(about, default))
+
+
+def probe_options(command: Command) -> Command:
+    """Add the addresses of the metrics and of the probes."""
+    metrics = address_option("--metrics-bind-address", ":8080", "Where to serve /metrics; 0 switches it off.")
+    probes = address_option(
+        "--health-probe-bind-address",
+        ":8081",
+        "Where to serve /healthz, /livez and /readyz; 0 switches them off. May be the same address as that of"
+        " the metrics.",
+    )
+    return metrics(probes(command))
+
+
+def connection_options(command: Command) -> Command:
+    """Add the options that say how to reach the cluster."""
+    kubeconfig = click.option(
+        "--kubeconfig",
+        metavar="FILE",
+        help="How to reach the cluster. Default: $KUBECONFIG, else in-cluster config, else ~/.kube/config.",
+    )
+    context = click.option(
+        "--context", metavar="NAME", help="The context of the kubeconfig. Default: the current one."
+    )
+    return kubeconfig(context(command))

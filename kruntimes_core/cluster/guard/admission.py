@@ -1,0 +1,138 @@
+"""Decides a request to delete or evict a Pod, and retires the Pod if it may have Runs."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from contextlib import suppress
+from typing import NamedTuple
+
+from kruntimes_core.cluster.client.errors import ApiFailure
+from kruntimes_core.cluster.guard.cache import GuardCache, GuardedPod, decode_pod
+from kruntimes_core.cluster.guard.pod_api import PodApi
+from kruntimes_core.cluster.observability.log import Log
+from kruntimes_core.cluster.scaling.progress import the_runs
+from kruntimes_core.cluster.scaling.state import Object
+from kruntimes_core.model.fields import condition, marked_for_deletion, members, text
+
+HOLD_SECONDS = 8.0
+"""How long a request for an idle Pod may wait. The webhook's `timeoutSeconds` must be longer."""
+_POLL_SECONDS = 0.1
+_REPLICA_SET_CONTROLLER = (
+    "system:serviceaccount:kube-system:replicaset-controller",
+    "system:kube-controller-manager",
+)
+"""Its user, with and without `--use-service-account-credentials`."""
+
+
+class Refusal(NamedTuple):
+    """Why a request is refused."""
+
+    message: str
+    code: int = 429
+    """Tools that drain nodes try again only after a 429, and are content when the Pod is gone."""
+
+
+class Admission:
+    """Answers the API server. A request for a Pod that is retired already writes nothing."""
+
+    def __init__(self, api: PodApi, cache: GuardCache, log: Log) -> None:
+        self._api = api
+        self._cache = cache
+        self._log = log
+        self.results: Counter[str] = Counter(allowed=0, refused=0)
+        self.stopping = False
+        """Set when the process ends, so that no request waits any longer."""
+
+    async def review(self, request: Object) -> Refusal | None:
+        """Decide the `request` of an AdmissionReview. Return None to allow it."""
+        refusal: Refusal | None = Refusal(
+            "the kruntimes guard got no response from the API server: try again"
+        )
+        try:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(HOLD_SECONDS + 2):
+                    refusal = await self._decide(request)
+        except ApiFailure as failure:
+            self._log.warning(str(failure))
+            refusal = Refusal(f"the kruntimes guard {failure}")
+        self.results["refused" if refusal else "allowed"] += 1
+        return refusal
+
+    async def _decide(self, request: Object) -> Refusal | None:
+        deadline = asyncio.get_running_loop().time() + HOLD_SECONDS
+        evicts = request.get("subResource") == "eviction"
+        options = members(members(request.get("object")).get("deleteOptions"))
+        # `kubectl drain --dry-run=server` says so only in the Eviction.
+        if request.get("dryRun") or options.get("dryRun"):
+            return None
+        key = text(request.get("namespace")), text(request.get("name"))
+        obj = await self._api.pod(key) if evicts else members(request.get("oldObject"))
+        user = text(members(request.get("userInfo")).get("username"))
+        while (pod := decode_pod(obj)) is not None and not _is_disrupted(obj):
+            runtime = await self._api.runtime(pod)
+            if not runtime or marked_for_deletion(members(runtime.get("metadata"))):
+                return None
+            if not pod.retired:
+                # The API server checks disruption budgets only after it has asked the guard.
+                if evicts and (status := await self._api.refusal_of_eviction(pod, options)):
+                    return Refusal(status.message, status.code)
+                if not await self._api.retire(pod, _owners(obj, runtime)):
+                    obj = await self._api.pod(pod.key)
+                    continue
+                self._log.info("retired", pod=pod.title, asked_by=user, runs=len(self._cache.runs_on(pod)))
+            # A ReplicaSet that has deleted a Pod does nothing until it sees one of its Pods go, for up to
+            # five minutes. This Pod is no longer its own, so only a refusal lets it go on.
+            if user not in _REPLICA_SET_CONTROLLER and await self._becomes_empty(pod, deadline):
+                return None
+            return Refusal(_will_be_deleted(pod, self._cache.runs_on(pod)))
+        return None
+
+    async def _becomes_empty(self, pod: GuardedPod, deadline: float) -> bool:
+        """Wait until the deleter has found an idle Pod empty. Return False at once if it has Runs."""
+        loop, known = asyncio.get_running_loop(), False
+        while not self._cache.runs_on(pod):
+            cached, retirement = self._cache.pods.get(pod.key), self._cache.retirements.get(pod.key)
+            if cached is not None and cached.uid == pod.uid:
+                known = True
+                if retirement is not None and retirement.empty_since is not None:
+                    return True
+            elif known:
+                return True  # somebody else has deleted it meanwhile
+            if self.stopping or loop.time() >= deadline:
+                break
+            await asyncio.sleep(_POLL_SECONDS)
+        return False
+
+
+def _is_disrupted(pod: Object) -> bool:
+    """Return whether a taint, a preemption or the kubelet is removing the Pod. None of them can wait."""
+    found = condition(members(pod.get("status")).get("conditions"), "DisruptionTarget")
+    return found.get("status") == "True"
+
+
+def _owners(pod: Object, runtime: Object) -> list[Object]:
+    """Return the Pod's owners, with the Runtime in place of the ReplicaSet.
+
+    The ReplicaSet then replaces the Pod and does not adopt it again, and the Pod still goes with its Runtime.
+    """
+    metadata, listed = members(runtime.get("metadata")), members(pod.get("metadata")).get("ownerReferences")
+    owner = {
+        "apiVersion": runtime.get("apiVersion"),
+        "kind": runtime.get("kind"),
+        "name": metadata.get("name"),
+        "uid": metadata.get("uid"),
+        "controller": True,
+    }
+    others = [members(one) for one in listed] if isinstance(listed, list) else []
+    return [owner, *(one for one in others if not one.get("controller") and one.get("uid") != owner["uid"])]
+
+
+def _will_be_deleted(pod: GuardedPod, runs: list[str]) -> str:
+    namespace, name = pod.key
+    ended = "has ended" if len(runs) == 1 else "have ended"
+    when = f"when {the_runs(runs)} {ended}" if runs else "as soon as it is certain that no Run is on it"
+    return (
+        f"{name} gets no new Runs, and the kruntimes guard will delete it {when}."
+        f" To delete it now, which ends its Runs: kubectl delete pod {name} --namespace {namespace} --force"
+    )

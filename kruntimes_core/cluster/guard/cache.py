@@ -1,0 +1,178 @@
+"""What the watches have shown the guard: the Runtime Pods, their active Runs, and which Pods are retired."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import NamedTuple
+
+from kruntimes_core.cluster.observability.log import Log
+from kruntimes_core.cluster.scaling.state import Key, Object, selects_replicas
+from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.fields import condition, marked_for_deletion, members, text, texts
+from kruntimes_core.model.metadata import RETIRED_AT, is_drained, is_retired
+from kruntimes_core.model.pod import RUNTIME_LABEL
+from kruntimes_core.model.run import Phase
+from kruntimes_core.model.times import parse_time
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GuardedPod:
+    """One version of a Pod of a Runtime's Deployment that is not being deleted."""
+
+    key: Key
+    uid: str
+    version: str
+    runtime: str
+    ready: bool
+    retired: bool
+    retired_at: datetime | None
+    drained: bool
+    has_grace_period: bool
+
+    @property
+    def title(self) -> str:
+        """Its namespace and its name, for the log."""
+        return "/".join(self.key)
+
+    @property
+    def fully_retired(self) -> bool:
+        """Whether it has all marks of a retired Pod. Somebody may have removed one of the annotations."""
+        return self.retired and self.drained and self.retired_at is not None
+
+
+class PlacedRun(NamedTuple):
+    """An active Run, and its Pod."""
+
+    key: Key
+    pod: Key
+    pod_uid: str | None
+    started: bool
+
+    def keeps(self, pod: GuardedPod) -> bool:
+        """Return whether the Pod must stay for this Run.
+
+        A Run that has not started does not keep a Pod that is not ready: on a dead node it would never start,
+        and the scheduler places it again when the Pod is gone.
+        """
+        return self.pod == pod.key and self.pod_uid in (None, pod.uid) and (self.started or pod.ready)
+
+
+@dataclass(slots=True)
+class Retirement:
+    """How far this replica has got with a retired Pod. The times are those of the event loop."""
+
+    pod: GuardedPod
+    idle_since: float | None = None
+    """Since when the watches have shown it drained and without Runs."""
+    empty_since: float | None = None
+    """When a consistent list confirmed that."""
+
+    def start_over(self) -> None:
+        """Forget that the Pod was idle."""
+        self.idle_since = self.empty_since = None
+
+
+def decode_pod(obj: Object) -> GuardedPod | None:
+    """Return the Pod that an object describes, or None if it is a stranger's or is being deleted already."""
+    metadata, status = members(obj.get("metadata")), members(obj.get("status"))
+    labels, annotations = texts(metadata.get("labels")), texts(metadata.get("annotations"))
+    if not selects_replicas(labels) or marked_for_deletion(metadata):
+        return None
+    return GuardedPod(
+        key=(text(metadata.get("namespace")), text(metadata.get("name"))),
+        uid=text(metadata.get("uid")),
+        version=text(metadata.get("resourceVersion")),
+        runtime=labels[RUNTIME_LABEL],
+        ready=condition(status.get("conditions"), "Ready").get("status") == "True",
+        retired=is_retired(labels),
+        retired_at=parse_time(annotations.get(RETIRED_AT)),
+        drained=is_drained(annotations),
+        has_grace_period=members(obj.get("spec")).get("terminationGracePeriodSeconds") != 0,
+    )
+
+
+def decode_run(decoder: Decoder, obj: Object) -> PlacedRun | None:
+    """Return the Run that an object describes, or None unless it is active."""
+    # Most stored Runs have ended, and decoding them would take most of the time of a list.
+    if members(obj.get("status")).get("phase") == Phase.SUCCEEDED.value:
+        return None
+    seen = decoder.run(obj)
+    if not seen.active or seen.assigned_pod is None:
+        return None
+    run, started = seen.run, seen.phase is not Phase.SCHEDULED
+    return PlacedRun(
+        (run.namespace, run.name), (run.namespace, seen.assigned_pod), seen.assigned_pod_uid, started
+    )
+
+
+class GuardCache:
+    """The Pods and the active Runs of the namespaces that the guard covers. Ended Runs take no memory."""
+
+    def __init__(self, log: Log) -> None:
+        self._log = log
+        self.pods: dict[Key, GuardedPod] = {}
+        self.retirements: dict[Key, Retirement] = {}
+        self._runs: dict[Key, PlacedRun] = {}
+        self._runs_by_pod: dict[Key, dict[Key, PlacedRun]] = {}
+
+    def runs_on(self, pod: GuardedPod) -> list[str]:
+        """Return the names of the Runs for which the Pod must stay."""
+        return sorted(run.key[1] for run in self._runs_by_pod.get(pod.key, {}).values() if run.keeps(pod))
+
+    def put_pod(self, pod: GuardedPod) -> None:
+        """Store a version of a Pod."""
+        before, self.pods[pod.key] = self.pods.get(pod.key), pod
+        is_new = before is None or before.uid != pod.uid
+        if is_new and not pod.has_grace_period:
+            self._log.warning(
+                "this Pod is not guarded, because each deletion of it looks forced:"
+                " remove terminationGracePeriodSeconds: 0 from its Runtime, under kruntimes drain",
+                pod=pod.title,
+            )
+        if is_new or not pod.fully_retired:
+            self.retirements.pop(pod.key, None)
+        if pod.retired:
+            self.retirements.setdefault(pod.key, Retirement(pod)).pod = pod
+
+    def drop_pod(self, key: Key) -> None:
+        """Forget a Pod that is gone or is being deleted."""
+        self.pods.pop(key, None)
+        self.retirements.pop(key, None)
+
+    def put_run(self, run: PlacedRun) -> None:
+        """Store a version of an active Run."""
+        self.drop_run(run.key)
+        self._runs[run.key] = run
+        self._runs_by_pod.setdefault(run.pod, {})[run.key] = run
+        # Here, because a short Run can come and go between two rounds of the deleter.
+        if (retirement := self.retirements.get(run.pod)) is not None and run.keeps(retirement.pod):
+            retirement.start_over()
+
+    def drop_run(self, key: Key) -> None:
+        """Forget a Run that is no longer active."""
+        if (run := self._runs.pop(key, None)) is not None:
+            del self._runs_by_pod[run.pod][key]
+            if not self._runs_by_pod[run.pod]:
+                del self._runs_by_pod[run.pod]
+
+    def replace_pods(self, observations: Iterable[GuardedPod], namespace: str | None, **_: object) -> None:
+        """Store a whole list of Pods. namespace: that of the list, or None for all."""
+        listed = {pod.key: pod for pod in observations}
+        for key in _missing(self.pods, listed, namespace):
+            self.drop_pod(key)
+        for pod in listed.values():
+            self.put_pod(pod)
+
+    def replace_runs(self, observations: Iterable[PlacedRun], namespace: str | None, **_: object) -> None:
+        """Store a whole list of Runs. namespace: that of the list, or None for all."""
+        listed = {run.key: run for run in observations}
+        for key in _missing(self._runs, listed, namespace):
+            self.drop_run(key)
+        for run in listed.values():
+            self.put_run(run)
+
+
+def _missing(known: Iterable[Key], listed: Mapping[Key, object], namespace: str | None) -> list[Key]:
+    return [key for key in known if key not in listed and namespace in (None, key[0])]

@@ -1,0 +1,104 @@
+"""Deletes each retired Pod when it is empty.
+
+The watch of Runs says when to look, and a consistent list has the last word. The list begins only after the
+Pod has been drained and idle for `QUIET_SECONDS`, because a bind may still be under way.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Awaitable, Callable
+from random import Random
+
+from kruntimes_core.cluster.client.errors import ApiFailure
+from kruntimes_core.cluster.clock import Clock, RetryBackoff
+from kruntimes_core.cluster.guard.cache import GuardCache, GuardedPod, Retirement
+from kruntimes_core.cluster.guard.pod_api import PodApi
+from kruntimes_core.cluster.observability.log import Log, RareWarning
+from kruntimes_core.cluster.scaling.emptying import QUIET_SECONDS
+from kruntimes_core.cluster.scaling.progress import now
+
+_ROUND_SECONDS = 0.5
+_HEAD_START_SECONDS = 2.0
+"""A request that waits for the Pod, here or at another replica, deletes it first. Else it could get a 404."""
+
+
+class Deleter:
+    """Works in rounds, whose cost depends only on the number of retired Pods."""
+
+    def __init__(
+        self, api: PodApi, cache: GuardCache, clock: Clock, log: Log, random: Random, limit_seconds: float
+    ) -> None:
+        """limit_seconds: how long a retired Pod may keep its Runs, or 0 for no limit."""
+        self._api = api
+        self._cache = cache
+        self._clock = clock
+        self._log = log
+        self._limit_seconds = limit_seconds
+        self._warn = RareWarning(log, clock)
+        self._backoff = RetryBackoff(random)
+        self.deleted: Counter[str] = Counter(empty=0, time_limit=0)
+
+    async def run(self, synced: Callable[[], bool]) -> None:
+        """Work until cancelled. synced: returns whether the watches work."""
+        while True:
+            failures = self._warn.count
+            if synced():
+                await self._round()
+            if self._warn.count == failures:
+                self._backoff.reset()
+            else:
+                await asyncio.sleep(self._backoff.next())
+            await asyncio.sleep(_ROUND_SECONDS)
+
+    def retired_seconds(self, pod: GuardedPod) -> float:
+        """Return how long a Pod has been retired."""
+        return max((self._clock.now().wall - pod.retired_at).total_seconds(), 0) if pod.retired_at else 0
+
+    async def _round(self) -> None:
+        began, to_confirm, writes = now(), dict[str, list[Retirement]](), list[Awaitable[object]]()
+        for one in self._cache.retirements.values():
+            if not one.pod.fully_retired:
+                writes.append(self._api.retire(one.pod))
+            elif 0 < self._limit_seconds <= self.retired_seconds(one.pod):
+                writes.append(self._delete(one.pod))
+            elif self._cache.runs_on(one.pod):
+                one.start_over()
+            elif one.idle_since is None:
+                one.idle_since = began
+            elif one.empty_since is None:
+                if began - one.idle_since >= QUIET_SECONDS:
+                    to_confirm.setdefault(one.pod.key[0], []).append(one)
+            elif began - one.empty_since >= _HEAD_START_SECONDS:
+                writes.append(self._delete(one.pod))
+        lists = [self._confirm(namespace, idle) for namespace, idle in to_confirm.items()]
+        await asyncio.gather(*map(self._survive, [*writes, *lists]))
+
+    async def _survive(self, step: Awaitable[object]) -> None:
+        """Take one step. If it fails, the other Pods go on, and a later round repeats it."""
+        try:
+            await step
+        except ApiFailure as failure:
+            self._warn(str(failure))
+
+    async def _confirm(self, namespace: str, idle: list[Retirement]) -> None:
+        """Note which of these Pods are empty, with one list for all of them."""
+        runs = await self._api.active_runs(namespace)
+        for one in idle:
+            # `idle_since` is None if the watch has shown a Run, or has failed, during the list.
+            if one.idle_since is None or any(run.keeps(one.pod) for run in runs):
+                one.start_over()
+            else:
+                one.empty_since = now()
+
+    async def _delete(self, pod: GuardedPod) -> None:
+        runs = self._cache.runs_on(pod)
+        if not await self._api.delete(pod):
+            return
+        self._cache.retirements.pop(pod.key, None)
+        self.deleted["time_limit" if runs else "empty"] += 1
+        if runs:
+            self._log.warning("deleted at the time limit, with its Runs", pod=pod.title, runs=" ".join(runs))
+        else:
+            self._log.info("deleted", pod=pod.title)

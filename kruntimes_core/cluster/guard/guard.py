@@ -1,0 +1,125 @@
+"""Creates and connects the parts of the guard, and has its health checks and metrics."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from random import Random
+from typing import Any
+
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.registry import Collector
+
+from kruntimes_core.cluster.client.resources import PODS, RUNS
+from kruntimes_core.cluster.client.transport import Transport
+from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.guard.admission import Admission
+from kruntimes_core.cluster.guard.cache import GuardCache, decode_pod
+from kruntimes_core.cluster.guard.deleter import Deleter
+from kruntimes_core.cluster.guard.pod_api import PodApi
+from kruntimes_core.cluster.informers.event_handler import ResourceEventHandler
+from kruntimes_core.cluster.informers.health_checks import followed_checks, watch_checks
+from kruntimes_core.cluster.informers.reflector import Informers, Reflector
+from kruntimes_core.cluster.observability.endpoints import HealthCheck
+from kruntimes_core.cluster.observability.log import Log
+from kruntimes_core.cluster.scaling.state import Key
+
+_PREFIX = "kruntimes_guard_"
+
+
+class Guard(Collector):
+    """One replica of the guard, without its HTTP servers."""
+
+    def __init__(
+        self,
+        transport: Transport,
+        clock: Clock,
+        log: Log,
+        random: Random,
+        namespaces: Sequence[str] = (),
+        limit_seconds: float = 0,
+    ) -> None:
+        """namespaces: empty for all. limit_seconds: see `Deleter`."""
+        api, cache = PodApi(transport, clock), GuardCache(log)
+        self._cache = cache
+        self.admission = Admission(api, cache, log)
+        self._deleter = Deleter(api, cache, clock, log, random, limit_seconds)
+        handlers = [
+            # The cache is changed at once, so there is no event to handle.
+            ResourceEventHandler(
+                resource=resource,
+                namespace=namespace,
+                decode=decode,
+                observe=put,
+                gone=_by_key(drop),
+                listed=replace,
+                handle=lambda _: None,
+            )
+            for namespace in namespaces or [None]
+            for resource, decode, put, drop, replace in (
+                (PODS, decode_pod, cache.put_pod, cache.drop_pod, cache.replace_pods),
+                (RUNS, api.decode_run, cache.put_run, cache.drop_run, cache.replace_runs),
+            )
+        ]
+        self._reflectors = [
+            Reflector(
+                transport=transport,
+                handler=one,
+                clock=clock,
+                random=random,
+                log=log,
+                changed=self._start_over,
+            )
+            for one in handlers
+        ]
+        self._informers = Informers(self._reflectors)
+
+    async def run(self) -> None:
+        """Watch, and delete retired Pods, until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            self._informers.start(group.create_task)
+            await self._deleter.run(lambda: self._informers.synced)
+
+    def _start_over(self) -> None:
+        """Begin each wait anew after a watch has failed, because the scheduler's may have failed too."""
+        for retirement in self._cache.retirements.values():
+            retirement.start_over()
+
+    def alive(self) -> list[HealthCheck]:
+        """Return the checks for problems that a restart would fix."""
+        return watch_checks(self._reflectors)
+
+    def ready(self) -> list[HealthCheck]:
+        """Return the checks that Pods and Runs are listed and watched."""
+        return list(followed_checks(self._reflectors))
+
+    def collect(self) -> Iterator[Metric]:
+        """Yield the guard's metrics."""
+        retired = [self._deleter.retired_seconds(one.pod) for one in self._cache.retirements.values()]
+        unprotected = sum(not pod.has_grace_period for pod in self._cache.pods.values())
+        yield _counter("requests", "Requests to delete or evict a Pod.", "result", self.admission.results)
+        yield _counter(
+            "deleted_pods", "Retired Pods that this replica has deleted.", "reason", self._deleter.deleted
+        )
+        for name, text, value in (
+            ("retired_pods", "Pods that get no new Runs, and are deleted when they are empty.", len(retired)),
+            (
+                "oldest_retired_pod_seconds",
+                "How long the oldest of them has waited.",
+                max(retired, default=0),
+            ),
+            ("unprotected_pods", "Pods that are not guarded, because their grace period is 0.", unprotected),
+        ):
+            yield GaugeMetricFamily(_PREFIX + name, text, value)
+
+
+def _by_key(drop: Callable[[Key], None]) -> Callable[..., Any]:
+    return lambda namespace, name, **_: drop((namespace, name))
+
+
+def _counter(name: str, text: str, label: str, counts: Counter[str]) -> Metric:
+    family = CounterMetricFamily(_PREFIX + name, text, labels=[label])
+    for value, count in counts.items():
+        family.add_metric([value], count)
+    return family

@@ -1,0 +1,116 @@
+"""The guard's API calls. Each write is guarded by the version of the Pod from which it was decided."""
+
+from __future__ import annotations
+
+import json
+from functools import partial
+
+from kruntimes_core.cluster.client.errors import Status, refused, status_of, unavailable
+from kruntimes_core.cluster.client.json_body import read_json
+from kruntimes_core.cluster.client.resources import PODS, RUNS, RUNTIMES, ApiResource
+from kruntimes_core.cluster.client.transport import Call, Response, Transport, TransportError
+from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.guard.cache import GuardedPod, PlacedRun, decode_run
+from kruntimes_core.cluster.informers.event_handler import ResourceCollection
+from kruntimes_core.cluster.informers.lister_watcher import ListerWatcher
+from kruntimes_core.cluster.scaling.state import Key, Object
+from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.fields import members
+from kruntimes_core.model.metadata import DRAIN_MARK, RETIRED, RETIRED_AT, SCALE_MARK, UNSCHEDULABLE
+from kruntimes_core.model.times import format_time
+
+_CALL_SECONDS = 10.0
+_VERBS = {"GET": "get", "PATCH": "patch", "DELETE": "delete", "POST": "evict"}
+
+
+class PodApi:
+    """Sends each call once. Each method raises `ApiFailure`."""
+
+    def __init__(self, transport: Transport, clock: Clock) -> None:
+        self._transport = transport
+        self._clock = clock
+        self.decode_run = partial(decode_run, Decoder())
+
+    async def pod(self, key: Key) -> Object:
+        """Read a Pod. The result is empty if there is none."""
+        return await self._get(PODS, key)
+
+    async def runtime(self, pod: GuardedPod) -> Object:
+        """Read the Runtime of a Pod. The result is empty if there is none."""
+        return await self._get(RUNTIMES, (pod.key[0], pod.runtime))
+
+    async def active_runs(self, namespace: str) -> tuple[PlacedRun, ...]:
+        """List the active Runs consistently."""
+        collection = ResourceCollection(resource=RUNS, namespace=namespace, decode=self.decode_run)
+        return (await ListerWatcher(self._transport, collection, self._clock).list()).observations
+
+    async def refusal_of_eviction(self, pod: GuardedPod, options: Object) -> Status | None:
+        """Try an eviction as a dry run. Return the refusal, usually that of a disruption budget, or None."""
+        body = {
+            "apiVersion": "policy/v1",
+            "kind": "Eviction",
+            "metadata": {"namespace": pod.key[0], "name": pod.key[1]},
+            "deleteOptions": {**options, "dryRun": ["All"]},
+        }
+        response = await self._send("POST", PODS, pod.key, body, "eviction")
+        if response.status < 300:
+            return None
+        status = status_of(response, self._clock.now().wall)
+        if response.status in (401, 403):  # about the guard, and not about the eviction
+            raise refused(status, "create", "pods/eviction")
+        return status
+
+    async def retire(self, pod: GuardedPod, owners: list[Object] | None = None) -> bool:
+        """Mark a Pod as retired, and give it these owners. Return False if it has changed or is gone."""
+        retired_at = (pod.retired and pod.retired_at) or self._clock.now().wall
+        metadata = {
+            "resourceVersion": pod.version,
+            "labels": {RETIRED: "true"},
+            # Without their marks, neither `drain` nor `scale` reopens the Pod, in any release.
+            "annotations": {
+                UNSCHEDULABLE: "true",
+                RETIRED_AT: format_time(retired_at),
+                DRAIN_MARK: None,
+                SCALE_MARK: None,
+            },
+            **({} if owners is None else {"ownerReferences": owners}),
+        }
+        return await self._write("PATCH", pod, {"metadata": metadata})
+
+    async def delete(self, pod: GuardedPod) -> bool:
+        """Delete a Pod with its usual grace period. Return False if it has changed or is gone."""
+        preconditions = {"uid": pod.uid, "resourceVersion": pod.version}
+        return await self._write("DELETE", pod, {"preconditions": preconditions})
+
+    async def _get(self, resource: ApiResource, key: Key) -> Object:
+        response = await self._send("GET", resource, key)
+        if response.status == 404:
+            return {}
+        if response.status != 200:
+            raise refused(status_of(response, self._clock.now().wall), "get", resource.title)
+        try:
+            return members(read_json(response.body))
+        except ValueError as error:
+            raise unavailable("get", resource.title, "the response is not JSON") from error
+
+    async def _write(self, method: str, pod: GuardedPod, body: Object) -> bool:
+        response = await self._send(method, PODS, pod.key, body)
+        if response.status >= 300 and response.status not in (404, 409):
+            raise refused(status_of(response, self._clock.now().wall), _VERBS[method], PODS.title)
+        return response.status < 300
+
+    async def _send(
+        self, method: str, resource: ApiResource, key: Key, body: Object | None = None, subresource: str = ""
+    ) -> Response:
+        media_type = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        call = Call(
+            method=method,
+            path=resource.path(*key, subresource),
+            headers={} if body is None else {"content-type": media_type},
+            body=None if body is None else json.dumps(body).encode(),
+            timeout_seconds=_CALL_SECONDS,
+        )
+        try:
+            return await self._transport.request(call)
+        except TransportError as error:
+            raise unavailable(_VERBS[method], resource.title, error) from error

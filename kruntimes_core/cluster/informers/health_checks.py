@@ -1,0 +1,62 @@
+"""The health checks of reflectors, which the scheduler and the guard share."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from kruntimes_core.cluster.informers.event_handler import WITHOUT_OPTIONAL
+from kruntimes_core.cluster.informers.reflector import Reflector
+from kruntimes_core.cluster.observability.endpoints import HealthCheck
+from kruntimes_core.model.messages import counted
+
+_HUNG_SECONDS = 150.0
+"""Far longer than any list, watch or pause can legitimately take."""
+_OUTDATED_SECONDS = 60.0
+"""How long an API server may return outdated versions. One that was restored from a backup always will; only
+a restart of the scheduler forgets what was known before.
+"""
+
+
+def watch_checks(reflectors: Sequence[Reflector]) -> list[HealthCheck]:
+    """Return the checks for problems of lists and watches that a restart would fix."""
+    hung = [one for one in reflectors if one.status.liveness.tried_seconds > _HUNG_SECONDS]
+    past = [one for one in reflectors if one.status.liveness.outdated_seconds > _OUTDATED_SECONDS]
+    return [
+        _of_resources("watches", "a list or watch is stuck", hung),
+        _of_resources("versions", "the cache is ahead of the API server", past),
+    ]
+
+
+def followed_checks(everything: Sequence[Reflector]) -> Iterator[HealthCheck]:
+    """Yield a check for each resource, which passes if it is listed and watched in every namespace."""
+    by_resource: dict[str, list[Reflector]] = {}
+    for reflector in everything:
+        by_resource.setdefault(reflector.handler.resource.title, []).append(reflector)
+    for title, reflectors in by_resource.items():
+        failed = [one for one in reflectors if one.status.problem is not None]
+        if not failed:
+            yield _passing_check(title, reflectors)
+            continue
+        kind = failed[0].status.problem_without_names
+        if len(reflectors) > 1:
+            kind = f"in {len(failed)} of {counted(len(reflectors), 'namespace')}: {kind}"
+        problems = "; ".join(one.status.problem or "" for one in failed)
+        yield HealthCheck(title, problems, without_names=kind)
+
+
+def _passing_check(name: str, reflectors: Sequence[Reflector]) -> HealthCheck:
+    """Return the passing check of a resource. Its note reports any optional permission that is missing."""
+    refusals = [one.status.forbidden for one in reflectors if one.status.forbidden is not None]
+    if not refusals:
+        return HealthCheck(name)
+    note = "; ".join([*map(str, refusals), WITHOUT_OPTIONAL])
+    return HealthCheck(name, note=note, without_names=f"{refusals[0].without_names}; {WITHOUT_OPTIONAL}")
+
+
+def _of_resources(name: str, problem: str, reflectors: Sequence[Reflector]) -> HealthCheck:
+    """Return a check that fails with `problem` if there are `reflectors` that have it."""
+    if not reflectors:
+        return HealthCheck(name)
+    titles = ", ".join(one.handler.title for one in reflectors)
+    resources = ", ".join(dict.fromkeys(one.handler.resource.title for one in reflectors))
+    return HealthCheck(name, f"{problem}: {titles}", without_names=f"{problem}: {resources}")

@@ -1,0 +1,99 @@
+"""Assembles the guard's process from its options, and runs it until a signal stops it."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+from functools import partial
+from pathlib import Path
+from random import Random
+from typing import TextIO
+
+from prometheus_client import CollectorRegistry, ProcessCollector
+
+from kruntimes_core import __version__
+from kruntimes_core.cluster.client.connection import connect
+from kruntimes_core.cluster.client.http import HttpTransport
+from kruntimes_core.cluster.clock import Clock, SystemClock
+from kruntimes_core.cluster.guard.guard import Guard
+from kruntimes_core.cluster.guard.webhook import Webhook
+from kruntimes_core.cluster.observability.endpoints import Endpoints, parse_address
+from kruntimes_core.cluster.observability.http_server import BoundedServer, RequestProblems
+from kruntimes_core.cluster.observability.log import Format, Log, RareWarning, log_loop_problems
+from kruntimes_core.cluster.observability.log_writer import BackgroundWriter
+from kruntimes_core.cluster.observability.metrics import encoder_for
+from kruntimes_core.model.messages import InputError
+from kruntimes_core.server.options import GuardOptions
+from kruntimes_core.server.process_setup import run_loop, stop_on_signals
+from kruntimes_core.server.startup import first_defect, log_writer, say_started, try_once
+
+_WEBHOOK_CONNECTIONS = 512
+"""Each request that waits has its own, and `kubectl drain` evicts all Pods of a node at once."""
+_API_CONNECTIONS = 32
+"""Besides the two watches of each namespace."""
+_SILENCE_SECONDS = 120.0
+"""Longer than the 90 s for which Go keeps an idle connection. A request on one that has just closed fails."""
+
+
+def serve_guard(options: GuardOptions, errors: TextIO) -> None:
+    """Run the guard, with its log on `errors`. Raises `InputError` for whatever keeps it from starting."""
+    clock, writer = SystemClock(), log_writer(errors)
+    try:
+        run_loop(_serve(options, clock, Log(writer, clock, options.verbosity, Format(options.log_format))))
+    except BaseExceptionGroup as group:
+        raise first_defect(group) from group
+    finally:
+        if isinstance(writer, BackgroundWriter):
+            writer.close()
+
+
+async def _serve(options: GuardOptions, clock: Clock, log: Log) -> None:
+    if (address := parse_address(options.webhook_bind_address, "--webhook-bind-address")) is None:
+        raise InputError("--webhook-bind-address cannot be switched off: write host:port or :port")
+    probes = parse_address(options.health_probe_bind_address, "--health-probe-bind-address")
+    metrics = parse_address(options.metrics_bind_address, "--metrics-bind-address")
+    webhook = Webhook(Path(options.cert_dir), Path(options.path_secret_file), RareWarning(log, clock))
+    connection = await connect(options.kubeconfig, options.context, os.environ, clock)
+    log_loop_problems(asyncio.get_running_loop(), log, clock)
+    connections = _API_CONNECTIONS + 2 * max(len(options.namespaces), 1)
+    agent = f"kruntimes-guard/{__version__}"
+    async with HttpTransport(connection, user_agent=agent, connections=connections) as transport:
+        await try_once(transport, connection, clock, log)
+        guard = Guard(transport, clock, log, Random(), options.namespaces, options.time_limit)  # noqa: S311
+        problems = RequestProblems(log, clock)
+        endpoints = Endpoints(
+            alive=guard.alive, ready=guard.ready, metrics=partial(_exposition, guard), problems=problems
+        )
+        respond = partial(webhook.respond, guard.admission.review)
+        server = BoundedServer(
+            respond, problems, connections=_WEBHOOK_CONNECTIONS, silence_seconds=_SILENCE_SECONDS
+        )
+        try:
+            await endpoints.open(probes, metrics)
+            await endpoints.serve(address, ("webhook",), server, webhook.tls)
+            say_started(connection, endpoints, log)
+            await _until_signal(guard, log)
+        finally:
+            guard.admission.stopping = True
+            await endpoints.close()
+    log.info("stopped")
+
+
+async def _until_signal(guard: Guard, log: Log) -> None:
+    async with asyncio.TaskGroup() as group:
+        running = group.create_task(guard.run())
+
+        def stop(number: signal.Signals) -> None:
+            log.info("stopping", signal=number.name)
+            running.cancel()
+
+        stop_on_signals(stop, signal.SIGTERM, signal.SIGINT)
+
+
+def _exposition(guard: Guard, accept: str) -> tuple[bytes, str]:
+    registry = CollectorRegistry(auto_describe=False)
+    registry.register(guard)
+    ProcessCollector(registry=registry)
+    encode, content_type = encoder_for(accept)
+    return encode(registry), content_type

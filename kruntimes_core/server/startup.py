@@ -1,0 +1,53 @@
+"""The steps with which both the scheduler and the guard start, and how they report a defect."""
+
+from __future__ import annotations
+
+import os
+from typing import TextIO
+
+from kruntimes_core import __version__
+from kruntimes_core.cluster.client.connection import Connection, ServerAwayError, try_connection
+from kruntimes_core.cluster.client.http import HttpTransport
+from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.observability.endpoints import Endpoints, ListenAddress
+from kruntimes_core.cluster.observability.log import Log
+from kruntimes_core.cluster.observability.log_writer import BackgroundWriter
+
+
+def log_writer(errors: TextIO) -> BackgroundWriter | TextIO:
+    """Standard error, written beside the loop. The descriptor is a copy: a plugin may close the original."""
+    try:
+        return BackgroundWriter(os.dup(errors.fileno()))
+    except (OSError, ValueError):  # no descriptor: a stream in memory
+        return errors
+
+
+async def try_once(transport: HttpTransport, connection: Connection, clock: Clock, log: Log) -> None:
+    """Raises `InputError` for a wrong certificate, credentials or server; not for an outage.
+
+    The reflectors outlast an outage and show it on /readyz. A crash loop would add up to five minutes to it.
+    """
+    try:
+        await try_connection(transport, connection, clock, patience_seconds=0)
+    except ServerAwayError as error:
+        log.warning(str(error), meanwhile="not ready, and trying again")
+
+
+def say_started(connection: Connection, endpoints: Endpoints, log: Log, *, dry_run: bool = False) -> None:
+    """Log the version, the API server, and each address on which the process listens."""
+    log.info(
+        "started",
+        version=__version__,
+        server=connection.server,
+        origin=connection.origin,
+        dry_run=dry_run or None,
+    )
+    for what, (name, port) in sorted(endpoints.listening.items()):
+        log.info("listening", endpoint=what, address=ListenAddress(name, port, what))
+
+
+def first_defect(error: BaseException) -> BaseException:
+    """Return the defect that ended the process. The other exceptions are its consequences."""
+    while isinstance(error, BaseExceptionGroup):
+        error = error.exceptions[0]
+    return error
