@@ -21,6 +21,14 @@ def during_drains(obstacles: Obstacles) -> str:
     return f" while {' and '.join(drains)}" if drains else ""
 
 
+def retired_sentence(obstacles: Obstacles) -> str | None:
+    """Return the sentence about the Pods that the guard has retired, or None if there are none."""
+    if not (pods := obstacles.retired):
+        return None
+    when = "it when its Runs have ended" if len(pods) == 1 else "each when its Runs have ended"
+    return f"The guard has retired the {plural(len(pods), 'Pod')} {_names(pods)}, and will delete {when}"
+
+
 def obstacle_sentences(answer: AnswerDocument, obstacles: Obstacles) -> Iterator[str]:
     """Yield the sentences about the Runs that are in the way, and about a missing hold."""
     if conflicts := sorted(f"{one.run_name} on {one.pod_name}" for one in obstacles.conflicts):

@@ -13,18 +13,20 @@ from datetime import datetime, timedelta
 from statistics import fmean
 
 from kruntimes_core.engine.cache import Allocation
+from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY
 from kruntimes_core.explanation.backlog import Backlog
 from kruntimes_core.explanation.changes import FreeLimit, Situation, carried
 from kruntimes_core.explanation.question import Question, age_order, on_pods
 from kruntimes_core.explanation.slices import Pausing
 from kruntimes_core.explanation.survey import Survey, Surveyor, in_time
+from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import Held, HoldsView, InvalidRunResult, Unschedulable
 from kruntimes_core.model.active_runs import Stay
 from kruntimes_core.model.hold import queued_resources
-from kruntimes_core.model.metadata import DRAIN_MARK, SCALE_MARK
-from kruntimes_core.model.pod import RuntimePod, fits, offers_capacity
+from kruntimes_core.model.metadata import DRAIN_MARK, SCALE_MARK, is_retired
+from kruntimes_core.model.pod import RuntimePod, Unavailability, fits, offers_capacity
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.usage import added
 
@@ -58,6 +60,8 @@ class Obstacles:
 
     drains: dict[str, list[str]] = field(default_factory=dict)
     """The Pods that `scale` or `drain` has drained, by the name of the command."""
+    retired: list[str] = field(default_factory=list)
+    """The Pods that the guard has retired, and has not deleted yet."""
     conflicts: list[Allocation] = field(default_factory=list)
     """The Runs that its anti-affinity excludes, on Pods that are large enough."""
     functions: list[str] = field(default_factory=list)
@@ -131,10 +135,12 @@ class ObstacleSearch:
 
     def _look_at(self, pod: RuntimePod) -> None:
         """Record a Pod's drain and its conflicting Runs, and whether the Run could start there."""
+        if is_retired(pod.labels) and pod.unavailable is not Unavailability.TERMINATING:
+            self._found.retired.append(pod.name)
         for mark, command in _COMMANDS.items():
             if pod.drained and mark in pod.annotations:
                 self._found.drains.setdefault(command, []).append(pod.name)
-        if not offers_capacity(pod) or not fits(pod.capacity, {}, self._run.request):
+        if not self._is_open(pod) or not fits(pod.capacity, {}, self._run.request):
             return
         results, limit = self._survey.results[pod.name], self._survey.admission.rejection
         rules = (one for one in self._survey.filters if CAPACITY not in one.provides)
@@ -143,6 +149,14 @@ class ObstacleSearch:
         self._found.conflicts += conflicts
         if conflicts or not rejected:
             self._pods.append(pod)
+
+    def _is_open(self, pod: RuntimePod) -> bool:
+        """Return whether the Pod takes such a Run at all. For a retired Pod, only the filter knows that."""
+        if not is_retired(pod.labels):
+            return offers_capacity(pod)
+        results = self._survey.results[pod.name]
+        found = (results.get(one.name) for one in self._survey.filters if CAPACITY in one.provides)
+        return all(no.reason == INSUFFICIENT_CAPACITY for no in found if isinstance(no, Reject))
 
     def _excludes(self, other: Allocation | Run) -> bool:
         return any(other.labels.satisfies(term.selector) for term in self._run.affinity.required_anti)

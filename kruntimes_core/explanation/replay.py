@@ -28,6 +28,7 @@ from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import ScheduleResult, Unschedulable
 from kruntimes_core.model.active_runs import Stay
 from kruntimes_core.model.messages import counted
+from kruntimes_core.model.metadata import is_retired
 from kruntimes_core.model.pod import RuntimePod, offers_capacity
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.snapshot import Pods, Snapshot
@@ -186,7 +187,8 @@ class Replay:
             self._open = self._open.replacing(name, pod if is_open else None)
 
     def _is_open(self, pod: RuntimePod) -> bool:
-        return offers_capacity(pod) and pod.fits(self._least)
+        # A retired Pod offers no capacity, but the filters may still let some Runs onto it.
+        return (offers_capacity(pod) or is_retired(pod.labels)) and pod.fits(self._least)
 
     def _new_names(self) -> Iterator[str]:
         names = (f"{self.snapshot.runtime}-new-{number}" for number in count(1))

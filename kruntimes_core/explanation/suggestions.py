@@ -50,6 +50,7 @@ from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import InvalidRunResult
 from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.messages import counted
+from kruntimes_core.model.metadata import is_retired
 from kruntimes_core.model.pod import RuntimePod, Unavailability, typical_pods
 from kruntimes_core.model.selectors import LabelSelector
 from kruntimes_core.model.workspace import WorkspacePhase
@@ -406,14 +407,21 @@ class HelpSearch:
         for move in (
             *(_Move(IdlePod, cache(idle)) for idle in idling),
             _Move(FreeLimit, lambda _: self._limit),
-            _Move(StartTargets, self._start_targets()),
+            _Move(StartTargets, self._unless_retired(self._start_targets())),
             _Move(RepairPod, self._repair),
-            _Move(UndrainPod, self._undrain),
-            _Move(BindWorkspace, self._bind),
+            _Move(UndrainPod, self._unless_retired(self._undrain)),
+            _Move(BindWorkspace, self._unless_retired(self._bind)),
             _Move(WaitUntil, self._wait),
         ):
             if any(map(move.on, [*self._nearest, self._new_pod])):
                 yield move
+
+    def _unless_retired(self, on: Callable[[str], Change | None]) -> Callable[[str], Change | None]:
+        """Return a move's function that leaves out retired Pods, which must get no new work."""
+        return lambda name: None if self._is_retired(name) else on(name)
+
+    def _is_retired(self, name: str) -> bool:
+        return name in self._pods and is_retired(self._pods[name].labels)
 
     def _other_changes(self) -> Iterator[Change]:
         run = self._run
@@ -466,7 +474,8 @@ class HelpSearch:
     def _idle_but_for_targets(self, name: str) -> Change | None:
         """Return a change like `_idle` that keeps the smallest target of each required affinity term.
 
-        The result is None if the Pod has no such target, or if no Run could end.
+        A retired Pod keeps at least one Run, because it takes none once it is empty. The result is None if
+        no Run is kept, or if none could end.
         """
         active = self._runs_on(name)
         active.sort(
@@ -479,6 +488,8 @@ class HelpSearch:
         for term in self._run.affinity.required:
             if not any(one.labels.satisfies(term.selector) for one in keep):
                 keep += [one for one in active if one.labels.satisfies(term.selector)][:1]
+        if not keep and self._is_retired(name):
+            keep = active[:1]
         ending = tuple(one for one in self._runs_on(name) if not any(one is kept for kept in keep))
         return IdlePod(ending, name, tuple(keep)) if keep and (ending or self._backlog.lines) else None
 

@@ -22,7 +22,12 @@ from kruntimes_core.explanation.answer_reading import (
     waiting_suggestion,
 )
 from kruntimes_core.explanation.changes import Job
-from kruntimes_core.explanation.obstacle_words import LONG_WAIT, during_drains, obstacle_sentences
+from kruntimes_core.explanation.obstacle_words import (
+    LONG_WAIT,
+    during_drains,
+    obstacle_sentences,
+    retired_sentence,
+)
 from kruntimes_core.explanation.obstacles import Obstacles
 from kruntimes_core.explanation.question import QUEUED, BasisSource
 from kruntimes_core.explanation.waiting_words import about
@@ -39,7 +44,9 @@ _MOST_KEYS = 3
 
 def explanation(answer: AnswerDocument, facts: Facts) -> ExplanationDocument:
     """Return the key `explanation`: the `sentences` about the Run, and the `actions`, the best one first."""
-    sentences = [_opening(answer, facts.obstacles), facts.watched, *_outlook(answer, facts.obstacles)]
+    obstacles = facts.obstacles
+    sentences = [_opening(answer, obstacles), retired_sentence(obstacles), facts.watched]
+    sentences += _outlook(answer, obstacles)
     return {
         "sentences": [f"{one.removesuffix('.')}." for one in sentences if one],
         "actions": advice(answer, facts),
