@@ -69,6 +69,23 @@ plugins:
   # A volume (core/v1, without its name) that holds installed packages, such as an image volume. Not with requirements.
   volume: {}
 
+guard:
+  # Whether to install the guard, a webhook that delays the deletion of a Runtime Pod until its Runs have ended. Not with dryRun.
+  enabled: false
+  # How long the guard waits for a Pod's Runs, such as `12h`. It then deletes the Pod, which ends them. Empty: no limit.
+  timeLimit: ""
+  # The port of the webhook in the Pod. The firewalls of managed clusters usually let the control plane reach 10250, the kubelet's port.
+  port: 10250
+  # The secret in the webhook's path: 16 to 63 lower-case letters and digits. Empty: the chart makes one, and upgrades keep it.
+  pathSecret: ""
+  # Whether cert-manager makes and renews the webhook's certificate. Without this or tlsSecret, the chart makes one that is valid for
+  # ten years, and upgrades keep it.
+  certManager: false
+  # The name of your own Secret with `tls.crt` and `tls.key`, for the DNS name `SERVICE.NAMESPACE.svc` of the guard's Service.
+  tlsSecret: ""
+  # The certificate of the authority that signed the one in tlsSecret, as PEM.
+  caBundle: ""
+
 serviceAccount:
   # Whether the chart creates the ServiceAccount.
   create: true

@@ -24,6 +24,9 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- if include "kruntimes-scheduler.guards" . }}
+{{- include "kruntimes-scheduler.checkGuard" . }}
+{{- end }}
 {{- if and .Values.plugins.requirements .Values.plugins.volume }}
 {{- fail "plugins.volume: not together with plugins.requirements: both fill /plugins" }}
 {{- end }}
@@ -34,6 +37,22 @@
 {{- if and .scrapeTimeout (gt (include "kruntimes-scheduler.milliseconds" .scrapeTimeout | int) (include "kruntimes-scheduler.milliseconds" .interval | int)) }}
 {{- fail (printf "serviceMonitor.scrapeTimeout: %s is longer than serviceMonitor.interval, %s; Prometheus refuses that" .scrapeTimeout .interval) }}
 {{- end }}
+{{- end }}
+{{- end -}}
+
+{{- define "kruntimes-scheduler.checkGuard" -}}
+{{- if .Values.dryRun }}
+{{- fail "guard.enabled: not together with dryRun, because the Go scheduler keeps placing Runs on the Pods that the guard drains: turn the guard on after the switch" }}
+{{- end }}
+{{- $port := include "kruntimes-scheduler.guardPort" . }}
+{{- if has (int $port) (list (int .Values.metrics.port) (int .Values.health.port)) }}
+{{- fail (printf "guard.port: %s is also metrics.port or health.port: choose another" $port) }}
+{{- end }}
+{{- if and .Values.guard.certManager .Values.guard.tlsSecret }}
+{{- fail "guard.tlsSecret: not together with guard.certManager: both provide the certificate" }}
+{{- end }}
+{{- if ne (empty .Values.guard.tlsSecret) (empty .Values.guard.caBundle) }}
+{{- fail "guard.tlsSecret and guard.caBundle: set both or neither, because the API server checks the certificate against that authority" }}
 {{- end }}
 {{- end -}}
 

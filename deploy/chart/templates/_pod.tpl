@@ -7,17 +7,57 @@
 {{- end }}
 - {{ toYaml $constraint | nindent 2 | trim }}
 {{- else -}}
-{{- /* Of the same version only, or a rolling update spreads new Pods around old ones. */ -}}
+{{- include "kruntimes-scheduler.defaultSpread" $ours }}
+{{- end }}
+{{- end -}}
+
+{{- /* Spreads the Pods with the given labels. It counts only those of one version, or a rolling update spreads new Pods around old ones. */ -}}
+{{- define "kruntimes-scheduler.defaultSpread" -}}
 {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
 - topologyKey: {{ . }}
   maxSkew: 1
   whenUnsatisfiable: ScheduleAnyway
   labelSelector:
     matchLabels:
-      {{- toYaml $ours | nindent 6 }}
+      {{- toYaml $ | nindent 6 }}
   matchLabelKeys: [pod-template-hash]
 {{- end }}
+{{- end -}}
+
+{{- define "kruntimes-scheduler.probes" -}}
+{{- with .Values.startupProbe }}
+startupProbe:
+  httpGet: {path: /livez, port: health}
+  {{- toYaml . | nindent 2 }}
 {{- end }}
+livenessProbe:
+  httpGet: {path: /livez, port: health}
+  {{- with .Values.livenessProbe }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+readinessProbe:
+  httpGet: {path: /readyz, port: health}
+  {{- with .Values.readinessProbe }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+{{- end -}}
+
+{{- /* The rules of a NetworkPolicy that let a Pod reach the API server and DNS. */ -}}
+{{- define "kruntimes-scheduler.egress" -}}
+- ports:
+    {{- range .Values.networkPolicy.apiServerPorts }}
+    - port: {{ . }}
+    {{- end }}
+  {{- with .Values.networkPolicy.apiServerCIDRs }}
+  to:
+    {{- range . }}
+    - ipBlock:
+        cidr: {{ . }}
+    {{- end }}
+  {{- end }}
+- ports:
+    - {port: 53, protocol: UDP}
+    - {port: 53, protocol: TCP}
 {{- end -}}
 
 {{- define "kruntimes-scheduler.volumes" -}}

@@ -98,21 +98,7 @@ spec:
           ports:
             - {name: metrics, containerPort: {{ int .Values.metrics.port }}}
             - {name: health, containerPort: {{ int .Values.health.port }}}
-          {{- with .Values.startupProbe }}
-          startupProbe:
-            httpGet: {path: /livez, port: health}
-            {{- toYaml . | nindent 12 }}
-          {{- end }}
-          livenessProbe:
-            httpGet: {path: /livez, port: health}
-            {{- with .Values.livenessProbe }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
-          readinessProbe:
-            httpGet: {path: /readyz, port: health}
-            {{- with .Values.readinessProbe }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+          {{- include "kruntimes-scheduler.probes" . | trim | nindent 10 }}
           {{- with .Values.resources }}
           resources:
             {{- toYaml . | nindent 12 }}

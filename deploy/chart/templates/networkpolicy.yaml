@@ -24,20 +24,7 @@ spec:
               {{- include "kruntimes-scheduler.testSelector" $ | nindent 14 }}
       {{- end }}
   egress:
-    - ports:
-        {{- range .Values.networkPolicy.apiServerPorts }}
-        - port: {{ . }}
-        {{- end }}
-      {{- with .Values.networkPolicy.apiServerCIDRs }}
-      to:
-        {{- range . }}
-        - ipBlock:
-            cidr: {{ . }}
-        {{- end }}
-      {{- end }}
-    - ports:
-        - {port: 53, protocol: UDP}
-        - {port: 53, protocol: TCP}
+    {{- include "kruntimes-scheduler.egress" . | nindent 4 }}
     {{- with .Values.networkPolicy.extraEgress }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
