@@ -137,7 +137,8 @@ prometheusRule:
   enabled: false
   # Labels by which a Prometheus finds the PrometheusRule.
   labels: {}
-  # Label matchers of this release's series. Empty: its namespace, and as job the name of its Service, as a ServiceMonitor gives them.
+  # Label matchers of this release's series, including the guard's. Empty: its namespace, and as job the name of its Service, as a
+  # ServiceMonitor gives them.
   matchers: ""
   # Labels that each alert gets, for example to route it.
   alertLabels: {}

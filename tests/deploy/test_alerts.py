@@ -14,10 +14,10 @@ from typing import Any
 import pytest
 import yaml
 
-from deployment.chart import DEPLOY, Object, alert_rules, render
+from deployment.chart import ALERT_FILES, DEPLOY, Object, alert_rules, render
 from tests.docs.pages import page, rows
 
-ENABLED = {"prometheusRule": {"enabled": True}}
+ENABLED = {"prometheusRule": {"enabled": True}, "guard": {"enabled": True}}
 OPERATOR = page("docs/operate/monitor.md")
 RUNBOOKS = page("docs/runbooks.md")
 PREFIX = "KruntimesScheduler"
@@ -30,7 +30,7 @@ Series = dict[str, str]
 
 
 def rules(values: Mapping[str, Any] | None = None) -> list[Object]:
-    """The alerts that the chart renders; without values, those of a release with the defaults."""
+    """The alerts that the chart renders; without values, those of a release with the guard."""
     return _default_rules() if values is None else _rules(values)
 
 
@@ -49,6 +49,12 @@ def sample(metric: str, instance: str = "a", **labels: str) -> str:
     """The name of a series of one replica of the release."""
     prefix = "" if metric.startswith("process_") else "kruntimes_scheduler_"
     return _name(prefix + metric, {**TARGET, "instance": instance, **labels})
+
+
+def of_guard(metric: str, instance: str = "g") -> str:
+    """The name of a series of one replica of the guard."""
+    prefix = "" if metric.startswith("process_") else "kruntimes_guard_"
+    return _name(prefix + metric, {**TARGET, "job": f"{TARGET['job']}-guard", "instance": instance})
 
 
 def _name(metric: str, labels: Mapping[str, str]) -> str:
@@ -78,6 +84,9 @@ HEALTHY: Series = {
     sample("missing_permissions", verb="patch", resource="events.events.k8s.io"): "0x240",
     sample("process_start_time_seconds"): "1000x240",
     sample("process_start_time_seconds", "b"): "1000x240",
+    of_guard("retired_pods"): "1x240",
+    of_guard("retired_pods", "h"): "1x240",
+    of_guard("oldest_retired_pod_seconds"): "3500x240",
 }
 """A busy scheduler: Runs wait, a plugin failed yesterday, a response was lost."""
 
@@ -175,6 +184,21 @@ BREAKS: dict[str, tuple[str, Series, Mapping[str, str]]] = {
         {sample("process_start_time_seconds", "b"): " ".join(f"{1000 + 600 * n}x19" for n in range(12))},
         {"severity": "warning"},
     ),
+    "no replica of the guard exists": (
+        "GuardDown",
+        {name: "stale" for name in HEALTHY if "guard" in name},
+        {"severity": "warning"},
+    ),
+    "the guard's replicas stop": (
+        "GuardDown",
+        {name: "1x200 stale" for name in HEALTHY if "guard" in name},
+        {"severity": "warning"},
+    ),
+    "a retired Pod stays": (
+        "GuardWaitsTooLong",
+        {of_guard("oldest_retired_pod_seconds"): "0+30x240"},
+        {"severity": "warning"},
+    ),
 }
 """The alert, the series that differ from healthy ones, and what labels the alert has beside its name."""
 
@@ -204,6 +228,13 @@ HEALS: dict[str, Series] = {
     "an outage of a minute": {
         sample("requests_total", request="bind", outcome="OutcomeUnknown"): "2x231 30x9",
         sample("watch_following", resource="runs.kruntimes.io"): "1x236 0x2 1x2",
+    },
+    "one replica of the guard is down": {of_guard("retired_pods", "h"): "stale"},
+    "the guard is away for two minutes": {
+        name: "1x200 stale _x3 1x36" for name in HEALTHY if "guard" in name
+    },
+    "a replica of the guard restarts": {
+        of_guard("process_start_time_seconds"): " ".join(f"{1000 + 600 * n}x19" for n in range(12))
     },
     "one conflict of twenty placements": {
         sample("reservation_conflicts_total", stage="bind"): "0+5x240",
@@ -298,6 +329,19 @@ def test_another_scheduler_is_no_alert_where_it_may_decide(promtool: Any, scope:
     )
 
 
+def test_matchers_that_select_the_scheduler_and_the_guard_keep_them_apart(promtool: Any) -> None:
+    names = ("no replica of the guard exists", "a retired Pod stays", "a replica starts every ten minutes")
+    promtool(
+        case("the guard restarts", HEALS["a replica of the guard restarts"], None),
+        *(
+            case(name, broken, {"alertname": PREFIX + alert, **labels})
+            for name, (alert, broken, labels) in BREAKS.items()
+            if name in names
+        ),
+        values={"prometheusRule": {"enabled": True, "matchers": OWN}},
+    )
+
+
 def test_an_alert_says_what_is_wrong_in_words(promtool: Any) -> None:
     _, broken, labels = BREAKS["a Run waits for a broken plugin"]
     rule = next(
@@ -336,7 +380,7 @@ def test_alerts_are_routed_linked_and_left_out_as_asked() -> None:
         "matchers": 'cluster="a",app=~"k.*"',
         "oldestWaitingSeconds": {"now": 60},
     }
-    rule = render({"prometheusRule": asked}).one("PrometheusRule")
+    rule = render({**ENABLED, "prometheusRule": asked}).one("PrometheusRule")
     assert rule["metadata"]["labels"]["release"] == "prometheus"
     (group,) = rule["spec"]["groups"]
     found = {one["alert"]: one for one in group["rules"]}
@@ -351,10 +395,12 @@ def test_alerts_are_routed_linked_and_left_out_as_asked() -> None:
 
 
 def test_a_dry_run_wakes_nobody() -> None:
-    assert render({**ENABLED, "dryRun": True}).of("PrometheusRule") == []
+    assert render({**ENABLED, "guard": {}, "dryRun": True}).of("PrometheusRule") == []
 
 
-def test_the_file_without_the_operator_has_the_same_alerts() -> None:
-    assert (DEPLOY / "monitoring" / "alerts.yaml").read_text() == alert_rules(), "run `python -m deployment`"
-    (group,) = yaml.safe_load(alert_rules())["groups"]
-    assert group["rules"] == rules()
+@pytest.mark.parametrize(("name", "guard"), ALERT_FILES.items())
+def test_the_file_without_the_operator_has_the_same_alerts(name: str, guard: bool) -> None:
+    text = (DEPLOY / "monitoring" / name).read_text()
+    assert text == alert_rules(guard=guard), "run `python -m deployment`"
+    (group,) = yaml.safe_load(text)["groups"]
+    assert group["rules"] == [one for one in rules() if guard or "Guard" not in one["alert"]]

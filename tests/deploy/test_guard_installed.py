@@ -2,21 +2,30 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
+from base64 import b64decode
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 import pytest
 
-from deployment.chart import Object, Release
+from deployment.chart import NAMESPACE, Object, Release, notes, render, value_sets
+from kruntimes_core.model.metadata import RETIRED, RETIRED_AT
 from programs import OLDEST_SERVER
 from realcluster.assets import KUBE_APISERVER
 from realcluster.client import PODS, Answer, Client, Resource
 from realcluster.servers import Cluster, running_cluster
+from realcluster.workload import workload_in
 from tests.deploy.admin_kubectl import AdminKubectl
+from tests.deploy.reader import ROLE
+from tests.docs.pages import blocks_of, page
 
 pytestmark = [pytest.mark.xdist_group("guard-chart"), pytest.mark.slow]
 
+SERVICES = Resource("", "v1", "services")
 SECRETS = Resource("", "v1", "secrets")
 WEBHOOKS = Resource("admissionregistration.k8s.io", "v1", "validatingwebhookconfigurations")
 HOME, SERVED, OTHER = "home", "served", "other"
@@ -72,6 +81,12 @@ class Site:
         assert self.delete(pod, f"system:serviceaccount:{HOME}:{GUARD}").status == 200
         return pod
 
+    def install(self) -> None:
+        """Install the chart without the Service, so that a call of the guard fails at once."""
+        self.release.install(VALUES)
+        assert self.client.delete(SERVICES, GUARD, HOME).status == 200
+        self.until_guarded(True)
+
     def until_guarded(self, guarded: bool) -> None:
         """Wait until the API server has noticed that the webhook came or went."""
         self.cluster.server.wait_until(lambda: asked(self.delete(self.pod())) is guarded, 30, "webhook")
@@ -98,10 +113,7 @@ def guarded(
             for name in (HOME, SERVED, OTHER):
                 admin.have_namespace(name, restricted=False)
             site = Site(cluster, Release(cluster.kubeconfig, HOME, RELEASE), cluster.client())
-            site.release.install(VALUES)
-            # Without its Service, a call of the guard fails at once and opens no connection.
-            admin.kubectl("delete", "service", GUARD, f"--namespace={HOME}")
-            site.until_guarded(True)
+            site.install()
             yield site
 
 
@@ -143,6 +155,22 @@ def test_the_api_server_asks_the_guard_only_where_it_can_save_a_run(guarded: Sit
     assert [name for name, send in (ASKED | SKIPPED).items() if asked(send(guarded))] == list(ASKED)
 
 
+def test_the_error_of_a_failed_call_shows_the_path_as_the_security_page_warns(guarded: Site) -> None:
+    secret = b64decode(guarded.client.get(SECRETS, GUARD, HOME).body["data"]["path-secret"]).decode()
+    assert secret in guarded.delete(guarded.pod()).message
+
+
+def test_a_restricted_namespace_takes_the_pod_with_its_sleep(guarded: Site, kubectl: str) -> None:
+    AdminKubectl(guarded.cluster, kubectl).have_namespace("strict", restricted=True)
+    rendered = render({**value_sets()["everything"], **VALUES})
+    (pod,) = (
+        one["spec"]["template"] for one in rendered.of("Deployment") if "guard" in one["metadata"]["name"]
+    )
+    made = guarded.client.create(PODS, {"metadata": {"name": "guard"}, "spec": pod["spec"]}, "strict")
+    assert made.status == 201, made
+    assert made.body["spec"]["containers"][0]["lifecycle"] == {"preStop": {"sleep": {"seconds": 5}}}
+
+
 def test_upgrades_keep_the_secrets_and_an_uninstall_frees_the_pods(guarded: Site) -> None:
     def secrets() -> tuple[Object, list[Object]]:
         webhooks = guarded.client.get(WEBHOOKS, f"{GUARD}.{HOME}").body["webhooks"]
@@ -164,3 +192,53 @@ def test_upgrades_keep_the_secrets_and_an_uninstall_frees_the_pods(guarded: Site
     guarded.release.uninstall()
     guarded.until_guarded(False)
     assert not asked(guarded.evict(guarded.pod()))
+    guarded.install()
+
+
+def test_the_runbooks_show_what_waits_and_remove_the_webhook(
+    untouched: Cluster, kubectl: str, environment: dict[str, str]
+) -> None:
+    def typed(title: str) -> str:
+        blocks = blocks_of(page("docs/runbooks.md").section(title))
+        script = "".join(block.text for block in blocks if block.role == ROLE)
+        return subprocess.check_output(["/bin/bash", "-euc", script], env=environment, text=True)
+
+    admin = AdminKubectl(untouched, kubectl)
+    admin.have_namespace(SERVED, restricted=False)
+    site = Site(untouched, Release(untouched.kubeconfig, NAMESPACE), untouched.client())
+    site.release.install({"guard": {"enabled": True}}, create_namespace=True)
+    admin.kubectl("delete", "service", "kruntimes-scheduler-host-guard", f"--namespace={NAMESPACE}")
+    site.until_guarded(True)
+
+    with workload_in(site.client, SERVED) as work:
+        uid = work.pod("old")
+        work.run("long", timeout="9h")
+        work.write("long", phase="Running", assignedPod="old", assignedPodUID=uid)
+        marks = {"labels": {RETIRED: "true"}, "annotations": {RETIRED_AT: "2026-01-02T03:04:05Z"}}
+        assert site.client.patch(PODS, "old", {"metadata": marks}, SERVED).status == 200
+        rows = [line.split() for line in typed("GuardWaitsTooLong").splitlines() if line.startswith(SERVED)]
+    assert rows == [[SERVED, "old", "2026-01-02T03:04:05Z"], [SERVED, "long", "Running", "old", "9h"]]
+
+    assert "kruntimes-scheduler-host-guard   0/2" in typed("GuardDown")
+    site.until_guarded(False)
+    site.release.upgrade({}, reuse_values=True)
+    assert site.client.list(WEBHOOKS).names == [f"kruntimes-scheduler-host-guard.{NAMESPACE}"]
+
+
+def test_a_retired_pod_that_an_uninstall_left_is_deleted_as_the_manual_says(
+    untouched: Cluster, kubectl: str, environment: dict[str, str]
+) -> None:
+    command = "kruntimes drain --pod POD -- kubectl delete pod POD"
+    assert command in page("docs/operate/install.md").section("Uninstall")
+    assert command in notes(VALUES)
+    client = untouched.client()
+    AdminKubectl(untouched, kubectl).have_namespace("default", restricted=False)
+    with workload_in(client, "default") as work:
+        work.pod("old")
+        annotations = {RETIRED_AT: "2026-01-02T03:04:05Z", "kruntimes.io/unschedulable": "true"}
+        marks = {"labels": {RETIRED: "true"}, "annotations": annotations}
+        assert client.patch(PODS, "old", {"metadata": marks}, "default").status == 200
+        path = f"{environment['PATH']}:{Path(sys.executable).parent}"
+        script = ["/bin/bash", "-euc", command.replace("POD", "old")]
+        subprocess.run(script, env={**environment, "PATH": path}, check=True)
+        assert client.get(PODS, "old", "default").status == 404

@@ -24,6 +24,8 @@ ROLE = "on a cluster"
 RUNBOOKS = page("docs/runbooks.md")
 NEEDS_NODES = {"PluginStuck"}
 """What only the log of a Pod tells."""
+OF_THE_GUARD = {"GuardDown", "GuardWaitsTooLong"}
+"""These need a cluster with the guard's webhook, which `test_guard_installed.py` has."""
 
 LEASE = "kruntimes-scheduler.kruntimes.com"
 TOO_LARGE = 'waiting for available runtime pods for runtime "py": larger than any of them'
@@ -154,5 +156,6 @@ def test_the_first_commands_show_what_is_wrong(name: str, shell: Callable[[str],
 
 
 def test_every_runbook_is_tried_but_those_that_need_nodes() -> None:
-    assert set(re.findall(r"^## (\w+)$", RUNBOOKS.text, re.MULTILINE)) == ANSWERS.keys() | NEEDS_NODES
+    titles = set(re.findall(r"^## (\w+)$", RUNBOOKS.text, re.MULTILINE))
+    assert titles == ANSWERS.keys() | NEEDS_NODES | OF_THE_GUARD
     assert not any(blocks(name) for name in NEEDS_NODES)

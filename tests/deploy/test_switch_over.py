@@ -149,7 +149,11 @@ def test_a_dry_run_the_switch_and_the_way_back(walk: Walk) -> None:
             until(scheduler, work, lambda: placed(status(work, "function")) and placed(status(work, "step")))
             walk.follow("See that it works")
 
+            walk.follow("Turn on the guard")
+            assert walk.installed(f"{HOST}-guard").of("Deployment")
+
             walk.follow("Go back")
+            assert walk.installed(f"{HOST}-guard").objects == []
             assert (walk.replicas(), scheduler.stop(), walk.holder) == ([2, 0], 0, "")
             # A later upgrade with the same values must not start this scheduler again.
             walk.follow("Let this scheduler stand by")

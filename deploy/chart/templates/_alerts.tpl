@@ -116,9 +116,28 @@
     summary: The API server refuses the scheduler the right to {{ "{{ $labels.verb }} {{ $labels.resource }}" }}.
     description: What happens without it depends on the right; the runbook says so.
 - alert: KruntimesSchedulerRestarts
-  expr: changes(process_start_time_seconds{ {{- $s -}} }[1h]) > 2
+  {{- /* The user's matchers select the guard's series too. */}}
+  {{- $notGuard := printf " unless on (instance, job, namespace) last_over_time(kruntimes_guard_retired_pods{%s}[1h])" $s }}
+  expr: changes(process_start_time_seconds{ {{- $s -}} }[1h]) > 2{{ if .Values.prometheusRule.matchers }}{{ $notGuard }}{{ end }}
   labels: {severity: warning}
   annotations:
     summary: A replica of the scheduler started {{ "{{ $value }}" }} times more in an hour.
     description: A replica that ends again and again neither decides nor stands by.
+{{- if include "kruntimes-scheduler.guards" . }}
+{{- $g := .Values.prometheusRule.matchers | default (printf "job=%q,namespace=%q" (include "kruntimes-scheduler.guardName" .) .Release.Namespace) }}
+- alert: KruntimesSchedulerGuardDown
+  # Only ready replicas of the guard are scraped.
+  expr: absent(kruntimes_guard_retired_pods{ {{- $g -}} })
+  for: 5m
+  labels: {severity: warning}
+  annotations:
+    summary: No replica of the guard is ready, or none is scraped.
+    description: Runtime Pods cannot be deleted or evicted, so their rollouts wait and drains of their nodes fail. Runs are not affected.
+- alert: KruntimesSchedulerGuardWaitsTooLong
+  expr: max by (job, namespace) (kruntimes_guard_oldest_retired_pod_seconds{ {{- $g -}} }) > 3600
+  labels: {severity: warning}
+  annotations:
+    summary: The guard has delayed the deletion of a Runtime Pod for {{ "{{ $value | humanizeDuration }}" }}.
+    description: The Pod stays until its Runs end. Meanwhile it uses room and quota, and its node cannot be drained.
+{{- end }}
 {{- end -}}

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sys
 
-from deployment.chart import DEPLOY, MANIFESTS, alert_rules, plain_manifests
+from deployment.chart import ALERT_FILES, DEPLOY, MANIFESTS, alert_rules, plain_manifests
 from deployment.dashboard import DASHBOARD, dashboard_json
 from deployment.locks import NAMES, lock
 from deployment.readme import README, readme
@@ -24,7 +24,8 @@ def main() -> None:
     for name, text in plain_manifests().items():
         (MANIFESTS / name).write_text(text)
     DASHBOARD.write_text(dashboard_json())
-    (DEPLOY / "monitoring" / "alerts.yaml").write_text(alert_rules())
+    for name, guard in ALERT_FILES.items():
+        (DEPLOY / "monitoring" / name).write_text(alert_rules(guard=guard))
     for name in NAMES:
         lock(name, DEPLOY / name, upgrade="--upgrade" in sys.argv[1:])
 

@@ -155,9 +155,13 @@ def plain_manifests() -> dict[str, str]:
     }
 
 
-def alert_rules() -> str:
+ALERT_FILES = {"alerts.yaml": False, "alerts-with-guard.yaml": True}
+"""The files in `deploy/monitoring`, and whether each is for a release with the guard."""
+
+
+def alert_rules(*, guard: bool = False) -> str:
     """The alerts of a release with the default values, as a file for Prometheus' `rule_files`."""
-    rule = render({"prometheusRule": {"enabled": True}}).one("PrometheusRule")
+    rule = render({"prometheusRule": {"enabled": True}, "guard": {"enabled": guard}}).one("PrometheusRule")
     head = "# Written by `python -m deployment`: the chart's alerts, for a Prometheus without the operator.\n"
     return head + yaml.safe_dump(rule["spec"], sort_keys=False, width=120)
 

@@ -50,6 +50,9 @@ no CustomResourceDefinitions: the chart of the platform owns them. `docs/operate
   says. These namespaces must exist. Wildcards and Secrets are refused.
 - Two releases in two namespaces may have the same name if their `namespaces` do not overlap and at most one
   sets `rbac.aggregateClusterRoles`. Otherwise give one of them a `fullnameOverride`.
+- The guard has two replicas and its own ServiceAccount. It shares the scheduler's image, ports, log settings,
+  resources, probes, security contexts, labels, annotations and choice of nodes. It does not get `env`,
+  `extraArgs`, `extraVolumes`, `topologySpreadConstraints` or the affinity to other Pods.
 - `helm test` starts a Pod that asks each replica for its metrics. It succeeds when, within a minute, all
   serve them and exactly one decides.
 
