@@ -98,15 +98,23 @@ class Guard(Collector):
         """Yield the guard's metrics."""
         retired = [self._deleter.retired_seconds(one.pod) for one in self._cache.retirements.values()]
         unprotected = sum(not pod.has_grace_period for pod in self._cache.pods.values())
-        yield _counter("requests", "Requests to delete or evict a Pod.", "result", self.admission.results)
         yield _counter(
-            "deleted_pods", "Retired Pods that this replica has deleted.", "reason", self._deleter.deleted
+            "requests",
+            "Requests to delete or evict a Pod: allowed or refused.",
+            "result",
+            self.admission.results,
+        )
+        yield _counter(
+            "deleted_pods",
+            "Retired Pods that this replica has deleted: empty or time_limit.",
+            "reason",
+            self._deleter.deleted,
         )
         for name, text, value in (
             ("retired_pods", "Pods that get no new Runs, and are deleted when they are empty.", len(retired)),
             (
                 "oldest_retired_pod_seconds",
-                "How long the oldest of them has waited.",
+                "How long ago the oldest retired Pod was retired.",
                 max(retired, default=0),
             ),
             ("unprotected_pods", "Pods that are not guarded, because their grace period is 0.", unprotected),

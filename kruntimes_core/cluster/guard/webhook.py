@@ -22,7 +22,8 @@ from kruntimes_core.cluster.scaling.state import Object
 from kruntimes_core.model.fields import members, text
 from kruntimes_core.model.messages import InputError
 
-_SECRET = re.compile(r"[A-Za-z0-9_-]{16,256}")
+_SECRET = re.compile(r"[a-z0-9][a-z0-9-]{14,251}[a-z0-9]")
+"""The API server accepts only such parts in the path of a webhook's Service."""
 _MOST_SECRET_BYTES = 1_024
 _MOST_REVIEW_BYTES = 8 * 2**20
 """A review contains one Pod, and the API server accepts no object above 3 MiB."""
@@ -80,7 +81,7 @@ def _read_path(secret_file: Path) -> bytes:
         raise InputError(f"cannot read {secret_file}: {error.strerror}") from error
     if not _SECRET.fullmatch(secret):
         raise InputError(
-            f"{secret_file} has no usable secret: write 16 to 256 letters, digits, - or _ into it"
+            f"{secret_file} has no usable secret: write 16 to 253 lower-case letters or digits into it"
         )
     return f"/review/{secret}".encode()
 

@@ -151,7 +151,7 @@ class Drainer:
         return [
             pod
             for pod in self._pods
-            if (pod.is_replica and pod.runtime in self._runtimes)
+            if ((pod.is_replica or pod.retired) and pod.runtime in self._runtimes)
             or pod.node in selection.nodes
             or selection.names(pod)
         ]
@@ -221,7 +221,8 @@ class Drainer:
                 f"{some(lasting)}, which will not end by itself: to go on all the same, add --pod for each"
                 " such Pod. You must then cancel its functions, and a workspace is lost with its Pod"
             )
-        check_ties(usage, selected, self._pods)
+        # The scheduler lets tied Runs onto a retired Pod.
+        check_ties(usage, [pod for pod in selected if not pod.retired], self._pods)
 
     async def _until_empty(self, timeout_seconds: float, *, with_change: bool) -> PodRuns:
         """Take steps 1 and 2. Returns the last list of Runs."""
@@ -252,7 +253,7 @@ class Drainer:
             for pod in self._selected:
                 if self._id in pod.drained_by:
                     confirmed.add(pod.uid)
-                elif pod.uid in confirmed:
+                elif pod.uid in confirmed and not pod.retired:
                     raise StoppedError(f"somebody has reopened {pod.title}: find out why, and try again")
             complete = await self._mark()
             empty.observe(self._selected, usage, began)
@@ -262,7 +263,7 @@ class Drainer:
 
     async def _mark(self) -> bool:
         """Drain the selected Pods of the last list. Returns whether that list showed them all drained."""
-        missing = [pod for pod in self._selected if self._id not in pod.drained_by]
+        missing = [pod for pod in self._selected if self._id not in pod.drained_by and not pod.retired]
         for pod in missing:
             if pod.uid not in self._drained:
                 self._drained[pod.uid] = pod
@@ -340,8 +341,8 @@ class Drainer:
     def _report_no_effect(self) -> None:
         """Say so if the command has succeeded without the effect for which the Pods were drained."""
         if (rollouts := self._rollouts) is None:
-            if self._selected:
-                self._say(f"the command has not deleted {all_pods(self._selected)}")
+            if left := [pod for pod in self._selected if not pod.retired]:
+                self._say(f"the command has not deleted {all_pods(left)}")
             return
         if unchanged := rollouts.unchanged:
             advice = ": a change that arrives later can end Runs, so a GitOps command must wait for its sync"

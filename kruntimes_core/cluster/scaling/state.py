@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from kruntimes_core.model.fields import condition, marked_for_deletion, members, text, texts
-from kruntimes_core.model.metadata import DRAIN_MARK, SCALE_MARK, UNSCHEDULABLE, is_drained
+from kruntimes_core.model.metadata import DRAIN_MARK, SCALE_MARK, UNSCHEDULABLE, is_drained, is_retired
 from kruntimes_core.model.pod import RUNTIME_LABEL, RUNTIMED_READY, has_ended
 
 Object = Mapping[str, Any]
@@ -72,6 +72,8 @@ class Pod:
     runtime: Key
     is_replica: bool
     """Whether the Runtime's Deployment counts it. Somebody may also have started a Runtime Pod otherwise."""
+    retired: bool = False
+    """Whether the guard will delete it. It is then no replica, and no command marks or reopens it."""
     node: str
     template_hash: str
     rank: tuple[bool, int]
@@ -210,13 +212,15 @@ def decode_deployment(obj: Object) -> Deployment | None:
     selected = texts(members(spec.get("selector")).get("matchLabels"))
     if not selects_replicas(selected):
         return None
+    failure = condition(status.get("conditions"), "ReplicaFailure")
     return Deployment(
         runtime=(text(metadata.get("namespace")), selected[RUNTIME_LABEL]),
         revision=_revision(metadata),
         replicas=_number(spec.get("replicas"), 1),
         observed=_number(status.get("observedGeneration")) >= _number(metadata.get("generation")),
         rolling=_number(status.get("updatedReplicas")) != _number(status.get("replicas")),
-        refused=condition(status.get("conditions"), "ReplicaFailure").get("status") == "True",
+        # The other reason is `FailedDelete`, which each refusal of the guard causes.
+        refused=(failure.get("status"), failure.get("reason")) == ("True", "FailedCreate"),
     )
 
 
@@ -227,7 +231,8 @@ def decode_pod(obj: Object, *, with_namespace: bool) -> Pod | None:
     """
     metadata, spec, status = (members(obj.get(part)) for part in ("metadata", "spec", "status"))
     labels, conditions = texts(metadata.get("labels")), status.get("conditions")
-    is_replica = selects_replicas(labels) and bool(metadata.get("ownerReferences"))
+    retired = selects_replicas(labels) and is_retired(labels)
+    is_replica = selects_replicas(labels) and bool(metadata.get("ownerReferences")) and not retired
     # Other applications use the label `runtime` too, but their Pods send no heartbeat.
     is_stranger = not is_replica and not condition(conditions, RUNTIMED_READY)
     if is_stranger or has_ended(obj) or marked_for_deletion(metadata):
@@ -243,6 +248,7 @@ def decode_pod(obj: Object, *, with_namespace: bool) -> Pod | None:
         version=text(metadata.get("resourceVersion")),
         runtime=(namespace, labels.get(RUNTIME_LABEL, "")),
         is_replica=is_replica,
+        retired=retired,
         node=node,
         template_hash=labels.get("pod-template-hash", ""),
         # The order of `ActivePodsWithRanks` in Kubernetes' package `controller`.

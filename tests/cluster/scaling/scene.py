@@ -38,6 +38,7 @@ class Deployment:
 
     def body(self):
         replicas = self.site.get("runtimes", self.runtime)["spec"]["replicas"]
+        reason = "FailedCreate" if self.refused else "FailedDelete"  # the guard causes the second
         selector = {"runtime": self.runtime, "app": f"kruntimes-{self.runtime}"}
         return {
             "metadata": {"namespace": NAMESPACE, "uid": self.runtime, "generation": self.generation},
@@ -46,7 +47,7 @@ class Deployment:
                 "observedGeneration": self.generation - (not self.observed),
                 "replicas": replicas,
                 "updatedReplicas": 0 if self.rolling else replicas,
-                "conditions": [{"type": "ReplicaFailure", "status": str(self.refused)}],
+                "conditions": [{"type": "ReplicaFailure", "status": "True", "reason": reason}],
             },
         }
 

@@ -89,7 +89,9 @@ def test_the_status_of_a_deployment_shows_its_rollout():
     assert read_deployment(observedGeneration=1).observed
     assert read_deployment(replicas=1).rolling
     assert not read_deployment(replicas=2, updatedReplicas=2).rolling
-    assert read_deployment(conditions=[{"type": "ReplicaFailure", "status": "True"}]).refused
+    failure = {"type": "ReplicaFailure", "status": "True"}
+    assert read_deployment(conditions=[{**failure, "reason": "FailedCreate"}]).refused
+    assert not read_deployment(conditions=[{**failure, "reason": "FailedDelete"}]).refused
     assert read_deployment({"app": "web"}) is None
 
 

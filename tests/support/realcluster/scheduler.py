@@ -38,9 +38,11 @@ _LONGEST_PAUSE_SECONDS = 0.25
 class Scheduler:
     """A running `kruntimes scheduler`, and its log lines."""
 
-    def __init__(self, arguments: Sequence[str], program: Sequence[str] = (COMMAND,)) -> None:
-        subcommand = [] if program[-1].endswith("kruntimes-scheduler") else ["scheduler"]
-        command = [*program, *subcommand, "--log-format=json", *arguments]
+    def __init__(
+        self, arguments: Sequence[str], program: Sequence[str] = (COMMAND,), subcommand: str = "scheduler"
+    ) -> None:
+        words = [] if program[-1].endswith("kruntimes-scheduler") else [subcommand]
+        command = [*program, *words, "--log-format=json", *arguments]
         self._process = subprocess.Popen(command, stderr=subprocess.PIPE, text=True)
         self.lines: list[dict[str, Any]] = []
         self._changed = threading.Condition()

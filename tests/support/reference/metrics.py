@@ -6,6 +6,7 @@ from unittest.mock import MagicMock
 
 from kruntimes_core.cluster.dry_run.report import register_dry_run_metrics
 from kruntimes_core.cluster.event_recorder.recorder import register_event_metrics
+from kruntimes_core.cluster.guard.guard import Guard
 from kruntimes_core.cluster.leader_election.elector import register_election_metrics
 from kruntimes_core.cluster.observability.metrics import PREFIX, Labels, Metrics
 from kruntimes_core.cluster.scheduler import scheduler_metrics, take_backs
@@ -28,6 +29,7 @@ _REGISTERED_BY: dict[str, list[Callable[..., None]]] = {
 }
 
 Row = tuple[str, str, str, str]
+_COLUMNS = ("metric", "labels", "type", "meaning")
 
 
 class _Declarations(Metrics):
@@ -44,14 +46,20 @@ class _Declarations(Metrics):
         self._declared |= {_row(PREFIX + name, labels, "gauge", text) for name, text, labels in gauges}
 
     def rows(self) -> set[Row]:
-        return self._declared | {
-            _row(one.name, [key for key in one.samples[0].labels if key != "le"], one.type, one.documentation)
-            for one in self.collect()
-        }
+        return self._declared | _collected(self)
+
+
+def _collected(collector: Guard | Metrics) -> set[Row]:
+    return {
+        _row(one.name, [key for key in one.samples[0].labels if key != "le"], one.type, one.documentation)
+        for one in collector.collect()
+    }
 
 
 def metrics(group: str) -> str:
-    """A table of the metrics of a group in `_REGISTERED_BY`."""
+    """A table of the metrics of the guard, or of a group in `_REGISTERED_BY`."""
+    if group == "guard":
+        return table(_COLUMNS, sorted(_collected(Guard(*[MagicMock()] * 4))))
     declarations = _Declarations()
     listed_elsewhere = set() if group == "always" else declarations.rows()
     for register in _REGISTERED_BY[group]:
@@ -59,7 +67,7 @@ def metrics(group: str) -> str:
             name: MagicMock(hook_durations=HookDurations()) for name in inspect.signature(register).parameters
         }
         register(**{name: declarations if name in ("self", "metrics") else parts[name] for name in parts})
-    return table(("metric", "labels", "type", "meaning"), sorted(declarations.rows() - listed_elsewhere))
+    return table(_COLUMNS, sorted(declarations.rows() - listed_elsewhere))
 
 
 def _row(name: str, labels: Sequence[str], kind: str, text: str) -> Row:

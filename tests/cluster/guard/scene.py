@@ -1,0 +1,79 @@
+"""The guard on the embedded API server, in virtual time. That server calls no webhook, so the test asks."""
+
+import asyncio
+from functools import wraps
+from inspect import signature
+from random import Random
+
+from virtual.transport import FaultyTransport
+
+from kruntimes_core.cluster.client.transport import Response
+from kruntimes_core.cluster.guard.guard import Guard
+from kruntimes_core.cluster.scaling.progress import now
+from kruntimes_core.model.metadata import RETIRED
+from tests.cluster.scaling.scene import on_four_pods
+from tests.lab.runtimes.scene import NAMESPACE
+
+REPLICA_SET = "system:serviceaccount:kube-system:replicaset-controller"
+RUN_SECONDS = 60
+
+
+class Replica:
+    """One running guard, with its own connection."""
+
+    def __init__(self, site, limit_seconds=0):
+        self.site, self.transport = site, FaultyTransport(site.api)
+        self.eviction = Response(201, b"{}")
+        self.transport.faults.append(self._evict)
+        self.guard = Guard(self.transport, site.clock, site.log, Random(1), limit_seconds=limit_seconds)
+        self.task = asyncio.create_task(self.guard.run())
+
+    async def _evict(self, call):
+        return self.eviction if call.path.endswith("/eviction") else None
+
+    @property
+    def writes(self):
+        return [call.method for _, _, call in self.transport.calls if call.method in ("PATCH", "DELETE")]
+
+    def metric(self, name, **labels):
+        samples = (sample for family in self.guard.collect() for sample in family.samples)
+        return next(
+            one.value for one in samples if (one.name, one.labels) == (f"kruntimes_guard_{name}", labels)
+        )
+
+    async def delete(self, pod, user="operator", **fields):
+        return await self._ask(pod, user, oldObject=self.site.get("pods", pod), **fields)
+
+    async def evict(self, pod, **options):
+        return await self._ask(pod, "operator", subResource="eviction", object={"deleteOptions": options})
+
+    async def _ask(self, pod, user, **fields):
+        began, request = now(), {"namespace": NAMESPACE, "name": pod, "userInfo": {"username": user}}
+        refusal = await self.guard.admission.review({**request, **fields})
+        self.answered_after = now() - began
+        return refusal
+
+
+def is_alive(site, pod):
+    return pod in site.names("pods") and "deletionTimestamp" not in site.get("pods", pod)["metadata"]
+
+
+def retired(site):
+    return [pod for pod in site.names("pods") if RETIRED in site.get("pods", pod)["metadata"]["labels"]]
+
+
+def with_guard(test):
+    """Run a test with four Pods and a guard that has listed them. It gets the site and the guard first."""
+
+    @wraps(test)
+    def play(**arguments):
+        async def scene(site):
+            guard = Replica(site)
+            await asyncio.sleep(1)
+            await test(site, guard, **arguments)
+            assert not guard.task.done() or guard.task.cancelled()
+
+        on_four_pods(scene, run_seconds=RUN_SECONDS)
+
+    play.__signature__ = signature(test).replace(parameters=list(signature(test).parameters.values())[2:])
+    return play

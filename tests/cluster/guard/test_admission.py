@@ -1,0 +1,107 @@
+"""What the guard answers, and what it writes for a request."""
+
+import asyncio
+
+import pytest
+from virtual.calls import always, status
+
+from kruntimes_core.cluster.guard.admission import HOLD_SECONDS
+from kruntimes_core.model.metadata import UNSCHEDULABLE
+from tests.cluster.guard.scene import REPLICA_SET, Replica, is_alive, retired, with_guard
+from tests.cluster.scaling.scene import annotations, place, stranger
+from tests.lab.runtimes.scene import passes
+
+
+async def make_busy(site, pod="py-0", run="long"):
+    place(site, run, pod)
+    await passes(1)
+
+
+@pytest.mark.parametrize("verb", ["delete", "evict"])
+@with_guard
+async def test_a_busy_pod_is_retired_in_one_write_however_often_it_is_asked(site, guard, verb):
+    await make_busy(site)
+    other = Replica(site)
+    await passes(1)
+    refusals = await asyncio.gather(*(getattr(one, verb)("py-0") for one in (guard, other)))
+    assert set(refusals) == {
+        (
+            "py-0 gets no new Runs, and the kruntimes guard will delete it when the Run long has ended."
+            " To delete it now, which ends its Runs: kubectl delete pod py-0 --namespace default --force",
+            429,
+        )
+    }
+    assert guard.answered_after == 0
+    pod, runtime = site.get("pods", "py-0")["metadata"], site.get("runtimes", "py")["metadata"]
+    assert [(one["uid"], one["controller"]) for one in pod["ownerReferences"]] == [(runtime["uid"], True)]
+    assert (retired(site), annotations(site, "py-0")) == (["py-0"], {UNSCHEDULABLE: "true"})
+    writes = guard.writes
+    assert await getattr(guard, verb)("py-0") in refusals
+    assert (guard.writes, guard.metric("requests_total", result="refused")) == (writes, 2)
+
+
+@with_guard
+async def test_a_request_for_an_idle_pod_is_allowed_before_the_guard_deletes_it(site, guard):
+    assert await guard.delete("py-0") is None
+    assert 3 <= guard.answered_after < 5
+    await passes(1)
+    assert is_alive(site, "py-0")
+    # The API server asks again, because the guard has changed the Pod.
+    assert (await guard.delete("py-0"), guard.answered_after) == (None, 0)
+
+
+@with_guard
+async def test_a_bind_that_was_under_way_turns_the_answer_into_a_refusal(site, guard):
+    asking = asyncio.create_task(guard.delete("py-0"))
+    await passes(2.5)
+    place(site, "late", "py-0")
+    assert "the Run late" in (await asking).message
+
+
+@pytest.mark.parametrize("user", [REPLICA_SET, "system:kube-controller-manager"])
+@with_guard
+async def test_a_replica_set_is_refused_at_once_even_for_an_idle_pod(site, guard, user):
+    assert ((await guard.delete("py-0", user)).code, guard.answered_after) == (429, 0)
+    await passes(7)
+    assert not retired(site) or not is_alive(site, "py-0")
+
+
+@with_guard
+async def test_a_slow_list_does_not_delay_the_answer_beyond_the_time_of_the_webhook(site, guard):
+    async def slow(call):
+        await passes(30 * call.path.endswith("/runs"))
+
+    guard.transport.faults.append(slow)
+    assert "as soon as it is certain" in (await guard.delete("py-0")).message
+    assert guard.answered_after == pytest.approx(HOLD_SECONDS, abs=0.2)
+
+
+@with_guard
+async def test_a_budget_that_refuses_leaves_the_pod_alone(site, guard):
+    guard.eviction = status(429, "TooManyRequests", "it would violate the budget")
+    assert (await guard.evict("py-0"), guard.writes) == (("it would violate the budget", 429), [])
+
+
+@with_guard
+async def test_what_must_not_wait_is_allowed_without_a_write(site, guard):
+    for number in range(4):
+        await make_busy(site, f"py-{number}", f"run-{number}")
+    stranger(site)
+    site.delete("pods", "py-1")
+    assert [await guard.evict("py-1"), await guard.evict("web"), await guard.evict("gone")] == [None] * 3
+    assert [await guard.delete("py-0", dryRun=True), await guard.evict("py-0", dryRun=["All"])] == [None] * 2
+    site.change(
+        "pods", "py-2", "status", status={"conditions": [{"type": "DisruptionTarget", "status": "True"}]}
+    )
+    assert await guard.delete("py-2") is None
+    site.delete("runtimes", "py")
+    assert (await guard.delete("py-3"), guard.writes) == (None, [])
+
+
+@pytest.mark.parametrize("kind", [("get", "runtimes"), ("patch", "pods")])
+@with_guard
+async def test_a_call_that_fails_is_a_refusal_that_tools_repeat(site, guard, kind):
+    guard.transport.faults.append(always(kind, status(403, "Forbidden")))
+    refusal = await guard.delete("py-0")
+    assert (refusal.code, retired(site)) == (429, [])
+    assert refusal.message.startswith(f"the kruntimes guard cannot {' '.join(kind)}")

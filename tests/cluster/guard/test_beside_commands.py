@@ -1,0 +1,27 @@
+"""`drain` and `scale` neither count nor reopen a retired Pod."""
+
+from kruntimes_core.model.metadata import UNSCHEDULABLE
+from tests.cluster.guard.scene import REPLICA_SET, RUN_SECONDS, with_guard
+from tests.cluster.scaling.scene import Change, Client, Drain, annotations, place
+from tests.lab.runtimes.scene import passes
+
+
+@with_guard
+async def test_drain_waits_for_a_pod_that_is_retired_meanwhile_and_does_not_reopen_it(site, guard):
+    place(site, "long", "py-0")
+    change = Change()
+    draining = Drain(site, pods=["py-0"]).start(change)
+    await passes(5)
+    await guard.delete("py-0", REPLICA_SET)
+    guard.task.cancel()
+    await passes(RUN_SECONDS - 10)
+    assert not change.started.is_set()
+    await draining
+    await Drain(site).undo()
+    assert (change.started.is_set(), annotations(site, "py-0")) == (True, {UNSCHEDULABLE: "true"})
+
+
+@with_guard
+async def test_scale_does_not_take_a_retired_pod_for_a_replica(site, guard):
+    await guard.delete("py-0", REPLICA_SET)
+    assert "py-0" not in [pod.name for pod in (await Client(site).api.state("py")).pods]

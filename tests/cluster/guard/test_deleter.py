@@ -1,0 +1,119 @@
+"""When the guard deletes a retired Pod."""
+
+import pytest
+from virtual.calls import always, status
+
+from embedded.bodies import pod_body
+from kruntimes_core.cluster.guard.cache import GuardedPod, PlacedRun
+from kruntimes_core.model.metadata import UNSCHEDULABLE
+from tests.cluster.guard.scene import REPLICA_SET, RUN_SECONDS, Replica, retired, with_guard
+from tests.cluster.scaling.scene import ALL, annotate, annotations, place
+from tests.lab.runtimes.scene import NAMESPACE, passes, phases
+
+
+def deletions(*replicas):
+    return sum(one.metric("deleted_pods_total", reason="empty") for one in replicas)
+
+
+@with_guard
+async def test_a_pod_goes_once_after_its_run_even_if_the_guard_restarts(site, guard):
+    place(site, "long", "py-0")
+    await guard.delete("py-0", REPLICA_SET)
+    guard.task.cancel()
+    await passes(10)
+    replicas = Replica(site), Replica(site)
+    await passes(RUN_SECONDS - 15)
+    assert (retired(site), replicas[0].metric("retired_pods")) == (["py-0"], 1)
+    assert replicas[0].metric("oldest_retired_pod_seconds") == pytest.approx(RUN_SECONDS - 5, abs=1)
+    await passes(20)
+    assert (list(phases(site)), retired(site), deletions(*replicas)) == (["Succeeded"], [], 1)
+
+
+@with_guard
+async def test_the_list_has_the_last_word_over_a_watch_that_lags(site, guard):
+    guard.transport.lag_seconds["runs"] = 30
+    place(site, "unseen", "py-0")
+    assert await guard.delete("py-0") is not None
+    await passes(2 * RUN_SECONDS)
+    assert (list(phases(site)), deletions(guard)) == (["Succeeded"], 1)
+
+
+@with_guard
+async def test_a_run_that_comes_and_goes_starts_the_wait_again(site, guard):
+    await guard.delete("py-0", REPLICA_SET)
+    for number in range(10):
+        await passes(2.01)
+        place(site, f"call-{number}", "py-0")
+        site.delete("runs", f"call-{number}")
+    assert deletions(guard) == 0
+
+
+@with_guard
+async def test_pods_that_become_empty_together_share_one_list(site, guard):
+    for pod in ALL:
+        place(site, f"on-{pod}", pod)
+        await guard.delete(pod, REPLICA_SET)
+    before = guard.transport.count("list", "runs")
+    await passes(RUN_SECONDS + 10)
+    assert (deletions(guard), guard.transport.count("list", "runs") - before) == (4, 1)
+
+
+@pytest.mark.parametrize("kind", [("list", "runs"), ("delete", "pods")])
+@with_guard
+async def test_a_call_that_fails_is_repeated(site, guard, kind):
+    guard.transport.faults.append(always(kind, status(503)))
+    await guard.delete("py-0", REPLICA_SET)
+    await passes(30)
+    assert (deletions(guard), f"cannot {' '.join(kind)}" in site.lines.getvalue()) == (0, True)
+    guard.transport.faults.pop()
+    await passes(10)
+    assert deletions(guard) == 1
+
+
+@with_guard
+async def test_a_reopened_pod_is_drained_again_and_gets_the_whole_wait(site, guard):
+    await guard.delete("py-0", REPLICA_SET)
+    await passes(4.5)
+    annotate(site, "py-0", {UNSCHEDULABLE: None})
+    await passes(3)
+    assert (annotations(site, "py-0"), deletions(guard)) == ({UNSCHEDULABLE: "true"}, 0)
+    await passes(5)
+    assert deletions(guard) == 1
+
+
+@with_guard
+async def test_the_time_limit_counts_from_the_first_request(site, guard):
+    place(site, "long", "py-0")
+    await guard.delete("py-0", REPLICA_SET)
+    await passes(15)
+    limited = Replica(site, limit_seconds=20)
+    await passes(3)
+    assert limited.writes == []
+    await passes(3)
+    assert limited.metric("deleted_pods_total", reason="time_limit") == 1
+    assert "deleted at the time limit, with its Runs pod=default/py-0 runs=long" in site.lines.getvalue()
+
+
+@with_guard
+async def test_a_pod_without_a_grace_period_is_reported_once(site, guard):
+    labels = {"runtime": "py", "app": "kruntimes-py"}
+    site.create("pods", pod_body("hasty", spec={"terminationGracePeriodSeconds": 0}, labels=labels))
+    annotate(site, "hasty", {"a": "change"})
+    await passes(1)
+    assert guard.metric("unprotected_pods") == site.lines.getvalue().count("this Pod is not guarded") == 1
+
+
+@pytest.mark.parametrize(
+    ("uid", "started", "ready", "keeps"),
+    [
+        ("u", False, True, True),
+        ("u", True, False, True),
+        (None, True, True, True),
+        ("that of an earlier Pod", True, True, False),
+        ("u", False, False, False),  # as on a dead node
+    ],
+)
+def test_which_runs_keep_a_pod(uid, started, ready, keeps):
+    key, marks = (NAMESPACE, "py-0"), {"retired": True, "retired_at": None, "drained": True}
+    pod = GuardedPod(key=key, uid="u", version="1", runtime="py", ready=ready, has_grace_period=True, **marks)
+    assert PlacedRun((NAMESPACE, "run"), key, uid, started).keeps(pod) is keeps

@@ -1,0 +1,42 @@
+"""`why` tells of a retired Pod also when no scheduler answers, and it has to read the cluster itself."""
+
+import json
+
+import pytest
+
+from embedded.api import new_api
+from embedded.place import serving
+from kruntimes_core.cli.main import main
+from kruntimes_core.lab.apiserver.kinds.strategy import MERGE
+from kruntimes_core.lab.apiserver.requests import Patch
+from kruntimes_core.lab.dev import workload
+from kruntimes_core.testing.objects import pod_object
+from tests.cli.test_scale_and_drain import replica
+from tests.engine.test_retired_pods import BY_THE_GUARD
+from tests.explanation.test_retired_pods import SENTENCE
+
+
+@pytest.mark.slow
+def test_why_without_a_leader_never_advises_to_reopen_a_retired_pod(tmp_path, monkeypatch, capsys):
+    api = new_api()
+    runtimes, runs, pods = map(api.resources.named, ("runtimes", "runs", "pods"))
+    api.create(runtimes, "default", workload.runtime("py", 1, {}))
+    api.create(runs, "default", workload.run("r", "py"))
+    api.create(pods, "default", replica("py-0"))
+    api.patch(pods, "default", "py-0", Patch(MERGE, {"metadata": BY_THE_GUARD}))
+    api.patch(pods, "default", "py-0", Patch(MERGE, {"status": pod_object()["status"]}), "status")
+    with serving(api) as place:
+        config = {
+            "current-context": "test",
+            "contexts": [{"name": "test", "context": {"cluster": "test"}}],
+            "clusters": [{"name": "test", "cluster": {"server": place.url}}],
+        }
+        (tmp_path / "config").write_text(json.dumps(config))
+        monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
+        main(["why", "r", "-o", "json"])
+    printed = capsys.readouterr().out
+    answer = json.loads(printed)
+    assert (answer["basis"]["source"], answer["reason"]) == ("live", "PodDrained")
+    assert SENTENCE in answer["explanation"]["sentences"]
+    assert "annotat" not in printed
+    assert "--undo" not in printed
