@@ -5,8 +5,10 @@ from __future__ import annotations
 import io
 import os
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import UTC, datetime
 from fractions import Fraction
+from itertools import islice
 from typing import Any
 
 import pytest
@@ -16,6 +18,7 @@ from kruntimes_core.cli.dev.screen import Lines, Notices, Picture
 from kruntimes_core.cli.dev.session import summary_line
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.lab.dev.overview import Overview, PastDecision, PhaseCounts
+from kruntimes_core.lab.dev.workload import demo
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
 
@@ -67,10 +70,10 @@ def test_at_eighty_columns_it_is_this() -> None:
         == [
             "3 Pending   11 Running   108 Succeeded   2 Failed   123 placed, 2.1/s",
             "",
-            "POD    RUNS                   CPU",
-            "py-0   ░░░░░░░░░░░░░░░░ 0/4   ███████░░░░░░░░░ 3/7.5",
-            "py-1   ████░░░░░░░░░░░░ 1/4   ███████░░░░░░░░░ 3/7.5",
-            "py-2   ████████░░░░░░░░ 2/4   ███████░░░░░░░░░ 3/7.5",
+            "RUNTIME POD   RUNS                   CPU",
+            "py-0          ░░░░░░░░░░░░░░░░ 0/4   ███████░░░░░░░░░ 3/7.5",
+            "py-1          ████░░░░░░░░░░░░ 1/4   ███████░░░░░░░░░ 3/7.5",
+            "py-2          ████████░░░░░░░░ 2/4   ███████░░░░░░░░░ 3/7.5",
             "",
             "LATEST DECISIONS",
             f"{time}  run-0  waitingwaitingwaitingwaitingwaitingwaitingwaitingwaitingwaitin…",
@@ -138,6 +141,20 @@ def test_what_others_wrote_moves_no_cursor() -> None:
 def test_an_empty_cluster_says_what_to_do() -> None:
     seen = Overview(phases=(), pods=pods(1), decisions=(), placements=0, rate=0.0)
     assert drawn(seen)[0] == "no Runs yet: create some with kubectl"
+
+
+def test_nobody_is_told_to_create_runs_while_a_workload_arrives() -> None:
+    seen = Overview(phases=(), pods=pods(1), decisions=(), placements=0, rate=0.0, arriving=True)
+    assert drawn(seen)[0] == "no Runs yet"
+
+
+def test_each_scene_has_a_whole_line_that_names_its_runs() -> None:
+    for arrival in islice(demo(0, ["py"], 3, {"cpu": 8}), 100, 107):
+        lines = drawn(replace(overview(), caption=arrival.caption))
+        assert (lines[1], len(lines)) == (arrival.caption, len(drawn(overview())))
+        names = [obj["metadata"]["name"].split("-") for obj in arrival.objects if obj["kind"] == "Run"]
+        beginnings = ", ".join(dict.fromkeys(name[0] for name in names))
+        assert lines[1].startswith(f"scene {names[0][-1]} ({beginnings}): ")
 
 
 def placed(placements: int) -> Overview:

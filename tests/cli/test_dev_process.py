@@ -79,6 +79,19 @@ def test_a_demo_of_some_runs_ends_too(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+def test_the_command_that_the_demo_prints_works_in_a_bare_shell(tmp_path: Path) -> None:
+    with running(tmp_path, "--demo", "--capacity", "runs=4,gpu=2") as dev:
+        shown = dev.out.wait(lambda text: "Running" in text)
+        (command,) = (line for line in shown.splitlines() if "--debug-address" in line)
+        bare = {"HOME": str(tmp_path), "PATH": os.defpath}
+        done = subprocess.run(
+            ["/bin/sh", "-c", command], env=bare, capture_output=True, text=True, check=False
+        )
+        assert (done.returncode, dev.end()) == (1, 0), done.stderr
+    assert "it requests gpu=3, which is more than a Pod of Runtime py has" in done.stdout
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP], ids=lambda number: number.name
 )

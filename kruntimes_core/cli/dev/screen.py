@@ -41,6 +41,8 @@ _DECISIONS = 8
 _OTHER_LINES = 8
 _FEWEST_LINES = 3
 _GAP = 3
+# Not just POD, because a name such as node-0 could be taken for that of a Node.
+_POD_HEADING = "RUNTIME POD"
 # From the first width on, decisions appear beside the Pods, which then get the second width.
 _WIDE, _PODS_BESIDE = 110, 64
 
@@ -190,7 +192,7 @@ class Picture:
         whole += [line for notice in notices for line in Text(notice, "yellow").wrap(console, width)]
         height = max(console.height - _OTHER_LINES - len(whole), 2 * _FEWEST_LINES)
         yield _counts(overview)
-        yield Text()
+        yield Text(overview.caption, "cyan", no_wrap=True, overflow="ellipsis" if unicode else "crop")
         if width >= _WIDE:
             lines = min(max(_DECISIONS, len(overview.pods)), height)
             pods = _pods(overview.pods, _PODS_BESIDE, lines, unicode=unicode)
@@ -209,7 +211,9 @@ class Picture:
 
 def _counts(overview: Overview) -> Text:
     if not overview.phases:
-        return Text("no Runs yet: create some with kubectl", "bright_black")
+        return Text(
+            "no Runs yet" + ("" if overview.arriving else ": create some with kubectl"), "bright_black"
+        )
     line = Text()
     for phase, number in overview.phases:
         line.append(f"{number} ", "bold").append(f"{phase}   ", _COLOURS.get(phase, ""))
@@ -224,7 +228,7 @@ def _pods(pods: Sequence[RuntimePod], width: int, height: int, *, unicode: bool)
     resources = sorted(
         {resource for pod in pods for resource in pod.capacity}, key=lambda one: (one != "runs", one)
     )
-    longest = max([len("POD"), *map(len, names)])
+    longest = max([len(_POD_HEADING), *map(len, names)])
     figures = max([3, *(len(_figure(pod, resource)) for pod in shown for resource in pod.capacity)])
     fixed = figures + 1 + _GAP
     fitting = max((width - longest) // (fixed + _SHORTEST_BAR), 1)
@@ -233,7 +237,7 @@ def _pods(pods: Sequence[RuntimePod], width: int, height: int, *, unicode: bool)
     table = Table(box=None, padding=(0, _GAP, 0, 0), header_style="bold", show_edge=False, pad_edge=False)
     if hidden:
         table.caption, table.caption_justify = printable(f"too narrow to show {', '.join(hidden)}"), "left"
-    for heading in ("POD", *(resource.upper() for resource in resources)):
+    for heading in (_POD_HEADING, *(resource.upper() for resource in resources)):
         table.add_column(heading, no_wrap=True, overflow="ellipsis")
     for name, pod in zip(names, shown, strict=True):
         table.add_row(name, *_cells(pod, resources, bar, unicode=unicode))

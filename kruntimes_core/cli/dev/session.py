@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shutil
 import signal
+import sys
 from collections.abc import AsyncIterator, Coroutine, Iterable, Iterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from functools import partial
+from itertools import chain
 from pathlib import Path
 from shlex import quote
 from typing import Any
@@ -33,7 +36,17 @@ from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
 from kruntimes_core.lab.dev.cluster import DevCluster, DevScheduling, DevSettings, dev_cluster
 from kruntimes_core.lab.dev.kubeconfig import default_path, kubeconfig
 from kruntimes_core.lab.dev.overview import ClusterObserver, PhaseCounts
-from kruntimes_core.lab.dev.workload import DEMO_RUNTIMES, Submission, demo, first_runs, plain_runs
+from kruntimes_core.lab.dev.workload import (
+    DEMO_RUNTIMES,
+    NAMESPACE,
+    SCENES,
+    TOO_LARGE,
+    Submission,
+    demo,
+    first_runs,
+    plain_runs,
+    too_large,
+)
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import capacity_amount
@@ -139,7 +152,10 @@ async def _serve(
             lambda: dump_chunks(cluster.scheduler, clock, *watcher.in_force[:2]), environment, dump_log
         ).on_signal()
         with kubeconfig(path, cluster.server.url, debug):
-            for line in _introduction(cluster, path, debug, profiles):
+            lines = list(_introduction(cluster, path, debug, profiles))
+            if options.demo:
+                lines += _demo_guide(options, settings, debug)
+            for line in lines:
                 click.echo(line, file=own_errors() if options.document else own_output())
             observer = ClusterObserver(cluster.scheduler.engine, cluster.counts, clock)
             watch = partial(watcher.run, cluster.scheduler.reload)
@@ -175,8 +191,11 @@ async def _show_until_done(
     running = asyncio.create_task(work, name="cluster")
     terminal = own_terminal()
 
+    def draw() -> None:
+        display.show(replace(observer.overview(), arriving=not cluster.all_arrived, caption=cluster.caption))
+
     def show() -> None:
-        terminal.draw(lambda: display.show(observer.overview()), display.erase)
+        terminal.draw(draw, display.erase)
         if terminal.lent:  # Runs that wait for a debugger have not stalled
             cluster.counts.note_progress()
 
@@ -223,6 +242,9 @@ def _arrivals(options: DevOptions, settings: DevSettings) -> Iterable[Submission
     if options.demo:
         whole = {resource: int(capacity_amount(text) or 0) for resource, text in settings.capacity.items()}
         arrivals = demo(options.seed, settings.runtimes, settings.pods, whole)
+        if options.runs is None:
+            # Only in the endless demo, because this Run would keep the other one from ending.
+            return chain([too_large(settings.runtimes[0], whole)], arrivals)
     elif options.runs is not None:
         arrivals = plain_runs(settings.runtimes)
     else:
@@ -258,6 +280,26 @@ def _introduction(cluster: DevCluster, path: Path, debug: str, profiles: Profile
         line = f"plugins{whose}: {', '.join(plugin.name for plugin in profile.plugins) or 'none'}"
         yield from (f"  {part}" for part in ([line] if columns is None else wrapped(line, columns - 2)))
     yield ""
+
+
+def _demo_guide(options: DevOptions, settings: DevSettings, debug: str) -> Iterator[str]:
+    """Say what the demo shows. The command comes last, where a small terminal still shows it."""
+    runtimes = ", ".join("node (for Node.js)" if name == "node" else name for name in settings.runtimes)
+    yield "The scheduler places Runs (short tasks) on the warm Pods of their Runtime."
+    yield f"Runtimes, each with {counted(settings.pods, 'simulated Pod')}: {runtimes}"
+    yield "The demo repeats these scenes. A Run's name ends with the number of its scene."
+    longest = max(len(scene.runs) for scene in SCENES)
+    yield from (f"  {scene.runs:{longest}}  {scene.shows}" for scene in SCENES)
+    if options.runs is None:
+        yield "One Run waits for ever. To ask why, paste this into another terminal:"
+        yield f"  {_program()} why {NAMESPACE}/{TOO_LARGE} --debug-address {debug}"
+    yield ""
+
+
+def _program() -> str:
+    """Return what starts this installation in another terminal, where no environment is activated."""
+    script = shutil.which("kruntimes", path=os.path.dirname(sys.executable))
+    return quote(script) if script else f"{quote(sys.executable)} -m kruntimes_core.cli"
 
 
 def summary_line(counts: PhaseCounts) -> str:

@@ -91,6 +91,8 @@ class DevCluster:
         self._stall_seconds = stall_seconds
         self.all_arrived = False
         """Whether every object of the workload was created."""
+        self.caption = ""
+        """What the latest objects of the workload show."""
         self._runtimes = runtimes
 
     @property
@@ -123,8 +125,11 @@ class DevCluster:
                 task.cancel()
 
     async def _feed(self, arrivals: Iterable[Submission]) -> None:
-        await feed(self.server.api, arrivals)
+        await feed(self.server.api, arrivals, self._announce)
         self.all_arrived = True
+
+    def _announce(self, caption: str) -> None:
+        self.caption = caption
 
     def _stop_when_done(self) -> None:
         if self.finished:

@@ -142,6 +142,10 @@ class Overview:
     placements: int
     rate: float
     """Placements a second."""
+    arriving: bool = False
+    """Whether the workload has more objects to create."""
+    caption: str = ""
+    """What the latest scene of the demo shows."""
 
 
 class ClusterObserver:

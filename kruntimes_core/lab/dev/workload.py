@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import count
 from random import Random
 from typing import Any
@@ -16,6 +16,8 @@ from kruntimes_core.lab.object_builders import build_custom_resource, build_term
 
 NAMESPACE = "default"
 DEMO_RUNTIMES = ("py", "node", "sql")
+TOO_LARGE = "needs-gpu"
+"""The name of the Run that never fits."""
 # Never pulled: its Pods are simulated. The CRD asks for one.
 _CONTAINER = {"name": "runtime", "image": "simulated"}
 _PLURALS = {"Run": "runs", "PersistentWorkspace": "persistentworkspaces"}
@@ -66,6 +68,8 @@ class Submission:
 
     after_seconds: float
     objects: tuple[Object, ...]
+    caption: str = ""
+    """What these objects show, in one line for people."""
 
 
 def plain_runs(runtimes: Sequence[str]) -> Iterator[Submission]:
@@ -85,15 +89,18 @@ def first_runs(arrivals: Iterable[Submission], number: int) -> Iterator[Submissi
                 continue
             left -= is_run
             objects.append(obj)
-        yield Submission(arrival.after_seconds, tuple(objects))
+        yield replace(arrival, objects=tuple(objects))
         if not left:
             return
 
 
-async def feed(api: ApiServer, arrivals: Iterable[Submission]) -> None:
-    """Create the objects of each arrival. A workspace that already exists is used again."""
+async def feed(
+    api: ApiServer, arrivals: Iterable[Submission], announce: Callable[[str], None] = lambda _: None
+) -> None:
+    """Create the objects of each arrival, and announce its caption. An existing workspace is used again."""
     for arrival in arrivals:
         await asyncio.sleep(arrival.after_seconds)
+        announce(arrival.caption)
         for obj in arrival.objects:
             try:
                 api.create(api.resources.named(_PLURALS[obj["kind"]]), NAMESPACE, obj)
@@ -113,9 +120,16 @@ def demo(seed: int, runtimes: Sequence[str], pods: int, capacity: Mapping[str, i
     random = Random(f"demo/{seed}")  # noqa: S311 - a demonstration
     for number in count(1):
         # Scenes and Runtimes both take turns, whatever the numbers of both.
-        scene = _SCENES[(number - 1) % len(_SCENES)]
+        scene = SCENES[(number - 1) % len(SCENES)]
         stage = _Stage(number, runtimes[(number - 1) % len(runtimes)], max(pods, 1), capacity, random)
-        yield Submission(random.uniform(*_PAUSE_SECONDS) if number > 1 else 0.0, tuple(scene(stage)))
+        pause = random.uniform(*_PAUSE_SECONDS) if number > 1 else 0.0
+        yield Submission(pause, tuple(scene.objects(stage)), f"scene {number} ({scene.runs}): {scene.shows}")
+
+
+def too_large(of_runtime: str, capacity: Mapping[str, int]) -> Submission:
+    """Return a Run that waits for ever on Pods of this capacity, so that one can ask why at any time."""
+    requests = {"gpu": str(capacity.get("gpu", 0) + 1)}
+    return Submission(0.0, (run(TOO_LARGE, of_runtime, resources={"requests": requests}),))
 
 
 @dataclass(frozen=True, slots=True)
@@ -200,6 +214,23 @@ def _rush(stage: _Stage) -> list[Object]:
     ]
 
 
-_SCENES: tuple[Callable[[_Stage], list[Object]], ...] = (
-    *(_batch, _replicas, _cohort, _notebook, _rush, _function, _large),
+@dataclass(frozen=True, slots=True)
+class Scene:
+    """A few Runs that show one rule of placement."""
+
+    runs: str
+    """How the names of its Runs begin."""
+    shows: str
+    """Short enough for a terminal of 80 columns."""
+    objects: Callable[[_Stage], list[Object]]
+
+
+SCENES = (
+    Scene("batch", "Runs without constraints go to the least loaded Pods", _batch),
+    Scene("web", "anti-affinity keeps replicas on different Pods", _replicas),
+    Scene("etl", "affinity keeps related Runs on one Pod", _cohort),
+    Scene("cell", "Runs of one workspace go to the Pod that has its files", _notebook),
+    Scene("train", "two tenants ask for more than fits, so some Runs wait", _rush),
+    Scene("api, caller", "a caller prefers the Pod of its function", _function),
+    Scene("model, render", "render needs a whole Pod, so Backfill may hold one", _large),
 )

@@ -22,6 +22,14 @@ def test_a_picture_is_drawn_and_left_in_order(tmp_path: Path, columns: int) -> N
     assert dev.out.text.rindex("\x1b[?25h") > dev.out.text.rindex("\x1b[?25l")
 
 
+def test_the_demo_says_what_it_shows(tmp_path: Path) -> None:
+    with on_terminal(tmp_path, "--demo") as dev:
+        screen = dev.out.wait(lambda text: "scene 2 (web): anti-affinity" in text)
+        assert dev.end() == 0
+    assert "node (for Node.js)" in screen
+    assert "create some with kubectl" not in screen
+
+
 def test_there_are_no_colours_where_they_are_not_wanted(tmp_path: Path) -> None:
     with on_terminal(tmp_path, "--demo", NO_COLOR="1") as dev:
         dev.out.wait(lambda text: "█" in text)
