@@ -1,1 +1,1 @@
-"""Runs `kruntimes scale` and `drain` against the real kube-controller-manager, while Runs arrive."""
+"""Tests `kruntimes scale`, `drain` and `guard` with the real kube-controller-manager, while Runs arrive."""

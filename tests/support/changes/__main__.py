@@ -9,8 +9,8 @@ import tempfile
 from collections import Counter
 from pathlib import Path
 
-from changes.seeds import random_sequence
-from changes.stage import Outcome, play, running_stage
+from changes import guard_seeds, guard_site, seeds, stage
+from changes.stage import Outcome
 
 
 def main() -> int:
@@ -20,8 +20,14 @@ def main() -> int:
     parser.add_argument("--first", type=int, default=0, help="the first seed")
     parser.add_argument("--at-once", type=int, default=20, help="how many run at the same time")
     parser.add_argument("--verbose", action="store_true", help="also print the logs of those that pass")
+    parser.add_argument("--guard", action="store_true", help="make plain changes beside the guard")
     options = parser.parse_args()
-    seeds = {f"seed {n}": random_sequence for n in range(options.first, options.first + options.seeds)}
+    steps, play, controllers = (
+        (guard_seeds.random_changes, guard_site.play, guard_site.CONTROLLERS)
+        if options.guard
+        else (seeds.random_sequence, stage.play, stage.CONTROLLERS)
+    )
+    sequences = {f"seed {n}": steps for n in range(options.first, options.first + options.seeds)}
     totals: Counter[str] = Counter()
 
     def report(name: str, outcome: Outcome) -> None:
@@ -33,9 +39,9 @@ def main() -> int:
 
     with (
         tempfile.TemporaryDirectory(prefix="kruntimes-changes-") as folder,
-        running_stage(Path(folder)) as cluster,
+        stage.running_stage(Path(folder), controllers) as cluster,
     ):
-        asyncio.run(play(cluster, Path(folder), seeds, options.at_once, report))
+        asyncio.run(play(cluster, Path(folder), sequences, options.at_once, report))
     sys.stdout.writelines(f"{number:6} {what}\n" for what, number in sorted(totals.items()))
     return int(totals["sequences failed"] > 0)
 

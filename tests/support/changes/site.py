@@ -10,7 +10,7 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
-from itertools import count
+from itertools import count, takewhile
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -77,6 +77,7 @@ class Site:
         self.cleanup = ExitStack()
         self.folder, self._group, self._began = folder, group, time.monotonic()
         self._drained_by_operator: set[str] = set()
+        self._submitting = True
         # The stand-in draws numbers at times that vary, so it must not share those of the sequence.
         self.platform = StandIn(api, Random(f"{seed}/platform"), self.spawn)
 
@@ -141,7 +142,7 @@ class Site:
             await self.until(lambda: len(self.platform.running) > long_runs, "the first Run")
 
     async def _submit_runs(self, lane: int) -> None:
-        for number in count():
+        for number in takewhile(lambda _: self._submitting, count()):
             await self.api.create(RUNS, run_body(name := f"run-{lane}-{number}"))
             while name not in self.platform.succeeded and name not in self.platform.lost:
                 await asyncio.sleep(_POLL_SECONDS)
@@ -171,11 +172,11 @@ class Site:
                 return
             await asyncio.sleep(_POLL_SECONDS)
 
-    async def add_stranger(self) -> None:
+    async def add_stranger(self, runtime: str = "py") -> None:
         """Add a Pod of another Deployment that has the label `runtime`."""
         self.note("a stranger's Pod")
         await self.api.apply(
-            DEPLOYMENTS, deployment("web", {"runtime": "py", "app": "web"}, 1, _pod_spec("web"))
+            DEPLOYMENTS, deployment("web", {"runtime": runtime, "app": "web"}, 1, _pod_spec("web"))
         )
         await self.until(lambda: len(self.platform.pods) > len(self.pods()), "the stranger's Pod")
 
@@ -287,12 +288,23 @@ class Site:
 
     async def _await_consequences(self) -> None:
         await asyncio.sleep(_AFTERMATH_SECONDS)
-        # A ReplicaSet that a quota has refused tries again only after a long pause, or when it is changed.
-        for one in (await self.api.get(REPLICA_SETS))["items"]:
-            if one["status"].get("conditions"):
-                retry = {"metadata": {"annotations": {"retry": str(len(self.log))}}}
-                await self.api.patch(REPLICA_SETS, one["metadata"]["name"], retry)
-                await asyncio.sleep(_AFTERMATH_SECONDS)
+        if await self._retry_creations():
+            await asyncio.sleep(_AFTERMATH_SECONDS)
+
+    async def _retry_creations(self) -> bool:
+        """Wake each ReplicaSet that a quota has refused, and return whether there was one.
+
+        It tries again only after a long pause, or when it is changed.
+        """
+        refused = [
+            one["metadata"]["name"]
+            for one in (await self.api.get(REPLICA_SETS))["items"]
+            if any(condition["reason"] == "FailedCreate" for condition in one["status"].get("conditions", []))
+        ]
+        retry = {"metadata": {"annotations": {"retry": str(time.monotonic())}}}
+        for name in refused:
+            await self.api.patch(REPLICA_SETS, name, retry)
+        return bool(refused)
 
     def _check(self, command: Command, *, keeps_drained: bool) -> None:
         assert "Traceback" not in command.output, "the command crashed"

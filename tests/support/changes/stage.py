@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from aiohttp import ClientSession, ClientTimeout, TCPConnector
 
@@ -21,7 +22,9 @@ from realcluster.controllers import controller_manager
 from realcluster.scheduler import running_scheduler
 from realcluster.servers import Cluster, running_cluster
 
-Steps = Callable[[Site], Awaitable[None]]
+Steps = Callable[[Any], Awaitable[None]]
+"""Takes a `Site`, or the subclass that was given to `play`."""
+CONTROLLERS = "deployment,replicaset,resourcequota"
 
 _SEQUENCE_SECONDS = 400
 _SECONDS_BETWEEN_STARTS = 1
@@ -44,12 +47,12 @@ class Outcome:
 
 
 @contextmanager
-def running_stage(folder: Path) -> Iterator[Cluster]:
+def running_stage(folder: Path, controllers: str = CONTROLLERS) -> Iterator[Cluster]:
     """Start a cluster of its own, because controllers would disturb the objects of other tests."""
     with ExitStack() as running:
         cluster = running.enter_context(running_cluster(folder))
         install_crds(cluster, crds())
-        running.callback(controller_manager(cluster, folder, "deployment,replicaset,resourcequota").stop)
+        running.callback(controller_manager(cluster, folder, controllers).stop)
         account = make_service_account(cluster, make_namespace(cluster.client()), RULES, cluster_wide=True)
         scheduler = running_scheduler(cluster, account.token, folder, configuration="{}")
         running.enter_context(scheduler).says("deciding")
@@ -62,13 +65,14 @@ async def play(
     sequences: Mapping[str, Steps],
     at_once: int,
     report: Callable[[str, Outcome], object],
+    new_site: Callable[..., Site] = Site,
 ) -> None:
     """Run the sequences, and report each when it ends. Its name is the seed of its random numbers."""
     places = asyncio.Semaphore(at_once)
 
     async def play_one(name: str) -> None:
         try:
-            report(name, await _outcome(cluster, session, folder, name, sequences[name]))
+            report(name, await _outcome(cluster, session, folder, name, sequences[name], new_site))
         finally:
             places.release()
 
@@ -88,14 +92,19 @@ async def play(
 
 
 async def _outcome(
-    cluster: Cluster, session: ClientSession, folder: Path, name: str, steps: Steps
+    cluster: Cluster,
+    session: ClientSession,
+    folder: Path,
+    name: str,
+    steps: Steps,
+    new_site: Callable[..., Site],
 ) -> Outcome:
     api = Api(session, await asyncio.to_thread(make_namespace, cluster.client()))
     (folder := folder / api.namespace).mkdir()
     failure = ""
     try:
         async with asyncio.timeout(_SEQUENCE_SECONDS), asyncio.TaskGroup() as group:
-            site = Site(cluster, api, name, folder, group)
+            site = new_site(cluster, api, name, folder, group)
             with site.cleanup:
                 await steps(site)
     except* Exception as errors:  # noqa: BLE001 - it is reported, and the other sequences go on

@@ -119,6 +119,9 @@ class StandIn:
                     spec, labels = runtime["spec"], {"runtime": name, "app": f"kruntimes-{name}"}
                     pod_spec, capacity = spec["template"]["spec"], spec.get("capacity", {}).get("resources")
                     wanted = deployment(f"runtime-{name}", labels, spec["replicas"], pod_spec, capacity)
+                    owner = {key: runtime[key] for key in ("apiVersion", "kind")}
+                    owner |= {"name": name, "uid": runtime["metadata"]["uid"], "controller": True}
+                    wanted["metadata"]["ownerReferences"] = [owner]
                     await self._api.apply(DEPLOYMENTS, wanted)
 
         generations = set()
@@ -166,7 +169,7 @@ class StandIn:
 
     async def _stop_pod(self, name: str) -> None:
         for run in [run for run, pod in self.running.items() if pod == name]:
-            await self._end(run)
+            await self.end(run)
         await asyncio.sleep(self._random.uniform(0, 1))
         await self._api.send("DELETE", f"{PODS.path(self._api.namespace, name)}?gracePeriodSeconds=0")
 
@@ -185,9 +188,10 @@ class StandIn:
             if run.startswith(LONG):
                 return
             await asyncio.sleep(self._random.uniform(2, 8))
-        await self._end(run)
+        await self.end(run)
 
-    async def _end(self, run: str) -> None:
+    async def end(self, run: str) -> None:
+        """End a Run that has a Pod. It fails if that Pod has been deleted."""
         if (pod := self.running.pop(run, None)) is None:
             return
         if pod in self._deleted:

@@ -1,0 +1,247 @@
+"""With the guard, plain changes end no Run, with Kubernetes' own controllers.
+
+The sequences mostly wait, so a fixture runs them all at once, and each test reports one. A sequence fails as
+soon as a deletion ends a Run. `settle` checks that every change has ended and that no Pod is left over.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from contextlib import AbstractAsyncContextManager
+from functools import partial
+from pathlib import Path
+
+import pytest
+from changes import guard_site
+from changes.guard import Guard
+from changes.guard_seeds import random_changes
+from changes.guard_site import BUDGETS, GuardedSite
+from changes.stage import Outcome, Steps, play, running_stage
+
+from kruntimes_core.model.metadata import RETIRED
+from realcluster.assets import ETCD, KUBE_APISERVER, KUBECTL
+from realcluster.client import NAMESPACES, PODS, RUNTIMES, Object
+from realcluster.fixtures import need
+from realcluster.servers import Cluster
+
+pytestmark = [pytest.mark.xdist_group("guard-changes"), pytest.mark.timeout(900)]
+
+SEQUENCES: dict[str, Steps] = {f"seed {number}": random_changes for number in range(3)}
+REFUSED_BY_BUDGET = "disruption budget"
+
+
+def sequence(steps: Steps) -> Steps:
+    SEQUENCES[steps.__name__] = steps
+    return steps
+
+
+async def end_long_runs_and_settle(site: GuardedSite) -> None:
+    for run in [*site.platform.running]:
+        await site.platform.end(run)
+    await site.settle()
+
+
+@sequence
+async def a_rollout_beside_a_long_run_replaces_its_pod_at_once(site: GuardedSite) -> None:
+    await site.create_runtime(2, long_runs=1, stream=False)
+    busy = site.platform.running["long-0"]
+    await site.change(image="second")
+    await site.until(lambda: len(site.serving("second")) == 2 and len(site.pods()) == 3, "the rollout")
+    await site.until(lambda: site.retired() == [busy], "the retired Pod")
+    assert site.platform.running == {"long-0": busy}
+    await end_long_runs_and_settle(site)
+
+
+@sequence
+async def a_smaller_size_retires_no_more_pods_than_it_must(site: GuardedSite) -> None:
+    await site.create_runtime(4, long_runs=4, stream=False)
+    before = site.pods()
+    await site.change(replicas=2)
+    await site.until(lambda: len(site.retired()) >= 2, "two retired Pods")
+    await end_long_runs_and_settle(site)
+    assert {*site.pods()} < {*before}
+
+
+@sequence
+async def kubectl_delete_pod_succeeds_for_an_idle_pod_and_is_deferred_for_a_busy_one(
+    site: GuardedSite,
+) -> None:
+    await site.create_runtime(2, long_runs=1, stream=False)
+    busy = site.platform.running["long-0"]
+    (idle,) = {*site.pods()} - {busy}
+    async with site.guard.steady():
+        assert (await site.delete_pod(idle), await site.delete_pod(busy)) == (True, False)
+    await site.until(lambda: len(site.serving()) == 2 and site.retired() == [busy], "the replacements")
+    await end_long_runs_and_settle(site)
+
+
+@sequence
+async def kubectl_drain_waits_for_the_busy_pod_of_a_node(site: GuardedSite) -> None:
+    await site.create_runtime(2, long_runs=1, stream=False)
+    busy = site.platform.running["long-0"]
+    (idle,) = {*site.pods()} - {busy}
+    draining = site.spawn(site.drain_node(busy))
+    await site.until(lambda: idle not in site.pods() and len(site.serving()) == 2, "the replacements")
+    assert (site.retired(), draining.done()) == ([busy], False)
+    await end_long_runs_and_settle(site)
+    await draining
+
+
+@sequence
+async def a_sandbox_on_a_retired_pod_gets_its_calls(site: GuardedSite) -> None:
+    await site.create_runtime(1, stream=False)
+    pod = await site.open_sandbox("box")
+    await site.change(image="second")
+    await site.until(lambda: site.retired() == [pod], "the retired Pod")
+    await site.close_sandbox("box", calls=2)
+    await site.settle()
+
+
+@sequence
+async def a_budget_that_allows_nothing_leaves_the_pod_untouched(site: GuardedSite) -> None:
+    await site.create_runtime(1, long_runs=1, stream=False)
+    (pod,) = site.pods()
+    await site.set_budget({"maxUnavailable": 0})
+    before = (await site.api.get(PODS, pod))["metadata"]
+    async with site.guard.steady():
+        assert REFUSED_BY_BUDGET in await site.evict_once(pod)
+    after = (await site.api.get(PODS, pod))["metadata"]
+    assert all(after[key] == before[key] for key in ("labels", "annotations", "ownerReferences"))
+
+
+async def evict_the_first_of_two_busy_pods(site: GuardedSite, budget: Object) -> str:
+    """Return the other Pod. The cluster is full, so the first one gets no replacement."""
+    await site.create_runtime(2, long_runs=2, stream=False)
+    site.platform.most_started = 2
+    first, second = site.pods()
+    await site.set_budget(budget)
+    await until_budget_allows(site, 1)
+    async with site.guard.steady():
+        await site.evict_once(first)
+    await site.until(lambda: site.retired() == [first] and len(site.pods()) == 3, "a Pending replacement")
+    return second
+
+
+async def until_budget_allows(site: GuardedSite, disruptions: int) -> None:
+    while (status := (await site.api.get(BUDGETS, "py"))["status"])["disruptionsAllowed"] != disruptions:
+        site.note(str(status))
+        await asyncio.sleep(1)
+    site.note(str(status))
+
+
+@sequence
+async def min_available_counts_a_retired_pod_as_available(site: GuardedSite) -> None:
+    second = await evict_the_first_of_two_busy_pods(site, {"minAvailable": 1})
+    async with site.guard.steady():
+        assert REFUSED_BY_BUDGET not in await site.evict_once(second)
+    await site.until(lambda: not site.serving(), "the retirement of both Pods")
+    await end_long_runs_and_settle(site)
+
+
+@sequence
+async def max_unavailable_allows_no_eviction_beside_a_retired_pod(site: GuardedSite) -> None:
+    second = await evict_the_first_of_two_busy_pods(site, {"maxUnavailable": 1})
+    site.platform.most_started = 3
+    await site.until(lambda: len(site.serving()) == 2, "the replacement")
+    await until_budget_allows(site, 0)
+    async with site.guard.steady():
+        assert REFUSED_BY_BUDGET in await site.evict_once(second)
+    await end_long_runs_and_settle(site)
+    await until_budget_allows(site, 1)
+
+
+async def a_budget_without_retired_pods_waits_for_the_replacement(site: GuardedSite, limit: str) -> None:
+    not_retired = {"key": RETIRED, "operator": "DoesNotExist"}
+    selector = {"matchLabels": {"app": "kruntimes-py"}, "matchExpressions": [not_retired]}
+    second = await evict_the_first_of_two_busy_pods(site, {limit: 1, "selector": selector})
+    await until_budget_allows(site, 0)
+    async with site.guard.steady():
+        assert REFUSED_BY_BUDGET in await site.evict_once(second)
+    site.platform.most_started = 3
+    await until_budget_allows(site, 1)
+    assert (len(site.retired()), len(site.serving())) == (1, 2)
+
+
+for limit in ("minAvailable", "maxUnavailable"):
+    steps = a_budget_without_retired_pods_waits_for_the_replacement
+    SEQUENCES[f"{steps.__name__}, {limit}"] = partial(steps, limit=limit)
+
+
+async def deletion_is_not_held_up(site: GuardedSite, what: str, *, down: bool) -> None:
+    await site.create_runtime(2, long_runs=2, stream=False)
+    await site.delete_pod(site.pods()[0])
+    await site.until(lambda: site.retired() and len(site.serving()) == 2, "a retired Pod and its replacement")
+    await site.add_stranger("java")
+    await site.until(lambda: all("nodeName" in pod["spec"] for pod in site.platform.pods.values()), "nodes")
+    site.may_lose_runs = True
+    namespace = NAMESPACES.path(None, site.api.namespace)
+    state: AbstractAsyncContextManager[None] = site.guard.killed(0, 1) if down else site.guard.steady()
+    async with state:
+        await site.api.send(
+            "DELETE", RUNTIMES.path(site.api.namespace, "py") if what == "runtime" else namespace
+        )
+        await site.until(lambda: not (site.pods() if what == "runtime" else site.platform.pods), "no Pods")
+    while what == "namespace" and await site.api.send("GET", namespace):
+        await asyncio.sleep(1)
+
+
+for what in ("runtime", "namespace"):
+    SEQUENCES[f"a deleted {what} is not held up"] = partial(deletion_is_not_held_up, what=what, down=False)
+    SEQUENCES[f"a deleted {what} is not held up by an outage"] = partial(
+        deletion_is_not_held_up, what=what, down=True
+    )
+
+
+@sequence
+async def drain_works_beside_the_guard(site: GuardedSite) -> None:
+    await site.create_runtime(2)
+    assert (await site.run("drain", "py", *site.kubectl_patch("second"))).code == 0
+    await site.settle()
+
+
+@sequence
+async def scale_works_beside_a_retired_pod(site: GuardedSite) -> None:
+    await site.create_runtime(3, long_runs=1, stream=False)
+    busy = site.platform.running["long-0"]
+    await site.delete_pod(busy)
+    await site.until(lambda: site.retired() and len(site.serving()) == 3, "the replacement")
+    assert ((await site.run("scale", "py", "--replicas=1")).code, await site.replicas()) == (0, 1)
+    assert busy in site.retired()
+    await end_long_runs_and_settle(site)
+
+
+@pytest.fixture(scope="module")
+def stage(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    need(ETCD, KUBE_APISERVER, KUBECTL)
+    with running_stage(tmp_path_factory.mktemp("guard-changes"), guard_site.CONTROLLERS) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def outcomes(
+    stage: Cluster, request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> dict[str, Outcome]:
+    """Run the sequences whose tests are selected."""
+    names = [
+        item.callspec.params["name"]
+        for item in request.session.items
+        if "outcomes" in item.fixturenames and item.path == request.path
+    ]
+    found: dict[str, Outcome] = {}
+    selected, folder = {name: SEQUENCES[name] for name in names}, tmp_path_factory.mktemp("sites")
+    asyncio.run(guard_site.play(stage, folder, selected, len(names), found.__setitem__))
+    return found
+
+
+@pytest.mark.parametrize("name", SEQUENCES)
+def test_sequence(outcomes: dict[str, Outcome], name: str) -> None:
+    if outcomes[name].failure:
+        pytest.fail(str(outcomes[name]), pytrace=False)
+
+
+def test_the_check_fails_without_the_guard(stage: Cluster, tmp_path: Path) -> None:
+    found: dict[str, Outcome] = {}
+    rollout = {"rollout": a_rollout_beside_a_long_run_replaces_its_pod_at_once}
+    asyncio.run(play(stage, tmp_path, rollout, 1, found.__setitem__, partial(GuardedSite, Guard())))
+    assert "Runs were ended: {'long-0'" in found["rollout"].failure
