@@ -37,7 +37,7 @@ class Guard(Collector):
         clock: Clock,
         log: Log,
         random: Random,
-        namespaces: Sequence[str] = (),
+        namespaces: Sequence[str | None] = (),
         limit_seconds: float = 0,
     ) -> None:
         """namespaces: empty for all. limit_seconds: see `Deleter`."""
