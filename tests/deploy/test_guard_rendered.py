@@ -12,6 +12,7 @@ import kubernetes_validate
 import pytest
 
 from deployment.chart import NAMESPACE, Object, Rendered, lint, notes, render, value_sets
+from kruntimes_core.cli.guard import guard as guard_command
 from tests.docs.pages import blocks_of, page
 
 NAME = "kruntimes-scheduler-host-guard"
@@ -155,3 +156,19 @@ def test_the_notes_have_the_commands_that_the_manual_gives_before_an_uninstall()
     text = notes({"guard": ALL["guard"]})
     assert [line for line in before.text.splitlines() if line not in text] == []
     assert "guard" not in notes({})
+
+
+def test_the_command_understands_the_arguments_and_finds_its_files() -> None:
+    spec = split(render({**ALL, "namespaces": ["team-a"]}))[0].pod["spec"]
+    (container,) = spec["containers"]
+    assert container["command"] == ["kruntimes", guard_command.name]
+    asked = guard_command.make_context("guard", list(container["args"])).params
+    folders = {one["name"]: one["mountPath"] for one in container["volumeMounts"]}
+    files = {
+        f"{folders[one['name']]}/{item['path']}" for one in spec["volumes"] for item in one["secret"]["items"]
+    }
+    assert files == {
+        f"{asked['cert_dir']}/tls.crt",
+        f"{asked['cert_dir']}/tls.key",
+        str(asked["path_secret_file"]),
+    }
