@@ -1,23 +1,8 @@
 """`kruntimes drain` ends no Run when the real controller and Deployment replace the Pods."""
 
-import json
-
 import pytest
 
-
-def change(number):
-    """A patch that starts a rollout: a new template, another capacity, or a new template and size."""
-    if number % 3 == 1:
-        return {"capacity": {"resources": {"runs": 4 + number}}}
-    template = {"template": {"spec": {"terminationGracePeriodSeconds": 31 + number}}}
-    if number % 3 == 2:
-        return {**template, "replicas": 5 if number % 2 else 3}
-    return template
-
-
-def patch_command(runtime, spec):
-    patch = json.dumps({"spec": spec})
-    return ["kubectl", "patch", "runtime", "py", "-n", runtime.namespace, "--type=merge", "--patch", patch]
+from realplatform.rollouts import change, patch_command
 
 
 @pytest.mark.timeout(1200)

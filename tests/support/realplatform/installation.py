@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 import sys
@@ -20,6 +21,7 @@ from realcluster.servers import Cluster, running_cluster
 from realplatform.isolation import require_loopback_only
 from realplatform.kubelet import Kubelet
 from realplatform.release import Release
+from realplatform.services import serving
 
 NAMESPACE = "default"
 """Where the platform's suite expects the controller, and creates its Runs."""
@@ -79,6 +81,27 @@ def running_platform(release: Release, folder: Path) -> Iterator[Platform]:
         platform = Platform(release, cluster, kubelet, folder)
         _install(platform)
         yield platform
+
+
+@contextmanager
+def guarded(platform: Platform) -> Iterator[None]:
+    """Our chart, with the guard, takes the place of the plain manifests until the block ends."""
+    scale = ["kubectl", "scale", "deployment", "--all", "--namespace=kruntimes-system"]
+    where = "--namespace=guarded"
+    with ExitStack() as undo:
+        platform.run(*scale, "--replicas=0")
+        undo.callback(platform.run, *scale, "--replicas=2")
+        options = [
+            "--create-namespace",
+            "--skip-crds",
+            "--set=guard.enabled=true,fullnameOverride=ours",
+            "--wait",
+        ]
+        platform.run("helm", "install", "ours", DEPLOY / "chart", where, *options)
+        undo.callback(platform.run, "helm", "uninstall", "ours", where)
+        service = json.loads(platform.run("kubectl", "get", "service", "ours-guard", where, "--output=json"))
+        with serving(platform.kubelet, service, "webhook"):
+            yield
 
 
 def _install(platform: Platform) -> None:

@@ -43,6 +43,18 @@ class Kubelet:
         """Do what `kill 1` does in a container."""
         self._running[pod_uid].containers[container].terminate()
 
+    def endpoints(self, service: Object, target_port: str | int) -> list[int]:
+        """Return the local ports of the ready Pods that a Service selects."""
+        return [
+            running.port(target_port)
+            for pod in self.pods()
+            if (metadata := pod["metadata"])["namespace"] == service["metadata"]["namespace"]
+            and service["spec"]["selector"].items() <= metadata.get("labels", {}).items()
+            and is_true(pod["status"], "Ready")
+            and "deletionTimestamp" not in metadata
+            and (running := self._running.get(metadata["uid"]))
+        ]
+
     def close(self) -> None:
         self._closed.set()
         self._executor.shutdown()

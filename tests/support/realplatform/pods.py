@@ -6,6 +6,7 @@ replaced by one that only this Pod uses.
 
 from __future__ import annotations
 
+import base64
 import itertools
 import os
 import re
@@ -22,6 +23,7 @@ from realplatform.isolation import WORKSPACE
 from realplatform.release import Release
 
 _CONFIG_MAPS = Resource("", "v1", "configmaps")
+_SECRETS = Resource("", "v1", "secrets")
 _UNUSED_PORTS = itertools.count(2_000)
 """The network is our own, and etcd and the API server listen from 15,000 on."""
 _PORT_ARGUMENT = re.compile(r"(--port=|--[\w-]+=[\w.]*:)(\d+)")
@@ -51,6 +53,12 @@ class RunningPod:
         """Restart the containers that ended, probe those that are not ready, and return their statuses."""
         return [self._status(container) for container in self._spec["containers"]]
 
+    def port(self, declared: str | int) -> int:
+        """Return the port that the Pod uses in place of one that its spec gives by name or number."""
+        ports = (one for container in self._spec["containers"] for one in container.get("ports", []))
+        named = {one.get("name"): one["containerPort"] for one in ports}
+        return self._ports[named.get(declared, declared)]
+
     def shut_down(self) -> bool:
         """Begin or continue a graceful shutdown, and return whether it is complete."""
         if self._deadline is None:
@@ -77,25 +85,27 @@ class RunningPod:
             folder = self._folder / volume["name"]
             folder.mkdir(exist_ok=True)
             if "configMap" in volume:
-                response = client.get(_CONFIG_MAPS, volume["configMap"]["name"], namespace)
-                if response.status == 404:
-                    raise NotYetError(response.message)
-                for name, text in response.body["data"].items():
+                for name, text in _data(client, _CONFIG_MAPS, volume["configMap"]["name"], namespace).items():
                     (folder / name).write_text(text)
+            elif "secret" in volume:
+                data = _data(client, _SECRETS, volume["secret"]["secretName"], namespace)
+                for item in volume["secret"]["items"]:
+                    (folder / item["path"]).write_bytes(base64.b64decode(data[item["key"]]))
 
     def _start(self, container: Object, environment: dict[str, str]) -> Container:
         name = container["name"]
         mounts = {one["mountPath"]: self._folder / one["name"] for one in container.get("volumeMounts", [])}
         workspace = mounts.pop(WORKSPACE, self._folder)
         arguments = [*_DEFAULT_ADDRESSES.get(name, []), *container.get("args", [])]
-        command = [self._program(container["image"]), *(self._replaced(one, mounts) for one in arguments)]
+        command = [*self._command(container), *(self._replaced(one, mounts) for one in arguments)]
         return Container(command, environment, workspace, self._folder / f"{name}.log")
 
-    def _program(self, image: str) -> str:
-        name = image.rpartition("/")[2].partition(":")[0]
+    def _command(self, container: Object) -> list[str]:
+        name = container["image"].rpartition("/")[2].partition(":")[0]
         if name == "kruntimes-scheduler":
-            return str(Path(sys.executable).with_name(name))
-        return str(self._release.programs / name.removeprefix("kruntimes-"))
+            program, *arguments = container.get("command", [name])
+            return [str(Path(sys.executable).with_name(program)), *arguments]
+        return [str(self._release.programs / name.removeprefix("kruntimes-"))]
 
     def _replaced(self, argument: str, mounts: dict[str, Path]) -> str:
         if match := _PORT_ARGUMENT.fullmatch(argument):
@@ -125,8 +135,7 @@ class RunningPod:
     def _passes_probe(self, spec: Object) -> bool:
         probe = spec["readinessProbe"]
         target = probe.get("httpGet") or probe["tcpSocket"]
-        named = {one.get("name"): one["containerPort"] for one in spec.get("ports", [])}
-        port = self._ports[named.get(target["port"], target["port"])]
+        port = self.port(target["port"])
         try:
             if "httpGet" in probe:
                 client = Client(f"http://127.0.0.1:{port}", timeout_seconds=1)
@@ -137,5 +146,12 @@ class RunningPod:
         return True
 
 
+def _data(client: Client, resource: Resource, name: str, namespace: str) -> Object:
+    response = client.get(resource, name, namespace)
+    if response.status == 404:
+        raise NotYetError(response.message)
+    return response.body["data"]
+
+
 class NotYetError(Exception):
-    """A Pod cannot start, because its ServiceAccount or a ConfigMap does not exist yet."""
+    """A Pod cannot start, because its ServiceAccount, a ConfigMap or a Secret does not exist yet."""

@@ -36,7 +36,7 @@ class Runtime:
     def create(self, replicas: int) -> None:
         template = {"spec": {"containers": [_CONTAINER]}}
         spec = {"replicas": replicas, "capacity": {"resources": {"runs": 4}}, "template": template}
-        self._create(RUNTIMES, "Runtime", self.name, spec)
+        self._create(RUNTIMES, "Runtime", {"name": self.name}, spec)
         self.wait_for_pods(replicas)
 
     def pods(self) -> dict[str, Object]:
@@ -79,8 +79,9 @@ class Runtime:
         folder.mkdir()
         return self._platform.cluster.kubeconfig_of(kubectl("create", "token", name).strip(), folder)
 
-    def submit(self, name: str, script: str, **spec: object) -> None:
-        self._create(RUNS, "Run", name, {"runtime": self.name, "mode": {"task": {"args": [script]}}, **spec})
+    def submit(self, name: str, script: str, labels: Object | None = None, **spec: object) -> None:
+        spec = {"runtime": self.name, "mode": {"task": {"args": [script]}}, **spec}
+        self._create(RUNS, "Run", {"name": name, "labels": labels or {}}, spec)
 
     @contextmanager
     def under_load(self) -> Iterator[None]:
@@ -111,8 +112,8 @@ class Runtime:
             count += 1
             self.submit(f"load-{count}", f"sleep {chance.uniform(1, 5):.1f}")
 
-    def _create(self, resource: Resource, kind: str, name: str, spec: Object) -> None:
-        body = {"apiVersion": "kruntimes.io/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec}
+    def _create(self, resource: Resource, kind: str, metadata: Object, spec: Object) -> None:
+        body = {"apiVersion": "kruntimes.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec}
         response = self._client.create(resource, body, self.namespace)
         assert response.status == 201, response
 
