@@ -13,7 +13,14 @@ from kruntimes_core.cluster.guard.pod_api import PodApi
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.scaling.progress import the_runs
 from kruntimes_core.cluster.scaling.state import Object
-from kruntimes_core.model.fields import condition, marked_for_deletion, members, text
+from kruntimes_core.model.fields import (
+    condition,
+    is_dns_label,
+    is_subdomain,
+    marked_for_deletion,
+    members,
+    text,
+)
 
 HOLD_SECONDS = 8.0
 """How long a request for an idle Pod may wait. The webhook's `timeoutSeconds` must be longer."""
@@ -66,8 +73,13 @@ class Admission:
         # `kubectl drain --dry-run=server` says so only in the Eviction.
         if request.get("dryRun") or options.get("dryRun"):
             return None
-        key = text(request.get("namespace")), text(request.get("name"))
-        obj = await self._api.pod(key) if evicts else members(request.get("oldObject"))
+        # A request to delete a whole collection has no name, but the API server asks for each of its Pods.
+        old = members(members(request.get("oldObject")).get("metadata"))
+        namespace, name = text(request.get("namespace")), text(request.get("name") or old.get("name"))
+        if not (is_dns_label(namespace) and is_subdomain(name)):
+            return None
+        # Only the name is trusted, because the API server's errors show the secret path to its users.
+        obj = await self._api.pod((namespace, name))
         user = text(members(request.get("userInfo")).get("username"))
         while (pod := decode_pod(obj)) is not None and not _is_disrupted(obj):
             runtime = await self._api.runtime(pod)

@@ -98,6 +98,18 @@ async def test_what_must_not_wait_is_allowed_without_a_write(site, guard):
     assert (await guard.delete("py-3"), guard.writes) == (None, [])
 
 
+@with_guard
+async def test_a_request_cannot_pass_off_another_pod_as_a_runtime_pod(site, guard):
+    stranger(site)
+    forged = {"metadata": {**site.get("pods", "py-0")["metadata"], "name": "web", "resourceVersion": ""}}
+    for name in ("", "web", "web/../py-0"):
+        assert (
+            await guard.guard.admission.review({"namespace": "default", "name": name, "oldObject": forged})
+            is None
+        )
+    assert guard.writes == []
+
+
 @pytest.mark.parametrize("kind", [("get", "runtimes"), ("patch", "pods")])
 @with_guard
 async def test_a_call_that_fails_is_a_refusal_that_tools_repeat(site, guard, kind):
