@@ -25,6 +25,8 @@ _MARK = "--- end of output ---"
 _COMMAND_SECONDS = 180
 CTRL_C = "kill -INT $!; cat <&3 > /dev/null"
 _SECONDS = re.compile(r" in \d+\.\d+s\b")
+# How long a Run of the tutorial's cluster has waited, in the output of `why` and `queue`.
+_AGE = re.compile(r"(?<=run-0002 has been Pending for )\d+s|\b\d+s +(?=run-0002)")
 
 # pip fetches nothing: what the packages of a page need is there already.
 _PIP = {
@@ -227,5 +229,5 @@ def alike(shown: str, printed: str) -> bool:
 
 
 def _plain(text: str) -> str:
-    lines = [_SECONDS.sub(" in 0.01s", line.rstrip()) for line in text.splitlines()]
+    lines = [_AGE.sub("AGE", _SECONDS.sub(" in 0.01s", line.rstrip())) for line in text.splitlines()]
     return "".join(f"{line}\n" for line in lines)

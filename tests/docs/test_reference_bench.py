@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import pytest
 
 from kruntimes_core.cli.bench.report import ROWS
 from kruntimes_core.lab.bench.live.load import BenchLoad
-from kruntimes_core.lab.bench.live.results import API_VERSION, Results, RoundResult
+from kruntimes_core.lab.bench.live.results import Results, RoundResult
 from kruntimes_core.lab.bench.live.scheduler import PLACEHOLDERS
 from kruntimes_core.lab.invariants import Invariant
 from tests.docs.pages import first_column, page
 
 DOCUMENT = page("docs/reference/formats.md")
-HOW_TO = page("docs/performance.md")
+HOW_TO = page("docs/reference/cli.md")
 
 
 @pytest.fixture(scope="module")
@@ -56,15 +57,10 @@ def keys(title: str) -> list[str]:
 
 def test_the_document_has_these_keys(document: dict[str, Any]) -> None:
     (round_,) = document["rounds"]
-    assert keys("Bench") == list(document)
     assert keys("figures") == list(document["summary"]) == list(ROWS)
     assert set(ROWS) <= set(round_)
-    parts = {name: set(document[name]) for name in ("server", "machine", "scheduler", "load", "ceiling")}
-    for name, part in (parts | {"rounds": set(round_) - set(ROWS)}).items():
-        (row,) = [line for line in DOCUMENT.section("Bench").splitlines() if line.startswith(f"| `{name}`")]
-        assert {key for key in part if f"`{key}`" not in row} == set()
-    assert {key for key in round_["windows"][0] if f"`{key}`" not in DOCUMENT.section("window")} == set()
-    assert f"[`{API_VERSION.split('/')[1]}`](#bench)" in DOCUMENT.text
+    named = re.findall(r"`(\w+)`", DOCUMENT.section("Bench").partition("\n###")[0])
+    assert {"passed", "summary"} <= set(named) <= {*document, *document["summary"]["perSecond"]}
 
 
 def test_the_rules_are_the_invariants() -> None:

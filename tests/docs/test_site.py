@@ -83,7 +83,7 @@ def test_the_site_loads_nothing_from_elsewhere(site: Path) -> None:
 
 
 def test_a_bar_in_a_table_has_no_backslash(site: Path) -> None:
-    assert "tabs or <code>|</code></td>" in (site / "reference/traces/index.html").read_text()
+    assert "TRUE|FALSE</code></td>" in (site / "reference/scheduler/index.html").read_text()
 
 
 def test_the_built_pages_have_everything_that_the_code_offers(site: Path) -> None:
