@@ -34,7 +34,7 @@ from kruntimes_core.explanation.change_format import (
 from kruntimes_core.model.active_runs import Stay
 from kruntimes_core.model.hold import Hold, keeps_off
 from kruntimes_core.model.messages import counted
-from kruntimes_core.model.metadata import RETIRED, UNSCHEDULABLE
+from kruntimes_core.model.metadata import UNSCHEDULABLE
 from kruntimes_core.model.pod import RUNTIME_LABEL, Capacity, RuntimePod, Unavailability, stays_on, undrained
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.run import Request, Run
@@ -459,8 +459,7 @@ class AddPod(Change):
         amounts = {**model.capacity, **self.capacity}
         capacity = Capacity({resource: amount for resource, amount in amounts.items() if amount})
         idle = carrying(undrained(model), PodAllocations())
-        labels = LabelSet({key: value for key, value in model.labels.items() if key != RETIRED})
-        return replace(idle, name=name, uid=name, labels=labels, capacity=capacity, unavailable=None)
+        return replace(idle, name=name, uid=name, capacity=capacity, unavailable=None)
 
     def pod_for(self, snapshot: Snapshot) -> RuntimePod:
         """Return the Pod that this change would add to the snapshot."""

@@ -12,7 +12,7 @@ from typing import Any
 from kruntimes_core.model.active_runs import ActiveRun, Stays
 from kruntimes_core.model.fields import condition, is_whole, marked_for_deletion, members, text, texts
 from kruntimes_core.model.frozen import CompileCache, FrozenMap, InternedMaps, interned
-from kruntimes_core.model.metadata import CAPACITY_PREFIX, UNSCHEDULABLE, SharedMetadata, is_drained
+from kruntimes_core.model.metadata import CAPACITY_PREFIX, RETIRED, UNSCHEDULABLE, SharedMetadata, is_drained
 from kruntimes_core.model.quantity import capacity_amount
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import LabelSet
@@ -173,9 +173,10 @@ def typical_pods(pods: Collection[RuntimePod]) -> list[RuntimePod]:
 
 
 def undrained(pod: RuntimePod) -> RuntimePod:
-    """Return a copy of the Pod without the annotation that drains it."""
+    """Return a copy of the Pod without the annotation that drains it and the label that retires it."""
     annotations = {key: value for key, value in pod.annotations.items() if key != UNSCHEDULABLE}
-    return replace(pod, annotations=FrozenMap(annotations))
+    labels = {key: value for key, value in pod.labels.items() if key != RETIRED}
+    return replace(pod, labels=LabelSet(labels), annotations=FrozenMap(annotations))
 
 
 def nameless_order(pod: RuntimePod) -> tuple[Any, ...]:
