@@ -104,7 +104,8 @@ class Guard:
 
     async def forward(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Give a connection to one of the ready replicas, as a Service does."""
-        with suppress(OSError):
+        # The end of the loop cancels this, and the server of Python 3.11 would log that as an error.
+        with suppress(OSError, asyncio.CancelledError):
             if ready := [replica for replica in self.replicas if replica.ready]:
                 their_reader, their_writer = await asyncio.open_connection(_HOST, Random().choice(ready).port)
                 await asyncio.gather(_copy(reader, their_writer), _copy(their_reader, writer))
