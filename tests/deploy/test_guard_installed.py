@@ -128,6 +128,7 @@ ASKED: dict[str, Callable[[Site], Answer]] = {
     ),
     "an eviction": lambda s: s.evict(s.pod()),
     "an eviction with options": lambda s: s.evict(s.pod(), gracePeriodSeconds=30),
+    "an eviction without a grace period": lambda s: s.evict(s.pod(), gracePeriodSeconds=0),
     "an eviction beside the guard": lambda s: s.evict(s.pod(namespace=HOME)),
     "the guard's name in another namespace": lambda s: s.evict(s.pod(GUARD)),
 }
@@ -143,7 +144,6 @@ SKIPPED: dict[str, Callable[[Site], Answer]] = {
     "the garbage collector": lambda s: s.delete(s.pod(), f"{SYSTEM}:generic-garbage-collector"),
     "another namespace": lambda s: s.delete(s.pod(namespace=OTHER)),
     "an eviction in another namespace": lambda s: s.evict(s.pod(namespace=OTHER)),
-    "an eviction by force": lambda s: s.evict(s.pod(), gracePeriodSeconds=0),
     "an eviction as a dry run": lambda s: s.evict(s.pod(), "?dryRun=All"),
     "a dry run of drain": lambda s: s.evict(s.pod(), dryRun=["All"]),
     "an eviction of another name": lambda s: s.evict(s.pod("shop")),

@@ -67,10 +67,6 @@ webhooks:
         expression: request.name.startsWith("runtime-")
       - name: not-a-pod-of-the-guard
         expression: '!(request.namespace == "{{ .Release.Namespace }}" && request.name.startsWith("{{ $name }}-"))'
-      - name: not-forced
-        expression: >-
-          !(has(object.deleteOptions) && has(object.deleteOptions.gracePeriodSeconds) &&
-          object.deleteOptions.gracePeriodSeconds == 0)
       # `kubectl drain --dry-run=server` says so only here.
       - name: not-a-dry-run-of-drain
         expression: "!(has(object.deleteOptions) && has(object.deleteOptions.dryRun) && size(object.deleteOptions.dryRun) > 0)"

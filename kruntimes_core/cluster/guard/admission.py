@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
+from collections.abc import Collection
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -43,7 +44,9 @@ class Refusal(NamedTuple):
 class Admission:
     """Answers the API server. A request for a Pod that is retired already writes nothing."""
 
-    def __init__(self, api: PodApi, cache: GuardCache, log: Log) -> None:
+    def __init__(self, api: PodApi, cache: GuardCache, log: Log, namespaces: Collection[str | None]) -> None:
+        """namespaces: those that the cache covers; empty for all."""
+        self._namespaces = namespaces
         self._api = api
         self._cache = cache
         self._log = log
@@ -78,6 +81,8 @@ class Admission:
         namespace, name = text(request.get("namespace")), text(request.get("name") or old.get("name"))
         if not (is_dns_label(namespace) and is_subdomain(name)):
             return None
+        if self._namespaces and namespace not in self._namespaces:
+            return Refusal(f"the kruntimes guard does not watch {namespace}: add it to its --namespaces")
         # Only the name is trusted, because the API server's errors show the secret path to its users.
         obj = await self._api.pod((namespace, name))
         user = text(members(request.get("userInfo")).get("username"))

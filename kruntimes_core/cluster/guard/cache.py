@@ -27,19 +27,16 @@ class GuardedPod:
     runtime: str
     ready: bool
     retired: bool
+    """Whether it has the label or the annotation of a retired Pod."""
     retired_at: datetime | None
-    drained: bool
+    fully_retired: bool
+    """Whether it has both, and is drained. Without them it would stay for ever, outside its ReplicaSet."""
     has_grace_period: bool
 
     @property
     def title(self) -> str:
         """Its namespace and its name, for the log."""
         return "/".join(self.key)
-
-    @property
-    def fully_retired(self) -> bool:
-        """Whether it has all marks of a retired Pod. Somebody may have removed one of the annotations."""
-        return self.retired and self.drained and self.retired_at is not None
 
 
 class PlacedRun(NamedTuple):
@@ -80,15 +77,16 @@ def decode_pod(obj: Object) -> GuardedPod | None:
     labels, annotations = texts(metadata.get("labels")), texts(metadata.get("annotations"))
     if not selects_replicas(labels) or marked_for_deletion(metadata):
         return None
+    retired_at = parse_time(annotations.get(RETIRED_AT))
     return GuardedPod(
         key=(text(metadata.get("namespace")), text(metadata.get("name"))),
         uid=text(metadata.get("uid")),
         version=text(metadata.get("resourceVersion")),
         runtime=labels[RUNTIME_LABEL],
         ready=condition(status.get("conditions"), "Ready").get("status") == "True",
-        retired=is_retired(labels),
-        retired_at=parse_time(annotations.get(RETIRED_AT)),
-        drained=is_drained(annotations),
+        retired=is_retired(labels) or retired_at is not None,
+        retired_at=retired_at,
+        fully_retired=is_retired(labels) and retired_at is not None and is_drained(annotations),
         has_grace_period=members(obj.get("spec")).get("terminationGracePeriodSeconds") != 0,
     )
 

@@ -43,7 +43,7 @@ class Guard(Collector):
         """namespaces: empty for all. limit_seconds: see `Deleter`."""
         api, cache = PodApi(transport, clock), GuardCache(log)
         self._cache = cache
-        self.admission = Admission(api, cache, log)
+        self.admission = Admission(api, cache, log, namespaces)
         self._deleter = Deleter(api, cache, clock, log, random, limit_seconds)
         handlers = [
             # The cache is changed at once, so there is no event to handle.

@@ -62,7 +62,7 @@ class PodApi:
 
     async def retire(self, pod: GuardedPod, owners: list[Object] | None = None) -> bool:
         """Mark a Pod as retired, and give it these owners. Return False if it has changed or is gone."""
-        retired_at = (pod.retired and pod.retired_at) or self._clock.now().wall
+        retired_at = pod.retired_at or self._clock.now().wall
         metadata = {
             "resourceVersion": pod.version,
             "labels": {RETIRED: "true"},

@@ -21,11 +21,11 @@ RUN_SECONDS = 60
 class Replica:
     """One running guard, with its own connection."""
 
-    def __init__(self, site, limit_seconds=0):
+    def __init__(self, site, **options):
         self.site, self.transport = site, FaultyTransport(site.api)
         self.eviction = Response(201, b"{}")
         self.transport.faults.append(self._evict)
-        self.guard = Guard(self.transport, site.clock, site.log, Random(1), limit_seconds=limit_seconds)
+        self.guard = Guard(self.transport, site.clock, site.log, Random(1), **options)
         self.task = asyncio.create_task(self.guard.run())
 
     async def _evict(self, call):

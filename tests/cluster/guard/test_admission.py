@@ -110,6 +110,13 @@ async def test_a_request_cannot_pass_off_another_pod_as_a_runtime_pod(site, guar
     assert guard.writes == []
 
 
+@with_guard
+async def test_it_retires_no_pod_that_it_would_never_delete(site, guard):
+    elsewhere = Replica(site, namespaces=["other"])
+    assert "does not watch default" in (await elsewhere.delete("py-0")).message
+    assert elsewhere.writes == []
+
+
 @pytest.mark.parametrize("kind", [("get", "runtimes"), ("patch", "pods")])
 @with_guard
 async def test_a_call_that_fails_is_a_refusal_that_tools_repeat(site, guard, kind):

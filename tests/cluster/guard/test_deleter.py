@@ -5,7 +5,7 @@ from virtual.calls import always, status
 
 from embedded.bodies import pod_body
 from kruntimes_core.cluster.guard.cache import GuardedPod, PlacedRun
-from kruntimes_core.model.metadata import UNSCHEDULABLE
+from kruntimes_core.model.metadata import RETIRED, UNSCHEDULABLE
 from tests.cluster.guard.scene import REPLICA_SET, RUN_SECONDS, Replica, retired, with_guard
 from tests.cluster.scaling.scene import ALL, annotate, annotations, place
 from tests.lab.runtimes.scene import NAMESPACE, passes, phases
@@ -74,8 +74,9 @@ async def test_a_call_that_fails_is_repeated(site, guard, kind):
 async def test_a_reopened_pod_is_drained_again_and_gets_the_whole_wait(site, guard):
     await guard.delete("py-0", REPLICA_SET)
     await passes(4.5)
-    annotate(site, "py-0", {UNSCHEDULABLE: None})
+    site.change("pods", "py-0", metadata={"labels": {RETIRED: None}, "annotations": {UNSCHEDULABLE: None}})
     await passes(3)
+    assert retired(site) == ["py-0"]
     assert (annotations(site, "py-0"), deletions(guard)) == ({UNSCHEDULABLE: "true"}, 0)
     await passes(5)
     assert deletions(guard) == 1
@@ -114,6 +115,6 @@ async def test_a_pod_without_a_grace_period_is_reported_once(site, guard):
     ],
 )
 def test_which_runs_keep_a_pod(uid, started, ready, keeps):
-    key, marks = (NAMESPACE, "py-0"), {"retired": True, "retired_at": None, "drained": True}
+    key, marks = (NAMESPACE, "py-0"), {"retired": True, "retired_at": None, "fully_retired": True}
     pod = GuardedPod(key=key, uid="u", version="1", runtime="py", ready=ready, has_grace_period=True, **marks)
     assert PlacedRun((NAMESPACE, "run"), key, uid, started).keeps(pod) is keeps
