@@ -5,12 +5,14 @@
    them again.
 2. It waits until the Pods are empty.
 3. It runs the command.
-4. It waits until the rollouts of the selected Runtimes are over.
-5. It removes its mark. The Pod reopens unless an operator or another `drain` has drained it too.
+4. It waits until the rollouts of the selected Runtimes are over, and until the other selected Pods are gone.
+5. It removes its mark, from each Runtime as soon as its own wait is over. The Pod reopens unless an operator
+   or another `drain` has drained it too.
 
 Whatever stops it before step 3 leads to step 5. From step 3 on, reopening a Pod too early could end a Run. So
 the first interruption only ends the command, and steps 4 and 5 follow. If step 4 times out or is interrupted,
-the Pods that Kubernetes may still delete stay drained, and the user is told how to reopen them.
+the Pods that Kubernetes may still delete stay drained with the mark `GIVEN_UP`, and the user is told how to
+reopen them. A later `drain` that sees their rollout end reopens them too.
 
 A Pod never gets the marks of both `drain` and `scale`, because each stops at the other's mark, and every
 write is guarded by the version that was read.
@@ -20,12 +22,12 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from dataclasses import dataclass
 from math import inf
 from typing import Protocol
 
-from kruntimes_core.cluster.scaling import emptying
+from kruntimes_core.cluster.scaling.effects import Effects
 from kruntimes_core.cluster.scaling.emptying import (
     Emptying,
     check_no_rollout_waits,
@@ -43,11 +45,11 @@ from kruntimes_core.cluster.scaling.progress import (
 )
 from kruntimes_core.cluster.scaling.rollouts import NO_CHANGE_SECONDS, Rollouts
 from kruntimes_core.cluster.scaling.runtime_api import RuntimeApi
-from kruntimes_core.cluster.scaling.state import Key, Pod
+from kruntimes_core.cluster.scaling.state import GIVEN_UP, Key, Pod
 from kruntimes_core.cluster.scaling.usage import PodRuns
-from kruntimes_core.model.messages import InputError, counted, object_hint
+from kruntimes_core.cluster.scaling.witness import Witness
+from kruntimes_core.model.messages import InputError, object_hint
 from kruntimes_core.model.metadata import DRAIN_MARK, UNSCHEDULABLE
-from kruntimes_core.model.run import Phase
 
 _NEW_POD_SECONDS = 0.3
 """How often it looks for new Pods during a change. They must be drained before they become ready."""
@@ -98,9 +100,8 @@ class Drainer:
         """The last list of Runtime Pods, selected or not."""
         self._drained: dict[str, Pod] = {}
         """The Pods that this command may have drained and has not reopened, by UID."""
-        self._changing = False
-        """Whether the user's command is running."""
-        self._rollouts: Rollouts | None = None
+        self._effects: Effects | None = None
+        """Those of the user's command, from step 3 on."""
 
     async def describe(self, *, with_change: bool) -> None:
         """Say what `drain` would do, and write nothing."""
@@ -116,9 +117,9 @@ class Drainer:
         """Drain the Pods and wait until they are empty. With a change, make it, and reopen them."""
         self._deadline = now() + timeout_seconds
         try:
-            usage = await self._until_empty(timeout_seconds, with_change=change is not None)
-            if change is not None:
-                await self._make(change, timeout_seconds, usage)
+            await self._until_empty(timeout_seconds, with_change=change is not None)
+            if change is not None and self._effects is not None:
+                await self._make(change, timeout_seconds, self._effects)
         except (Exception, asyncio.CancelledError):
             await undo_until(self._deadline, self._reopen, self._report_drained)
             raise
@@ -133,6 +134,8 @@ class Drainer:
     async def undo(self, timeout_seconds: float, *, dry_run: bool = False) -> None:
         """Reopen the selected Pods, whichever calls of `drain` have drained them."""
         await self._resolve(pods_must_exist=False)
+        if retired := [pod for pod in self._selected if pod.retired]:
+            self._say(f"the guard has retired {all_pods(retired)}, which cannot be undone")
         if not self._marked:
             self._say("none of these Pods is drained by kruntimes drain")
         elif dry_run:
@@ -151,10 +154,20 @@ class Drainer:
         return [
             pod
             for pod in self._pods
-            if ((pod.is_replica or pod.retired) and pod.runtime in self._runtimes)
-            or pod.node in selection.nodes
-            or selection.names(pod)
+            if self._of_runtimes(pod) or pod.node in selection.nodes or selection.names(pod)
         ]
+
+    def _of_runtimes(self, pod: Pod) -> bool:
+        """Return whether a Pod belongs to a Runtime that is drained as a whole."""
+        return (pod.is_replica or pod.retired) and pod.runtime in self._runtimes
+
+    def _at_risk(self, pod: Pod) -> bool:
+        """Return whether the user's command may still cause the deletion of a selected Pod."""
+        if (effects := self._effects) is None:
+            return False
+        return (
+            pod.runtime in effects.rollouts.unfinished if self._of_runtimes(pod) else effects.awaits_deletion
+        )
 
     @property
     def _marked(self) -> list[Pod]:
@@ -224,8 +237,8 @@ class Drainer:
         # The scheduler lets tied Runs onto a retired Pod.
         check_ties(usage, [pod for pod in selected if not pod.retired], self._pods)
 
-    async def _until_empty(self, timeout_seconds: float, *, with_change: bool) -> PodRuns:
-        """Take steps 1 and 2. Returns the last list of Runs."""
+    async def _until_empty(self, timeout_seconds: float, *, with_change: bool) -> None:
+        """Take steps 1 and 2. With a change, also note the state before it."""
         try:
             async with asyncio.timeout_at(self._deadline):
                 self._check_pods(await self._look_before(with_change=with_change))
@@ -235,12 +248,21 @@ class Drainer:
                     self._say("new Runs go to other Pods, or wait in the queue if none can take them")
                 usage = await self._drain_and_wait()
                 await self._check_rollouts()
-                if with_change and self._runtimes:
-                    runtimes, deployments = await self._api.runtimes(), await self._api.deployments()
-                    self._rollouts = Rollouts(self._runtimes, runtimes, deployments)
-                return usage
+                if with_change:
+                    self._effects = await self._before_change(usage)
         except TimeoutError as error:
             raise self._progress.timed_out(timeout_seconds) from error
+
+    async def _before_change(self, usage: PodRuns) -> Effects:
+        runtimes = await self._api.runtimes() if self._runtimes else {}
+        deployments = await self._api.deployments() if self._runtimes else {}
+        return Effects(
+            self._api,
+            self._progress,
+            Witness(self._id, usage, self._pods, runtimes, deployments),
+            Rollouts(self._runtimes, runtimes, deployments),
+            {pod.uid for pod in self._selected if not self._of_runtimes(pod)},
+        )
 
     async def _drain_and_wait(self) -> PodRuns:
         empty = Emptying(self._api.outages, self._progress)
@@ -255,15 +277,15 @@ class Drainer:
                     confirmed.add(pod.uid)
                 elif pod.uid in confirmed and not pod.retired:
                     raise StoppedError(f"somebody has reopened {pod.title}: find out why, and try again")
-            complete = await self._mark()
+            complete = await self._mark(self._selected)
             empty.observe(self._selected, usage, began)
             if complete and empty.quiet:
                 return usage
             await pause_after(began)
 
-    async def _mark(self) -> bool:
-        """Drain the selected Pods of the last list. Returns whether that list showed them all drained."""
-        missing = [pod for pod in self._selected if self._id not in pod.drained_by and not pod.retired]
+    async def _mark(self, pods: Collection[Pod]) -> bool:
+        """Drain these Pods of the last list. Returns whether that list showed them all drained."""
+        missing = [pod for pod in pods if self._id not in pod.drained_by and not pod.retired]
         for pod in missing:
             if pod.uid not in self._drained:
                 self._drained[pod.uid] = pod
@@ -273,9 +295,9 @@ class Drainer:
 
     # Steps 3 and 4
 
-    async def _make(self, change: UserChange, timeout_seconds: float, before: PodRuns) -> None:
+    async def _make(self, change: UserChange, timeout_seconds: float, effects: Effects) -> None:
         """Take steps 3 and 4. The first cancellation interrupts only the user's command."""
-        making = asyncio.ensure_future(self._change_and_wait(change, timeout_seconds, before))
+        making = asyncio.ensure_future(self._change_and_wait(change, timeout_seconds, effects))
         try:
             await asyncio.shield(making)
         except asyncio.CancelledError:
@@ -290,136 +312,87 @@ class Drainer:
                 self._say(str(error))
             raise
 
-    async def _change_and_wait(self, change: UserChange, timeout_seconds: float, before: PodRuns) -> None:
-        marking = asyncio.ensure_future(self._keep_drained())
+    async def _change_and_wait(self, change: UserChange, timeout_seconds: float, effects: Effects) -> None:
+        marking = asyncio.ensure_future(self._keep_drained(effects.witness))
         try:
-            self._changing = True
-            failure = await change.run()
-            self._changing = False
-            if failure:
+            if failure := await change.run():
                 self._say(f"the command {failure}")
             self._deadline = now() + NO_CHANGE_SECONDS + timeout_seconds
             async with asyncio.timeout_at(self._deadline):
                 # A command that failed may have changed something too.
-                await self._wait_for_rollouts(marking)
-                await self._check_nothing_ended(before)
+                await effects.wait(marking)
+                marking.cancel()
+                usage, self._pods = await self._api.usage(), await self._api.pods()
         except TimeoutError as error:
+            if harm := effects.harm():
+                self._say(harm)
             # Pods that appear from now on are not drained, and another change would delete them.
             advice = "let the rollout end, or repair or revert the change under another kruntimes drain"
             raise self._progress.timed_out(timeout_seconds, advice) from error
         finally:
             marking.cancel()
             await asyncio.gather(marking, return_exceptions=True)
+        if harm := effects.harm(effects.witness.lost(usage, self._pods)):
+            raise StoppedError(harm)
         if failure:
             raise StoppedError(f"the command {failure}")
-        self._report_no_effect()
+        effects.report_missing(self._selected)
 
-    async def _keep_drained(self) -> None:
+    async def _keep_drained(self, witness: Witness) -> None:
+        """Drain each new Pod that is at risk, and reopen the Pods of each Runtime whose wait is over."""
         while True:
             self._pods = await self._api.pods()
-            if await self._mark():
+            witness.note(self._pods)
+            complete = await self._mark([pod for pod in self._selected if self._at_risk(pod)])
+            for pod in self._pods:
+                if self._id in pod.drained_by and not self._at_risk(pod):
+                    await self._release(pod)
+            if complete:
                 await asyncio.sleep(_NEW_POD_SECONDS)
-
-    async def _wait_for_rollouts(self, marking: asyncio.Future[None]) -> None:
-        rollouts, ended = self._rollouts, now()
-        while rollouts is not None:
-            if marking.done():
-                marking.result()
-            # In this order, a Deployment's reaction is never seen before the change of its Runtime.
-            deployments, runtimes = await self._api.deployments(), await self._api.runtimes()
-            since = max(ended, self._api.outages.caught_up_at)
-            rollouts.observe(runtimes, deployments, await self._api.pods(), at=now(), since=since)
-            if not rollouts.unfinished:
-                return
-            self._progress.wait_for(
-                f"the rollout of {self._the_runtimes(rollouts.under_way)}"
-                if rollouts.under_way
-                else f"a change of {self._the_runtimes(rollouts.unfinished)}, up to {NO_CHANGE_SECONDS:g} s"
-            )
-            await asyncio.sleep(emptying.POLL_SECONDS)
-
-    def _report_no_effect(self) -> None:
-        """Say so if the command has succeeded without the effect for which the Pods were drained."""
-        if (rollouts := self._rollouts) is None:
-            if left := [pod for pod in self._selected if not pod.retired]:
-                self._say(f"the command has not deleted {all_pods(left)}")
-            return
-        if unchanged := rollouts.unchanged:
-            advice = ": a change that arrives later can end Runs, so a GitOps command must wait for its sync"
-            self._say(
-                f"nothing changed in {self._the_runtimes(unchanged)} within {NO_CHANGE_SECONDS:g} s"
-                + (advice if len(unchanged) == len(self._runtimes) else "")
-            )
-        if ignored := rollouts.without_reaction:
-            pods = [pod for pod in self._selected if pod.runtime in ignored]
-            self._say(
-                f"warning: the change of {self._the_runtimes(ignored)} caused no rollout within"
-                f" {NO_CHANGE_SECONDS:g} s. If the platform's controller is down, it will replace or delete"
-                f" these Pods later: {all_pods(pods)}"
-            )
-
-    async def _check_nothing_ended(self, before: PodRuns) -> None:
-        """Raise `StoppedError` if a Run reached a Pod before it was drained, and that Pod is gone.
-
-        This can happen if Pods appear while this command cannot reach the API server.
-        """
-        usage, self._pods = await self._api.usage(), await self._api.pods()
-        earlier = {seen.run.uid for placed in before.placed.values() for seen in placed}
-        existing = {(pod.namespace, pod.name) for pod in self._pods}
-        drained = {(pod.namespace, pod.name) for pod in self._drained.values()}
-        lost = [
-            f"{seen.run.name} on {pod[1]}"
-            for pod, placed in usage.placed.items()
-            if pod not in existing
-            for seen in placed
-            if seen.run.uid not in earlier
-            and seen.phase is not Phase.SUCCEEDED
-            and (pod in drained or (seen.run.namespace, seen.run.runtime) in self._runtimes)
-        ]
-        if lost:
-            raise StoppedError(
-                f"{counted(len(lost), 'Run')} reached a Pod before it was drained, and may have ended with"
-                f" it: check {', '.join(lost)}"
-            )
-
-    def _the_runtimes(self, keys: Collection[Key]) -> str:
-        names = ["/".join(key) if self._api.namespace is None else key[1] for key in sorted(keys)]
-        return f"Runtime{'s' * (len(names) > 1)} {some(names)}"
 
     # Step 5
 
     async def _reopen(self) -> None:
-        """Remove this command's marks, except from Pods that Kubernetes may still delete."""
-        if not self._drained:
+        """Remove this command's ID from all Pods. Those that Kubernetes may still delete stay drained."""
+        if not self._drained and self._effects is None:
             return
-        at_risk = self._rollouts.unfinished if self._rollouts is not None else set()
         while True:
-            ours = [pod for pod in await self._api.pods() if self._id in pod.annotations.get(DRAIN_MARK, "")]
-            self._drained = {pod.uid: pod for pod in ours}
-            safe = [] if self._changing else [pod for pod in ours if pod.runtime not in at_risk]
-            if not safe:
+            self._pods = await self._api.pods()
+            ours = [pod for pod in self._pods if self._id in pod.annotations.get(DRAIN_MARK, "")]
+            given_up = [pod for pod in self._selected if GIVEN_UP in pod.drained_by]
+            self._drained = {pod.uid: pod for pod in (*ours, *given_up)}
+            if not ours:
                 break
-            await self._unmark(safe, every_drain=False)
+            for pod in ours:
+                if pod.drained and self._at_risk(pod):
+                    await self._api.annotate(pod, pod.with_drain_given_up(self._id))
+                else:
+                    await self._release(pod)
         self._report_drained("Kubernetes may still delete them")
+
+    async def _release(self, pod: Pod) -> None:
+        """Remove this command's mark. If it has seen the Pod's rollout end, also one that was given up."""
+        saw_the_end = self._effects is not None and self._of_runtimes(pod) and not self._at_risk(pod)
+        await self._unmark(pod, [self._id, GIVEN_UP] if saw_the_end else [self._id])
 
     async def _reopen_all(self) -> None:
         while marked := self._marked:
-            await self._unmark(marked, every_drain=True)
+            for pod in marked:
+                await self._unmark(pod, pod.drained_by)
             self._pods = await self._api.pods()
         self._drained = {}
 
-    async def _unmark(self, pods: Iterable[Pod], *, every_drain: bool) -> None:
-        for pod in pods:
-            annotations = pod.without_drains(pod.drained_by if every_drain else [self._id])
-            if not await self._api.annotate(pod, annotations):
-                continue
-            self._drained.pop(pod.uid, None)
-            if annotations[DRAIN_MARK] is not None:
-                self._say(f"{pod.title} stays drained by another kruntimes drain, whose --undo reopens it")
-            elif annotations.get(UNSCHEDULABLE, "true") == "true":
-                self._say(f"{pod.title} stays drained, because somebody else has drained it too")
-            else:
-                self._say(f"reopened {pod.title}")
+    async def _unmark(self, pod: Pod, commands: Collection[str]) -> None:
+        annotations = pod.without_drains(commands)
+        if not await self._api.annotate(pod, annotations):
+            return
+        self._drained.pop(pod.uid, None)
+        if annotations[DRAIN_MARK] is not None:
+            self._say(f"{pod.title} stays drained by another kruntimes drain, whose --undo reopens it")
+        elif annotations.get(UNSCHEDULABLE, "true") == "true":
+            self._say(f"{pod.title} stays drained, because somebody else has drained it too")
+        else:
+            self._say(f"reopened {pod.title}")
 
     def _report_drained(self, why: str) -> None:
         if self._drained:

@@ -10,7 +10,7 @@ from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.scaling.outages import Outages
 from kruntimes_core.cluster.scaling.progress import Progress, StoppedError, active_runs, now, some, the_runs
 from kruntimes_core.cluster.scaling.state import Deployment, Pod
-from kruntimes_core.cluster.scaling.usage import PodRuns
+from kruntimes_core.cluster.scaling.usage import PodRuns, never_ends
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 
@@ -62,6 +62,9 @@ class Emptying:
         elif arrived or newly_drained or self._empty_since is None:
             self._empty_since = now()
         self.quiet = self.has_lasted(self._empty_since)
+        self._progress.waits_for_function = any(
+            never_ends(run) for pod in pods for run in usage.active_on(pod)
+        )
         if runs:
             self._progress.wait_for(runs)
         elif pods:
@@ -100,14 +103,15 @@ def check_ties(usage: PodRuns, drained: Collection[Pod], pods: Iterable[Pod]) ->
 
 
 def check_no_rollout_waits(deployments: Iterable[Deployment]) -> None:
-    """Raise `StoppedError` if deleting a Pod could free the quota for which one of these rollouts waits."""
-    for deployment in deployments:
-        if deployment.rolling and deployment.refused:
-            namespace, name = deployment.runtime
+    """Raise `StoppedError` if deleting a Pod could free the quota or the node for which a rollout waits."""
+    for one in deployments:
+        if one.rolling and (one.refused or one.unschedulable):
+            namespace, name = one.runtime
+            freed, cure = ("a quota", "raising the quota") if one.refused else ("a node", "adding a node")
             raise StoppedError(
-                f"the rollout of Runtime {name} in {namespace} waits because its new Pods are refused, so"
-                " deleting a Pod could free a quota and let it delete busy Pods: finish that rollout first,"
-                " by raising the quota under kruntimes drain"
+                f"the rollout of Runtime {name} in {namespace} waits because {one.problem}, so deleting a Pod"
+                f" could free {freed} and let it delete busy Pods: end that rollout first, by {cure} or"
+                f" reverting the change under kruntimes drain {name}"
             )
 
 

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable, Iterable, Sequence
 
 from kruntimes_core.cluster.scaling.state import Pod
-from kruntimes_core.cluster.scaling.usage import PodRuns
+from kruntimes_core.cluster.scaling.usage import PodRuns, never_ends
 
 _MOST_NAMES = 5
 _ENDLESS = " (a function, which ends when you set its spec.cancelRequested)"
@@ -25,6 +25,8 @@ class Progress:
         self.failing = False
         """Whether the API server fails at this moment."""
         self.waiting_for = "the API server"
+        self.waits_for_function = False
+        """Whether it waits for a function that does not end by itself."""
 
     def wait_for(self, what: str) -> None:
         """Say what the command waits for, if that has changed."""
@@ -35,7 +37,8 @@ class Progress:
     def timed_out(self, seconds: float, advice: str = "") -> StoppedError:
         """Return the error for a wait that has lasted too long."""
         what = "the API server" if self.failing else self.waiting_for
-        advice = advice or ("cancel such functions first" if _ENDLESS in what else "raise --timeout")
+        endless = self.waits_for_function and not self.failing
+        advice = advice or ("cancel such functions first" if endless else "raise --timeout")
         return StoppedError(f"timed out after {seconds:g} s of waiting for {what}: {advice}")
 
 
@@ -64,7 +67,7 @@ def active_runs(usage: PodRuns, pods: Iterable[Pod]) -> str:
     """Refer to the active Runs of some Pods in a sentence; empty if there are none."""
     return the_runs(
         [
-            f"{run.name} on {pod.title}{_ENDLESS if run.function and run.timeout is None else ''}"
+            f"{run.name} on {pod.title}{_ENDLESS if never_ends(run) else ''}"
             for pod in pods
             for run in usage.active_on(pod)
         ]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
+from math import inf
 
 from kruntimes_core.cluster.scaling import emptying
 from kruntimes_core.cluster.scaling.state import Deployment, Key, Pod, Runtime, State
@@ -16,19 +17,36 @@ _Revision = tuple[str, int] | None
 
 @dataclass(slots=True)
 class _Changes:
-    """The revisions of a Runtime and its Deployment, and when each was last seen to change."""
+    """The changes of a Runtime and of its Deployment since the command began."""
 
     runtime: _Revision
     deployment: _Revision
-    runtime_at: float | None = None
-    deployment_at: float | None = None
+    seen_at: float = -inf
+    """When one of the two was last seen to have changed."""
+    unanswered: int = 0
+    """How many changes of the Runtime no change of the Deployment has followed.
+
+    The controller may make one change of two, which only costs a longer wait.
+    """
 
     @property
-    def reacted(self) -> bool:
-        """Whether the Deployment has changed, and the Runtime has not changed again since."""
-        return self.deployment_at is not None and self.deployment_at >= (
-            self.runtime_at or self.deployment_at
-        )
+    def any(self) -> bool:
+        """Whether there was a change."""
+        return self.seen_at > -inf
+
+    def note(self, runtime: _Revision, deployment: _Revision, at: float) -> None:
+        """Count the changes up to these revisions."""
+        asked, answered = _steps(self.runtime, runtime), _steps(self.deployment, deployment)
+        self.runtime, self.deployment = runtime, deployment
+        self.unanswered = max(self.unanswered + asked - answered, 0)
+        if asked or answered:
+            self.seen_at = at
+
+    def may_go_on(self, at: float, since: float) -> bool:
+        """Return whether the Deployment may still change. For the times, see `Rollouts.observe`."""
+        # Even after a reaction, a second change of the same command may still be on its way.
+        patience = emptying.QUIET_SECONDS if self.any and not self.unanswered else NO_CHANGE_SECONDS
+        return at - max(since, self.seen_at) < patience
 
 
 class Rollouts:
@@ -39,6 +57,7 @@ class Rollouts:
     ) -> None:
         """runtimes, deployments: as they are before the command."""
         self._changes = {key: _Changes(_revision(runtimes, key), _revision(deployments, key)) for key in keys}
+        self.followed = frozenset(keys)
         self.unfinished = set(keys)
         """The Runtimes whose Pods Kubernetes may still delete."""
         self.under_way: set[Key] = set()
@@ -47,15 +66,13 @@ class Rollouts:
     @property
     def unchanged(self) -> list[Key]:
         """The Runtimes that have not changed, and neither have their Deployments."""
-        return [key for key, one in self._changes.items() if one.runtime_at is None and not one.reacted]
+        return [key for key, one in self._changes.items() if not one.any]
 
     @property
     def without_reaction(self) -> list[Key]:
-        """The Runtimes that have changed without any effect on their Deployments."""
+        """The Runtimes with a change that had no effect of its own on their Deployments."""
         return [
-            key
-            for key, one in self._changes.items()
-            if one.runtime_at is not None and one.runtime and one.deployment and not one.reacted
+            key for key, one in self._changes.items() if one.unanswered and one.runtime and one.deployment
         ]
 
     def observe(
@@ -77,18 +94,19 @@ class Rollouts:
                 replicas.setdefault(pod.runtime, []).append(pod)
         self.unfinished, self.under_way = set(), set()
         for key, changes in self._changes.items():
-            if changes.runtime != (revision := _revision(runtimes, key)):
-                changes.runtime, changes.runtime_at = revision, at
-            if changes.deployment != (revision := _revision(deployments, key)):
-                changes.deployment, changes.deployment_at = revision, at
-            # Even after a reaction, a second change of the same command may still be on its way.
-            patience = emptying.QUIET_SECONDS if changes.reacted else NO_CHANGE_SECONDS
-            waited = at - max(since, changes.runtime_at or since, changes.deployment_at or since)
+            changes.note(_revision(runtimes, key), _revision(deployments, key), at)
             loses_pods = _loses_pods(runtimes.get(key), deployments, replicas.get(key, ()))
-            if waited < patience or loses_pods:
+            if loses_pods or changes.may_go_on(at, since):
                 self.unfinished.add(key)
-                if loses_pods or changes.runtime_at is not None or changes.reacted:
+                if loses_pods or changes.any:
                     self.under_way.add(key)
+
+
+def _steps(before: _Revision, after: _Revision) -> int:
+    """Return how often an object's `spec` has changed. Its creation and its deletion count as one change."""
+    if before and after and before[0] == after[0]:
+        return abs(after[1] - before[1])
+    return int(before != after)
 
 
 def _loses_pods(runtime: Runtime | None, deployments: Mapping[Key, Deployment], pods: Sequence[Pod]) -> bool:

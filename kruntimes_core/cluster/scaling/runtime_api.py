@@ -82,13 +82,16 @@ class RuntimeApi:
         if self.deployments_forbidden is not None:
             return {}
         try:
-            return {one.runtime: one for one in await self._list_if_served(DEPLOYMENTS, decode_deployment)}
+            listed = await self._list_if_served(DEPLOYMENTS, decode_deployment)
         except ApiFailure as failure:
             # A permission that is withdrawn later must not make a rollout look finished.
             if failure.kind is not FailureKind.FORBIDDEN or self.outages.tolerated:
                 raise
             self.deployments_forbidden = failure
             return {}
+        pods = await self.pods() if any(one.rolling for one in listed) else ()
+        stuck = [pod for pod in pods if pod.problem]
+        return {one.runtime: one.with_problems_of(stuck) for one in listed}
 
     async def usage(self) -> PodRuns:
         """List the Runs and the workspaces."""

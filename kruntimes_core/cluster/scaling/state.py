@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -23,6 +23,9 @@ DRAINING, REMOVING = "draining", "removing"
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 LOWEST_COST = str(-(2**31))
 
+GIVEN_UP = "given-up"
+"""In the mark of `drain`, in place of the ID of a call that has ended before it could reopen the Pod."""
+
 READY_RANK = (True, 3)
 """The `Pod.rank` of a ready Pod, which is the highest."""
 _PHASE_RANKS = {"Unknown": 1, "Running": 2}
@@ -39,6 +42,8 @@ class Runtime(NamedTuple):
     stage: str
     """`DRAINING` or `REMOVING`; empty without a claim."""
     claimed_by: str
+    template: str = ""
+    """Its `spec` without `replicas`, as JSON."""
 
 
 class Deployment(NamedTuple):
@@ -53,10 +58,24 @@ class Deployment(NamedTuple):
     """Whether some of its Pods have an earlier template."""
     refused: bool
     """Whether the API server refuses its new Pods, as a ResourceQuota does."""
+    unschedulable: bool = False
+    """Whether it is rolling, and no node can take one of its Pods."""
+    problem: str = ""
+    """Why a new Pod does not start, in words; empty if nothing is known."""
+    template: str = ""
+    """Its `spec.template`, as JSON."""
 
     def follows(self, runtime: Runtime) -> bool:
         """Return whether the controllers have seen the Runtime's current size."""
         return self.observed and self.replicas == runtime.replicas
+
+    def with_problems_of(self, pods: Iterable[Pod]) -> Deployment:
+        """Return a copy that says which of its Pods holds up its rollout, if one does."""
+        stuck = [pod for pod in pods if pod.is_replica and pod.runtime == self.runtime and pod.problem]
+        if self.refused or not (self.rolling and stuck):
+            return self
+        pod = max(stuck, key=lambda pod: not pod.node)
+        return self._replace(unschedulable=not pod.node, problem=f"its Pod {pod.name} {pod.problem}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -79,6 +98,8 @@ class Pod:
     rank: tuple[bool, int]
     """A ReplicaSet deletes Pods of a lower rank first. The deletion cost decides only between equal ranks."""
     annotations: Mapping[str, str]
+    problem: str = ""
+    """Why it does not start, as the end of a sentence; empty if Kubernetes reports no problem."""
 
     @property
     def ready(self) -> bool:
@@ -130,6 +151,10 @@ class Pod:
     def with_drain(self, command: str) -> Annotations:
         """Return the annotations of this Pod while a call of `drain` drains it, beside any others."""
         return self._drain_marks([*self.drained_by, command])
+
+    def with_drain_given_up(self, command: str) -> Annotations:
+        """Return the annotations after a call of `drain` that has to leave this Pod drained."""
+        return self._drain_marks([GIVEN_UP if one == command else one for one in self.drained_by])
 
     def without_drains(self, commands: Collection[str]) -> Annotations:
         """Return the annotations after these calls of `drain`. The last one to leave reopens the Pod."""
@@ -194,15 +219,16 @@ class State:
 
 def decode_runtime(obj: Object) -> Runtime:
     """Return the Runtime that an object describes."""
-    metadata = members(obj.get("metadata"))
+    metadata, spec = members(obj.get("metadata")), members(obj.get("spec"))
     stage, _, command = texts(metadata.get("annotations")).get(CLAIM, "").partition(" ")
     return Runtime(
         key=(text(metadata.get("namespace")), text(metadata.get("name"))),
         version=text(metadata.get("resourceVersion")),
         revision=_revision(metadata),
-        replicas=_number(members(obj.get("spec")).get("replicas"), 1),
+        replicas=_number(spec.get("replicas"), 1),
         stage=stage,
         claimed_by=command,
+        template=_as_json({key: value for key, value in spec.items() if key != "replicas"}),
     )
 
 
@@ -213,14 +239,17 @@ def decode_deployment(obj: Object) -> Deployment | None:
     if not selects_replicas(selected):
         return None
     failure = condition(status.get("conditions"), "ReplicaFailure")
+    # The other reason is `FailedDelete`, which each refusal of the guard causes.
+    refused = (failure.get("status"), failure.get("reason")) == ("True", "FailedCreate")
     return Deployment(
         runtime=(text(metadata.get("namespace")), selected[RUNTIME_LABEL]),
         revision=_revision(metadata),
         replicas=_number(spec.get("replicas"), 1),
         observed=_number(status.get("observedGeneration")) >= _number(metadata.get("generation")),
         rolling=_number(status.get("updatedReplicas")) != _number(status.get("replicas")),
-        # The other reason is `FailedDelete`, which each refusal of the guard causes.
-        refused=(failure.get("status"), failure.get("reason")) == ("True", "FailedCreate"),
+        refused=refused,
+        problem=f"its new Pods are refused{_detail(failure.get('message'))}" if refused else "",
+        template=_as_json(spec.get("template")),
     )
 
 
@@ -254,7 +283,29 @@ def decode_pod(obj: Object, *, with_namespace: bool) -> Pod | None:
         # The order of `ActivePodsWithRanks` in Kubernetes' package `controller`.
         rank=READY_RANK if ready else (bool(node), _PHASE_RANKS.get(phase, 0)),
         annotations=texts(metadata.get("annotations")),
+        problem="" if ready else _problem(status),
     )
+
+
+def _problem(status: Object) -> str:
+    scheduled = condition(status.get("conditions"), "PodScheduled")
+    if scheduled.get("status") == "False":
+        return f"cannot be scheduled{_detail(scheduled.get('message'))}"
+    for kind in ("initContainerStatuses", "containerStatuses"):
+        containers = status.get(kind)
+        for container in containers if isinstance(containers, list) else ():
+            reason = text(members(members(members(container).get("state")).get("waiting")).get("reason"))
+            if reason not in ("", "ContainerCreating", "PodInitializing"):
+                return f"does not start{_detail(reason)}"
+    return ""
+
+
+def _detail(message: object) -> str:
+    return f" ({' '.join(text(message).split())})" if text(message) else ""
+
+
+def _as_json(value: object) -> str:
+    return json.dumps(value, sort_keys=True) if value else ""
 
 
 def selects_replicas(labels: Mapping[str, str]) -> bool:

@@ -46,7 +46,7 @@ class PodRuns:
         if workspaces := self._workspaces.get((pod.namespace, pod.name)):
             return f"the workspace {workspaces[0]}"
         for run in self.active_on(pod):
-            if run.function and (despite_timeout or run.timeout is None):
+            if never_ends(run) or (run.function and despite_timeout):
                 return f"the function {run.name}"
         return ""
 
@@ -69,6 +69,11 @@ class PodRuns:
             return bool(active)
         terms = run.affinity.required
         return bool(terms) and all(any(term.selector.matches(one.labels) for one in active) for term in terms)
+
+
+def never_ends(run: Run) -> bool:
+    """Return whether a Run is a function without a timeout, which ends only when somebody cancels it."""
+    return run.function and run.timeout is None
 
 
 def _waits(seen: RunObservation) -> bool:

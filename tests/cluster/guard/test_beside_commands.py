@@ -17,7 +17,8 @@ async def test_drain_waits_for_a_pod_that_is_retired_meanwhile_and_does_not_reop
     await passes(RUN_SECONDS - 10)
     assert not change.started.is_set()
     await draining
-    await Drain(site).undo()
+    await (undoing := Drain(site)).undo()
+    assert undoing.lines[0] == "the guard has retired py-0, which cannot be undone"
     assert (change.started.is_set(), annotations(site, "py-0")) == (True, {UNSCHEDULABLE: "true"})
 
 

@@ -34,7 +34,7 @@ class Deployment:
 
     def __init__(self, site, runtime="py", *, rolling=False, refused=False):
         self.site, self.runtime, self.rolling, self.refused = site, runtime, rolling, refused
-        self.generation, self.observed = 1, True
+        self.generation, self.observed, self.template = 1, True, {"runtimed": "1"}
 
     def body(self):
         replicas = self.site.get("runtimes", self.runtime)["spec"]["replicas"]
@@ -42,12 +42,14 @@ class Deployment:
         selector = {"runtime": self.runtime, "app": f"kruntimes-{self.runtime}"}
         return {
             "metadata": {"namespace": NAMESPACE, "uid": self.runtime, "generation": self.generation},
-            "spec": {"replicas": replicas, "selector": {"matchLabels": selector}},
+            "spec": {"replicas": replicas, "selector": {"matchLabels": selector}, "template": self.template},
             "status": {
                 "observedGeneration": self.generation - (not self.observed),
                 "replicas": replicas,
                 "updatedReplicas": 0 if self.rolling else replicas,
-                "conditions": [{"type": "ReplicaFailure", "status": "True", "reason": reason}],
+                "conditions": [
+                    {"type": "ReplicaFailure", "status": "True", "reason": reason, "message": "no\nquota"}
+                ],
             },
         }
 

@@ -120,7 +120,7 @@ def test_a_bind_that_was_in_flight_is_waited_for():
     ("spec", "line"),
     [
         ({}, "nothing changed in Runtime py within 30 s"),
-        ({"port": 9000}, "warning: the change of Runtime py"),
+        ({"port": 9000}, "warning: a change of Runtime py"),
     ],
 )
 def test_without_a_rollout_it_reopens_after_30_seconds_and_says_so(spec, line):

@@ -86,7 +86,7 @@ def test_it_says_how_to_reopen_and_undo_says_what_it_did():
         second = Drain(site, pods=["py-1"])
         await second.start(Change())
         assert second.lines[-2:] == [
-            "the command has not deleted py-1",
+            "the command has not deleted py-1 within 30 s",
             "py-1 stays drained by another kruntimes drain, whose --undo reopens it",
         ]
         with pytest.raises(StoppedError, match="not all Pods could be reopened"):
@@ -197,7 +197,7 @@ def test_it_advises_to_wait_for_a_sync_only_if_no_runtime_has_changed():
         command = Drain(site, runtimes=["js"])
         await command.start(Change())
         assert command.lines[-3] == "waiting for a change of Runtime js, up to 30 s"
-        assert command.lines[-2].endswith("a GitOps command must wait for its sync")
+        assert command.lines[-2].endswith("the command must wait for its effect")
 
     on_four_pods(scene)
 

@@ -54,6 +54,13 @@ def test_a_second_change_of_the_runtime_needs_its_own_reaction():
     assert [one.at(131), one.at(132)] == ["under way", "over"]
 
 
+@pytest.mark.parametrize(("reactions", "later"), [(1, "under way"), (2, "over")])
+def test_two_changes_that_one_list_shows_need_two_reactions(reactions, later):
+    one = Following()
+    one.at(100, runtimes={PY: runtime(generation=3)}, deployments={PY: deployment(generation=1 + reactions)})
+    assert [one.at(129), one.at(130)] == [later, "over"]
+
+
 def test_an_outage_after_the_reaction_prolongs_the_wait():
     one = Following()
     one.at(101, runtimes={PY: runtime(generation=2)}, deployments={PY: deployment(generation=2)})

@@ -8,7 +8,7 @@ import pytest
 from kruntimes_core.cluster.client.errors import ApiFailure, unavailable
 from kruntimes_core.cluster.scaling.emptying import Emptying, pause_after, undo_until
 from kruntimes_core.cluster.scaling.outages import Outages
-from kruntimes_core.cluster.scaling.progress import Progress, StoppedError, active_runs, now
+from kruntimes_core.cluster.scaling.progress import Progress, StoppedError, now
 from kruntimes_core.model.run import Phase
 from tests.cluster.scaling.objects import DRAINED, in_virtual_time, pod, run_on, usage
 
@@ -184,8 +184,10 @@ async def test_undoing_that_fails_or_is_interrupted_says_why():
     assert reasons == ["cannot list pods: code 403", "the command was interrupted"]
 
 
-def test_the_advice_at_a_timeout_depends_on_what_was_waited_for():
-    progress = Waiting().progress
-    progress.wait_for(active_runs(usage(run_on("a", function=True)), [A]))
+@in_virtual_time
+async def test_the_advice_at_a_timeout_depends_on_what_was_waited_for():
+    waiting = Waiting()
+    progress = waiting.progress
+    await waiting.rounds(1, runs=[run_on("a", function=True)])
     assert str(progress.timed_out(5)).endswith(": cancel such functions first")
     assert str(progress.timed_out(5, "revert")).endswith(": revert")

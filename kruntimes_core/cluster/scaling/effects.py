@@ -1,0 +1,114 @@
+"""Step 4 of `drain`: waits for the effects of the user's command, and reports them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Mapping, Sequence
+
+from kruntimes_core.cluster.scaling import emptying
+from kruntimes_core.cluster.scaling.progress import Progress, all_pods, now, some
+from kruntimes_core.cluster.scaling.rollouts import NO_CHANGE_SECONDS, Rollouts
+from kruntimes_core.cluster.scaling.runtime_api import RuntimeApi
+from kruntimes_core.cluster.scaling.state import Deployment, Key, Pod
+from kruntimes_core.cluster.scaling.witness import Witness
+from kruntimes_core.model.messages import counted
+
+_WITHIN = f"{NO_CHANGE_SECONDS:g} s"
+
+
+class Effects:
+    """Knows which Pods the command may still cause to be deleted. At first, these are all selected Pods."""
+
+    def __init__(
+        self,
+        api: RuntimeApi,
+        progress: Progress,
+        witness: Witness,
+        rollouts: Rollouts,
+        to_delete: Collection[str],
+    ) -> None:
+        """to_delete: the UIDs of the Pods that are selected by their names or nodes, and not by Runtime."""
+        self._api = api
+        self._progress = progress
+        self.witness = witness
+        self.rollouts = rollouts
+        self._to_delete = to_delete
+        self.awaits_deletion = True
+        """Whether the command may still delete those Pods."""
+        self._endangered: set[Key] = set()
+        """The Runtimes that have changed although their Pods were not drained."""
+
+    async def wait(self, marking: asyncio.Future[None]) -> None:
+        """Return when no Pod is at risk any more. marking: the task that drains new Pods, which may fail."""
+        rollouts, ended = self.rollouts, now()
+        while True:
+            if marking.done():
+                marking.result()
+            # In this order, a Deployment's reaction is never seen before the change of its Runtime.
+            deployments = await self._api.deployments() if rollouts.followed else {}
+            runtimes = await self._api.runtimes() if rollouts.followed else {}
+            pods, since = await self._api.pods(), max(ended, self._api.outages.caught_up_at)
+            rollouts.observe(runtimes, deployments, pods, at=now(), since=since)
+            self.witness.note(pods)
+            self._endangered.update(self.witness.endangered(runtimes, deployments))
+            left = [pod.title for pod in self._not_deleted(pods)]
+            self.awaits_deletion = bool(left) and now() - since < NO_CHANGE_SECONDS
+            if rollouts.under_way:
+                self._progress.wait_for(self._the_rollouts(deployments))
+            elif rollouts.unfinished:
+                self._progress.wait_for(
+                    f"a change of {self._the_runtimes(rollouts.unfinished)}, up to {_WITHIN}"
+                )
+            elif self.awaits_deletion:
+                self._progress.wait_for(f"the deletion of {some(left)}, up to {_WITHIN}")
+            else:
+                return
+            await asyncio.sleep(emptying.POLL_SECONDS)
+
+    def harm(self, lost: Sequence[str] = ()) -> str:
+        """Say which Runtimes were not protected, and which Runs may have ended; empty if there are none."""
+        sentences = []
+        if self._endangered:
+            sentences.append(
+                f"{self._the_runtimes(self._endangered)} also changed, without a drain, so Runs can end with"
+                " the old Pods: name every Runtime that your command can change, or give -A"
+            )
+        if lost:
+            sentences.append(
+                f"{counted(len(lost), 'Run')} may have ended with a Pod: check {', '.join(lost)}"
+            )
+        return "; ".join(sentences)
+
+    def report_missing(self, selected: Sequence[Pod]) -> None:
+        """Say so if the command has succeeded without the effect for which these Pods were drained."""
+        say = self._progress.say
+        if left := self._not_deleted(selected):
+            say(f"the command has not deleted {all_pods(left)} within {_WITHIN}")
+        if unchanged := self.rollouts.unchanged:
+            advice = ": a change that arrives later can end Runs, so the command must wait for its effect"
+            none_changed = len(unchanged) == len(self.rollouts.followed)
+            say(f"nothing changed in {self._the_runtimes(unchanged)} within {_WITHIN}{advice * none_changed}")
+        if ignored := self.rollouts.without_reaction:
+            pods = [pod for pod in selected if pod.runtime in ignored]
+            say(
+                f"warning: a change of {self._the_runtimes(ignored)} caused no rollout of its own within"
+                f" {_WITHIN}. If the platform's controller is down, it will replace or delete these Pods"
+                f" later: {all_pods(pods)}"
+            )
+
+    def _not_deleted(self, pods: Sequence[Pod]) -> list[Pod]:
+        return [pod for pod in pods if pod.uid in self._to_delete and not pod.retired]
+
+    def _the_rollouts(self, deployments: Mapping[Key, Deployment]) -> str:
+        """Refer to the rollouts that are under way, and say why the first one that is stuck is."""
+        keys = sorted(self.rollouts.under_way)
+        what = f"the rollout of {self._the_runtimes(keys)}"
+        for key in keys:
+            if key in deployments and (problem := deployments[key].problem):
+                which = "which" if len(keys) == 1 else f"of which {key[1]}"
+                return f"{what}, {which} is stuck because {problem}"
+        return what
+
+    def _the_runtimes(self, keys: Collection[Key]) -> str:
+        names = ["/".join(key) if self._api.namespace is None else key[1] for key in sorted(keys)]
+        return f"Runtime{'s' * (len(names) > 1)} {some(names)}"

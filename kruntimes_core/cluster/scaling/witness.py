@@ -1,0 +1,81 @@
+"""What the user's command has done beyond the drain: Runs that lost their Pod, and Runtimes that will."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+
+from kruntimes_core.cluster.scaling.state import Deployment, Key, Pod, Runtime
+from kruntimes_core.cluster.scaling.usage import PodRuns
+from kruntimes_core.model.run import Phase
+
+
+class Witness:
+    """Compares the cluster with its state before the command.
+
+    It leaves out the Pods that another `drain`, a `scale` or the guard takes care of, because those may be
+    at work at the same time.
+    """
+
+    def __init__(
+        self,
+        drain_id: str,
+        usage: PodRuns,
+        pods: Sequence[Pod],
+        runtimes: Mapping[Key, Runtime],
+        deployments: Mapping[Key, Deployment],
+    ) -> None:
+        """Take the lists from before the command. drain_id: that of the `drain` that runs it."""
+        self._id = drain_id
+        self._runtimes, self._deployments = runtimes, deployments
+        names = {(pod.namespace, pod.name) for pod in pods}
+        self._over = {
+            seen.run.uid
+            for pod, placed in usage.placed.items()
+            for seen in placed
+            if not (seen.active and pod in names)
+        }
+        """The UIDs of the Runs that had ended or lost their Pod before the command."""
+        self._exposed = {pod.uid: pod for pod in pods if pod.is_replica}
+        """By UID, the replicas from before the command that nobody has drained since."""
+        self._of_others: dict[Key, bool] = {}
+        self.note(pods)
+
+    def note(self, pods: Iterable[Pod]) -> None:
+        """Take note of a list of Pods."""
+        for pod in pods:
+            cared_for = bool(pod.drained_by or pod.scaled_by or pod.retired)
+            self._of_others[pod.namespace, pod.name] = cared_for and self._id not in pod.drained_by
+            if cared_for:
+                self._exposed.pop(pod.uid, None)
+
+    def endangered(self, runtimes: Mapping[Key, Runtime], deployments: Mapping[Key, Deployment]) -> list[Key]:
+        """Return the Runtimes that have changed so that Kubernetes deletes Pods that nobody has drained."""
+
+        def loses_pods(key: Key, exposed: int) -> bool:
+            runtime, deployment, earlier = runtimes.get(key), deployments.get(key), self._deployments.get(key)
+            return (
+                runtime is None
+                or runtime.replicas < min(exposed, self._runtimes[key].replicas)
+                or runtime.template != self._runtimes[key].template
+                # An upgrade of the platform changes only the Deployment.
+                or (
+                    deployment is not None and earlier is not None and deployment.template != earlier.template
+                )
+            )
+
+        counts = Counter(pod.runtime for pod in self._exposed.values() if pod.runtime in self._runtimes)
+        return [key for key, exposed in counts.items() if loses_pods(key, exposed)]
+
+    def lost(self, usage: PodRuns, pods: Iterable[Pod]) -> list[str]:
+        """Describe each Run that may have ended with its Pod. pods: listed after `usage`."""
+        uids = {(pod.namespace, pod.name): pod.uid for pod in pods}
+        return [
+            f"{seen.run.name} on {pod[1]}"
+            for pod, placed in usage.placed.items()
+            if not self._of_others.get(pod)
+            for seen in placed
+            if (pod not in uids or seen.assigned_pod_uid not in (None, uids[pod]))
+            and seen.run.uid not in self._over
+            and seen.phase not in (Phase.SUCCEEDED, Phase.CANCELLED)
+        ]
