@@ -21,8 +21,17 @@ from tests.docs.pages import ROOT, blocks_of, page
 DRAIN = page("docs/operate/drain.md")
 MANIFEST = (ROOT / "docs/examples/runtime.yaml").read_text()
 APPLY = {
-    "Client-side apply": "kubectl apply --filename runtime.yaml",
-    "Server-side apply": "kubectl apply --server-side --filename runtime.yaml",
+    "client-side": "kubectl apply --filename runtime.yaml",
+    "server-side": "kubectl apply --server-side --force-conflicts --filename runtime.yaml",
+}
+CREATE = APPLY | {
+    "create": "kubectl create --filename runtime.yaml",
+    "save-config": "kubectl create --save-config --filename runtime.yaml",
+}
+CHANGE = APPLY | {
+    "unchanged": None,
+    "patch": "kubectl patch runtime py --type merge --patch-file runtime.yaml",
+    "replace": "kubectl replace --filename runtime.yaml",
 }
 
 
@@ -50,8 +59,11 @@ class Operator:
         manifest["spec"] |= spec
         (self.folder / "runtime.yaml").write_text(yaml.safe_dump(manifest))
 
-    def spec(self, runtime="py"):
-        return json.loads(self.run(f"kubectl get runtime {runtime} --output json"))["spec"]
+    def runtime(self, name="py"):
+        return json.loads(self.run(f"kubectl get runtime {name} --output json"))
+
+    def spec(self, name="py"):
+        return self.runtime(name)["spec"]
 
 
 @pytest.fixture
@@ -67,33 +79,72 @@ def advice(section):
     return block.text
 
 
-@pytest.mark.parametrize("section", APPLY)
-def test_only_deleting_the_field_resets_it_to_one(operator, section):
+@pytest.mark.parametrize("apply", APPLY)
+def test_only_deleting_the_field_resets_it_to_one(operator, apply):
     operator.write_manifest(replicas=4)
-    operator.run(APPLY[section])
+    operator.run(APPLY[apply])
 
     operator.write_manifest()
-    operator.run(APPLY[section])
+    operator.run(APPLY[apply])
 
     assert operator.spec()["replicas"] == 1
 
 
-@pytest.mark.parametrize("section", APPLY)
-def test_after_the_handover_kubectl_leaves_the_size_to_scale(operator, section):
-    operator.write_manifest(replicas=4)
-    operator.run(APPLY[section])
+@pytest.mark.slow
+@pytest.mark.parametrize(("apply", "size"), [("client-side", 4), ("server-side", 5)])
+def test_each_command_of_the_handover_is_needed(operator, apply, size):
+    operator.write_manifest(replicas=size)
+    operator.run(APPLY[apply])
+    scale, set_last_applied = advice("kubectl").splitlines()
 
     operator.write_manifest()
-    operator.run(advice(section))
-    # The generation shows that the size was not even lowered for a moment.
-    assert (
-        operator.run("kubectl get runtime py -o jsonpath='{.spec.replicas} {.metadata.generation}'") == "4 1"
-    )
+    # Either the second command is left out, or the first one does not change the size.
+    operator.run(scale if size == 4 else f"{scale}; {set_last_applied}")
+    operator.run(APPLY[apply])
 
-    operator.run("kruntimes scale py --replicas 6")
-    operator.write_manifest(port=9095)
-    operator.run(APPLY[section])
-    assert (operator.spec()["replicas"], operator.spec()["port"]) == (6, 9095)
+    assert operator.spec()["replicas"] == 1
+
+
+def test_giving_the_field_a_second_manager_can_remove_other_fields(operator):
+    """The new manager gets all fields of a client-side apply, and then removes those that it omits."""
+    operator.write_manifest(replicas=4)
+    operator.run(APPLY["server-side"])
+    operator.write_manifest(replicas=4, capacity={"resources": {"runs": 8}})
+    operator.run(APPLY["client-side"])
+    only_replicas = yaml.safe_load(MANIFEST) | {"spec": {"replicas": 4}}
+
+    operator.run(f"echo '{json.dumps(only_replicas)}' | kubectl apply --server-side --field-manager b -f -")
+
+    assert "runs" not in json.dumps(operator.spec().get("capacity"))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("apply", APPLY)
+@pytest.mark.parametrize("change", CHANGE)
+@pytest.mark.parametrize("create", CREATE)
+def test_after_the_handover_kubectl_leaves_the_size_to_scale(operator, create, change, apply):
+    operator.write_manifest(replicas=3 if CHANGE[change] else 4)
+    operator.run(CREATE[create])
+    changed = {}
+    if command := CHANGE[change]:
+        changed = {"capacity": {"resources": {"runs": 8, "memory": "4Gi"}}}
+        operator.write_manifest(replicas=4, **changed)
+        operator.run(command)
+    before = operator.runtime()
+
+    operator.write_manifest(**changed)
+    operator.run(advice("kubectl"))
+    # Without force, to show that the handover causes no conflict.
+    operator.run(APPLY[apply].replace(" --force-conflicts", ""))
+
+    after = operator.runtime()
+    assert after["spec"] == before["spec"] | {"replicas": 5}
+    # The generation shows that nothing else was changed even for a moment.
+    assert after["metadata"]["generation"] == before["metadata"]["generation"] + 1
+    for port, command in enumerate(APPLY.values(), 9095):
+        operator.write_manifest(port=port, **changed)
+        operator.run(command)
+        assert operator.spec() == after["spec"] | {"port": port}
 
 
 @pytest.mark.parametrize("helm", [HELM_3, HELM], ids=["Helm 3", "Helm 4"])

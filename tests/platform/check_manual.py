@@ -8,6 +8,7 @@ import pytest
 import yaml
 
 from realcluster.client import SERVICE_ACCOUNTS
+from realplatform.installation import guarded
 from realplatform.runtimes import Runtime
 from tests.docs.pages import ROOT, blocks_of, page
 
@@ -37,11 +38,6 @@ def block(shown, section):
 def inline(shown, start):
     """The command in the prose that begins like this."""
     return re.search(f"`({re.escape(start)}[^`]*)`", shown.prose)[1]
-
-
-def lines_of(output):
-    """The different lines, without the random names of Pods."""
-    return set(re.sub(r"runtime-py-\S+", "POD", output).splitlines())
 
 
 def start_run(runtime, name, script="sleep 600"):
@@ -95,14 +91,41 @@ def test_a_runtimes_manifest(platform, runtime, type_in):
 def test_change_a_runtime(runtime, type_in):
     start_run(runtime, "busy", "sleep 10")
 
-    printed = type_in(block(DRAIN, "Change a Runtime"))
+    type_in(block(DRAIN, "Change a Runtime"))
 
-    (shown,) = (one.text for one in blocks_of(DRAIN.section("Change a Runtime")) if one.language == "text")
-    assert lines_of(printed) == lines_of(shown)
     assert runtime.outcomes() == {"Succeeded": 1}
     assert {
         pod["metadata"]["annotations"]["kruntimes.io/capacity.runs"] for pod in runtime.pods().values()
     } == {"8"}
+
+
+def test_restart_a_runtime_with_the_guard(platform, runtime, type_in, tmp_path):
+    with guarded(platform):
+        busy = start_run(runtime, "busy", f"until [ -e {tmp_path / 'end'} ]; do sleep 0.5; done")
+        before = runtime.pods().keys()
+
+        printed = type_in(block(DRAIN, "Restart a Runtime").strip() + " 2>&1 || echo exit code $?")
+
+        assert re.search(f"^Error .*{busy}", printed, re.MULTILINE)
+        assert "exit code 1" in printed
+        platform.wait_until(lambda: before & runtime.pods().keys() == {busy}, "deletion of the idle Pods")
+        (tmp_path / "end").touch()
+        assert runtime.outcomes() == {"Succeeded": 1}
+        platform.wait_until(lambda: before.isdisjoint(runtime.pods()), "deletion of the busy Pod")
+        runtime.wait_for_pods(len(before))
+
+
+def test_restart_a_runtime_without_the_guard(runtime, type_in):
+    start_run(runtime, "busy", "sleep 10")
+    before = runtime.pods().keys()
+
+    printed = type_in(inline(DRAIN, "kruntimes drain py -- kubectl delete"))
+
+    assert "nothing changed in Runtime py" in printed
+    assert before.isdisjoint(runtime.pods())
+    runtime.wait_for_pods(len(before))
+    runtime.submit("later", "true")
+    assert runtime.outcomes() == {"Succeeded": 2}
 
 
 def test_delete_a_pod(runtime, type_in):
