@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from kruntimes_core.cli.main import main
 from programs import HELM, HELM_3
 from tests.docs.pages import ROOT, blocks_of, page
 
@@ -28,9 +29,11 @@ CREATE = APPLY | {
     "create": "kubectl create --filename runtime.yaml",
     "save-config": "kubectl create --save-config --filename runtime.yaml",
 }
+LARGER = {"capacity": {"resources": {"runs": 8, "memory": "4Gi"}}}
 CHANGE = APPLY | {
-    "unchanged": None,
-    "patch": "kubectl patch runtime py --type merge --patch-file runtime.yaml",
+    "nothing": "true",
+    "patch": "kubectl patch --filename runtime.yaml --type merge"
+    f" --patch '{json.dumps({'spec': LARGER | {'replicas': 4}})}'",
     "replace": "kubectl replace --filename runtime.yaml",
 }
 
@@ -39,7 +42,7 @@ class Operator:
     """A shell in a folder and a namespace of its own."""
 
     def __init__(self, folder: Path, kubeconfig: Path) -> None:
-        self.folder = folder
+        self.folder, self.kubeconfig = folder, kubeconfig
         path = os.pathsep.join([str(folder), str(Path(sys.executable).parent), os.environ["PATH"]])
         self._environment = {"PATH": path, "HOME": str(folder), "KUBECONFIG": str(kubeconfig)}
 
@@ -54,16 +57,18 @@ class Operator:
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout
 
-    def write_manifest(self, **spec):
+    def write_manifest(self, names=("py",), **spec):
         manifest = yaml.safe_load(MANIFEST)
         manifest["spec"] |= spec
-        (self.folder / "runtime.yaml").write_text(yaml.safe_dump(manifest))
+        manifests = [manifest | {"metadata": {"name": name}} for name in names]
+        (self.folder / "runtime.yaml").write_text(yaml.safe_dump_all(manifests))
 
-    def runtime(self, name="py"):
-        return json.loads(self.run(f"kubectl get runtime {name} --output json"))
+    def runtimes(self):
+        listed = json.loads(self.run("kubectl get runtimes --output json"))["items"]
+        return {one["metadata"]["name"]: one for one in listed}
 
     def spec(self, name="py"):
-        return self.runtime(name)["spec"]
+        return self.runtimes()[name]["spec"]
 
 
 @pytest.fixture
@@ -109,7 +114,7 @@ def test_giving_the_field_a_second_manager_can_remove_other_fields(operator):
     """The new manager gets all fields of a client-side apply, and then removes those that it omits."""
     operator.write_manifest(replicas=4)
     operator.run(APPLY["server-side"])
-    operator.write_manifest(replicas=4, capacity={"resources": {"runs": 8}})
+    operator.write_manifest(replicas=4, **LARGER)
     operator.run(APPLY["client-side"])
     only_replicas = yaml.safe_load(MANIFEST) | {"spec": {"replicas": 4}}
 
@@ -120,31 +125,42 @@ def test_giving_the_field_a_second_manager_can_remove_other_fields(operator):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("apply", APPLY)
-@pytest.mark.parametrize("change", CHANGE)
-@pytest.mark.parametrize("create", CREATE)
-def test_after_the_handover_kubectl_leaves_the_size_to_scale(operator, create, change, apply):
-    operator.write_manifest(replicas=3 if CHANGE[change] else 4)
-    operator.run(CREATE[create])
-    changed = {}
-    if command := CHANGE[change]:
-        changed = {"capacity": {"resources": {"runs": 8, "memory": "4Gi"}}}
-        operator.write_manifest(replicas=4, **changed)
+def test_after_the_handover_kubectl_leaves_the_size_to_scale(operator, apply, monkeypatch):
+    """There is one Runtime for each way to create it and to change it afterwards."""
+    names = {(create, change): f"{create}-then-{change}" for create in CREATE for change in CHANGE}
+    for create, command in CREATE.items():
+        operator.write_manifest([names[create, change] for change in CHANGE], replicas=3)
         operator.run(command)
-    before = operator.runtime()
+    for change, command in CHANGE.items():
+        operator.write_manifest([names[create, change] for create in CREATE], replicas=4, **LARGER)
+        operator.run(command)
+    before = operator.runtimes()
+    changed = [name for (_, change), name in names.items() if change != "nothing"]
 
-    operator.write_manifest(**changed)
-    operator.run(advice("kubectl"))
+    def without_replicas(command, **spec):
+        operator.write_manifest(changed, **LARGER, **spec)
+        operator.run(command)
+        operator.write_manifest(before.keys() - changed, **spec)
+        operator.run(command)
+
+    scale, set_last_applied = advice("kubectl").splitlines()
+    monkeypatch.setenv("KUBECONFIG", str(operator.kubeconfig))
+    for name in before:
+        # In this process, because the start of so many would take most of the test's time.
+        assert main(scale.replace(" py ", f" {name} ").split()[1:]) == 0
+    without_replicas(set_last_applied)
     # Without force, to show that the handover causes no conflict.
-    operator.run(APPLY[apply].replace(" --force-conflicts", ""))
+    without_replicas(APPLY[apply].replace(" --force-conflicts", ""))
 
-    after = operator.runtime()
-    assert after["spec"] == before["spec"] | {"replicas": 5}
-    # The generation shows that nothing else was changed even for a moment.
-    assert after["metadata"]["generation"] == before["metadata"]["generation"] + 1
+    after = operator.runtimes()
+    for name in names.values():
+        assert after[name]["spec"] == before[name]["spec"] | {"replicas": 5}, name
+        # The generation shows that nothing else was changed even for a moment.
+        assert after[name]["metadata"]["generation"] == before[name]["metadata"]["generation"] + 1, name
     for port, command in enumerate(APPLY.values(), 9095):
-        operator.write_manifest(port=port, **changed)
-        operator.run(command)
-        assert operator.spec() == after["spec"] | {"port": port}
+        without_replicas(command, port=port)
+        for name, runtime in operator.runtimes().items():
+            assert runtime["spec"] == after[name]["spec"] | {"port": port}, name
 
 
 @pytest.mark.parametrize("helm", [HELM_3, HELM], ids=["Helm 3", "Helm 4"])
