@@ -21,6 +21,8 @@ T = TypeVar("T")
 PROGRAM = "kruntimes"
 COMPLETION = "_KRUNTIMES_COMPLETE"
 """The variable by which the script of a shell asks for completions."""
+USER_ENVIRONMENT = "kruntimes.environment"
+"""The key in click's `Context.meta` for the environment as it was before the command changed it."""
 DEBUG = "KRUNTIMES_DEBUG"
 """If this variable has any value, errors show a traceback and plugin calls have no time limit."""
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from kruntimes_core.cli.commands import Exit, LazyGroup, with_time_limit
+from kruntimes_core.cli.object_names import NAMESPACE_KIND, SERVICE_ACCOUNT
 from kruntimes_core.cli.options import CONFIG, PLUGIN, examples, output_option
 from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.model.messages import counted, quoted
@@ -131,6 +132,7 @@ def _account(_: click.Context, __: click.Parameter, given: str | None) -> tuple[
     from kruntimes_core.model.fields import is_subdomain
 
     namespace, _colon, name = given.partition(":")
+    namespace, name = NAMESPACE_KIND.without_kind(namespace), SERVICE_ACCOUNT.without_kind(name)
     if "." in namespace or not (is_subdomain(namespace) and is_subdomain(name)):
         raise click.BadParameter(f"{quoted(given)} is not NAMESPACE:NAME, as in {_ACCOUNT}")
     return namespace, name

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from kruntimes_core.cli.commands import Exit
+from kruntimes_core.cli.commands import USER_ENVIRONMENT, Exit
+from kruntimes_core.cli.object_names import NODE, POD
 from kruntimes_core.cli.options import (
     NAMESPACE,
     ClusterOptions,
@@ -24,9 +25,10 @@ if TYPE_CHECKING:
 
 _EXAMPLES = examples(
     "kruntimes drain py -- kubectl apply --filename py.yaml",
-    "kruntimes drain bash python -- helm upgrade runtimes ./chart",
+    "kruntimes drain -A -- helm upgrade --wait platform ./platform-chart",
     "kruntimes drain --pod py-1 -- kubectl delete pod py-1",
-    "kruntimes drain --node n2 -- kubectl drain n2 --delete-emptydir-data",
+    "kruntimes drain --node n2 -- kubectl drain n2 --ignore-daemonsets \\",
+    "    --delete-emptydir-data",
     "kruntimes drain py --undo",
 )
 
@@ -56,15 +58,17 @@ class _WithCommand(click.Command):
     metavar="NAME",
     multiple=True,
     help="Drain this Pod, even if it has a function without a timeout or a workspace. If you name no"
-    " Runtime, only this Pod is drained, and no rollout is awaited. May be given many times.",
+    " Runtime, only this Pod is drained. After COMMAND, wait up to 30 s for its deletion."
+    " May be given many times.",
 )
 @click.option(
     "--node",
     "nodes",
+    type=NODE,
     metavar="NAME",
     multiple=True,
-    help="Drain the Runtime Pods of all namespaces on this node, and await no rollout."
-    " May be given many times.",
+    help="Drain the Runtime Pods of all namespaces on this node. After COMMAND, wait up to 30 s for their"
+    " deletion. May be given many times.",
 )
 @timeout_option(
     "Reopen the Pods and give up if their Runs last longer than this. The rollout gets this time again."
@@ -87,29 +91,45 @@ def drain(
 ) -> Exit:
     """Change Runtimes or delete their Pods without ending a Run.
 
+    We recommend the guard, which makes ordinary changes safe without this command (see kruntimes guard
+    --help).
+
     The command drains the Pods, waits until their Runs have ended, and runs COMMAND. When the rollouts have
     ended, it reopens the Pods. Meanwhile, new Runs wait in the queue unless another Pod can take them.
     Without COMMAND, the Pods stay drained until you give --undo. COMMAND does not get --context or
     --kubeconfig, so repeat them there.
 
-    Exit codes: 0 done, 1 COMMAND failed, or the drain timed out or stopped to protect Runs, 2 bad input, a
-    missing permission, or the cluster cannot be reached, 130 interrupted.
+    Name every Runtime that COMMAND may change. If Helm installs your Runtimes, pass their current sizes to
+    each upgrade.
+
+    With COMMAND, exit code 0 means that the drain saw no Run end with its Pod, and left no Pod drained.
+
+    Exit codes: 0 done, 1 COMMAND failed, a Run ended with its Pod, Pods stay drained, or the drain timed out
+    or stopped to protect Runs, 2 bad input, a missing permission, or the cluster cannot be reached, 130
+    interrupted.
     """
     _check_selection(runtimes, namespace, all_namespaces, pods, nodes)
     _check_command(command, undo=undo)
     # Imported late: help needs no API client.
     from kruntimes_core.cli.cluster_access import ClusterAccess
-    from kruntimes_core.cli.interruptible import run_interruptibly
+    from kruntimes_core.cli.interruptible import run_interruptibly, say
     from kruntimes_core.cli.printed_commands import undo_of_drain
     from kruntimes_core.cli.user_command import UserCommand
     from kruntimes_core.cluster.scaling.drainer import Drainer, PodSelection
 
+    environment = click.get_current_context().meta[USER_ENVIRONMENT]
+    change = UserCommand(command, environment, say) if command else None
+
     async def work(api: RuntimeApi, progress: Progress) -> None:
-        selection = PodSelection(runtimes=runtimes, all_runtimes=all_namespaces, pods=pods, nodes=nodes)
+        existing = await api.pods() if any("/" in pod for pod in pods) else ()
+        # A namespace can be called like a kind, so `pods/x` first means the Pod x in the namespace pods.
+        known = {f"{pod.namespace}/{pod.name}" for pod in existing}
+        names = [pod if pod in known else POD.without_kind(pod) for pod in pods]
+        selection = PodSelection(runtimes=runtimes, all_runtimes=all_namespaces, pods=names, nodes=nodes)
         words = [
             *runtimes,
             *(["-A"] if all_namespaces else []),
-            *(f"--pod={pod}" for pod in pods),
+            *(f"--pod={pod}" for pod in names),
             *(f"--node={node}" for node in nodes),
         ]
         drainer = Drainer(api, selection, progress, undo_of_drain(words, api.namespace, cluster))
@@ -118,11 +138,13 @@ def drain(
         elif dry_run:
             await drainer.describe(with_change=bool(command))
         else:
-            await drainer.drain(timeout_seconds, UserCommand(command, progress) if command else None)
+            await drainer.drain(timeout_seconds, change)
 
     with ClusterAccess(cluster) as access:
         chosen = None if all_namespaces or nodes else namespace or access.namespace
-        return run_interruptibly(access, chosen, work, may_write=not dry_run)
+        return run_interruptibly(
+            access, chosen, work, may_write=not dry_run, signalled=change.signalled if change else None
+        )
 
 
 def _check_selection(

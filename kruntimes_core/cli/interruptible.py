@@ -29,18 +29,21 @@ def run_interruptibly(
     work: Callable[[RuntimeApi, Progress], Awaitable[None]],
     *,
     may_write: bool,
+    signalled: Callable[[int, bool], None] | None = None,
 ) -> Exit:
     """Do the work of a command in a namespace (None: in all), and return its exit code.
 
     SIGINT, SIGTERM and SIGHUP cancel the work. Raises `InputError`.
+
+    signalled: gets the number of each such signal, and whether it only repeats the one before.
     """
 
     async def connected(transport: Transport) -> None:
-        progress = Progress(_say)
+        progress = Progress(say)
         task = asyncio.ensure_future(
             work(RuntimeApi(transport, SystemClock(), namespace, progress), progress)
         )
-        with _cancelled_by_signals(task):
+        with _cancelled_by_signals(task, signalled):
             await task
 
     try:
@@ -54,12 +57,20 @@ def run_interruptibly(
 
 
 @contextlib.contextmanager
-def _cancelled_by_signals(task: asyncio.Future[Any]) -> Iterator[None]:
+def _cancelled_by_signals(
+    task: asyncio.Future[Any], signalled: Callable[[int, bool], None] | None
+) -> Iterator[None]:
     """Cancel the task at the first signal, and again if the user insists with Ctrl-C or SIGTERM."""
     cancelled_at = -inf
+    received_at: dict[int, float] = {}
 
     def cancel(number: int) -> None:
         nonlocal cancelled_at
+        repeated = now() - received_at.get(number, -inf) <= _SAME_SIGNAL_SECONDS
+        if not repeated:
+            received_at[number] = now()
+        if signalled is not None:
+            signalled(number, repeated)
         insists = number != signal.SIGHUP and now() - cancelled_at > _SAME_SIGNAL_SECONDS
         if cancelled_at == -inf or insists:
             cancelled_at = now()
@@ -78,7 +89,8 @@ def _cancelled_by_signals(task: asyncio.Future[Any]) -> Iterator[None]:
             loop.remove_signal_handler(number)
 
 
-def _say(line: str) -> None:
+def say(line: str) -> None:
+    """Print a line of progress."""
     # A closed pipe or terminal must not interrupt the reopening of Pods.
     with contextlib.suppress(OSError):
         click.echo(printable(line))

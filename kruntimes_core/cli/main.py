@@ -7,14 +7,14 @@ import io
 import os
 import sys
 import traceback
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TextIO
 
 import click
 
 from kruntimes_core import __version__
-from kruntimes_core.cli.commands import DEBUG, PROGRAM, Exit, LazyGroup
+from kruntimes_core.cli.commands import DEBUG, PROGRAM, USER_ENVIRONMENT, Exit, LazyGroup
 from kruntimes_core.cli.completion import complete_for_kubectl, complete_for_shell
 from kruntimes_core.cli.options import examples, output_option
 from kruntimes_core.model.messages import InputError
@@ -88,16 +88,22 @@ def version(form: str) -> Exit:
     return Exit.DONE
 
 
-def main(arguments: Sequence[str] | None = None, end: ProcessEnd | None = None) -> int:
+def main(
+    arguments: Sequence[str] | None = None,
+    end: ProcessEnd | None = None,
+    environment: Mapping[str, str] | None = None,
+) -> int:
     """Run the command with `arguments` (those of the process when None). Returns its exit code.
 
     end: lets a command control how the process exits; None if the process keeps running.
+    environment: the one that the user gave, if the caller has changed `os.environ` since.
     """
     # Kept here, because plugins may replace the streams in `sys`.
     out, errors = streams = _prepared_streams()
+    environment = dict(os.environ if environment is None else environment)
     try:
         _prepare_environment()
-        code = _invoke(list(sys.argv[1:] if arguments is None else arguments), end)
+        code = _invoke(list(sys.argv[1:] if arguments is None else arguments), end, environment)
         out.flush()
     except (KeyboardInterrupt, click.Abort):
         return Exit.INTERRUPTED
@@ -110,7 +116,7 @@ def main(arguments: Sequence[str] | None = None, end: ProcessEnd | None = None) 
     return code
 
 
-def _invoke(arguments: list[str], end: ProcessEnd | None) -> int:
+def _invoke(arguments: list[str], end: ProcessEnd | None, environment: Mapping[str, str]) -> int:
     if Path(sys.argv[0]).stem == _KUBECTL_COMPLETION:
         complete_for_kubectl(app, arguments)
         return Exit.DONE
@@ -119,6 +125,7 @@ def _invoke(arguments: list[str], end: ProcessEnd | None) -> int:
     command = _scheduler_program() if _invoked_as() == _SCHEDULER else app
     try:
         with command.make_context(_invoked_as(), arguments, obj=end) as context:
+            context.meta[USER_ENVIRONMENT] = environment
             return command.invoke(context) or Exit.DONE
     except click.exceptions.Exit as end:
         return end.exit_code

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 import click
 
+from kruntimes_core.cli.object_names import NAMESPACE_KIND, RUNTIME
 from kruntimes_core.model.fields import is_dns_label, is_label_value, is_subdomain
 from kruntimes_core.model.messages import cluster_flags
 from kruntimes_core.model.times import parse_duration
@@ -130,7 +131,12 @@ class NameType(click.ParamType[str]):
         return value
 
 
-NAMESPACE = NameType(63, "namespace name")
+class _NamespaceName(NameType):
+    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        return super().convert(NAMESPACE_KIND.without_kind(value), param, ctx)
+
+
+NAMESPACE = _NamespaceName(63, "namespace name")
 
 
 def check_namespace_options(namespace: str | None, *, all_namespaces: bool) -> None:
@@ -146,9 +152,10 @@ class RuntimeName(click.ParamType[str]):
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
         """Return the name, or raise a usage error."""
-        if not (is_subdomain(value) and is_label_value(value)):
+        name = RUNTIME.without_kind(value)
+        if not (is_subdomain(name) and is_label_value(name)):
             self.fail(f"{value!r} is not a valid name of a Runtime", param, ctx)
-        return value
+        return name
 
 
 def timeout_option(about: str) -> Callable[[Command], Command]:

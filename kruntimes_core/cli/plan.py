@@ -9,7 +9,7 @@ from dataclasses import replace
 from datetime import datetime
 from functools import partial
 from shlex import quote
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -26,7 +26,7 @@ from kruntimes_core.cli.options import (
     output_option,
 )
 from kruntimes_core.cli.plugin_command import PluginCommand
-from kruntimes_core.cli.question_options import question_options, run_reference
+from kruntimes_core.cli.question_options import find_run, question_options
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.times import parse_time
 from kruntimes_core.output.screen import (
@@ -50,8 +50,8 @@ if TYPE_CHECKING:
 
 _NO = frozenset({"Waiting", "Failed"})
 _SHOWN_NAMESPACES = 10
-_Named = Sequence[tuple[str | None, str]]
-"""Runs by namespace, if one is given, and name."""
+_Named = Sequence[Callable[[Callable[[str | None, str], Any]], Any]]
+"""For each named Run, `find_run` without its last argument."""
 
 
 @click.command(
@@ -156,7 +156,7 @@ def plan(
     from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 
     options = question.parsed()
-    named = [run_reference(run, namespace) for run in dict.fromkeys(runs)]
+    named = [partial(find_run, run, namespace) for run in dict.fromkeys(runs)]
     # Nearly every object lives until the plan ends; collections took a fifth of the time of 10,000 Runs.
     with no_garbage_collection(), _cluster_access(cluster) if live else nullcontext() as access:
         read = partial(_read_live, access, all_namespaces) if access else partial(_read, filenames, recursive)
@@ -202,7 +202,7 @@ def _answers(
     from kruntimes_core.explanation import BasisSource, WhatIf
 
     source, plain = BasisSource.LIVE if live else BasisSource.FILE, replace(options, what_if=WhatIf())
-    return [planner.answer(world.find(*run), plain, source, options.what_if) for run in named]
+    return [planner.answer(run(world.find), plain, source, options.what_if) for run in named]
 
 
 def _show_answers(
@@ -273,7 +273,7 @@ def _planned(
     if lacking := ", ".join(sorted(reading.dumped_plugins - active)):
         advice = "to plan as it does, give its configuration with --config, and install its plugins"
         print_notes([f"warning: active in the dump's scheduler, but not here: {lacking}; {advice}"])
-    world, runs = reading.world, [reading.world.find(*run) for run in named]
+    world, runs = reading.world, [run(reading.world.find) for run in named]
     if what_if.changes:
         what_if.check(
             profiles.all, {seen.pod.name for seen in world.pods if namespace in (None, seen.pod.namespace)}

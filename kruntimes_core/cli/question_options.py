@@ -4,25 +4,28 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import wraps
-from typing import Any
+from typing import Any, TypeVar
 
 import click
 
+from kruntimes_core.cli.object_names import POD, RUN, WORKSPACE
 from kruntimes_core.cli.options import NAMESPACE
 from kruntimes_core.server.answer_query import QuestionOptions
 
-# How `kubectl get -o name` and `plan -o name` begin the name of a Run.
-_KIND = "run.kruntimes.io/"
+T = TypeVar("T")
 
 
 def question_options(command: Callable[..., Any]) -> Callable[..., Any]:
     """The options, as the argument `question: QuestionOptions` of a command."""
 
-    @click.option("--pod", metavar="POD", help="Explain this Pod: show every filter and every score for it.")
+    @click.option(
+        "--pod", type=POD, metavar="POD", help="Explain this Pod: show every filter and every score for it."
+    )
     @click.option("--all-pods", is_flag=True, help="Explain each Pod in a line of its own.")
     @click.option(
         "--if",
         "ifs",
+        type=_change,
         metavar="FIELD=VALUE",
         multiple=True,
         help="What if the Run had request.RESOURCE=AMOUNT, label.KEY=VALUE or workspace=[NAME]?"
@@ -32,6 +35,7 @@ def question_options(command: Callable[..., Any]) -> Callable[..., Any]:
     @click.option(
         "--add-pod",
         "added_pods",
+        type=_added_pod,
         metavar="like=POD",
         multiple=True,
         help="What if there were one more Pod like this one, idle and ready? like=POD,gpu=2 gives it"
@@ -47,14 +51,34 @@ def question_options(command: Callable[..., Any]) -> Callable[..., Any]:
     return with_question
 
 
-def run_reference(text: str, namespace: str | None) -> tuple[str | None, str]:
-    """Namespace and name of `NAME`, `NAMESPACE/NAME` or `run/NAME`. Raises `click.UsageError`.
+def _change(text: str) -> str:
+    """Return the value of `--if` without the kind of a workspace."""
+    field, equals, value = text.partition("=")
+    return field + equals + (WORKSPACE.without_kind(value) if field == "workspace" else value)
 
+
+def _added_pod(text: str) -> str:
+    """Return the value of `--add-pod` without the kind of the Pod."""
+    parts = (part.partition("=") for part in text.split(","))
+    return ",".join(
+        key + equals + (POD.without_kind(value) if key == "like" else value) for key, equals, value in parts
+    )
+
+
+def find_run(text: str, namespace: str | None, look_up: Callable[[str | None, str], T]) -> T:
+    """Return what `look_up` finds for the namespace and name of a Run. Raises `click.UsageError`.
+
+    text: `NAME` or `NAMESPACE/NAME`, after an optional kind.
     namespace: the value of `-n`, used if the text has no namespace.
     """
-    named, slash, name = text.removeprefix(_KIND).removeprefix("run/").rpartition("/")
-    if not name:
-        raise click.UsageError(f"{text!r} does not name a Run: write NAME or NAMESPACE/NAME")
-    if slash and namespace not in (None, named):
-        raise click.UsageError(f"{text!r} is not in the namespace {namespace}: leave -n out")
-    return NAMESPACE.convert(named, None, None) if slash else namespace, name
+
+    def split(reference: str) -> T:
+        named, slash, name = reference.rpartition("/")
+        if not name or "/" in named:
+            raise click.UsageError(f"{text!r} does not name a Run: write NAME or NAMESPACE/NAME")
+        if slash and namespace not in (None, named):
+            raise click.UsageError(f"{text!r} is not in the namespace {namespace}: leave -n out")
+        return look_up(NAMESPACE.convert(named, None, None) if slash else namespace, name)
+
+    # `run/NAME` has never meant a namespace.
+    return split(RUN.without_kind(text)) if text.startswith("run/") else RUN.find(text, split)

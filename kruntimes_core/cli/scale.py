@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from kruntimes_core.cli.commands import Exit
+from kruntimes_core.cli.object_names import POD
 from kruntimes_core.cli.options import (
     NAMESPACE,
     ClusterOptions,
@@ -44,6 +45,7 @@ _EXAMPLES = examples(
 @click.option(
     "--pod",
     "pods",
+    type=POD,
     metavar="NAME",
     multiple=True,
     help="Remove this Pod, even if it has a function or a workspace. May be given many times."

@@ -10,6 +10,7 @@ from typing import Any
 import click
 
 from kruntimes_core.cli.commands import Exit
+from kruntimes_core.cli.object_names import NAMESPACE_KIND
 from kruntimes_core.cli.options import CONFIG, Command, Count, examples
 from kruntimes_core.cli.plugin_command import PluginCommand, plugin_output
 from kruntimes_core.cli.process_options import (
@@ -88,6 +89,7 @@ def _switch(name: str, about: str) -> Callable[[Command], Command]:
 @duration_option("--leader-elect-retry-period", "2s", "How often a leader renews the Lease.")
 @click.option(
     "--lease-namespace",
+    type=NAMESPACE_KIND,
     metavar="NAME",
     help="The namespace of the Lease. Default: $POD_NAMESPACE, else the ServiceAccount's namespace,"
     " else the namespace of the kubeconfig's context.",

@@ -20,6 +20,7 @@ def start() -> int:
     """Run the command with the arguments of the process. Returns the exit code."""
     _end_quietly()
     _open_own_streams()
+    environment = _user_environment()
     # By default pydantic searches all installed distributions for pydantic plugins when it is imported. Then
     # a distribution with broken metadata, although it has nothing to do with kruntimes, would end every
     # command.
@@ -34,13 +35,25 @@ def start() -> int:
         ForkSignals().install()
         end = ProcessEnd()
         _interrupt_by_exception()
-        code = main(end=end)
+        code = main(end=end, environment=environment)
         end.begin(code)
         return code
     except KeyboardInterrupt:
         return _SIGNALLED + signal.SIGINT
     finally:
         _end_quietly()
+
+
+def _user_environment() -> dict[str, str]:
+    """Return the environment without the `LC_CTYPE` that Python sets when it starts in the C locale."""
+    environment = dict(os.environ)
+    try:
+        with open("/proc/self/environ", "rb") as file:
+            given = os.fsdecode(file.read()).split("\0")
+    except OSError:  # only Linux has this file
+        return environment
+    environment.pop("LC_CTYPE", None)
+    return environment | dict(one.split("=", 1) for one in given if one.startswith("LC_CTYPE="))
 
 
 def _open_own_streams() -> None:

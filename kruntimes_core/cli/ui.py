@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import click
 
 from kruntimes_core.cli.commands import Exit
+from kruntimes_core.cli.object_names import RUN
 from kruntimes_core.cli.options import (
     NAMESPACE,
     ClusterOptions,
@@ -37,7 +38,7 @@ _CHECKED_PAGE = "/plugins"
         "kruntimes ui --context production --port 8082 --no-browser",
     )
 )
-@click.argument("run", required=False)
+@click.argument("run", type=RUN.without_kind, required=False)
 @click.option(
     "-n", "--namespace", type=NAMESPACE, metavar="NAME", help="Begin with this namespace. Default: all."
 )

@@ -18,7 +18,7 @@ from kruntimes_core.cli.options import (
     output_option,
 )
 from kruntimes_core.cli.plugin_command import PluginCommand
-from kruntimes_core.cli.question_options import question_options, run_reference
+from kruntimes_core.cli.question_options import find_run, question_options
 from kruntimes_core.output.screen import print_lines, standard_output
 from kruntimes_core.server.answer_query import QuestionOptions
 
@@ -67,8 +67,8 @@ def why(
 ) -> Exit:
     """Say why a Run is on its Pod or waits, and what would help.
 
-    RUN is NAME or NAMESPACE/NAME. The command asks the leader through a port-forward. If it cannot,
-    it plans on the live objects of the namespace. It never writes to the cluster.
+    RUN is NAME, run/NAME or NAMESPACE/NAME. The command asks the leader through a port-forward. If it
+    cannot, it plans on the live objects of the namespace. It never writes to the cluster.
 
     Exit codes: 0 the Run has got a Pod or would get one, 1 it waits or has ended without a Pod, 2 no such
     Run, or bad input.
@@ -80,11 +80,11 @@ def why(
     from kruntimes_core.cli.printed_commands import answer_on_cluster
     from kruntimes_core.output.documents import write_json, write_yaml
 
-    namespace, name = run_reference(run, namespace)
     with ClusterAccess(cluster) as access:
         answers = ClusterAnswers(access, question, config, plugin_files)
         ask = answers.by_plan if live or config or plugin_files else answers.by_scheduler
-        answer = answer_on_cluster(ask(namespace or access.namespace, name), cluster)
+        found = find_run(run, namespace, lambda named, name: ask(named or access.namespace, name))
+        answer = answer_on_cluster(found, cluster)
     if form in ("table", "wide"):
         screen = standard_output()
         print_lines(answer_lines(answer, screen, question, wide=form == "wide"), screen)

@@ -45,7 +45,9 @@ def test_help_fits_a_terminal_and_has_examples_that_the_command_accepts(
     shown = capsys.readouterr().out
     assert max(map(len, shown.splitlines())) <= 80
     assert "[default" not in shown, "write 'Default: x.'"
-    examples = re.findall(r"kruntimes ((?:'[^'\n]*'|[^|>)\n])+)", shown.partition("Examples:")[2])
+    examples = re.findall(
+        r"kruntimes ((?:'[^'\n]*'|[^|>)\n])+)", shown.partition("Examples:")[2].replace("\\\n", "")
+    )
     assert examples
     for file in re.findall(r"\w+\.py", shown):
         Path(file).touch()

@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 import os
+import re
+import select
 import shlex
 import signal
+import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -12,9 +16,9 @@ import pytest
 
 from embedded.api import new_api
 from embedded.place import serving
-from kruntimes_core.cli import interruptible, user_command
+from kruntimes_core.cli import interruptible
 from kruntimes_core.cli.main import main
-from kruntimes_core.cluster.scaling import emptying
+from kruntimes_core.cluster.scaling import effects, emptying
 from kruntimes_core.lab.apiserver.kinds.strategy import MERGE
 from kruntimes_core.lab.apiserver.requests import Patch
 from kruntimes_core.lab.apiserver.server import ApiServer
@@ -32,7 +36,7 @@ def replica(name):
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {"name": name, "labels": labels, "ownerReferences": [owner]},
-        "spec": {"containers": [{"name": "runtime", "image": "example.invalid/runtime:1"}]},
+        "spec": {"nodeName": "n1", "containers": [{"name": "runtime", "image": "example.invalid/runtime:1"}]},
     }
 
 
@@ -53,6 +57,7 @@ def api(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ApiServer]:
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
     monkeypatch.setattr(emptying, "POLL_SECONDS", 0.01)
     monkeypatch.setattr(emptying, "QUIET_SECONDS", 0.01)
+    monkeypatch.setattr(effects, "NO_CHANGE_SECONDS", 0)
     with serving(api) as server:
         (tmp_path / "config").write_text(
             "current-context: c\ncontexts: [{name: c, context: {cluster: c}}]\n"
@@ -75,7 +80,10 @@ def annotations(api: ApiServer) -> object:
         ("py --replicas 1 -n other", 2, "error: there is no Runtime py in the namespace other"),
         ("py --replicas 0", 2, "0 is not in the range"),
         ("py --replicas 1 --timeout soon", 2, "'soon' is not a valid duration"),
-        ("runtime/py --replicas 1", 2, "'runtime/py' is not a valid name of a Runtime"),
+        ("runtime.kruntimes.io/py --replicas 3 -n namespace/default", 0, "Runtime py scaled from 2 to 3"),
+        ("rt/py --replicas 1 --pod pod/py-0 --dry-run", 0, "would drain py-0"),
+        ("pod/py --replicas 1", 2, "'pod/py' names a Pod, not a Runtime"),
+        ("a/py --replicas 1", 2, "'a/py' is not a valid name of a Runtime"),
     ],
 )
 def test_exit_codes_and_lines(words: str, code: int, line: str, capsys: pytest.CaptureFixture[str]) -> None:
@@ -96,11 +104,19 @@ def test_exit_codes_and_lines(words: str, code: int, line: str, capsys: pytest.C
             0,
             "run: kruntimes drain --pod=py-1 --namespace=default --context=c --undo\n",
         ),
+        ("runtimes/py -n ns/default --dry-run", 0, "would drain py-1"),
+        ("--node node/n1 --dry-run", 0, "would drain default/py-0 and wait for the Run"),
+        ("--pod pod/py-1", 0, "run: kruntimes drain --pod=py-1 --namespace=default --undo"),
+        ("--pod default/py-1 --dry-run", 0, "would drain py-1"),
+        ("--pod node/n1", 2, "'node/n1' names a Node, not a Pod"),
+        ("--node pod/py-0 -- true", 2, "'pod/py-0' names a Pod, not a Node"),
+        ("--node deployment.apps/a -- true", 2, "does not name a Node: write NAME or node/NAME"),
+        ("--node node/ -- true", 2, "'node/' has no name"),
         ("py --undo", 0, "none of these Pods is drained"),
         (
             "--pod py-1 -- echo --pod '$HOME' --help",
             0,
-            "running echo\n--pod $HOME --help\nthe command has not deleted py-1\n",
+            "running echo\n--pod $HOME --help\n",
         ),
         ("--node gone -- true", 0, "warning: no Runtime Pod is on the node gone"),
         ("--pod py-1 -- sh -c 'exit 3'", 1, "stopped: the command failed with exit code 3"),
@@ -143,7 +159,7 @@ def signalled(monkeypatch):
             if line.startswith(at):
                 os.kill(os.getpid(), number)
 
-        monkeypatch.setattr(interruptible, "_say", say)
+        monkeypatch.setattr(interruptible, "say", say)
         before = signal.signal(number, disposition)
         try:
             return main(words.split()), lines
@@ -167,7 +183,120 @@ def test_under_nohup_a_closed_terminal_changes_nothing(signalled):
 
 
 @pytest.mark.usefixtures("api")
-def test_a_signal_ends_the_command_of_the_user_before_the_pod_reopens(signalled, monkeypatch):
-    monkeypatch.setattr(user_command, "_OWN_SIGNAL_SECONDS", 0)
+def test_a_signal_ends_the_command_of_the_user_before_the_pod_reopens(signalled):
     code, lines = signalled("drain --pod=py-1 -- sleep 1000", signal.SIGTERM, "the Pods are empty")
     assert (code, lines[-2:]) == (130, ["the command was ended by signal 15", "reopened py-1"])
+
+
+def test_a_namespace_may_be_called_like_a_kind(api, capsys):
+    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "pods"}}
+    api.create(api.resources.named("namespaces"), "", namespace)
+    api.create(api.resources.named("pods"), "pods", replica("py-0"))
+    assert main(["drain", "--node=other", "--pod=pods/py-0", "--dry-run"]) == 0
+    assert capsys.readouterr().out.splitlines()[1:] == ["would drain pods/py-0"]
+
+
+@pytest.mark.usefixtures("api")
+def test_a_script_needs_no_first_line_that_names_its_shell(tmp_path, capfd):
+    (script := tmp_path / "change").write_text('echo "got $1"')
+    script.chmod(0o700)
+    assert main(["drain", "--pod=py-1", "--", str(script), "a b"]) == 0
+    assert "got a b\n" in capfd.readouterr().out
+
+
+# `drain` as a process of its own, without its waits.
+DRAIN = [
+    sys.executable,
+    "-c",
+    "from kruntimes_core.cluster.scaling import effects, emptying\n"
+    "emptying.POLL_SECONDS = emptying.QUIET_SECONDS = effects.NO_CHANGE_SECONDS = 0.01\n"
+    "from kruntimes_core.cli.start import start\n"
+    "raise SystemExit(start())",
+    *("drain", "--pod=py-1", "--"),
+]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("api")
+def test_the_command_inherits_what_it_would_under_env(tmp_path):
+    probe = (
+        'cat "$1"; env | grep -v ^_= | sort; ls /dev/fd/;'
+        ' for name in HUP INT PIPE TERM; do bash -c "trap -p $name"; done'
+    )
+    line = 'trap "" HUP; "${@:3}" bash -c "exec >$1; $2" probe <(echo rendered)'
+    given = {name: os.environ[name] for name in ("PATH", "KUBECONFIG")}
+    given |= {"COLUMNS": "0", "PROMETHEUS_MULTIPROC_DIR": "metrics"}
+    for file, words in (("env", ["env"]), ("drain", DRAIN)):
+        subprocess.run(["/bin/bash", "-c", line, "-", tmp_path / file, probe, *words], env=given, check=True)
+    seen = (tmp_path / "drain").read_text()
+    assert seen == (tmp_path / "env").read_text()
+    assert all(part in seen for part in ("rendered\n", "COLUMNS=0\n", "SIGHUP"))
+
+
+# Reads the terminal, and then prints each signal until a pipe is closed. The wake-up descriptor counts
+# signals that come too close together for Python's handlers.
+COUNTER = """
+import os, select, signal, sys
+input()
+if sys.argv[1] == "own group":
+    os.setpgid(0, 0)
+signals, wake = os.pipe()
+os.set_blocking(wake, False)
+signal.set_wakeup_fd(wake)
+for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+    signal.signal(number, lambda *_: None)
+print("counting", flush=True)
+end = int(sys.argv[2])
+while signals in select.select([signals, end], [], [])[0]:
+    os.write(1, f"got {signal.Signals(os.read(signals, 1)[0]).name}.".encode())
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(sys.platform != "linux", reason="needs the program setsid")
+@pytest.mark.usefixtures("api")
+@pytest.mark.parametrize(
+    ("group", "sent"),
+    [
+        ("same group", "terminal:SIGINT"),
+        ("own group", "terminal:SIGINT"),
+        ("same group", "drain:SIGINT"),
+        ("same group", "drain:SIGTERM"),
+        ("same group", "group:SIGTERM"),
+        ("same group", "terminal:SIGINT drain:SIGHUP"),
+    ],
+)
+def test_on_a_terminal_each_signal_reaches_the_command_once(group, sent):
+    (terminal, inside), (end, ending) = os.openpty(), os.pipe()
+    words = ["setsid", "--ctty", *DRAIN, sys.executable, "-c", COUNTER, group, str(end)]
+    drain = subprocess.Popen(words, stdin=inside, stdout=inside, stderr=inside, pass_fds=[end])
+    os.close(inside)
+    os.close(end)
+    shown = ""
+
+    def read_until(*texts):
+        nonlocal shown
+        while not all(text in shown for text in texts):
+            assert select.select([terminal], [], [], 30)[0], shown
+            shown += os.read(terminal, 4096).decode()
+
+    steps = [step.split(":") for step in sent.split()]
+    try:
+        with open(ending, "wb"):
+            os.write(terminal, b"an answer\n")
+            read_until("counting")
+            for target, name in steps:
+                if target == "terminal":
+                    os.write(terminal, b"\x03")
+                else:
+                    (os.killpg if target == "group" else os.kill)(drain.pid, signal.Signals[name])
+                # `drain` says this after it has passed on whatever it passes on.
+                read_until(f"got {name}", "interrupted")
+        read_until("reopened py-1")
+        assert drain.wait(30) == 130
+    finally:
+        drain.kill()
+        drain.wait()
+        os.close(terminal)
+    assert re.findall(r"got (SIG[A-Z]+)", shown) == [name for _, name in steps]
+    assert "the command failed" not in shown

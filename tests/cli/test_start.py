@@ -174,7 +174,7 @@ def test_a_kubeconfig_that_cannot_be_read_is_named_with_its_line(site: StubServe
             ("--lease-namespace=",),
             "--lease-namespace '' is not a valid namespace name",
         ),
-        ({"POD_NAMESPACE": "a"}, ("--lease-namespace=a/b",), "'a/b' is not a valid namespace name"),
+        ({"POD_NAMESPACE": "a"}, ("--lease-namespace=a/b",), "'a/b' does not name a Namespace"),
     ],
 )
 def test_an_election_needs_a_namespace_and_an_empty_variable_counts_as_unset(

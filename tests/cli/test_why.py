@@ -61,6 +61,10 @@ def document(command: Command, line: str) -> Any:
 @pytest.mark.parametrize(
     ("arguments", "code", "said"),
     [
+        ("runs/small -n ns/default --pod pod/py-1", 0, "py-1 is feasible"),
+        ("rn/small", 0, "default/small was placed on py-0"),
+        ("run.kruntimes.io/large --add-pod like=pod/py-0,cpu=9", 0, "would be placed on py-new-1."),
+        ("pod/small", 2, "'pod/small' names a Pod, not a Run"),
         ("run/small", 0, "default/small was placed on py-0"),
         (
             "small --pod py-1",
@@ -180,6 +184,9 @@ def test_a_plan_is_made_with_the_what_if(command: Command, arguments: str, waiti
         (f"{PLAN} --explain trian", 2, "did you mean train?"),
         (f"{PLAN} --pod py-0", 2, "give --explain RUN too"),
         (f"{PLAN} --without Nothing", 2, "there is no active plugin 'Nothing'"),
+        (f"{PLAN} --explain runs/train", 1, "default/train"),
+        (f"{PLAN} --explain rt/train", 2, "names a Runtime, not a Run"),
+        (f"{PLAN} --explain train --if workspace=pod/w", 2, "names a Pod, not a PersistentWorkspace"),
         ("why a/r -n b", 2, "is not in the namespace b"),
         ("why ../r", 2, "not a valid namespace name"),
         ("why r --pod py-0 --all-pods", 2, "exclude each other"),
