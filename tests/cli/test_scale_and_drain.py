@@ -116,7 +116,7 @@ def test_exit_codes_and_lines(words: str, code: int, line: str, capsys: pytest.C
         (
             "--pod py-1 -- echo --pod '$HOME' --help",
             0,
-            "running echo\n--pod $HOME --help\n",
+            "running echo\n--pod $HOME --help\nthe command has not deleted py-1 within 30 s\n",
         ),
         ("--node gone -- true", 0, "warning: no Runtime Pod is on the node gone"),
         ("--pod py-1 -- sh -c 'exit 3'", 1, "stopped: the command failed with exit code 3"),
