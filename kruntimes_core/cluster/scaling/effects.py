@@ -65,7 +65,7 @@ class Effects:
                 return
             await asyncio.sleep(emptying.POLL_SECONDS)
 
-    def harm(self, lost: Sequence[str] = ()) -> str:
+    def harm(self, lost: Sequence[tuple[str, Key]] = ()) -> str:
         """Say which Runtimes were not protected, and which Runs may have ended; empty if there are none."""
         sentences = []
         if self._endangered:
@@ -74,9 +74,8 @@ class Effects:
                 " the old Pods: name every Runtime that your command can change, or give -A"
             )
         if lost:
-            sentences.append(
-                f"{counted(len(lost), 'Run')} may have ended with a Pod: check {', '.join(lost)}"
-            )
+            runs = ", ".join(f"{run} on {self._title(pod)}" for run, pod in lost)
+            sentences.append(f"{counted(len(lost), 'Run')} may have ended with a Pod: check {runs}")
         return "; ".join(sentences)
 
     def report_missing(self, selected: Sequence[Pod]) -> None:
@@ -105,10 +104,13 @@ class Effects:
         what = f"the rollout of {self._the_runtimes(keys)}"
         for key in keys:
             if key in deployments and (problem := deployments[key].problem):
-                which = "which" if len(keys) == 1 else f"of which {key[1]}"
+                which = "which" if len(keys) == 1 else f"of which {self._title(key)}"
                 return f"{what}, {which} is stuck because {problem}"
         return what
 
     def _the_runtimes(self, keys: Collection[Key]) -> str:
-        names = ["/".join(key) if self._api.namespace is None else key[1] for key in sorted(keys)]
+        names = [self._title(key) for key in sorted(keys)]
         return f"Runtime{'s' * (len(names) > 1)} {some(names)}"
+
+    def _title(self, key: Key) -> str:
+        return "/".join(key) if self._api.namespace is None else key[1]

@@ -67,11 +67,11 @@ class Witness:
         counts = Counter(pod.runtime for pod in self._exposed.values() if pod.runtime in self._runtimes)
         return [key for key, exposed in counts.items() if loses_pods(key, exposed)]
 
-    def lost(self, usage: PodRuns, pods: Iterable[Pod]) -> list[str]:
-        """Describe each Run that may have ended with its Pod. pods: listed after `usage`."""
+    def lost(self, usage: PodRuns, pods: Iterable[Pod]) -> list[tuple[str, Key]]:
+        """Return each Run that may have ended with its Pod, and that Pod. pods: listed after `usage`."""
         uids = {(pod.namespace, pod.name): pod.uid for pod in pods}
         return [
-            f"{seen.run.name} on {pod[1]}"
+            (seen.run.name, pod)
             for pod, placed in usage.placed.items()
             if not self._of_others.get(pod)
             for seen in placed

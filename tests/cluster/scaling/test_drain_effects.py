@@ -8,6 +8,7 @@ import pytest
 from kruntimes_core.cluster.scaling.progress import StoppedError
 from tests.cluster.scaling.scene import (
     ALL,
+    NAMESPACE,
     Change,
     Command,
     Deployment,
@@ -83,11 +84,12 @@ def test_it_fails_if_a_runtime_that_nobody_drained_loses_pods(name):
     on_four_pods(scene)
 
 
-def test_it_fails_if_the_command_deletes_another_busy_pod():
+@pytest.mark.parametrize(("namespace", "title"), [(NAMESPACE, "py-2"), (None, f"{NAMESPACE}/py-2")])
+def test_it_fails_if_the_command_deletes_another_busy_pod(namespace, title):
     async def scene(site):
         place(site, "build", "py-2")
-        with pytest.raises(StoppedError, match=r"1 Run may have ended with a Pod: check build on py-2$"):
-            await Drain(site, pods=["py-1"]).start(Change(lambda: site.delete("pods", "py-2")))
+        with pytest.raises(StoppedError, match=f"1 Run may have ended with a Pod: check build on {title}$"):
+            await Drain(site, namespace, pods=["py-1"]).start(Change(lambda: site.delete("pods", "py-2")))
 
     on_four_pods(scene, run_seconds=100)
 
