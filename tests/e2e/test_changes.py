@@ -1,7 +1,7 @@
 """`scale` and `drain` end no Run, with Kubernetes' own controllers.
 
 The sequences mostly wait, so a fixture runs them all at once, and each test reports one. `Site.run` checks
-after every command that no Run was ended and no Pod is left drained, or else that the output names the Pod.
+after every command that no Run was ended, and that it fails and names each Pod that it leaves drained.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ import yaml
 from changes.seeds import random_sequence
 from changes.site import EXAMPLES, Command, Site
 from changes.stage import Outcome, Steps, play, running_stage
+from changes.standin import LONG, MISSING_IMAGE
 
 from embedded.bodies import run_body
 from realcluster.assets import ETCD, KUBE_APISERVER, KUBECTL, require
@@ -36,7 +37,8 @@ ROLE_OF_0_3_0 = [
 ]
 _ENOUGH_TO_DRAIN = "--timeout=45s"
 """For a command that must time out in a later step. On a busy machine, seeing Pods empty takes over 10 s."""
-SEQUENCES: dict[str, Steps] = {f"seed {number}": random_sequence for number in range(4)}
+SEQUENCES: dict[str, Steps] = {}
+"""They start in this order, so the long ones stand early."""
 
 
 def sequence(steps: Steps) -> Steps:
@@ -46,10 +48,100 @@ def sequence(steps: Steps) -> Steps:
 
 @sequence
 async def a_rollout_without_a_drain_ends_runs(site: Site) -> None:
-    """The other sequences would prove nothing if the stand-in missed this."""
+    """The other sequences would prove nothing if the stand-in missed this.
+
+    It comes first and no other ends a Run, because `drain --node` reports such Runs of all namespaces.
+    """
     await site.create_runtime(2, long_runs=2, stream=False)
     await site.change(image="second")
     await site.until(lambda: len(site.platform.lost) == 2, "the end of both Runs")
+
+
+@sequence
+async def a_revert_after_a_bad_image_reopens_all_pods(site: Site) -> None:
+    await site.create_runtime(2)
+    command = await site.run("drain", "py", _ENOUGH_TO_DRAIN, *site.kubectl_patch(MISSING_IMAGE))
+    assert (command.code, command.left_drained) == (1, site.pods())
+    assert "does not start (ErrImagePull)" in command.last_words
+    revert = await site.run("drain", "py", *site.kubectl_patch("first"))
+    assert (revert.code, site.images(), site.drained()) == (0, {"first"}, [])
+    await site.until(lambda: site.platform.running, "a Run on the reopened Pods")
+
+
+@sequence
+async def drain_names_the_pods_of_a_rollout_that_a_quota_blocks(site: Site) -> None:
+    await site.create_runtime(3, stream=False)
+    await site.set_quota(3)
+    command = await site.run("drain", "py", _ENOUGH_TO_DRAIN, *site.kubectl_patch("second"))
+    assert (command.code, command.left_drained) == (1, site.pods())
+    assert "exceeded quota" in command.last_words
+    assert ((await site.run("drain", "py", "--undo")).code, site.drained()) == (0, [])
+
+
+SEQUENCES |= {f"seed {number}": random_sequence for number in range(4)}
+
+
+@sequence
+async def drain_waits_for_both_changes_of_a_command_beside_a_slow_controller(site: Site) -> None:
+    await site.create_runtime(1)
+    site.platform.write_seconds = 15  # the first rollout is over long before the second one begins
+    twice = site.shell("{} && sleep 4 && {}", site.kubectl_patch("second"), site.kubectl_patch("third"))
+    command = await site.run("drain", "py", *twice)
+    assert (command.code, site.images()) == (0, {"third"})
+
+
+@sequence
+async def a_stuck_rollout_is_explained_and_pauses_no_other_runtime(site: Site) -> None:
+    async def repair_after_a_run_of_js(command: Command) -> None:
+        await site.until(lambda: "is stuck because its Pod runtime-py-" in command.output, "the explanation")
+        await site.api.create(RUNS, run_body("other", spec={"runtime": "js"}))
+        await site.until(lambda: "other" in site.platform.succeeded, "the end of a Run of js")
+        assert (site.images("js"), site.drained()) == ({"second"}, site.pods())
+        await site.change(image="second")
+
+    await asyncio.gather(site.create_runtime(1), site.add_runtime("js", 1))
+    both = site.shell(
+        "{} && {}", site.kubectl_patch(MISSING_IMAGE), site.kubectl_patch("second", runtime="js")
+    )
+    command = await site.run("drain", "py", "js", *both, meanwhile=repair_after_a_run_of_js)
+    assert (command.code, site.images()) == (0, {"second"})
+
+
+@sequence
+async def drain_fails_if_its_command_also_changes_another_runtime(site: Site) -> None:
+    await asyncio.gather(site.create_runtime(1), site.add_runtime("js", 1))
+    both = site.shell("{} && {}", site.kubectl_patch("second"), site.kubectl_patch("second", runtime="js"))
+    command = await site.run("drain", "py", *both)
+    assert (command.code, site.images(), site.drained()) == (1, {"second"}, [])
+    assert "Runtime js also changed" in command.lines[-1]
+
+
+@sequence
+async def drain_waits_for_an_eviction_that_follows_its_command(site: Site) -> None:
+    await site.create_runtime(2)
+    before = site.pods()
+    node = await site.node_of(before[0])
+    later = site.shell("(sleep 5; {}) >/dev/null 2>&1 &", site.kubectl("drain", node))
+    command = await site.run("drain", "--node", node, *later)
+    assert (command.code, {*before} & {*site.pods()}) == (0, set())
+    assert "waiting for the deletion of" in command.output
+    assert "has not deleted" not in command.output
+
+
+@sequence
+async def scale_frees_no_node_for_a_rollout_that_waits_for_one(site: Site) -> None:
+    await asyncio.gather(site.create_runtime(2, long_runs=2, stream=False), site.add_runtime("js", 2))
+    site.platform.most_started = 4
+    await site.change(image="second")
+    await site.until(lambda: len(site.pods()) == 3, "the Pod that finds no node")
+    command = await site.run("scale", "js", "--replicas=1")
+    assert (command.code, len(site.pods("js")), site.drained()) == (1, 2, [])
+    assert "cannot be scheduled (no node has room)" in command.last_words
+    assert "reverting the change under kruntimes drain py" in command.last_words
+    for number in range(2):
+        await site.platform.end(f"{LONG}{number}")
+    assert (await site.run("drain", "py", *site.kubectl_patch("first"))).code == 0
+    assert ((await site.run("scale", "js", "--replicas=1")).code, len(site.pods("js"))) == (0, 1)
 
 
 @sequence
@@ -59,17 +151,6 @@ async def drain_makes_a_new_image_and_size_safe(site: Site) -> None:
     command = await site.run("drain", "py", *site.kubectl_patch("second", 5))
     assert (command.code, site.images(), len(site.pods(ready=True))) == (0, {"second"}, 5)
     await site.until(lambda: site.platform.running, "a Run on the new Pods")
-
-
-@sequence
-async def drain_names_the_pods_of_a_rollout_that_a_quota_blocks(site: Site) -> None:
-    await site.create_runtime(3, stream=False)
-    await site.set_quota(3)
-    command = await site.run("drain", "py", _ENOUGH_TO_DRAIN, *site.kubectl_patch("second"))
-    assert (command.code, command.left_drained) == (1, site.pods())
-    revert = await site.run("drain", "py", *site.kubectl_patch("first"))
-    assert (revert.code, site.images(), site.drained()) == (0, {"first"}, site.pods())
-    assert ((await site.run("drain", "py", "--undo")).code, site.drained()) == (0, [])
 
 
 @sequence

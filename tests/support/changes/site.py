@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import shlex
 import signal
 import time
 from collections.abc import Awaitable, Callable, Sequence
@@ -48,8 +49,11 @@ class Command:
 
     process: asyncio.subprocess.Process
     proxy: FaultProxy | None
+    pods_before: set[str]
     lines: list[str] = field(default_factory=list)
     left_drained: list[str] = field(default_factory=list)
+    out_of_reach: set[str] = field(default_factory=set)
+    """The Pods that appeared while it could not reach the API server, or too shortly before to be drained."""
 
     @property
     def code(self) -> int | None:
@@ -97,17 +101,17 @@ class Site:
 
     # What there is
 
-    def pods(self, *, ready: bool = False) -> list[str]:
+    def pods(self, runtime: str = "py", *, ready: bool = False) -> list[str]:
         """Return the names of the Runtime's Pods, or of those that have become ready."""
         return sorted(
             name
             for name, pod in self.platform.pods.items()
-            if pod["metadata"]["labels"]["app"] == "kruntimes-py"
+            if pod["metadata"]["labels"]["app"] == f"kruntimes-{runtime}"
             and (not ready or pod["status"]["phase"] == "Running")
         )
 
-    def images(self) -> set[str]:
-        return {self.platform.pods[name]["spec"]["containers"][0]["image"] for name in self.pods()}
+    def images(self, runtime: str = "py") -> set[str]:
+        return {self.platform.pods[name]["spec"]["containers"][0]["image"] for name in self.pods(runtime)}
 
     def drained(self) -> list[str]:
         """Return the Pods that a command has drained or marked, the Pods of strangers included."""
@@ -124,13 +128,17 @@ class Site:
 
     # What users and the cluster do
 
+    async def add_runtime(self, name: str, replicas: int) -> None:
+        """Return when the Pods are ready."""
+        spec = {"replicas": replicas, "template": {"spec": _pod_spec("first")}}
+        head = {"apiVersion": "kruntimes.io/v1alpha1", "kind": "Runtime", "metadata": {"name": name}}
+        await self.api.create(RUNTIMES, {**head, "spec": spec})
+        await self.until(lambda: len(self.pods(name, ready=True)) == replicas, "ready Pods")
+
     async def create_runtime(self, replicas: int, *, long_runs: int = 0, stream: bool = True) -> None:
         """Return when the Pods are ready and have Runs. The stream keeps one Run open for each Pod."""
         self.note(f"a Runtime with {replicas} Pods and {long_runs} long Runs")
-        spec = {"replicas": replicas, "template": {"spec": _pod_spec("first")}}
-        head = {"apiVersion": "kruntimes.io/v1alpha1", "kind": "Runtime", "metadata": {"name": "py"}}
-        await self.api.create(RUNTIMES, {**head, "spec": spec})
-        await self.until(lambda: len(self.pods(ready=True)) == replicas, "ready Pods")
+        await self.add_runtime("py", replicas)
         # The scheduler must know all Pods, or it would put two long Runs on one.
         await asyncio.sleep(1)
         for number in range(long_runs):
@@ -203,10 +211,14 @@ class Site:
         ]
         return ["--", str(require(KUBECTL)), *options, f"--namespace={self.api.namespace}", *words]
 
-    def kubectl_patch(self, image: str = "", replicas: int = 0) -> list[str]:
+    def kubectl_patch(self, image: str = "", replicas: int = 0, runtime: str = "py") -> list[str]:
         return self.kubectl(
-            "patch", "runtime", "py", "--type=merge", "-p", json.dumps(_change(image, replicas))
+            "patch", "runtime", runtime, "--type=merge", "-p", json.dumps(_change(image, replicas))
         )
+
+    def shell(self, script: str, *commands: list[str]) -> list[str]:
+        """Return the end of a line of `drain` that runs a script, with a result of `kubectl` for each {}."""
+        return ["--", "sh", "-c", script.format(*(shlex.join(words[1:]) for words in commands))]
 
     # What disturbs a command
 
@@ -223,6 +235,13 @@ class Site:
         end = time.monotonic() + seconds
         fault = Fault(forwarded=requests_arrive, dropped=True)
         command.proxy.disturb(lambda _: time.monotonic() < end, fault, times=None)
+        within_reach = {*command.pods_before, *self.drained()}
+
+        async def note_new_pods() -> None:
+            await asyncio.sleep(seconds)
+            command.out_of_reach |= {*self.platform.pods, *self.platform.deleted} - within_reach
+
+        self.spawn(note_new_pods())
 
     # Commands
 
@@ -253,7 +272,7 @@ class Site:
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.STDOUT,
         )
-        command = Command(process, proxy)
+        command = Command(process, proxy, {*self.platform.pods})
 
         async def disturb() -> None:
             await self.until(lambda: {*self.drained()} - {*drained_before}, "a drained Pod")
@@ -266,7 +285,7 @@ class Site:
         self.codes.append(f"{words[0]} {command.code}")
         await self._await_consequences()
         command.left_drained = [pod for pod in self.drained() if pod not in drained_before]
-        self._check(command, keeps_drained=words[0] == "drain" and not {"--", "--undo"} & {*words})
+        self._check(command, words)
         return command
 
     def _token(self, command: str, rules: Sequence[Rule], *, everywhere: bool) -> str:
@@ -306,11 +325,19 @@ class Site:
             await self.api.patch(REPLICA_SETS, name, retry)
         return bool(refused)
 
-    def _check(self, command: Command, *, keeps_drained: bool) -> None:
-        assert "Traceback" not in command.output, "the command crashed"
-        if command.code == 0:
-            assert not self.platform.lost, f"Runs were ended: {self.platform.lost}"
-            assert keeps_drained or not command.left_drained, f"still drained: {command.left_drained}"
+    def _check(self, command: Command, words: Sequence[str]) -> None:
+        crashed = "Traceback" in command.output or "error: unexpected" in command.output
+        assert not crashed, "the command crashed"
+        is_drain = words[0] == "drain"
+        # No sequence contains another of the manual's limits. Even for this one, the command must fail.
+        excused = command.out_of_reach if is_drain and command.code else ()
+        lost = {run: pod for run, pod in self.platform.lost.items() if pod not in excused}
+        assert not lost, f"Runs were ended: {lost}"
+        if command.code == 0 and (not is_drain or {"--", "--undo"} & {*words}):
+            # The drain of a whole Runtime also answers for the Pods of a drain that has given up.
+            whole = is_drain and "--" in words and "py" in words[: words.index("--")]
+            left = self.drained() if whole else command.left_drained
+            assert not left, f"still drained: {left}"
         harmed = {*self.platform.lost.values(), *command.left_drained} if command.code else ()
         unnamed = [pod for pod in harmed if pod not in command.last_words]
         assert not unnamed, f"not named: {unnamed}; Runs that were ended: {self.platform.lost}"

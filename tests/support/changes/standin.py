@@ -21,7 +21,7 @@ from realcluster.workload import now_text
 DEPLOYMENTS = Resource("apps", "v1", "deployments")
 REPLICA_SETS = Resource("apps", "v1", "replicasets")
 MISSING_IMAGE = "missing"
-"""A Pod with this image stays Pending."""
+"""A Pod with this image gets a node, where it takes no room, and stays Pending."""
 LONG = "long-"
 """A Run whose name begins with this does not end by itself."""
 REACTION_SECONDS = 2
@@ -99,10 +99,12 @@ class StandIn:
         """The Pod of each Run that was ended by the deletion of that Pod."""
         self.succeeded: set[str] = set()
         self.most_started = 100
-        """While so many Pods are on nodes, further ones stay Pending."""
+        """While so many Pods are on nodes, further ones cannot be scheduled."""
+        self.write_seconds = 0.0
+        """How long the controller takes from reading a Runtime to writing its Deployment."""
+        self.deleted: set[str] = set()
         self._api, self._random, self._spawn = api, random, spawn
         self._started: list[str] = []
-        self._deleted: set[str] = set()
         for part in (self._controller, self._kubelet, self._runtimed):
             spawn(part())
 
@@ -122,6 +124,7 @@ class StandIn:
                     owner = {key: runtime[key] for key in ("apiVersion", "kind")}
                     owner |= {"name": name, "uid": runtime["metadata"]["uid"], "controller": True}
                     wanted["metadata"]["ownerReferences"] = [owner]
+                    await asyncio.sleep(self.write_seconds)
                     await self._api.apply(DEPLOYMENTS, wanted)
 
         generations = set()
@@ -135,25 +138,42 @@ class StandIn:
     async def _kubelet(self) -> None:
         async for kind, pod in self._api.events(PODS):
             name = pod["metadata"]["name"]
-            if name in self._deleted:
+            if name in self.deleted:
                 continue
             if kind == "DELETED" or "deletionTimestamp" in pod["metadata"]:
-                self._deleted.add(name)
+                self.deleted.add(name)
                 self.pods.pop(name, None)
                 self._spawn(self._stop_pod(name))
                 continue
-            if name not in self.pods and pod["spec"]["containers"][0]["image"] != MISSING_IMAGE:
+            if name not in self.pods and pod["spec"]["containers"][0]["image"] == MISSING_IMAGE:
+                self._spawn(self._fail_to_pull(name))
+            elif name not in self.pods:
                 self._spawn(self._run_pod(name, pod["metadata"]["labels"]["app"].startswith("kruntimes-")))
             self.pods[name] = pod
 
+    async def _bind(self, pod: str, node: str) -> None:
+        binding = {"metadata": {"name": pod}, "target": {"name": node}}
+        await self._api.send("POST", PODS.path(self._api.namespace, pod, "binding"), binding)
+
+    async def _fail_to_pull(self, name: str) -> None:
+        await self._bind(name, f"{self._api.namespace}-spare")
+        container = {"name": "runtime", "state": {"waiting": {"reason": "ErrImagePull"}}}
+        await self._api.patch(PODS, name, {"status": {"containerStatuses": [container]}}, "status")
+
+    def _is_full(self) -> bool:
+        return sum(other in self.pods for other in self._started) >= self.most_started
+
     async def _run_pod(self, name: str, has_runtimed: bool) -> None:
-        while sum(other in self.pods for other in self._started) >= self.most_started:
+        if self._is_full():
+            condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
+            status = {"conditions": [condition | {"message": "no node has room"}]}
+            await self._api.patch(PODS, name, {"status": status}, "status", "strategic")
+        while self._is_full():
             await asyncio.sleep(_RETRY_SECONDS)
         # Two Pods share a node, and no other namespace uses it.
         node = f"{self._api.namespace}-{len(self._started) // 2}"
         self._started.append(name)
-        binding = {"metadata": {"name": name}, "target": {"name": node}}
-        await self._api.send("POST", PODS.path(self._api.namespace, name, "binding"), binding)
+        await self._bind(name, node)
         await asyncio.sleep(self._random.uniform(1, 3))
         await self.set_ready(name, ready=True)
         while has_runtimed and name in self.pods:
@@ -183,7 +203,7 @@ class StandIn:
                 self._spawn(self._execute(name, status["assignedPod"]))
 
     async def _execute(self, run: str, pod: str) -> None:
-        if pod not in self._deleted:
+        if pod not in self.deleted:
             await self._api.patch(RUNS, run, {"status": {"phase": "Running"}}, "status")
             if run.startswith(LONG):
                 return
@@ -194,7 +214,7 @@ class StandIn:
         """End a Run that has a Pod. It fails if that Pod has been deleted."""
         if (pod := self.running.pop(run, None)) is None:
             return
-        if pod in self._deleted:
+        if pod in self.deleted:
             self.lost[run] = pod
         else:
             self.succeeded.add(run)
