@@ -376,7 +376,7 @@ FLOW_ARGUMENTS = frozenset({"last_in_order", "overtaken"})
 """The arguments of `queue_key` for which the scheduler has to track flows."""
 SINGLE_HOOKS = {("queue_key",): "order the queue", GROUP_HOOKS: "order groups", ("postfilter",): "hold Pods"}
 """The hooks that only one plugin may implement, each with the words that errors use for its job."""
-HOST_APIS = ("1.0", "1.1", "1.2", "1.3")
+HOST_APIS = ("1.0", "1.1", "1.2", "1.3", "1.4")
 """The versions of the host API. Each only adds to the one before."""
 NEWER_HOOKS = {"group_key": "1.1", "admit": "1.1", "postfilter": "1.1", "group_cost": "1.2"}
 """The version that added each hook. An older plugin may use these names for functions of its own."""

@@ -12,7 +12,6 @@ from dataclasses import dataclass, field, fields
 from datetime import datetime, timedelta
 from functools import singledispatch
 from operator import itemgetter
-from typing import Any
 
 from kruntimes_core.model.active_runs import ActiveRun
 from kruntimes_core.model.need import Need
@@ -56,8 +55,7 @@ class Hold:
         start, usage = forecast(pod, self.run.request, pod.latest_ends)
         object.__setattr__(self, "start", start)
         if expected is not None:
-            ends = [(expected_end(one, expected, now), one.request) for one in pod.runs]
-            start, usage = forecast(pod, self.run.request, sorted(ends, key=itemgetter(0)))
+            start, usage = self._forecast(expected, now)
         object.__setattr__(self, "_expected_start", start)
         object.__setattr__(self, "_usage", added(usage, self.run.request))
 
@@ -77,6 +75,19 @@ class Hold:
         without a timeout that has lasted longer than that, nor a Run that is a minute past its timeout.
         """
         return fits_beside_staying(self.pod, self.run.request, expected_duration, now)
+
+    def expected_start(self, expected_duration: timedelta, now: datetime) -> datetime:
+        """Return the latest time at which the Run fits, if each Run without a timeout lasts this long.
+
+        It is `now` if the Run fits already, and `datetime.max` unless `can_start`.
+        """
+        if self.pod.fits(self.run.request):
+            return now
+        return self._forecast(expected_duration, now)[0] or END_OF_TIME
+
+    def _forecast(self, expected: timedelta, now: datetime) -> tuple[datetime | None, Mapping[str, int]]:
+        ends = [(expected_end(one, expected, now), one.request) for one in self.pod.runs]
+        return forecast(self.pod, self.run.request, sorted(ends, key=itemgetter(0)))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -102,16 +113,8 @@ def delayed(hold: Hold, now: datetime) -> DelayedHold:
 
     hold: the hold with the Pod as it was before the placement.
     """
-    return DelayedHold(**_arguments(hold), former_start=hold._expected_start or now)
-
-
-def moved(hold: Hold, pod: RuntimePod, now: datetime) -> Hold:
-    """Return the hold after it has moved to another Pod, where no Run has delayed it yet."""
-    return Hold(**_arguments(hold) | {"pod": pod, "since": now, "moves": hold.moves + 1})
-
-
-def _arguments(hold: Hold) -> dict[str, Any]:
-    return {one.name: getattr(hold, one.name) for one in fields(Hold) if one.init}
+    arguments = {one.name: getattr(hold, one.name) for one in fields(Hold) if one.init}
+    return DelayedHold(**arguments, former_start=hold._expected_start or now)
 
 
 def keeps_off(hold: Hold, run: Run, snapshot: Snapshot, is_held: Callable[[str], bool]) -> bool:

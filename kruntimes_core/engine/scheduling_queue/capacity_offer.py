@@ -124,12 +124,13 @@ class CapacityOffer:
     def _ahead(
         self, held: Held, groups: Mapping[str, Group], has_capacity: NeedPredicate
     ) -> Iterator[EquivalenceClass]:
-        """Yield the classes that have capacity and that a hold does not bind, which lead its group."""
+        """Yield the classes ahead of a holder that have capacity, and that its hold does not bind."""
         group = groups.get(held.group) if held.group is not None else None
         for waiting in self._classes.of_group(group, has_capacity):
-            if (first := waiting.first()) is None or held.binds(waiting.group, first.order):
+            if (first := waiting.first()) is None or not held.follows(first.order):
                 return
-            yield waiting
+            if not held.binds(waiting.group, first.order):
+                yield waiting
 
     def _tied(
         self, pod: RuntimePod, pods: Pods, holds: Mapping[str, Held], has_capacity: NeedPredicate

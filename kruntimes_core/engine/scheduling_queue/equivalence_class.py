@@ -38,6 +38,7 @@ from kruntimes_core.engine.current_profiles import ProfileDependencies
 from kruntimes_core.engine.runs import Order, RunEntry
 from kruntimes_core.engine.scheduling_queue.need_index import NeedIndex, NeedPredicate, least
 from kruntimes_core.engine.scheduling_queue.pace import Pace
+from kruntimes_core.engine.scheduling_queue.queue_sort import Flow, key_of
 from kruntimes_core.framework.runtime import Unschedulable, WaitingMessage
 from kruntimes_core.framework.runtime.admission import UsageReads
 from kruntimes_core.framework.runtime.watch_reads import ReadKey
@@ -60,6 +61,8 @@ class ClassKey(NamedTuple):
     """The key of the states that the prefilters returned."""
     group: str | None
     request: Request
+    flow: Flow
+    """The Run's flow if a plugin holds Pods, because a hold may bind one flow and not another."""
     holder: str | None
     """The Run's UID if it has a hold, so that it waits in a class of its own. Otherwise None."""
 
@@ -70,15 +73,16 @@ class ClassKey(NamedTuple):
 
     @property
     def without_holder(self) -> Hashable:
-        """The key without its last field. Classes that differ only in `holder` share one `Pace`."""
-        return self[:-1]
+        """The key without its last two fields. Classes that differ only in those share a `Pace`."""
+        return self[:-2]
 
 
 def class_key(entry: RunEntry, profile: str, states: Hashable, dependencies: ProfileDependencies) -> ClassKey:
     """Return the key of the class in which a Run belongs. states: see `ClassKey.states`."""
     run = entry.run
     group, holder = dependencies.group_of(run), run.uid if entry.holder else None
-    return ClassKey(run.namespace, run.runtime, profile, states, group, run.request, holder)
+    flow = key.flow if dependencies.holds and (key := key_of(entry.order)) is not None else ()
+    return ClassKey(run.namespace, run.runtime, profile, states, group, run.request, flow, holder)
 
 
 class WakesAt(Enum):

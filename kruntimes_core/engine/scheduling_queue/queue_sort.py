@@ -46,6 +46,10 @@ class QueueKey:
         """The namespace and the name of the Run, as messages show them."""
         return f"{self._namespace}/{self._name}"
 
+    def is_earlier_in_flow(self, other: QueueKey) -> bool:
+        """Return whether both keys belong to one flow, and this one was given first."""
+        return bool(self.flow) and self.flow == other.flow and self.number < other.number
+
     def less_than(self, other: QueueKey) -> bool | None:
         """Return whether this key is the smaller one, or None if the two cannot be compared.
 

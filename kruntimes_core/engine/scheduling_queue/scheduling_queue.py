@@ -57,7 +57,7 @@ from kruntimes_core.framework.hookspecs import FLOW_ARGUMENTS
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime import NO_PODS, Held, HoldsView, Unschedulable
 from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
-from kruntimes_core.model.hold import Hold, delayed, moved
+from kruntimes_core.model.hold import Hold, delayed
 from kruntimes_core.model.kept_values import Watched
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.snapshot import Pods
@@ -377,23 +377,17 @@ class SchedulingQueue:
     def _update_holds(self, entry: RunEntry, pod: RuntimePod) -> None:
         """Suspend the hold of a Run that was placed, and update another Run's hold if the Run has delayed it.
 
-        If the placed Run held another Pod, the delayed hold moves there, provided that its Run can start
-        there. Otherwise the capacity that was gathered on that Pod would go to small Runs, and the delayed
-        Run would begin to wait again.
-
         pod: the Pod on which the Run was placed, as it was before the placement.
         """
-        own, now = self.holds.of(entry), self._clock.now.wall
-        if own is not None:
+        now = self._clock.now.wall
+        if self.holds.of(entry) is not None:
             self.holds.suspend(entry, pod)
         other = self.holds.holder_of(pod.namespace, pod.runtime, pod.name)
         if other is None or (theirs := self.holds.of(other)) is None:
             return
         if (before := replace(theirs, pod=pod)).allows(entry.run, now):
             return
-        swapped = moved(theirs, own.pod, now) if own is not None else None
-        can_swap = swapped is not None and swapped.can_start(theirs.expected_duration, now)
-        self.give_hold(other, swapped if can_swap else delayed(before, now))
+        self.give_hold(other, delayed(before, now))
         self.unschedulable.wake_class_of(other, WakeupSource.RESERVATION_RELEASED)
 
     def _keeps_hold(self, entry: RunEntry, former: Stage) -> bool:

@@ -26,14 +26,24 @@ class Held(NamedTuple):
     group: str | None
     order: tuple[Any, ...]
 
+    def follows(self, order: tuple[Any, ...]) -> bool:
+        """Return whether a plugin gave the holder a greater queue key than the one in this sort key."""
+        # The last part of a sort key is the arrival.
+        return order[:-1] < self.order[:-1]
+
     def binds(self, group: str | None, order: tuple[Any, ...]) -> bool:
         """Return whether a Run with this group and sort key must respect the hold.
 
-        Every Run must, except one in the holder's group to which a plugin gave a smaller queue key. An
-        earlier arrival, which is the last part of a sort key, is not enough: a long queue for a GPU would
-        pass the hold one by one, while the hold kept all later Runs out in vain.
+        Every Run must, except one in the holder's group to which a plugin gave a smaller queue key. Having
+        come first is not enough: a long queue for a GPU would pass the hold one by one, while the hold kept
+        all later Runs out in vain. So an earlier Run of the holder's own flow is bound despite its key.
         """
-        return group != self.group or not order[:-1] < self.order[:-1]
+        if group != self.group or not self.follows(order):
+            return True
+        match order, self.order:
+            case (1, key, _), (1, own, _):  # both have a `QueueKey`
+                return bool(key.is_earlier_in_flow(own))
+        return False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

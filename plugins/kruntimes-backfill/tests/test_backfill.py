@@ -171,5 +171,5 @@ def test_bad_arguments_are_refused(arguments: dict[str, Any]) -> None:
 
 class TestContract(PluginContract):
     plugin = "Backfill"
-    host_api = "1.3"
+    host_api = "1.4"
     strict = True

@@ -62,6 +62,13 @@ def test_a_hold_may_move_to_a_pod_on_which_none_would_begin() -> None:
     assert (nominate(soon).pod, nominate(soon, own, own=own).pod) == (None, "soon")
 
 
+@pytest.mark.parametrize(("age", "pod"), [(10, "own"), (200, "other")])
+def test_a_hold_does_not_move_to_a_pod_whose_latest_start_is_later(age: int, pod: str) -> None:
+    """On the other Pod, a Run of the usual age looks nearly finished, but it may be a long one."""
+    own, other = on("own", active(age=100), since=-10), on("other", active(age=age))
+    assert nominate(own, other, own=own, durations=[age]).pod == pod
+
+
 def test_a_hold_stays_at_a_review_without_candidates() -> None:
     assert nominate(own=on("own", active(left=100), since=-10)).pod == "own"
 

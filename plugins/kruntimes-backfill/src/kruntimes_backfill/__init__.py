@@ -55,7 +55,7 @@ class Backfill:
         give_up_seconds: float = Field(default=300, ge=1, le=_YEAR)
         """A hold expects a Run without a timeout to end, at least until that Run has lasted this long."""
 
-    host_api: ClassVar[str] = ">=1.3,<2"
+    host_api: ClassVar[str] = ">=1.4,<2"
     on_by_default: ClassVar[bool] = False
 
     def __init__(self, arguments: Arguments) -> None:
@@ -94,6 +94,10 @@ class Backfill:
             # A hold may also move to a Pod where none is needed, as that frees the Pod that it has blocked.
             choices = needed_holds(candidates) if hold is None else candidates
             possible = [one for one in choices if one.can_start(expected, now)]
+            if hold is not None:
+                # A long Run that has just begun looks nearly finished, and the hold would follow each one.
+                latest = hold.expected_start(expected, now)
+                possible = [one for one in possible if one.expected_start(expected, now) <= latest]
             hold = _choose(hold, possible, now, median(durations) if durations else 0)
         if hold is None:
             return Nomination(expected_duration=expected)

@@ -171,18 +171,19 @@ def test_an_urgent_run_that_waits_gets_capacity_that_becomes_free_on_the_held_po
 
 
 @pytest.mark.parametrize(
-    ("plugins", "starts", "waits"), [([], "second", "first"), (["FairQueue"], "first", "second")]
+    ("plugins", "priority", "starts"),
+    [([], "3", "second"), (["FairQueue"], "0", "second"), (["FairQueue"], "3", "first")],
 )
-def test_a_holder_takes_the_pod_of_another_only_with_a_smaller_queue_key(plugins, starts, waits):
+def test_a_holder_takes_the_pod_of_another_only_if_it_is_more_urgent(plugins, priority, starts):
     scheduler = scheduler_with(backfill(maxHolds=2), *map(active_plugin, plugins), pods=("py-0", "py-1"))
     for pod, timeout in (("py-0", 100), ("py-1", 200)):
         submit(scheduler, f"on-{pod}", 4, timeout=timeout, pod=pod)
-    for name in ("first", "second"):
-        submit(scheduler, name, 8, timeout=900)
+    submit(scheduler, "first", 8, timeout=900, labels={"priority": priority})
+    submit(scheduler, "second", 8, timeout=900)
     submit(scheduler, "small", 1, timeout=900)
     assert holds(scheduler) == {"first": "py-0", "second": "py-1"}
     scheduler.end("on-py-1")
-    assert (placed(scheduler), holds(scheduler)[waits]) == ([starts], "py-0")
+    assert placed(scheduler)[0] == starts
 
 
 def test_a_hold_begins_when_the_rejection_of_a_full_pod_expires():

@@ -14,8 +14,6 @@ from tests.engine.scheduling_queue.holds_and_shares.schedulers import (
     submit,
 )
 
-FUNCTION = {"mode": {"function": {"handler": "main.handle"}}}
-
 
 def held_now(scheduler):
     """Return the holds without letting any plan repair them."""
@@ -23,37 +21,19 @@ def held_now(scheduler):
     return {hold.run.name: hold.pod.name for hold in scheduler.engine.holds.all()}
 
 
-def two_holders(first_timeout=900, second_cpu=8, **on_first_pod):
-    """`first` holds py-0, and `second` holds py-1, on which `first` fits once `gap` has ended.
-
-    FairQueue gives `first` the smaller key, so the other hold does not bind it.
-    """
+@pytest.mark.parametrize(("timeout", "has_start"), [(10, True), (900, False)])
+def test_a_hold_stays_on_its_pod_if_an_urgent_holder_is_placed_there(timeout, has_start):
     scheduler = scheduler_with(backfill(maxHolds=2), active_plugin("FairQueue"), pods=("py-0", "py-1"))
     submit(scheduler, "on-py-0", 6, timeout=50, pod="py-0")
-    submit(scheduler, "beside", 1, pod="py-0", **on_first_pod)
+    submit(scheduler, "beside", 1, timeout=50, pod="py-0")
     submit(scheduler, "on-py-1", 3, timeout=200, pod="py-1")
     submit(scheduler, "gap", 5, timeout=200, pod="py-1")
-    submit(scheduler, "first", 5, timeout=first_timeout)
-    submit(scheduler, "second", second_cpu)
-    assert holds(scheduler) == {"first": "py-0", "second": "py-1"}
+    submit(scheduler, "urgent", 5, timeout=timeout, labels={"priority": "3"})
+    submit(scheduler, "second", 8)
+    assert holds(scheduler) == {"urgent": "py-0", "second": "py-1"}
     scheduler.end("gap")
-    scheduler.observe()
-    while scheduler.engine.find("team-a", "first").assumption is None:
-        assert scheduler.work_once()
-    return scheduler
-
-
-def test_a_hold_that_is_delayed_by_an_earlier_holder_moves_to_the_pod_of_that_holder():
-    scheduler = two_holders(timeout=50)
-    assert [(hold.pod.name, hold.moves) for hold in scheduler.engine.holds.all()] == [("py-0", 1)]
-
-
-def test_a_hold_stays_if_the_earlier_holder_ends_before_its_start():
-    assert held_now(two_holders(first_timeout=10, timeout=50)) == {"second": "py-1"}
-
-
-def test_a_hold_does_not_move_to_a_pod_on_which_its_run_can_never_start():
-    assert held_now(two_holders(spec=FUNCTION)) == {"second": "py-1"}
+    assert (placed(scheduler), holds(scheduler)) == (["urgent"], {"second": "py-1"})
+    assert (scheduler.engine.holds.all()[0].start is not None) is has_start
 
 
 def being_bound(*plugins, wait_seconds=0):
