@@ -328,7 +328,7 @@ class Drainer:
                 self._say(harm)
             # Pods that appear from now on are not drained, and another change would delete them.
             advice = "let the rollout end, or repair or revert the change under another kruntimes drain"
-            raise self._progress.timed_out(timeout_seconds, advice) from error
+            raise self._progress.timed_out(NO_CHANGE_SECONDS + timeout_seconds, advice) from error
         finally:
             marking.cancel()
             await asyncio.gather(marking, return_exceptions=True)
