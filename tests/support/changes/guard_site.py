@@ -190,8 +190,12 @@ class GuardedSite(Site):
         deadline = time.monotonic() + _SETTLING_SECONDS
         while problem := await self._what_is_left():
             assert time.monotonic() < deadline, f"the changes did not end: {problem}"
+            began = time.monotonic()
             await self._retry_creations()
             await asyncio.sleep(1)
+            # Deletions wait while the guard is down. On a busy machine, its restarts take most of the time.
+            if not any(replica.ready for replica in self.guard.replicas):
+                deadline += time.monotonic() - began
         # The stream of Runs stops only now, because a change must be able to end beside it.
         pods, self._submitting = self.pods(), False
         while runs := await self._runs_without_success():

@@ -26,7 +26,7 @@ Steps = Callable[[Any], Awaitable[None]]
 """Takes a `Site`, or the subclass that was given to `play`."""
 CONTROLLERS = "deployment,replicaset,resourcequota"
 
-_SEQUENCE_SECONDS = 400
+_SEQUENCE_SECONDS = 600
 _SECONDS_BETWEEN_STARTS = 1
 """Commands that all start at the same moment would starve the controllers."""
 
