@@ -13,7 +13,14 @@ from typing import NamedTuple
 
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.runs import RunEntry
-from kruntimes_core.engine.scheduling_queue import Bucket, EquivalenceClass, Group, Shares, dominant_share
+from kruntimes_core.engine.scheduling_queue import (
+    Bucket,
+    EquivalenceClass,
+    Group,
+    PendingState,
+    Shares,
+    dominant_share,
+)
 from kruntimes_core.explanation.answer_format import AnswerDocument, RunHoldDocument, RunStandingsDocument
 from kruntimes_core.explanation.queue_format import (
     HoldDocument,
@@ -21,12 +28,13 @@ from kruntimes_core.explanation.queue_format import (
     ShareDocument,
     StandingsDocument,
 )
-from kruntimes_core.framework.runtime import WaitingMessage
-from kruntimes_core.model.hold import Hold
+from kruntimes_core.framework.runtime import Held, WaitingMessage
+from kruntimes_core.model.hold import Hold, is_tied
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pausing import Pausing, finished
-from kruntimes_core.model.pod import Capacity
+from kruntimes_core.model.pod import Capacity, fits
 from kruntimes_core.model.quantity import format_amount
+from kruntimes_core.model.snapshot import named_workspace
 from kruntimes_core.model.times import format_time
 
 _TOLD_HOLDS = 5
@@ -69,13 +77,15 @@ class Standings:
     holds: Sequence[Hold] = ()
     shares: Sequence[_Share] = ()
     limited: Sequence[_Limited] = ()
+    passable: frozenset[tuple[str, str]] = frozenset()
+    """The namespace and Pod of each hold whose `start` is no promise, because a waiting Run may pass it."""
 
     def document(self, now: datetime) -> StandingsDocument:
         """Return the keys `holds`, `shares` and `limits` of the queue document."""
         holds = sorted(self.holds, key=lambda one: (one.run.namespace, one.run.runtime, one.pod.name))
         shares = sorted(self.shares, key=lambda one: (one.tenant[:2], -one.share, one.tenant[2]))
         return {
-            "holds": [_hold_document(hold, now) for hold in holds],
+            "holds": [_hold_document(hold, _pod_key(hold) in self.passable, now) for hold in holds],
             "shares": [_share_document(share) for share in shares],
             "limits": _limit_documents(self.limited),
         }
@@ -135,8 +145,9 @@ class Competition:
             return namespace in (None, its_namespace) and runtime in (None, its_runtime)
 
         holds = [hold for hold in self._holds.all() if wanted(hold.run.namespace, hold.run.runtime)]
+        passable = yield from self._passable(holds)
         if not self._profiles.counts_usage:
-            return Standings(holds)
+            return Standings(holds, passable=passable)
         shares, limited = [], []
         for bucket in list(self._queue.index.buckets()):
             if bucket.size and wanted(bucket.key.namespace, bucket.key.runtime):
@@ -147,7 +158,7 @@ class Competition:
             for start in range(0, len(groups), _TENANTS_A_STEP):
                 shares += self._shares(one, groups[start : start + _TENANTS_A_STEP])
                 yield
-        return Standings(holds, shares, limited)
+        return Standings(holds, shares, limited, passable)
 
     def of_run(self, entry: RunEntry) -> RunStandings:
         """Return the holds, the share and the limit that concern a waiting Run."""
@@ -159,7 +170,40 @@ class Competition:
         holds = [*view.others, *([view.own] if view.own else [])]
         limited = _limited([bucket] if bucket is not None else [])
         barred = view.barred(self._engine.cache.snapshot(run.namespace, run.runtime, self._engine.now.wall))
-        return RunStandings(Standings(holds, shares, limited), run.uid, frozenset(barred))
+        standings = Standings(holds, shares, limited, finished(self._passable(holds)))
+        return RunStandings(standings, run.uid, frozenset(barred))
+
+    def _passable(self, holds: Sequence[Hold]) -> Pausing[frozenset[tuple[str, str]]]:
+        """Return `Standings.passable` for these holds. This visits each bucket, but not each Run."""
+        promised = {_pod_key(hold) for hold in holds if hold.start is not None}
+        unpassed = set(promised)
+        for bucket in list(self._queue.index.buckets()) if promised else ():
+            key = bucket.key
+            if bucket.size and key.state is not PendingState.BINDING:
+                for held in self._holds.of_runtime(key.namespace, key.runtime).values():
+                    if _pod_key(held.hold) in unpassed and self._may_pass(bucket, held):
+                        unpassed.remove(_pod_key(held.hold))
+            yield
+        return frozenset(promised - unpassed)
+
+    def _may_pass(self, bucket: Bucket, held: Held) -> bool:
+        """Return whether a Run of the bucket could use the held Pod even if that delays the holder."""
+        oldest, waiting, pod = bucket.heap[0].entry, bucket.key.blocked_by, held.hold.pod
+        run = oldest.run
+        is_holder = bucket.size == 1 and self._holds.of(oldest) is held.hold
+        if is_holder or not fits(pod.capacity, {}, run.request):
+            return False
+        if isinstance(waiting, EquivalenceClass):
+            first = waiting.first() or oldest
+        elif bucket.size > 1 and self._profiles.current.queue_plugin is not None:
+            return True  # Outside a class no Run stands for the others, so any of them may be urgent.
+        else:
+            first = oldest
+        if not held.binds(self._queue.group_name(first), first.order):
+            return True
+        snapshot = self._engine.cache.snapshot(run.namespace, run.runtime, self._engine.now.wall)
+        is_held = self._holds.of_runtime(run.namespace, run.runtime).__contains__
+        return is_tied(run, named_workspace(snapshot, run.workspace), pod, snapshot.pods, is_held)
 
     def _shares(self, shares: Shares, groups: Sequence[Group]) -> list[_Share]:
         label = self._profiles.dependencies(shares.profile).group_label
@@ -210,10 +254,16 @@ def _limited(buckets: Iterable[Bucket]) -> list[_Limited]:
     return found
 
 
-def _hold_document(hold: Hold, now: datetime) -> HoldDocument:
-    start = format_time(hold.start) if hold.start is not None else None
+def _pod_key(hold: Hold) -> tuple[str, str]:
+    return hold.run.namespace, hold.pod.name
+
+
+def _hold_document(hold: Hold, passable: bool, now: datetime) -> HoldDocument:
+    start = format_time(hold.start) if hold.start is not None and not passable else None
     if hold.pod.fits(hold.run.request):
         when = "fits there now"
+    elif passable:
+        when = "has no latest start, because other waiting Runs may go there first"
     elif hold.start is None:
         when = "starts when enough of the Runs there have ended"
     elif hold.start < now:

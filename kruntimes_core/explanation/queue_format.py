@@ -47,7 +47,7 @@ class HoldDocument(InRuntime):
     """When the hold began on this Pod."""
     latestStart: str | None
     """When the waiting Run would fit if every Run on the Pod ran until its timeout, or null. It is null too
-    once a Run that need not respect the hold has delayed the waiting Run.
+    while another waiting Run may pass the hold, and once such a Run has delayed the holder.
     """
     text: str
     """The hold in words."""
