@@ -49,6 +49,7 @@ def validate(file: str) -> Exit:
     """Check the configuration in FILE, or - for standard input.
 
     The check is the one that the scheduler makes when it starts, with the names and arguments of plugins.
+    It also warns of settings that defeat their own purpose.
 
     Exit codes: 0 the scheduler would start with this configuration, 2 it would not.
     """

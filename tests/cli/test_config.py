@@ -230,3 +230,30 @@ def test_one_that_names_its_kind_alone_sets_nothing_and_one_that_repeats_a_defau
         assert main(["config", "validate", written(content)]) == 0
         said.append(capsys.readouterr().out)
     assert ["sets nothing" in line for line in said] == [True, False]
+
+
+@pytest.mark.parametrize(
+    ("content", "advice"),
+    [
+        ("plugins: {enabled: [Backfill, FairQueue]}", "add FairShare to plugins.enabled"),
+        ("plugins: {enabled: [Backfill, FairQueue, FairShare]}", None),
+        ("plugins: {enabled: [Backfill]}", None),
+        ("plugins: {enabled: [FairQueue]}", None),
+        (
+            "plugins: {enabled: [Backfill, FairQueue], disabled: [FairShare]}",
+            "add a plugin with the hook group_cost to plugins.enabled",
+        ),
+        (
+            "plugins: {enabled: [FairQueue, FairShare]}\n"
+            "profiles: [{name: batch, runtimes: [torch], plugins: {enabled: [Backfill]}}]",
+            "add FairShare to profiles[0].plugins.enabled",
+        ),
+    ],
+)
+def test_validate_warns_if_other_tenants_can_pass_holds(
+    written: Written, capsys: Capture, content: str, advice: str | None
+) -> None:
+    assert main(["config", "validate", written(content)]) == 0
+    shown = capsys.readouterr()
+    assert "is valid" in shown.out
+    assert [line.rpartition(": ")[2] for line in shown.err.splitlines()] == ([advice] if advice else [])

@@ -30,6 +30,7 @@ from kruntimes_core.framework.configuration.models import (
     configured_profiles,
     dotted,
 )
+from kruntimes_core.framework.configuration.pitfalls import CheckedProfile, pitfalls
 from kruntimes_core.framework.hookspecs import SINGLE_HOOKS, hook_names
 from kruntimes_core.framework.plugin_registry import (
     CAPACITY,
@@ -160,7 +161,7 @@ def build_profiles(
     attempts: is filled with the result for each plugin, up to the first that cannot be built.
 
     Raises `ConfigurationError` for invalid names, arguments and combinations, and `LoadError` for an active
-    plugin that is broken. No plugin is skipped silently.
+    plugin that is broken. No plugin is skipped silently. Logs a warning for each of the `pitfalls`.
     """
     check_consistency(configuration)
     builders = _builders(configuration, registry, attempts)
@@ -172,6 +173,7 @@ def build_profiles(
         if not configuration.allow_no_capacity_filter:
             builder.check_capacity(built)
         builder.check_constraints(built)
+        builder.log_pitfalls(built, profiles)
     return profiles
 
 
@@ -310,6 +312,15 @@ class _ProfileBuilder:
                 f"plugin {name} {state}, so profile {built.name} would place Runs against {constraint}:"
                 f" {remedy}; {self._how_to_disable(ConfiguredPlugin(name))}",
             )
+
+    def log_pitfalls(self, built: Profile, profiles: Profiles) -> None:
+        """Log a warning for each setting of the built profile that defeats its own purpose."""
+        loaded = {}
+        for plugin in configured_plugins(self.profile, self.registry):
+            with suppress(LoadError):  # a plugin that is off by default may be broken
+                loaded[plugin.name] = self.registry.load(plugin.name)
+        for plugin_name, problem, advice in pitfalls(CheckedProfile(self.profile, built, profiles, loaded)):
+            logging.getLogger(plugin_name).warning("%s: %s", problem, advice)
 
     def _log_replacement(self, name: str) -> None:
         for claim in self.registry.shadowed:
