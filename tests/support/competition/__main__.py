@@ -1,14 +1,25 @@
-"""`python -m competition`: checks seeded workloads, and prints each one that fails."""
+"""`python -m competition`: checks seeded workloads, prints each one that fails, and what was excused."""
 
 from __future__ import annotations
 
 import argparse
 import gc
+import logging
 import sys
 from collections import Counter
+from collections.abc import Iterator
 
 from competition.checks import judge
 from competition.workloads import draw
+
+
+def _shares(waited: Counter[tuple[str, bool]]) -> Iterator[str]:
+    everyone = Counter({why: waited[why, False] + waited[why, True] for why, _ in waited})
+    large = Counter({why: waited[why, True] for why in everyone})
+    yield "Share of the waiting time of all Runs, and of large Runs with Backfill:\n"
+    for why, _ in everyone.most_common():
+        shares = "".join(f"{one[why] / (one.total() or 1):7.1%}" for one in (everyone, large))
+        yield f"{shares}  {why}\n"
 
 
 def main() -> int:
@@ -18,16 +29,20 @@ def main() -> int:
     parser.add_argument("--first", type=int, default=0, help="the first seed")
     options = parser.parse_args()
     gc.set_threshold(50_000)
+    logging.disable(logging.WARNING)  # some workloads have a configuration that the scheduler warns of
     totals: Counter[str] = Counter()
+    waited: Counter[tuple[str, bool]] = Counter()
     for seed in range(options.first, options.first + options.seeds):
         verdict = judge(seed)
         totals.update(["failed" if verdict.faults else "passed", *verdict.reached.keys()])
+        waited.update(verdict.waited)
         if verdict.faults:
             sys.stdout.writelines(
                 [*(f"seed {seed}: {fault}\n" for fault in verdict.faults), f"{draw(seed)}\n"]
             )
             sys.stdout.flush()
     sys.stdout.writelines(f"{number:6} seeds: {what}\n" for what, number in sorted(totals.items()))
+    sys.stdout.writelines(_shares(waited))
     return int(totals["failed"] > 0)
 
 

@@ -1,8 +1,11 @@
-"""The two checks of a seed.
+"""The checks of a seed.
 
 1. **Idle capacity.** Whenever the engine rests, a waiting Run fits on no Pod, unless a hold or a limit keeps
    it out.
-2. **Growing waits.** No wait grows with the length of the workload, except as the manual states. A long wait
+2. **Broken promises.** The time by which timeouts let a holder start never gets later, unless a Run that may
+   pass the hold is placed on its Pod.
+3. **Unused plugins.** Without the plugins that have nothing to act on, every placement is the same.
+4. **Growing waits.** No wait grows with the length of the workload, except as the manual states. A long wait
    can be bad luck, so the seed is then played again at greater lengths, and fails only if the wait grows
    in proportion each time.
 
@@ -16,6 +19,9 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
+from itertools import zip_longest
+from math import inf
 
 from competition import rules
 from competition.player import PlayedRun, Player
@@ -27,6 +33,21 @@ _LONG_WAIT = 0.1
 _SHORT_WAIT_SECONDS = 30
 """Up to this, no wait in the shortest workload is long: a Run of ordinary length can cause it."""
 _SAMPLE_SECONDS = 5
+NOT_EXCUSED = "not excused"
+
+
+@dataclass
+class Holding:
+    """What is known of a Run from the beginning of its hold to the end, on whichever Pods."""
+
+    since: float
+    pod: str
+    promised: float = inf
+    """The time by which timeouts let it start."""
+    needed: bool = False
+    """Whether it has at some time waited for more than its turn."""
+    passed: float = inf
+    """When a Run of higher priority was first placed on its present Pod."""
 
 
 @dataclass
@@ -35,6 +56,8 @@ class Verdict:
 
     faults: list[str] = field(default_factory=list)
     reached: Counter[str] = field(default_factory=Counter)
+    waited: Counter[tuple[str, bool]] = field(default_factory=Counter)
+    """The seconds that Runs waited at length 1, by excuse, and by whether they are large with Backfill."""
 
 
 def judge(seed: int, play: Callable[[Workload], Player] = Player) -> Verdict:
@@ -42,13 +65,34 @@ def judge(seed: int, play: Callable[[Workload], Player] = Player) -> Verdict:
     verdict, suspects = Verdict(), None
     for length in _LENGTHS:
         workload = draw(seed, length)
-        long = max(_LONG_WAIT * workload.seconds, _SHORT_WAIT_SECONDS * length)
-        suspects = Watch(play(workload), verdict).long_waits(long, suspects)
-        if not suspects:
+        long = max(_LONG_WAIT * workload.seconds, _SHORT_WAIT_SECONDS * length) + workload.longest
+        watch = Watch(player := play(workload), verdict)
+        suspects = watch.long_waits(long, suspects)
+        if length == 1 and not verdict.faults:
+            verdict.waited = watch.waited
+            verdict.reached.update(f"{name} is unused" for name in workload.unused_plugins())
+            verdict.faults += changes_by_unused_plugins(player)
+        if verdict.faults or not suspects:
             return verdict
         verdict.reached[f"a long wait at length {length}"] += 1
     verdict.faults += [f"{what} ever longer, at last for over {long:.0f} s" for what in sorted(suspects)]
     return verdict
+
+
+def changes_by_unused_plugins(played: Player) -> list[str]:
+    """Play a workload again without its unused plugins, and describe the first placement that differs."""
+    if not (unused := played.workload.unused_plugins()):
+        return []
+    plain = Player(played.workload.without(unused))
+    plain.advance(played.seconds)
+    placements = (
+        [f"{run.arrival.name} starts on {run.pod} at {run.start:.3f} s" for run in player.started]
+        for player in (played, plain)
+    )
+    for one, other in zip_longest(*placements, fillvalue="no more Runs start"):
+        if one != other:
+            return [f"{one}, but without the unused {' and '.join(unused)}, {other}"]
+    return []
 
 
 class Watch:
@@ -61,13 +105,14 @@ class Watch:
         self._excused: defaultdict[Stream, float] = defaultdict(float)
         """By stream, the seconds for which the manual let its first Run starve."""
         self._longest: Counter[str] = Counter()
-        self._needed_holds: set[str] = set()
-        """The holders that have at some time waited for more than their turn."""
+        self._holdings: dict[PlayedRun, Holding] = {}
+        self._seen_starts = 0
+        self.waited: Counter[tuple[str, bool]] = Counter()
 
     def long_waits(self, long: float, suspects: set[str] | None) -> set[str]:
         """Play the workload, and return the kinds of waits that took more than `long` seconds.
 
-        Idle capacity is noted in the verdict, and ends the play.
+        Idle capacity or a broken promise is noted in the verdict, and ends the play.
 
         suspects: the only kinds that matter, or None for all. The play ends as soon as each has been seen.
         """
@@ -75,12 +120,11 @@ class Watch:
         for now in player.moments():
             firsts = {line[0]: rules.allowed_pods(player, line[0]) for line in player.waiting.values()}
             holds = {hold.pod.name: hold for hold in player.engine.holds.all()}
-            self._needed_holds.update(h.run.name for h in holds.values() if not rules.needs_no_hold(h))
-            if fault := self._idle_capacity(firsts, holds):
+            if fault := self._follow_holds(holds) or self._idle_capacity(firsts, holds):
                 self._verdict.faults.append(f"at {now:.3f} s, {fault}")
                 return set()
             if now - sampled >= _SAMPLE_SECONDS:
-                self._sample(firsts, holds, now - sampled)
+                self._sample(firsts, now - sampled)
                 sampled = now
                 if suspects and all(self._longest[what] > long for what in suspects):
                     return suspects
@@ -92,6 +136,30 @@ class Watch:
                 self._longest[f"the last Runs of {stream.name} wait"] = age
         found = {what for what, wait in self._longest.items() if wait > long}
         return found & (suspects or found)
+
+    def _follow_holds(self, holds) -> str | None:
+        """Bring the record of each holder up to date, and describe a promise that was broken."""
+        player, former, self._holdings = self._player, self._holdings, {}
+        started, self._seen_starts = player.started[self._seen_starts :], len(player.started)
+        for pod, hold in holds.items():
+            run = player.runs[hold.run.name]
+            holding = self._holdings[run] = former.get(run) or Holding(player.seconds, pod)
+            holding.needed = holding.needed or not rules.needs_no_hold(hold)
+            new = [other for other in started if other.pod in (pod, holding.pod)]
+            passing = [other for other in new if rules.may_pass(player, other, run)]
+            if any(other.arrival.stream.priority > run.arrival.stream.priority for other in passing):
+                holding.passed = min(holding.passed, player.seconds)
+            if pod != holding.pod:
+                self._verdict.reached["a hold moves"] += 1
+                holding.pod, holding.passed = pod, inf
+            # The hold may have ended and begun again, if affinity or a limit kept its Run out for a moment.
+            kept = not (run.arrival.needs or run.arrival.avoids or self._has_limit(run))
+            kept = kept and not passing and all(o.arrival.stream.timeout and not o.arrival.needs for o in new)
+            promised, holding.promised = holding.promised, rules.latest_start(player, run, pod)
+            if kept and promised + 0.001 < holding.promised < inf:
+                late = f"{holding.promised:.0f} s on {pod}"
+                return f"the holder {run.arrival.name} was to start by {promised:.0f} s, but now by {late}"
+        return None
 
     def _idle_capacity(self, firsts, holds) -> str | None:
         player = self._player
@@ -108,74 +176,76 @@ class Watch:
                     return f"{run.arrival.name} waits although it fits on {pod}{held}"
         return None
 
-    def _sample(self, firsts, holds, seconds: float) -> None:
-        holders = {pod: self._player.runs[hold.run.name] for pod, hold in holds.items()}
-        # Each time an urgent Run delays a holder, the Pod is idle for longer, and so all queues may grow.
-        excused = {run.arrival.stream for run in firsts} if self._urgent_run_delays(holders) else set()
-        for run, pods in firsts.items():
-            stream = run.arrival.stream
-            if self._may_starve(run, pods, holders):
-                excused.add(stream)
-            elif self._is_overtaken(run, firsts, holds):
+    def _sample(self, firsts, seconds: float) -> None:
+        player, delayed = self._player, self._delayed_by_urgent_runs()
+        excused: dict[Stream, float] = {}
+        for line in player.waiting.values():
+            run, stream = line[0], line[0].arrival.stream
+            excuse = self._excuse(run, firsts[run])
+            part = 1.0 if excuse else self._lost_to_urgent_runs(run, firsts[run], delayed)
+            excused[stream] = max(excused.get(stream, 0), part)
+            protected = stream.name == "large" and "Backfill" in self._workload.plugins
+            self.waited[excuse or "urgent Runs delay a hold", protected] += part * seconds * len(line)
+            self.waited[NOT_EXCUSED, protected] += (1 - part) * seconds * len(line)
+            if not excuse and self._is_overtaken(run, firsts):
                 self._overtaken[run] += seconds
                 what = f"Runs of {stream.name} are overtaken"
                 self._longest[what] = max(self._longest[what], self._overtaken[run])
-                continue
-            self._overtaken[run] = max(self._overtaken[run] - seconds, 0)
-        for stream in excused:
-            self._excused[stream] += seconds
+            else:
+                self._overtaken[run] = max(self._overtaken[run] - seconds, 0)
+        for stream, part in excused.items():
+            self._excused[stream] += part * seconds
 
-    def _may_starve(self, run: PlayedRun, pods: list[str], holders: dict[str, PlayedRun]) -> bool:
-        """Return whether the manual promises this Run nothing at present.
-
-        That is so if its tenant has a limit, if no Backfill protects it from smaller Runs, if a queue for
-        GPUs uses the turns that it has missed, or if the Run fits on none of its Pods beside the Runs against
-        which a hold does not help.
-        """
-        workload, stream = self._workload, run.arrival.stream
-        if workload.limits(stream.tenant):
-            return True
-        smallest = workload.streams[-1].request
-        if "Backfill" not in workload.plugins and stream.request != smallest:
-            return True
-        # Another Run's hold counts too: if the queue passes it, it uses up one of the holds in vain.
-        if stream.request != smallest and any(map(self._behind_gpu_queue, (run, *holders.values()))):
-            return True
-        return not any(
-            rules.fits(run, workload.pods[pod], list(filter(self._beyond_holds, self._player.running[pod])))
+    def _excuse(self, run: PlayedRun, pods: list[str]) -> str | None:
+        """Return why the manual promises this Run nothing at present, if that is so."""
+        workload, running = self._workload, self._player.running
+        if not (pods := [pod for pod in pods if rules.fits(run, workload.pods[pod], [])]):
+            return "no Pod is large enough, or allowed by affinity"
+        if self._has_limit(run):
+            return "its tenant has a limit on what it requests"
+        if "Backfill" not in workload.plugins and run.arrival.stream.request != workload.streams[-1].request:
+            return "Backfill is off, so smaller Runs may starve it"
+        if not any(
+            rules.fits(run, workload.pods[pod], list(filter(self._beyond_holds, running[pod])))
             for pod in pods
-        )
+        ):
+            return "Runs that stay, or that are tied to their Pods, are in its way"
+        return None
 
-    def _behind_gpu_queue(self, run: PlayedRun) -> bool:
-        """Return whether FairQueue lets a waiting GPU Run pass any hold of this Run, which needs no GPU."""
-        firsts = (line[0] for line in self._player.waiting.values())
-        queued = (one for one in firsts if "gpu" in one.arrival.stream.request)
-        return "gpu" not in run.arrival.stream.request and any(
-            rules.before(self._player, one, run) for one in queued
-        )
+    def _has_limit(self, run: PlayedRun) -> bool:
+        stream = run.arrival.stream
+        return any(name in stream.request for name in self._workload.limits(stream.tenant))
 
-    def _urgent_run_delays(self, holders: dict[str, PlayedRun]) -> bool:
-        """Return whether a later Run of higher priority is on a held Pod, as FairQueue allows."""
-        return "FairQueue" in self._workload.plugins and any(
-            other.number > holder.number and other.arrival.stream.priority > holder.arrival.stream.priority
-            for pod, holder in holders.items()
-            for other in self._player.running[pod]
-        )
+    def _delayed_by_urgent_runs(self) -> set[str]:
+        """Return the held Pods whose holders would have started if no Run of higher priority had passed."""
+        running, pods = self._player.running, self._workload.pods
+        return {
+            held.pod
+            for run, held in self._holdings.items()
+            if rules.fits(run, pods[held.pod], [one for one in running[held.pod] if one.start < held.passed])
+        }
+
+    def _lost_to_urgent_runs(self, run: PlayedRun, pods: list[str], delayed: set[str]) -> float:
+        """Return the part of a Run's Pods that delayed holds block. A holder has only its held Pod."""
+        if not delayed:
+            return 0
+        if holding := self._holdings.get(run):
+            return holding.pod in delayed
+        usable = [pod for pod in pods if rules.fits(run, self._workload.pods[pod], [])]
+        return len(delayed.intersection(usable)) / len(usable)
 
     def _beyond_holds(self, run: PlayedRun) -> bool:
         """Return whether a running Run is expected to stay, or is of a group that no hold keeps out."""
         stream = run.arrival.stream
         return stream.name == "resident" or (stream.function and not stream.timeout) or stream.together
 
-    def _is_overtaken(self, run: PlayedRun, firsts, holds) -> bool:
+    def _is_overtaken(self, run: PlayedRun, firsts) -> bool:
         """Return whether the Run would be next on some Pod if the Runs behind it did not exist."""
         player, ahead = self._player, self._ahead_of(run)
         # A Run that is ahead and needs its hold rightly takes its Pod, and one of the Runtime's holds.
-        taken = [
-            pod
-            for pod, hold in holds.items()
-            if hold.run.name in self._needed_holds and ahead(player.runs[hold.run.name])
-        ]
+        taken = [held.pod for other, held in self._holdings.items() if held.needed and ahead(other)]
+        if holding := self._holdings.get(run):
+            ahead = partial(self._ahead_of_holder, run, holding, ahead)
         if len(taken) == self._workload.plugins.get("Backfill", {}).get("maxHolds"):
             return False
         for pod in [pod for pod in firsts[run] if pod not in taken]:
@@ -185,6 +255,11 @@ class Watch:
             if rules.fits(run, capacity, beside) and not any(rules.fits(o, capacity, beside) for o in rivals):
                 return True
         return False
+
+    def _ahead_of_holder(self, run: PlayedRun, holding: Holding, ahead, other: PlayedRun) -> bool:
+        """Another Run is ahead of a holder only if it started before the hold, or may pass it."""
+        started = other.start is not None and other.start <= holding.since
+        return ahead(other) and (started or rules.may_pass(self._player, other, run))
 
     def _ahead_of(self, run: PlayedRun) -> Callable[[PlayedRun], bool]:
         """Return a test of whether the manual lets another Run go first, however often that happens."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import argparse
 import gc
+import logging
 import math
 import sys
 from collections.abc import Iterator, Sequence
@@ -81,6 +82,7 @@ def main() -> int:
     parser.add_argument("--first", type=int, default=1000, help="the first seed")
     options = parser.parse_args()
     gc.set_threshold(50_000)
+    logging.disable(logging.WARNING)  # some workloads have a configuration that the scheduler warns of
     found = [one for seed in range(options.first, options.first + options.seeds) for one in forecasts(seed)]
     in_time, told = figures(found)
     sys.stdout.write(

@@ -41,7 +41,10 @@ class PlayedRun:
 
     arrival: Arrival
     number: int
+    found_queue: bool
+    """Whether other Runs were waiting when it arrived."""
     start: float | None = None
+    pod: str | None = None
 
 
 class Player(VirtualTimeDriver):
@@ -54,6 +57,8 @@ class Player(VirtualTimeDriver):
         self.workload = workload
         self.runs: dict[str, PlayedRun] = {}
         """All Runs that have arrived, by name."""
+        self.started: list[PlayedRun] = []
+        """All Runs that have started, in that order."""
         self.running: dict[str, list[PlayedRun]] = {name: [] for name in workload.pods}
         self.waiting: dict[object, list[PlayedRun]] = {}
         """Lines of Runs with the same stream and affinity, each in order of arrival. None is empty."""
@@ -86,7 +91,8 @@ class Player(VirtualTimeDriver):
         line.remove(played)
         if not line:
             del self.waiting[key]
-        played.start = self.seconds
+        played.start, played.pod = self.seconds, pod.name
+        self.started.append(played)
         self.running[pod.name].append(played)
         seen = RunObservation(run=run, version=next(self._versions), uses=run.request, phase=Phase.RUNNING)
         seen = replace(seen, assigned_pod=pod.name, assigned_pod_uid=pod.uid, started_at=self.now.wall)
@@ -102,12 +108,13 @@ class Player(VirtualTimeDriver):
         return True
 
     def _arrive(self, arrival: Arrival) -> None:
-        played = self.runs[arrival.name] = PlayedRun(arrival, len(self.runs))
+        played = self.runs[arrival.name] = PlayedRun(arrival, len(self.runs), bool(self.waiting))
         self.waiting.setdefault(_line_of(arrival), []).append(played)
         stream = arrival.stream
+        labels = {"tenant": stream.tenant, "priority": stream.priority, "app": arrival.app}
         run = make_run(
             arrival.name,
-            labels={"tenant": stream.tenant, "priority": str(stream.priority), "app": arrival.app},
+            labels={name: str(value) for name, value in labels.items() if value},
             created=self.now.wall,
             request=stream.request,
             affinity=_affinity(arrival.needs, arrival.avoids),

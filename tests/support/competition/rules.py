@@ -1,7 +1,7 @@
 """The manual's rules for where a Run may go, stated again without the engine's code.
 
-The engine supplies only who holds which Pod, how long the hold expects a Run to take, and the order of two
-Runs in one group.
+The engine supplies only who holds which Pod, how long the hold expects a Run to take, and when a delayed
+holder was to start. The order of Runs comes from their labels and arrivals.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from math import inf
 from competition.player import PlayedRun, Player
 from competition.workloads import Amounts
 from kruntimes_core import Hold
-from kruntimes_core.testing.builders import NAMESPACE, NOW
+from kruntimes_core.testing.builders import NOW
 
 _ROUNDING_SECONDS = 0.001
 
@@ -54,9 +54,9 @@ def allowed_pods(player: Player, run: PlayedRun) -> list[str]:
 
 
 def kept_out(player: Player, run: PlayedRun, hold: Hold) -> bool:
-    """Return whether a hold binds the Run, and the Run could delay the holder."""
+    """Return whether a hold may bind the Run, and the Run could delay the holder."""
     holder, pod = player.runs[hold.run.name], hold.pod.name
-    if run is holder or targets(player, run.arrival.needs) == [pod] or before(player, run, holder):
+    if run is holder or targets(player, run.arrival.needs) == [pod] or must_pass(player, run, holder):
         return False
     capacity, expected = player.workload.pods[pod], hold.expected_duration.total_seconds()
     renewed = (hold.renewed - NOW).total_seconds()
@@ -81,11 +81,32 @@ def needs_no_hold(hold: Hold) -> bool:
     return any(all(enough for run, enough in frees_all if name in run.request) for name in lacks)
 
 
-def before(player: Player, run: PlayedRun, holder: PlayedRun) -> bool:
-    if "FairShare" in player.workload.plugins and run.arrival.stream.tenant != holder.arrival.stream.tenant:
+def latest_start(player: Player, run: PlayedRun, pod: str) -> float:
+    """Return the time by which timeouts make the Run fit on a Pod, or `inf` if a Run there has none."""
+    ends = {other: other.start + (other.arrival.stream.timeout or inf) for other in player.running[pod]}
+    if inf in ends.values():
+        return inf
+    capacity = player.workload.pods[pod]
+    times = sorted({player.seconds, *ends.values()})
+    return next(at for at in times if fits(run, capacity, [one for one, end in ends.items() if end > at]))
+
+
+def may_pass(player: Player, run: PlayedRun, holder: PlayedRun) -> bool:
+    """Return whether FairQueue can put the Run before the holder: it is of another flow in the same group."""
+    plugins, one, other = player.workload.plugins, run.arrival.stream, holder.arrival.stream
+    if one.tenant != other.tenant:
+        return "FairQueue" in plugins and "FairShare" not in plugins
+    return "FairQueue" in plugins and one.priority != other.priority
+
+
+def must_pass(player: Player, run: PlayedRun, holder: PlayedRun) -> bool:
+    """Return whether the Run is urgent, and no turns that the holder has missed can outweigh that."""
+    if run.arrival.stream.name != "urgent" or not may_pass(player, run, holder) or holder.found_queue:
         return False
-    one, other = (player.engine.find(NAMESPACE, each.arrival.name) for each in (run, holder))
-    return one.order[:-1] < other.order[:-1]
+    return run.arrival.stream.priority > holder.arrival.stream.priority and not any(
+        holder.arrival.at <= one.start <= run.arrival.at and one.arrival.stream is not run.arrival.stream
+        for one in player.started
+    )
 
 
 def _longest(run: PlayedRun, expected: float) -> float:

@@ -7,7 +7,7 @@ a burst is larger in proportion.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from operator import attrgetter
@@ -15,10 +15,13 @@ from random import Random
 from typing import Any, NamedTuple
 
 RUNS = 150
-"""About so many Runs arrive in a workload of length 1."""
+"""About so many Runs arrive in a workload of length 1, and twice as many in a large cluster."""
+_LONG_SECONDS = 200
+"""How long the few long Runs of a large cluster last."""
 _CALLS = 6
 """The number of calls that each sandbox gets."""
-_TENANTS = "abc"
+_TENANTS = ("", "b", "c")
+"""The Runs of the first tenant have no label."""
 
 Amounts = Mapping[str, int]
 
@@ -30,7 +33,7 @@ class Stream:
     name: str
     request: Amounts
     seconds: float
-    tenant: str = "a"
+    tenant: str = ""
     priority: int = 0
     timeout: float | None = None
     function: bool = False
@@ -74,18 +77,45 @@ class Workload:
     def limits(self, tenant: str) -> Amounts:
         return self.plugins.get("FairShare", {}).get("limits", {}).get(tenant, {})
 
+    @property
+    def longest(self) -> float:
+        """The most seconds that one of the long Runs lasts, or 0 if there are none."""
+        return 1.3 * _LONG_SECONDS * any(one.seconds == _LONG_SECONDS for one in self.streams)
+
+    def unused_plugins(self) -> list[str]:
+        """Return the plugins that are on, but have nothing to act on."""
+        streams = [*self.streams, *(one.calls for one in self.streams if one.calls)]
+        tenants = {one.tenant for one in streams}
+        groups = len(tenants) if "FairShare" in self.plugins else 1
+        unused = {
+            "FairQueue": len({(one.tenant, one.priority) for one in streams}) == groups,
+            "FairShare": len(tenants) == 1 and not any(map(self.limits, tenants)),
+            "Backfill": all(one.request == {"runs": 1} for one in streams),
+        }
+        return [name for name in self.plugins if unused[name]]
+
+    def without(self, names: Sequence[str]) -> Workload:
+        return replace(self, plugins={name: one for name, one in self.plugins.items() if name not in names})
+
     def __str__(self) -> str:
         return "\n".join(map(str, [self.pods, self.plugins, *self.streams]))
 
 
 def draw(seed: int, length: int = 1) -> Workload:
-    """Return the workload of a seed, with about `length * RUNS` Runs."""
-    random = Random(seed)
+    """Return the workload of a seed."""
+    random, kind = Random(seed), Random(f"{seed} kind")
+    large, labels = kind.random() < 0.12, kind.random() < 0.75
     pods = _pods(random)
+    if large:
+        shapes = list(pods.values())
+        pods = {f"py-{number}": shapes[number % len(shapes)] for number in range(kind.choice([6, 8, 8, 16]))}
     tenants = _TENANTS[: random.choice([1, 1, 2, 3])]
     plugins = _plugins(random, tenants)
-    streams = _with_rates(random, pods, _streams(random, pods, tenants, "FairQueue" in plugins))
-    seconds = length * RUNS / sum(one.rate * (1 + _CALLS * bool(one.calls)) for one in streams)
+    streams = _streams(random, pods, tenants if labels else _TENANTS[:1], labels and "FairQueue" in plugins)
+    streams = _with_rates(random, pods, _with_long_runs(kind, streams) if large else streams)
+    if large:
+        streams = _with_fewer_short_runs(streams, len(pods))
+    seconds = length * RUNS * (1 + large) / sum(one.rate * (1 + _CALLS * bool(one.calls)) for one in streams)
     arrivals = [run for one in streams for run in _arrivals(Random(f"{seed} {one.name}"), one, seconds)]
     return Workload(pods, streams, plugins, seconds, sorted(arrivals, key=attrgetter("at")))
 
@@ -99,7 +129,7 @@ def _pods(random: Random) -> dict[str, Amounts]:
     return {f"py-{number}": shapes[number % len(shapes)] for number in range(random.choice([1, 2, 2, 3, 4]))}
 
 
-def _plugins(random: Random, tenants: str) -> dict[str, dict[str, Any]]:
+def _plugins(random: Random, tenants: Sequence[str]) -> dict[str, dict[str, Any]]:
     plugins: dict[str, dict[str, Any]] = {}
     if random.random() < 0.85:
         plugins["Backfill"] = {
@@ -118,7 +148,9 @@ def _plugins(random: Random, tenants: str) -> dict[str, dict[str, Any]]:
     return plugins
 
 
-def _streams(random: Random, pods: Mapping[str, Amounts], tenants: str, priorities: bool) -> list[Stream]:
+def _streams(
+    random: Random, pods: Mapping[str, Amounts], tenants: Sequence[str], priorities: bool
+) -> list[Stream]:
     """Return streams without rates, each with some chance. The small Runs are always there, and last."""
     timeouts = random.choice(["none", "close", "close", "equal", "mixed"])
     most_cpu = max(pod["cpu"] for pod in pods.values())
@@ -154,6 +186,31 @@ def _streams(random: Random, pods: Mapping[str, Amounts], tenants: str, prioriti
     return [one for chance, one in chances if sometimes(chance)]
 
 
+def _with_long_runs(random: Random, streams: list[Stream]) -> list[Stream]:
+    """Make the Runs that need a GPU long, and add long Runs that need none."""
+
+    def long(stream: Stream) -> Stream:
+        return replace(stream, seconds=_LONG_SECONDS, timeout=stream.timeout and 2 * _LONG_SECONDS)
+
+    *others, small = streams
+    added = replace(small, name="long", request={"runs": 1, "cpu": random.choice([1, 2])}, steady=False)
+    return [*(long(one) if one.name == "gpu" else one for one in others), long(added), small]
+
+
+def _with_fewer_short_runs(streams: list[Stream], pods: int) -> list[Stream]:
+    """Let short Runs arrive as if there were two Pods, so that the workload lasts for several long Runs.
+
+    Large Runs come one by one, because a hold may have to wait for a long Run, and `maxHolds` is small.
+    """
+
+    def fewer(stream: Stream) -> Stream:
+        if stream.name == "large":
+            return replace(stream, rate=1 / (1.5 * _LONG_SECONDS), steady=True)
+        return stream if stream.seconds == _LONG_SECONDS else replace(stream, rate=stream.rate * 2 / pods)
+
+    return list(map(fewer, streams))
+
+
 def _with_rates(random: Random, pods: Mapping[str, Amounts], streams: list[Stream]) -> list[Stream]:
     """Give each stream a part of the load that the earlier ones left, so that all stay below full load.
 
@@ -161,7 +218,7 @@ def _with_rates(random: Random, pods: Mapping[str, Amounts], streams: list[Strea
     """
     load = random.uniform(0.6, 0.85)
     used: dict[str, Counter[str]] = {name: Counter() for name in pods}
-    parts = {"large": 0.08, "urgent": 0.03, "gpu": 0.9, "medium": 0.6, "small": 1.0}
+    parts = {"large": 0.08, "urgent": 0.03, "gpu": 0.9, "long": 0.4, "medium": 0.6, "small": 1.0}
     result = []
     for stream in streams:
         running = 0.0
