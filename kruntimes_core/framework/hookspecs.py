@@ -286,8 +286,7 @@ class SchedulerHooks:
     ) -> Nomination | None:
         """Choose a Pod to hold for a Run that was admitted, but found no Pod.
 
-        Another Run goes to a held Pod only if it cannot delay the holder, if it is in the same group and has
-        a smaller queue key, or if its workspace or its required affinity ties it to the Pod. Otherwise it
+        The scheduler [enforces the hold](../design/scheduling.md#holds): a Run that it keeps off the Pod
         waits with the reason `RoomHeld`. At most one plugin may implement this hook.
 
         Called in each plan that finds no Pod. After each change of a Pod or a hold, the first Runs of the
