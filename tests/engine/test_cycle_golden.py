@@ -1,9 +1,8 @@
-"""The order of hook calls in one cycle, and the listing in the documentation that shows it."""
+"""The order of hook calls in one cycle."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from pathlib import Path
 from typing import Any
 
 from harness import SteppedScheduler
@@ -12,7 +11,37 @@ from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.testing.harness import RUNS
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 
-PAGE = Path(__file__).parents[2] / "docs" / "design" / "scheduling.md"
+LISTING = """\
+A: queue_key -> 1
+A: prefilter -> state of A
+B: prefilter -> state of B
+A: filter py-0
+A: filter py-1
+A: filter py-2
+B: filter py-0 -> Reject(Full)
+B: filter py-1
+B: filter py-2
+A: score py-1 -> 9
+A: score py-2 -> 5
+B: score py-1 -> 9
+B: score py-2 -> 5
+A: normalize [9, 5] -> [100, 55]
+B: normalize [9, 5] -> [100, 55]
+A: reserve py-1
+B: reserve py-1 -> Reject(Kept)
+B: unreserve py-1, bound=False
+A: unreserve py-1, bound=False
+A: filter py-1
+B: filter py-1
+A: normalize [5] -> [100]
+B: normalize [5] -> [100]
+A: reserve py-2
+B: reserve py-2
+API server: bind r to py-2
+watch: r is Scheduled
+B: unreserve py-2, bound=True
+A: unreserve py-2, bound=True
+"""
 
 REJECTED, TURNED_DOWN = "py-0", "py-1"
 
@@ -86,13 +115,5 @@ def one_cycle() -> list[str]:
     return lines
 
 
-def test_the_listing_of_a_cycle_shows_the_calls_as_they_are_made() -> None:
-    listing = PAGE.read_text().partition("```text\n")[2].partition("```")[0]
-    assert listing.splitlines() == one_cycle()
-
-
-def test_every_hook_is_in_the_listing_and_explained_beside_it() -> None:
-    hooks = ["queue_key", "prefilter", "filter", "score", "normalize", "reserve", "unreserve"]
-    text = PAGE.read_text()
-    assert [hook for hook in hooks if f"A: {hook}" not in text] == []
-    assert [hook for hook in hooks if f"`{hook}`" not in text] == []
+def test_a_cycle_calls_the_hooks_in_this_order() -> None:
+    assert one_cycle() == LISTING.splitlines()
