@@ -220,7 +220,10 @@ class HoldWatch:
         return entry.run.labels.get("tenant", "") if profile.implementing("group_cost") else None
 
     def _binds(self, hold: Hold, uid: str) -> bool:
-        """A hold binds every other Run, except one of the same group that has a smaller queue key."""
+        """A hold binds every other Run, except one of the same group that has a smaller queue key.
+
+        The plugin that gives the keys here has no flows, so the rule for the holder's own flow never applies.
+        """
         entry, holder = (self._engine.runs.get((hold.run.namespace, one)) for one in (uid, hold.run.uid))
         if entry is None or holder is None:
             return True

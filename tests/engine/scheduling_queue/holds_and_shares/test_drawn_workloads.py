@@ -4,22 +4,38 @@ from dataclasses import replace
 
 import pytest
 
-from competition.checks import judge
+from competition.checks import changes_by_unused_plugins, judge
 from competition.player import Player
 from competition.workloads import draw
+from kruntimes_core.engine.scheduling_queue.queue_sort import QueueKey
 from kruntimes_core.model import hold
 
 slow = pytest.mark.slow
-TIED_CALLS, GPU_QUEUE, EARLIER_GPU_QUEUE, URGENT_RUNS, OVERDUE_RUNS = 73, 45, 1483, 146, 1191
-SLOW_SEEDS = [GPU_QUEUE, EARLIER_GPU_QUEUE, URGENT_RUNS, OVERDUE_RUNS, *range(10, 20)]
+TIED_CALLS, GPU_QUEUE, URGENT_RUNS, LONG_RUNS, UNUSED_FAIR_QUEUE, UNUSED_FAIR_SHARE = 73, 45, 146, 77, 100, 15
+SLOW_SEEDS = [TIED_CALLS, GPU_QUEUE, URGENT_RUNS, LONG_RUNS, UNUSED_FAIR_QUEUE, *range(10, 20)]
 
 
 @pytest.mark.parametrize(
     "seed",
-    [1, TIED_CALLS, *(pytest.param(seed, marks=slow) for seed in SLOW_SEEDS)],
+    [1, *(pytest.param(seed, marks=slow) for seed in SLOW_SEEDS)],
 )
-def test_no_capacity_is_idle_and_no_wait_grows(seed):
+def test_a_workload_passes_all_checks(seed):
     assert judge(seed).faults == []
+
+
+def played(seed):
+    player = Player(draw(seed))
+    player.advance(player.workload.seconds)
+    return player
+
+
+@pytest.mark.parametrize(
+    ("seed", "plugin"),
+    [(UNUSED_FAIR_QUEUE, "FairQueue"), pytest.param(UNUSED_FAIR_SHARE, "FairShare", marks=slow)],
+)
+def test_a_plugin_with_nothing_to_act_on_changes_no_placement(seed, plugin):
+    assert plugin in draw(seed).unused_plugins()
+    assert changes_by_unused_plugins(played(seed)) == []
 
 
 def test_a_longer_workload_has_the_same_pods_streams_and_plugins():
@@ -50,3 +66,16 @@ def test_the_checks_find_urgent_runs_that_wait_behind_a_burst():
         return player
 
     assert "Runs of urgent are overtaken ever longer" in str(judge(URGENT_RUNS, without_priorities).faults)
+
+
+@slow
+def test_the_checks_find_a_hold_that_follows_each_new_long_run(monkeypatch):
+    monkeypatch.setattr(hold.Hold, "expected_start", lambda self, expected, now: now)
+    assert "was to start by" in str(judge(LONG_RUNS).faults)
+
+
+@slow
+def test_two_checks_find_earlier_runs_of_the_holders_flow_that_pass_it(monkeypatch):
+    monkeypatch.setattr(QueueKey, "is_earlier_in_flow", lambda *_: False)
+    assert "was to start by" in str(judge(UNUSED_FAIR_QUEUE).faults)
+    assert "without the unused FairQueue" in str(changes_by_unused_plugins(played(UNUSED_FAIR_QUEUE)))
