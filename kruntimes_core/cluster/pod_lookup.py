@@ -7,6 +7,7 @@ and no resourceVersion, so the API server responds with the most recent state.
 from __future__ import annotations
 
 import re
+from datetime import datetime
 
 from kruntimes_core.cluster.client.errors import ApiFailure, refused, status_of, unavailable
 from kruntimes_core.cluster.client.json_body import read_json
@@ -17,7 +18,8 @@ from kruntimes_core.cluster.observability.log import Log, RareWarning
 from kruntimes_core.engine.api_calls import OutcomeUnknown
 from kruntimes_core.engine.stranded_runs import LookupResponse, PodFound, PodLookup, PodNotFound
 from kruntimes_core.model.fields import members, text
-from kruntimes_core.model.pod import has_ended
+from kruntimes_core.model.pod import end_of_grace, has_ended
+from kruntimes_core.model.times import END_OF_TIME
 
 # The name comes from a Run's status, and may be any text. A field selector needs these escaped.
 _SPECIAL = re.compile(r"[\\,=]")
@@ -38,7 +40,8 @@ class PodLookups:
         A failure is logged, and is an unknown outcome.
         """
         try:
-            return _pod_named(lookup.name, await self._list(lookup))
+            began = self._clock.now().wall
+            return pod_named(lookup.name, await self._list(lookup), began)
         except ApiFailure as failure:
             self._warn("cannot tell whether runs are stranded", namespace=lookup.namespace, problem=failure)
             return OutcomeUnknown(failure.retry_after)
@@ -60,7 +63,8 @@ class PodLookups:
         raise refused(status_of(response, self._clock.now().wall), "list", PODS.title)
 
 
-def _pod_named(name: str, body: object) -> PodFound | PodNotFound:
+def pod_named(name: str, body: object, now: datetime) -> PodFound | PodNotFound:
+    """Return what a list shows of the Pod with this name. Raises `ApiFailure` unless it is complete."""
     fields = members(body)
     items, more = fields.get("items"), members(fields.get("metadata")).get("continue")
     if fields.get("kind") != "PodList" or not isinstance(items, list) or more:
@@ -71,7 +75,7 @@ def _pod_named(name: str, body: object) -> PodFound | PodNotFound:
         if not uid:
             raise _incomplete()
         if metadata.get("name") == name:
-            return PodFound(uid, has_ended(pod))
+            return PodFound(uid, has_ended(pod) or (end_of_grace(pod) or END_OF_TIME) <= now)
     return PodNotFound()
 
 

@@ -128,7 +128,7 @@ class Engine:
         self.pending = PendingRuns(queue.index, cache, current)
         self._assumed = assumed = AssumedRuns(cache, clock, settings.dry_run)
         self._calls = calls = CallQueue(runs, timers)
-        self.stranded = StrandedRuns(runs, cache, calls, timers, backoff, enabled=settings.take_back)
+        self.stranded = StrandedRuns(runs, cache, calls, clock, timers, backoff, enabled=settings.take_back)
 
         self._run_handlers = run_handlers = RunEventHandlers(
             clock, runs, cache, queue, assumed, calls, self.stranded, counters

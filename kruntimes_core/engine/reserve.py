@@ -46,6 +46,8 @@ class AssumedRuns:
         alone = self._cache.pods.without_load(pod.namespace, pod.name)
         # A Run on a Pod that has ended would be taken back, and bound to it again, without end.
         living = self._cache.pods.living_uid(pod.namespace, pod.name) == pod.uid
+        if living and current is not None and current.unavailable is not None:
+            living = self._clock.now.wall < self._cache.pods.grace_ends_at(pod.namespace, pod.name)
         if current is None or alone is None or not living or not current.fits(entry.run.request):
             return None
         assumption = Assumption(entry.run, current, alone, profile, chosen.prefilter_state, self._dry_run)

@@ -5,16 +5,17 @@ patch to Pending. The cache only makes a Run a suspect, because the watch of Pod
 that lost its label as deleted. If a step fails, all three are repeated after a backoff.
 
 The lookup is a consistent list of the Pods of that name, without the label selector, and serves all Runs of
-the Pod. A Run is stranded if no Pod has its `assignedPodUID`, or if that Pod is Succeeded or Failed. If the
-Run has no UID, the name decides. A Pod that has only lost its label is looked up again, with backoff, for as
-long as it has Scheduled Runs. The patch removes `assignedPod` and `assignedPodUID`, and leaves `attempt` as
-it is.
+the Pod. A Run is stranded if no Pod has its `assignedPodUID`, if that Pod is Succeeded or Failed, or if it is
+terminating and its grace period is over. If the Run has no UID, the name decides. A Pod that has only lost
+its label is looked up again, with backoff, for as long as it has Scheduled Runs. The patch removes
+`assignedPod` and `assignedPodUID`, and leaves `attempt` as it is.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 from enum import Enum, auto
 
 from kruntimes_core.engine.api_calls import (
@@ -30,10 +31,11 @@ from kruntimes_core.engine.api_calls import (
     WriteResponse,
 )
 from kruntimes_core.engine.cache import Cache
-from kruntimes_core.engine.clock import Timers
+from kruntimes_core.engine.clock import EngineClock, Timers
 from kruntimes_core.engine.runs import RunEntry, Runs
 from kruntimes_core.engine.scheduling_queue import RunBackoff
 from kruntimes_core.model.run import Phase, RunObservation
+from kruntimes_core.model.times import END_OF_TIME
 
 _PodKey = tuple[str, str]
 """(namespace, name)."""
@@ -54,7 +56,7 @@ class PodLookup:
 
 @dataclass(frozen=True, slots=True)
 class PodFound:
-    """The lookup found a Pod with that name. `ended` says whether its phase is Succeeded or Failed."""
+    """The lookup found a Pod with that name. `ended` is true if it has ended or its grace period is over."""
 
     uid: str
     ended: bool
@@ -90,8 +92,10 @@ class _AssignedPod:
     """The Scheduled Runs that are assigned to one Pod name."""
 
     key: _PodKey
-    living_uid: str | None
-    """The UID of the cached Pod with this name; None if there is none or it has ended."""
+    living_uid: str | None = None
+    """The UID of the cached Pod with this name; None if there is none, or it has ended or counts as gone."""
+    review_at: datetime = END_OF_TIME
+    """The end of its grace period, if a timer waits for that."""
     runs: dict[RunEntry, _Suspect | None] = field(default_factory=dict)
     lookups: int = 0
     """The number of lookups since a Run last became a suspect. They lengthen the backoff."""
@@ -104,7 +108,14 @@ class StrandedRuns:
     """Finds stranded Runs and takes them back. A Scheduled Run on a living Pod causes no request."""
 
     def __init__(
-        self, runs: Runs, cache: Cache, calls: CallQueue, timers: Timers, backoff: RunBackoff, enabled: bool
+        self,
+        runs: Runs,
+        cache: Cache,
+        calls: CallQueue,
+        clock: EngineClock,
+        timers: Timers,
+        backoff: RunBackoff,
+        enabled: bool,
     ) -> None:
         """Start without Runs. Unless `enabled` is true, no Run is ever tracked or taken back."""
         self._enabled = enabled
@@ -114,6 +125,7 @@ class StrandedRuns:
         self._runs = runs
         self._cache = cache
         self._calls = calls
+        self._clock = clock
         self._timers = timers
         self._backoff = backoff
         self._pods: dict[_PodKey, _AssignedPod] = {}
@@ -144,8 +156,10 @@ class StrandedRuns:
             return
         if pod is None:
             key = (seen.run.namespace, name)
-            pod = self._pods.get(key) or _AssignedPod(key, self._cache.pods.living_uid(*key))
-            self._pod_of[entry] = self._pods[key] = pod
+            if (pod := self._pods.get(key)) is None:
+                pod = self._pods[key] = _AssignedPod(key)
+                pod.living_uid = self._living_uid(pod)
+            self._pod_of[entry] = pod
         suspect = pod.runs.setdefault(entry, None)
         if suspect is not None and suspect.step is _Step.WRITE:
             # The patch repeats the conditions of the version that was read.
@@ -158,7 +172,7 @@ class StrandedRuns:
         Queue a lookup for the Runs whose Pod is no longer alive, and stop taking back those whose Pod is.
         """
         pod = self._pods.get((namespace, name))
-        if pod is not None and (uid := self._cache.pods.living_uid(namespace, name)) != pod.living_uid:
+        if pod is not None and (uid := self._living_uid(pod)) != pod.living_uid:
             pod.living_uid = uid
             for entry in pod.runs:
                 self._check_suspect(pod, entry)
@@ -264,6 +278,23 @@ class StrandedRuns:
         self._repeat(pod, entry, suspect, None if isinstance(response, Applied) else response.retry_after)
 
     # Inside
+
+    def _living_uid(self, pod: _AssignedPod) -> str | None:
+        """Return the UID of the Pod if the cache shows it alive. If it is terminating, also set a timer."""
+        uid, ends_at = self._cache.pods.living_uid(*pod.key), self._cache.pods.grace_ends_at(*pod.key)
+        if ends_at == END_OF_TIME:
+            return uid
+        if ends_at <= self._clock.now.wall:
+            return None
+
+        def review() -> None:
+            pod.review_at = END_OF_TIME
+            self.pod_changed(*pod.key)
+
+        if ends_at != pod.review_at:
+            pod.review_at = ends_at
+            self._timers.at(self._clock.tick_of(ends_at) + 1, lambda: bool(pod.runs), review)
+        return uid
 
     def _find(self, namespace: str, uid: str) -> tuple[_AssignedPod, RunEntry, _Suspect] | None:
         entry = self._runs.get((namespace, uid))

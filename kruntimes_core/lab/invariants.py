@@ -10,12 +10,15 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from enum import StrEnum
 from fractions import Fraction
+from functools import partial
 from math import ceil
 from typing import Any
 
 from kruntimes_core.model.quantity import QuantityError, capacity_amount, read_quantity
+from kruntimes_core.model.times import parse_time
 
 STARTED = frozenset({"Running", "Ready"})
 ENDED = frozenset({"Succeeded", "Failed", "Timeout", "Cancelled"})
@@ -23,6 +26,7 @@ _INACTIVE = ENDED | {"Pending"}
 _CAPACITY = "kruntimes.io/capacity."
 _READY = frozenset({"Ready", "kruntimes.io/RuntimedReady"})
 _DEFAULT_SLOTS = 2
+_REAL_TIME = partial(datetime.now, UTC)
 # Fields that every write changes, and the time in a condition, which may change although nothing else does.
 _OF_EACH_VERSION = frozenset({"resourceVersion", "managedFields"})
 _OF_A_MOMENT = "lastTransitionTime"
@@ -43,7 +47,7 @@ class Invariant(StrEnum):
     """A Run of a cohort goes to a Pod that carries a Run of the same cohort, if there is such a Pod."""
     RUN_LOST = "runLost"
     """Only the Pod or the owner of a Run takes the Run off its Pod, ends it, or deletes it. A scheduler may
-    take back a Scheduled Run whose Pod is gone or has ended.
+    take back a Scheduled Run whose Pod is gone, has ended, or is past its grace period.
     """
     EMPTY_WRITE = "emptyWrite"
     """Each write that gives a Run a new resourceVersion also changes something else."""
@@ -103,6 +107,7 @@ class PodVersion(ObjectVersion):
 
     ready: bool = False
     ended: bool = False
+    grace_ends_at: datetime | None = None
     runtime: str = ""
     capacity: Mapping[str, int | Fraction]
 
@@ -110,7 +115,9 @@ class PodVersion(ObjectVersion):
 class InvariantChecker:
     """Takes the versions of Runs and Pods in the order of the store, and returns what each broke."""
 
-    def __init__(self, *, pods_may_go: bool = False, cohort_label: str = "") -> None:
+    def __init__(
+        self, *, pods_may_go: bool = False, cohort_label: str = "", now: Callable[[], datetime] = _REAL_TIME
+    ) -> None:
         """pods_may_go: allow a bind to a Pod that was deleted or became unready while the bind was sent.
 
         cohort_label: Runs with equal values of this label are a cohort, and must be on one Pod.
@@ -119,6 +126,7 @@ class InvariantChecker:
         self.binds: Counter[tuple[str, int]] = Counter()
         """How often each Run (by UID) was bound in each attempt, by writes that were judged."""
         self._cohort_label = cohort_label
+        self.now = now
         self._pods: dict[str, PodVersion] = {}
         self._runs: dict[str, RunVersion] = {}
         self._bound_in: dict[str, int] = {}
@@ -166,9 +174,10 @@ class InvariantChecker:
         return [Violation(invariant, f"{named}: {text}") for invariant, text in broken]
 
     def _is_take_back(self, before: RunVersion, run: RunVersion) -> bool:
-        """Whether a Run that never started was taken off a Pod that is gone or has ended."""
+        """Whether a Run that never started was taken off a Pod that counts as gone."""
         pod = self._pods.get(before.pod_uid)
-        stranded = before.phase == "Scheduled" and (pod is None or pod.ended)
+        overdue = pod is not None and pod.grace_ends_at is not None and pod.grace_ends_at <= self.now()
+        stranded = before.phase == "Scheduled" and (pod is None or pod.ended or overdue)
         return stranded and run.unassigned and not run.gone
 
     def _account(self, run: RunVersion, number: int) -> None:
@@ -279,6 +288,7 @@ def pod_version(obj: Mapping[str, Any], *, gone: bool = False) -> PodVersion:
         gone=gone,
         ready=true >= _READY and status.get("phase") == "Running" and "deletionTimestamp" not in metadata,
         ended=status.get("phase") in ("Succeeded", "Failed"),
+        grace_ends_at=parse_time(metadata.get("deletionTimestamp")),
         runtime=_members(metadata.get("labels")).get("runtime", ""),
         capacity={"runs": _DEFAULT_SLOTS} | capacity,
     )

@@ -85,7 +85,7 @@ def encode_pod(seen: PodObservation, now: datetime) -> Object:
         seen.version,
         labels=dict(pod.labels),
         annotations={**_advertised(pod), **pod.annotations},
-        deletionTimestamp=why is Unavailability.TERMINATING and encode_time(now),
+        deletionTimestamp=why is Unavailability.TERMINATING and encode_time(seen.grace_ends_at or now),
     )
     runtimed = str(why is not Unavailability.RUNTIMED_NOT_READY)
     status = {

@@ -199,11 +199,21 @@ class PodObservation:
     """lastProbeTime of the condition `kruntimes.io/RuntimedReady`; None makes the Pod unavailable."""
     ended: bool = False
     """See `has_ended`."""
+    grace_ends_at: datetime | None = None
+    """See `end_of_grace`."""
 
 
 def has_ended(obj: Mapping[str, object]) -> bool:
     """Return whether a Pod object is Succeeded or Failed: its containers never start again."""
     return members(obj.get("status")).get("phase") in ("Succeeded", "Failed")
+
+
+def end_of_grace(obj: Mapping[str, object]) -> datetime | None:
+    """Return when the grace period of a terminating Pod ends, which is its `deletionTimestamp`, or None.
+
+    From then on it counts as gone, even if it stays: its containers were killed, or its node is lost.
+    """
+    return parse_time(members(obj.get("metadata")).get("deletionTimestamp"))
 
 
 def fits(
@@ -288,7 +298,13 @@ class PodDecoder:
             unavailable=_unavailable(metadata, status, trusted, probed_at is not None and _is_true(runtimed)),
         )
         version = text(metadata.get("resourceVersion"))
-        return PodObservation(pod=pod, version=version, probed_at=probed_at, ended=has_ended(fields))
+        return PodObservation(
+            pod=pod,
+            version=version,
+            probed_at=probed_at,
+            ended=has_ended(fields),
+            grace_ends_at=end_of_grace(fields),
+        )
 
     def _capacity(self, advertised: _Advertised) -> Capacity:
         """Keep positive amounts only; `runs` is 2 if it is not among them (docs/concepts.md)."""

@@ -12,7 +12,7 @@ from tests.e2e.places import Place, place, work
 __all__ = ["place", "work"]
 
 
-@pytest.mark.parametrize("fate", ["deleted", "replaced", "failed"])
+@pytest.mark.parametrize("fate", ["deleted", "replaced", "failed", "stays terminating"])
 def test_a_scheduled_run_whose_pod_goes_away_is_placed_again(place: Place, work: Workload, fate: str) -> None:
     work.pod("py-0")
     work.run("r")
@@ -23,6 +23,8 @@ def test_a_scheduled_run_whose_pod_goes_away_is_placed_again(place: Place, work:
         failed = work.client.patch(PODS, "py-0", {"status": {"phase": "Failed"}}, work.namespace, "status")
         assert failed.status == 200
     else:
+        if fate == "stays terminating":
+            work.client.patch(PODS, "py-0", {"metadata": {"finalizers": ["example.com/a"]}}, work.namespace)
         work.delete_pod("py-0")
     uid = work.pod("py-0" if fate == "replaced" else "py-1")
     work.wait_for("r", lambda now: now.get("assignedPodUID") == uid)

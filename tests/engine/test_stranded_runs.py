@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from datetime import timedelta
 from random import Random
 from typing import Any
 
@@ -18,16 +19,16 @@ from harness import (
     refuse,
     respond_late,
 )
+from kruntimes_core.cluster.pod_lookup import pod_named
 from kruntimes_core.engine.api_calls import OutcomeUnknown, Write, WriteKind
 from kruntimes_core.engine.engine import Settings
-from kruntimes_core.engine.stranded_runs import LookupResponse, PodFound, PodLookup, PodNotFound
+from kruntimes_core.engine.stranded_runs import LookupResponse, PodLookup
 from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
-from kruntimes_core.model.pod import has_ended
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES, ObjectTracker
 from kruntimes_core.testing.harness.scheduler import apply
-from kruntimes_core.testing.objects import condition_object
+from kruntimes_core.testing.objects import condition_object, time_text
 
 
 class LookingScheduler(SteppedScheduler):
@@ -55,10 +56,9 @@ class LookingScheduler(SteppedScheduler):
     def _answer(self, lookup: PodLookup) -> LookupResponse:
         if self.lookups_fail:
             return OutcomeUnknown()
-        if not self.server.exists(PODS, lookup.namespace, lookup.name):
-            return PodNotFound()
-        pod = self.server.get(PODS, lookup.namespace, lookup.name)
-        return PodFound(pod["metadata"]["uid"], has_ended(pod))
+        key = PODS, lookup.namespace, lookup.name
+        items = [self.server.get(*key)] if self.server.exists(*key) else []
+        return pod_named(lookup.name, {"kind": "PodList", "items": items}, self.now.wall)
 
     def change_pod(self, name: str, **patch: Any) -> None:
         self.server.change(PODS, NAMESPACE, name, patch)
@@ -157,11 +157,41 @@ def test_a_run_that_has_started_is_left_to_the_platform(bound: LookingScheduler,
 # Living Pods
 
 
+def terminate(scheduler: LookingScheduler, grace_seconds: float) -> None:
+    ends_at = time_text(scheduler.now.wall + timedelta(seconds=grace_seconds))
+    scheduler.change_pod("py-0", metadata={"deletionTimestamp": ends_at})
+
+
+@pytest.mark.parametrize(
+    "periods", [[30], [3600, 30]], ids=["one deletion", "a second one shortens the period"]
+)
+def test_a_pod_on_a_dead_node_loses_its_run_when_its_grace_period_is_over(
+    bound: LookingScheduler, periods: list[int]
+) -> None:
+    bound.silence("py-0")
+    bound.pod("py-1")
+    for seconds in periods:
+        terminate(bound, seconds)
+        bound.settle()
+    bound.advance(29)
+    assert (bound.pod_of("r"), bound.lookups) == ("py-0", [])
+    bound.advance(2)
+    assert (bound.pod_of("r"), bound.lookups, bound.counted) == ("py-1", ["py-0"], 1)
+
+
+def test_a_run_that_is_first_seen_after_the_grace_period_is_taken_back(scheduler: LookingScheduler) -> None:
+    scheduler.pod("py-0", uid="old")
+    terminate(scheduler, -600)
+    scheduler.scheduled("r", "py-0", "old")
+    scheduler.advance(5)
+    assert (scheduler.phase(), scheduler.counted) == ("Pending", 1)
+
+
 def test_a_known_living_pod_keeps_its_run_and_costs_no_request(bound: LookingScheduler) -> None:
     bound.ready("py-0", False)
     bound.silence("py-0")
     bound.advance(60)
-    bound.change_pod("py-0", metadata={"deletionTimestamp": "2026-01-02T03:05:05Z"})
+    terminate(bound, 61)
     bound.relist(PODS, RUNS)
     bound.advance(60)
     assert (bound.pod_of("r"), bound.lookups, bound.reads("r")) == ("py-0", [], 0)
@@ -261,14 +291,17 @@ def test_deleted_runs_leave_nothing_behind(bound: LookingScheduler) -> None:
     assert (bound.engine.sizes["scheduled"], len(bound.lookups)) == (0, 2)
 
 
-def test_an_ended_pod_gets_no_run_whatever_the_plugins_say() -> None:
+@pytest.mark.parametrize(
+    "end", [{"status": {"phase": "Failed"}}, {"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}]
+)
+def test_an_ended_pod_gets_no_run_whatever_the_plugins_say(end: dict[str, Any]) -> None:
     """Else the Run would be bound and taken back without end."""
     configuration = Configuration.model_validate(
         {"plugins": {"disabled": ["*"]}, "allowNoCapacityFilter": True}
     )
     scheduler = LookingScheduler(build_profiles(configuration, PluginRegistry()))
     scheduler.pod("py-0")
-    scheduler.change_pod("py-0", status={"phase": "Failed"})
+    scheduler.change_pod("py-0", **end)
     scheduler.run("r")
     for _ in range(100):
         scheduler.step()

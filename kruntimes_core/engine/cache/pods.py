@@ -13,6 +13,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from typing import Any, NamedTuple
 
 from kruntimes_core.engine.cache.heartbeats import Heartbeat, LastHeartbeats, next_heartbeat
@@ -25,6 +26,7 @@ from kruntimes_core.model.pod import PodObservation, RuntimePod, Unavailability
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import LabelSet
 from kruntimes_core.model.targets import Targets
+from kruntimes_core.model.times import END_OF_TIME
 from kruntimes_core.model.usage import added
 
 RunKey = tuple[str, str]
@@ -189,6 +191,11 @@ class PodCache:
         """
         known = self._pods.get((namespace, name))
         return None if known is None or known.observation.ended else known.observation.pod.uid
+
+    def grace_ends_at(self, namespace: str, name: str) -> datetime:
+        """Return from when the Pod with this name counts as gone although it exists, or `END_OF_TIME`."""
+        known = self._pods.get((namespace, name))
+        return (known.observation.grace_ends_at if known is not None else None) or END_OF_TIME
 
     def all(self, now: Now) -> list[CachedPod]:
         """Return every known Pod, with the age of its heartbeat at `now`."""

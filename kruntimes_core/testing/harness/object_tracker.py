@@ -74,7 +74,7 @@ class ObjectTracker:
         self.api.observers.append(self._check)
         self._resources = {kind: self.api.resources.named(plural) for kind, plural in PLURALS.items()}
         self.decoder = Decoder()
-        self.invariants = InvariantChecker(pods_may_go=pods_may_go)
+        self.invariants = InvariantChecker(pods_may_go=pods_may_go, now=now)
         self.accepted: list[Write] = []
         """Every write of `patch_status` that changed something, in order."""
         self._spell = spell

@@ -129,6 +129,7 @@ class VirtualScheduler(SimulatedCluster, VirtualTimeDriver):
         """
         SimulatedCluster.__init__(self, server or ObjectTracker(), lambda: self.now.wall)
         VirtualTimeDriver.__init__(self, profiles, settings or Settings(), NOW, reuse=reuse)
+        self.server.invariants.now = lambda: self.now.wall
         self.transport: WriteFault = apply
         """What happens to each write for which `disturb` sets no fault."""
         self.watches = WatchStreams(self.server, self.tell)
