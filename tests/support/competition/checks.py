@@ -222,6 +222,7 @@ class Watch:
         return {
             held.pod
             for run, held in self._holdings.items()
+            if held.passed < inf
             if rules.fits(run, pods[held.pod], [one for one in running[held.pod] if one.start < held.passed])
         }
 

@@ -103,9 +103,11 @@ def must_pass(player: Player, run: PlayedRun, holder: PlayedRun) -> bool:
     """Return whether the Run is urgent, and no turns that the holder has missed can outweigh that."""
     if run.arrival.stream.name != "urgent" or not may_pass(player, run, holder) or holder.found_queue:
         return False
+    # Only Runs of a third flow can use up the holder's turn.
     return run.arrival.stream.priority > holder.arrival.stream.priority and not any(
-        holder.arrival.at <= one.start <= run.arrival.at and one.arrival.stream is not run.arrival.stream
+        may_pass(player, one, holder) and one.arrival.stream is not run.arrival.stream
         for one in player.started
+        if holder.arrival.at <= one.start <= run.arrival.at
     )
 
 

@@ -4,10 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from competition.checks import changes_by_unused_plugins, judge
+from competition.checks import Verdict, Watch, changes_by_unused_plugins, judge
 from competition.player import Player
-from competition.workloads import draw
+from competition.workloads import Arrival, Stream, Workload, draw
 from kruntimes_core.engine.scheduling_queue.queue_sort import QueueKey
+from kruntimes_core.framework.runtime import Held
 from kruntimes_core.model import hold
 
 slow = pytest.mark.slow
@@ -79,3 +80,21 @@ def test_two_checks_find_earlier_runs_of_the_holders_flow_that_pass_it(monkeypat
     monkeypatch.setattr(QueueKey, "is_earlier_in_flow", lambda *_: False)
     assert "was to start by" in str(judge(UNUSED_FAIR_QUEUE).faults)
     assert "without the unused FairQueue" in str(changes_by_unused_plugins(played(UNUSED_FAIR_QUEUE)))
+
+
+def test_the_checks_find_a_hold_that_binds_an_urgent_run(monkeypatch):
+    def faults():
+        streams = [
+            Stream("medium", {"runs": 1, "cpu": 2}, 50, timeout=60),
+            Stream("large", {"runs": 1, "cpu": 4}, 10),
+            Stream("urgent", {"runs": 1, "cpu": 1}, 5, priority=3),
+        ]
+        arrivals = [Arrival(at, one.name, one, one.seconds, one.name) for at, one in enumerate(streams)]
+        plugins = {"Backfill": {"afterSeconds": 0}, "FairQueue": {}, "FairShare": {"weights": {"": 1}}}
+        player = Player(Workload({"py-0": {"runs": 4, "cpu": 4}}, streams, plugins, 10, arrivals))
+        Watch(player, verdict := Verdict()).long_waits(10, None)
+        return verdict.faults
+
+    assert faults() == []
+    monkeypatch.setattr(Held, "binds", lambda *_: True)
+    assert faults() == ["at 2.000 s, urgent waits although it fits on py-0, which is held for large"]
