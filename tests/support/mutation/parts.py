@@ -17,6 +17,8 @@ PARTS = {
     f" {_PLUGIN}-fair-share/src {_PLUGIN}-fair-queue/src",
     "scaling": "cluster/scaling",
     "election": "cluster/leader_election/elector.py cluster/leader_election/lease_lock.py",
+    "explanation": "explanation",
+    "informers": "cluster/informers",
 }
 """The paths of each part, from the folder `kruntimes_core`."""
 
