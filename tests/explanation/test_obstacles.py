@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from competition.forecasts import figures, forecasts
 from harness import SteppedScheduler
 from kruntimes_core.explanation.obstacle_words import LONG_WAIT
 from kruntimes_core.explanation.queue_document import last_expected_start
@@ -16,8 +15,6 @@ from kruntimes_core.testing import affinity_object, term_object
 from tests.explanation.asking import ask
 
 FUNCTION = {"mode": {"function": {}}}
-LONG_WAITS = 1018
-"""A workload in which the Runs that are asked about wait for more than ten minutes."""
 BY_ITSELF = "starts by itself"
 LIMIT = "{name: FairShare, arguments: {limits: {y: {cpu: 4}}}}"
 
@@ -208,11 +205,3 @@ def test_the_run_that_anti_affinity_excludes_is_named(spec):
     text = said(scheduler)
     assert "Its anti-affinity excludes the Run db-1 on py-0." in text
     assert (LONG_WAIT in text) is (spec == FUNCTION)
-
-
-@pytest.mark.slow
-def test_the_advice_to_wait_is_mostly_right_in_drawn_workloads():
-    in_time, told = figures([one for seed in (1001, 1002, LONG_WAITS) for one in forecasts(seed)])
-    assert len(told) > 10
-    assert sum(in_time) >= 0.95 * len(in_time)
-    assert sum(told) >= 0.8 * len(told)

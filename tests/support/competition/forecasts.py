@@ -1,7 +1,9 @@
-"""`python -m competition.forecasts`: asks `why` in seeded workloads, and compares with what happens.
+"""`python -m competition.forecasts`: asks `why` in workloads where Runs starve, and checks its warnings.
 
-A Run is *told to wait* if the first advice is to wait, and no sentence warns of a long wait. The questions
-come at random moments, each about a random waiting Run. Runs keep arriving for ten more minutes.
+A wait is long if the Run has not started ten minutes after the question. A warning is the sentence that the
+Run may wait for a long time, or an expected start that is more than ten minutes away. The questions come at
+random moments, each about a random waiting Run. Runs that are larger than every Pod or than their limit are
+left out, because a warning about them would always be right.
 """
 
 from __future__ import annotations
@@ -12,49 +14,93 @@ import logging
 import math
 import sys
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from random import Random
 from typing import NamedTuple
 
 from competition.player import Player
-from competition.workloads import draw
-from kruntimes_core.engine.clock import ticks
+from competition.workloads import Stream, Workload, draw
 from kruntimes_core.explanation import Answer, AnswerDocument, AnswerOptions, BasisSource, Questions
 from kruntimes_core.explanation.obstacle_words import LONG_WAIT
 from kruntimes_core.testing.builders import NAMESPACE
 
-SOON_SECONDS = 600
-_ASKING_SECONDS = 600
+AIM = 0.8
+LONG_SECONDS = 600
+_ASKING_SECONDS = 1200
 _QUESTIONS = 8
+_CAUSES = {
+    "behind the function": "functions",
+    "behind the long-running": "long-running Runs",
+    "keep passing it": "later Runs pass",
+}
+"""The name of each kind of warning, by words of its sentence. The first that is found counts."""
 
 
 class Forecast(NamedTuple):
-    """What `why` said about one Run, and for how many more seconds that Run waited."""
+    """The kind of warning that `why` gave about one Run, if any, and whether that Run's wait was long."""
 
-    told_to_wait: bool
-    estimate: float | None
-    wait: float
+    warning: str | None
+    long: bool
 
-    @property
-    def in_time(self) -> bool:
-        return self.wait <= max(SOON_SECONDS, 3 * (self.estimate or 0))
+
+class Figures(NamedTuple):
+    """The numbers of long waits, of warnings, and of warnings before a long wait."""
+
+    long: int
+    warnings: int
+    right: int
+
+    def reach(self, share: float) -> bool:
+        """Return whether this share of the long waits got a warning, and of the warnings was right."""
+        return self.right >= share * max(self.long, self.warnings, 1)
+
+
+def figures(found: Sequence[Forecast]) -> Figures:
+    warned = [one for one in found if one.warning]
+    return Figures(sum(one.long for one in found), len(warned), sum(one.long for one in warned))
+
+
+def starving(seed: int) -> Workload:
+    """Return the workload of a seed with longer Runs, a higher load, and perhaps without Backfill.
+
+    As drawn, a workload stays below full load and its Runs last seconds, so hardly a wait is long.
+    """
+    random = Random(f"{seed} starving")
+    slower, load = random.choice([2, 4, 8]), random.choice([1, 1.5, 2])
+    length = math.ceil((_ASKING_SECONDS + LONG_SECONDS) / slower / draw(seed).seconds)
+    drawn, longer = draw(seed, length).without(random.choice([[], ["Backfill"]])), slower * load
+    streams = {
+        stream: replace(stream, timeout=stream.timeout and stream.timeout * longer)
+        for stream in {one.stream for one in drawn.arrivals}
+    }
+    arrivals = [
+        one._replace(at=one.at * slower, lasts=one.lasts * longer, stream=streams[one.stream])
+        for one in drawn.arrivals
+    ]
+    return replace(drawn, seconds=drawn.seconds * slower, arrivals=arrivals)
 
 
 def forecasts(seed: int) -> Iterator[Forecast]:
-    """Play the workload of a seed. A Run that has not started by the end counts as waiting for ever."""
-    length = math.ceil((_ASKING_SECONDS + SOON_SECONDS) / draw(seed).seconds)
-    player, random, asked = Player(draw(seed, length)), Random(seed), []
+    """Play the workload of a seed. Runs keep arriving until the last wait is known."""
+    player, random, asked = Player(workload := starving(seed)), Random(seed), []
     for moment in sorted(random.uniform(0, _ASKING_SECONDS) for _ in range(_QUESTIONS)):
         player.advance(moment - player.seconds)
-        if waiting := [run for line in player.waiting.values() for run in line]:
-            run = random.choice(waiting)
-            asked.append((run, player.seconds, _why(player, run.arrival.name)))
-    for run, moment, answer in asked:
-        estimate = answer["expectedStartSeconds"]
-        deadline = ticks(moment + max(SOON_SECONDS, 3 * (estimate or 0)))
-        while run.start is None and (due := player.next_moment) is not None and due <= deadline:
-            player.go_to(due)
-        wait = math.inf if run.start is None else run.start - moment
-        yield Forecast(_told_to_wait(answer), estimate, wait)
+        lines = [line for line in player.waiting.values() if _can_start(workload, line[0].arrival.stream)]
+        if lines:
+            run = random.choice([run for line in lines for run in line])
+            asked.append((run, moment + LONG_SECONDS, _warning(_why(player, run.arrival.name))))
+    for run, deadline, warning in asked:
+        if run.start is None and deadline > player.seconds:
+            player.advance(deadline - player.seconds)
+        yield Forecast(warning, long=run.start is None or run.start > deadline)
+
+
+def _can_start(workload: Workload, stream: Stream) -> bool:
+    request, limits = stream.request.items(), workload.limits(stream.tenant)
+    return any(
+        all(amount <= min(pod.get(name, 0), limits.get(name, amount)) for name, amount in request)
+        for pod in workload.pods.values()
+    )
 
 
 def _why(player: Player, name: str) -> AnswerDocument:
@@ -62,35 +108,31 @@ def _why(player: Player, name: str) -> AnswerDocument:
     return Answer(question, AnswerOptions()).advance(question.profile, lambda: False)
 
 
-def _told_to_wait(answer: AnswerDocument) -> bool:
-    best = answer["explanation"]["actions"][0]["text"]
-    return best.startswith("Wait") and LONG_WAIT not in answer["summary"]
-
-
-def figures(found: Sequence[Forecast]) -> tuple[list[bool], list[bool]]:
-    """Return whether each Run that was told to wait was in time, and whether each early one was told so."""
-    return (
-        [one.in_time for one in found if one.told_to_wait],
-        [one.told_to_wait for one in found if one.wait <= SOON_SECONDS],
-    )
+def _warning(answer: AnswerDocument) -> str | None:
+    if LONG_WAIT in (summary := answer["summary"]):
+        return next((cause for words, cause in _CAUSES.items() if words in summary), "long queue")
+    return "late expected start" if (answer["expectedStartSeconds"] or 0) > LONG_SECONDS else None
 
 
 def main() -> int:
-    """Print both figures. Return 1 if one misses its aim."""
+    """Print both figures, and the second for each kind of warning. Return 1 if one of the two is too low."""
     parser = argparse.ArgumentParser(prog="python -m competition.forecasts", description=__doc__)
-    parser.add_argument("--seeds", type=int, default=40, help="how many workloads to play")
+    parser.add_argument("--seeds", type=int, default=60, help="how many workloads to play")
     parser.add_argument("--first", type=int, default=1000, help="the first seed")
     options = parser.parse_args()
     gc.set_threshold(50_000)
     logging.disable(logging.WARNING)  # some workloads have a configuration that the scheduler warns of
     found = [one for seed in range(options.first, options.first + options.seeds) for one in forecasts(seed)]
-    in_time, told = figures(found)
+    total = figures(found)
     sys.stdout.write(
         f"{len(found)} questions\n"
-        f"{sum(in_time)} of the {len(in_time)} Runs that were told to wait started in time\n"
-        f"{sum(told)} of the {len(told)} Runs that started within ten minutes were told to wait\n"
+        f"{total.right} of the {total.long} long waits got a warning\n"
+        f"{total.right} of the {total.warnings} warnings were right\n"
     )
-    return int(sum(in_time) < 0.95 * len(in_time) or sum(told) < 0.8 * len(told))
+    for kind in sorted({one.warning for one in found if one.warning}):
+        part = figures([one for one in found if one.warning == kind])
+        sys.stdout.write(f"  {kind}: {part.right} of {part.warnings}\n")
+    return int(not total.reach(AIM))
 
 
 if __name__ == "__main__":
