@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from kruntimes_core.engine.decisions import WRITE_FAILED, Tier
+from kruntimes_core.engine.decisions import PLUGIN_ERROR, WRITE_FAILED, Tier
 from kruntimes_core.engine.watches import FORBIDDEN, NOT_LISTED, NOT_SERVED
 from kruntimes_core.explanation.answer_format import ActionDocument, AnswerDocument, SuggestionDocument
 from kruntimes_core.explanation.answer_reading import (
@@ -31,12 +31,12 @@ from kruntimes_core.explanation.changes import Job
 from kruntimes_core.explanation.obstacles import Obstacles
 from kruntimes_core.explanation.question import QUEUED, BasisSource
 from kruntimes_core.explanation.queue_format import LimitDocument
+from kruntimes_core.framework.runtime import ROOM_HELD
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 from kruntimes_core.model.run import Phase
 from kruntimes_core.model.watch import RBAC_COMMAND
 
-GRANT_RULES = "ask an operator to grant the rules that this prints if it is given the scheduler's --config"
 _LONG_WAIT_SECONDS = 60
 """From this wait on, other ways are offered besides waiting."""
 _MOST_ACTIONS = 3
@@ -75,13 +75,60 @@ class _Action(NamedTuple):
     command: str | None = None
 
 
+_CHECK_SCHEDULER = _Action("if it stays Pending, check that a scheduler is running")
+
+# What this package knows about single reasons of the supplied plugins stands here, and nowhere else.
+FOR_OPERATOR: Mapping[str, _Action] = {
+    PLUGIN_ERROR: _Action("ask an operator to correct or upgrade the plugin {plugin}"),
+    WRITE_FAILED.reason: _Action(
+        "ask an operator to let the API server accept the scheduler's writes of runs/status"
+    ),
+    FORBIDDEN: _Action(
+        "ask an operator to grant the rules that this prints if it is given the scheduler's --config",
+        RBAC_COMMAND,
+    ),
+    NOT_SERVED: _Action("ask an operator to install the resource, or to correct the plugin's watch"),
+    NOT_LISTED: _Action("wait a moment, and ask an operator to read the scheduler's log if this lasts"),
+    "WorkspaceForbidden": _Action("ask an operator to let the scheduler list and watch persistentworkspaces"),
+}
+"""The advice for each reason that lies in the scheduler's installation, which a plan elsewhere cannot see."""
+PERMANENT_REASONS = ("LargerThanLimit",)
+"""Waiting does not help with these. A plugin says so in its rejection, but the Run's message does not."""
+
+
 def advice(answer: AnswerDocument, facts: Facts) -> list[ActionDocument]:
     """Return what to do, the best action first. Each has a `text`, and a `command` or None."""
-    actions: list[ActionDocument] = []
-    for place, (text, command) in enumerate(list(dict.fromkeys(_actions(answer, facts)))[:_MOST_ACTIONS]):
+    return _documents(_actions(answer, facts))
+
+
+def advice_for_reason(answer: AnswerDocument, *, limits_usage: bool, fits: bool) -> list[ActionDocument]:
+    """Return what to do if only the scheduler's reason is known, and no suggestions.
+
+    limits_usage: see `Facts`. fits: whether a plan that could give the same reason would place the Run.
+    """
+    if answer["reason"] in FOR_OPERATOR:
+        return _documents([_for_operator(answer["reason"], answer["plugin"])])
+    if fits:
+        actions = [_CHECK_SCHEDULER]
+    elif limits_usage:
+        actions = list(_for_limit(answer, None, Facts(replicas=0)))
+        if answer["never"]:
+            actions.insert(0, _Action("create the Run again so that it requests less than the limit"))
+    elif answer["reason"] == ROOM_HELD:
+        actions = [_Action("wait until the Run for which the capacity is held has started")]
+    else:
+        text = "if what it waits for does not come by itself, change the Run or the cluster to provide it"
+        actions = [_Action(text)]
+    text = "ask an operator for the details, which this shows with access to the scheduler"
+    return _documents([*actions, _Action(text, _command(answer, "kruntimes", "why", answer["run"]))])
+
+
+def _documents(actions: Iterable[_Action]) -> list[ActionDocument]:
+    documents: list[ActionDocument] = []
+    for place, (text, command) in enumerate(list(dict.fromkeys(actions))[:_MOST_ACTIONS]):
         start = f"Or {text}" if place else text[0].upper() + text[1:]
-        actions.append({"text": start + (":" if command else "."), "command": command})
-    return actions
+        documents.append({"text": start + (":" if command else "."), "command": command})
+    return documents
 
 
 def action_label(answer: AnswerDocument, suggestion: SuggestionDocument) -> str | None:
@@ -105,7 +152,9 @@ def _actions(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
     elif answer["outcome"] not in WAITS:
         live = answer["basis"]["source"] == BasisSource.LIVE and not answer["whatIf"]
         if live and answer["pod"] and answer["phase"] == Phase.PENDING:
-            yield _Action("if it stays Pending, check that a scheduler is running")
+            yield _CHECK_SCHEDULER
+    elif answer["reason"] in FOR_OPERATOR:
+        yield _for_operator(answer["reason"], answer["plugin"])
     elif answer["limit"] and facts.limits_usage:
         yield from _for_limit(answer, answer["limit"], facts)
     elif not answer["pods"]:
@@ -119,27 +168,24 @@ def _actions(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
 
 
 def _for_error(answer: AnswerDocument) -> Iterator[_Action]:
-    reason, plugin = answer["reason"], answer["plugin"]
-    if answer["error"]:
-        yield _Action(f"ask an operator to correct or upgrade the plugin {plugin}")
-    elif reason == WRITE_FAILED.reason:
-        yield _Action("ask an operator to let the API server accept the scheduler's writes of runs/status")
-    elif reason == FORBIDDEN and answer["basis"]["source"] == BasisSource.LIVE:
+    reason, plugin = PLUGIN_ERROR if answer["error"] else answer["reason"], answer["plugin"]
+    if reason == FORBIDDEN and answer["basis"]["source"] == BasisSource.LIVE:
         yield _Action("ask the scheduler instead, or get that permission")
-    elif reason == FORBIDDEN:
-        yield _Action(GRANT_RULES, RBAC_COMMAND)
-    elif reason == NOT_SERVED:
-        yield _Action("ask an operator to install the resource, or to correct the plugin's watch")
-    elif reason == NOT_LISTED:
-        yield _Action("wait a moment, and read the scheduler's log if this lasts")
+    elif reason in FOR_OPERATOR:
+        yield _for_operator(reason, plugin)
     if reason != NOT_LISTED and answer["help"]["suggestions"]:
         yield _Action(f"have the plugin {plugin} disabled, which affects all Runs")
 
 
-def _for_limit(answer: AnswerDocument, limit: LimitDocument, facts: Facts) -> Iterator[_Action]:
+def _for_operator(reason: str, plugin: str | None) -> _Action:
+    text, command = FOR_OPERATOR[reason]
+    return _Action(text.format(plugin=plugin), command)
+
+
+def _for_limit(answer: AnswerDocument, limit: LimitDocument | None, facts: Facts) -> Iterator[_Action]:
     never = answer["tier"] == Tier.NEVER
-    plugin = f"the plugin {limit['plugin']}"
-    if facts.limits_tenants:
+    plugin = f"the plugin {limit['plugin'] if limit else answer['plugin']}"
+    if limit and facts.limits_tenants:
         whose = f"the tenant {limit['tenant']}" if limit["tenant"] else "its tenant"
         ending, which = f"other Runs of {whose} end", f"the limit of {whose}"
     else:

@@ -1,4 +1,7 @@
-"""Tools around the scheduler: offline plans, an embedded API server, simulated Runtimes and benches.
+"""Tools around the scheduler: plans, an embedded API server, simulated Runtimes and benches.
+
+The scheduler's process uses none of them. But `offline_plan` also reads production clusters: `plan --live`
+uses it, and so do `why` and `queue` when they work without the leader.
 
 `virtual_time.py` is the one driver of the engine under the planner, the simulator, the engine's bench and the
 testing kit; `watch_feed.py` shows their objects to the watches of plugins. Where to change what:

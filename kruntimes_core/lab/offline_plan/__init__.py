@@ -1,1 +1,1 @@
-"""A plan without a cluster: reads manifests as the scheduler would, and decides every Pending Run."""
+"""A plan outside the scheduler: reads manifests or live objects, and decides every Pending Run."""

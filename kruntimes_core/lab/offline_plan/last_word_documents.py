@@ -2,28 +2,21 @@
 
 from __future__ import annotations
 
-import shlex
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from datetime import datetime
 
 from kruntimes_core.engine.decisions import PLUGIN_ERROR, WRITE_FAILED, Tier
 from kruntimes_core.engine.pending_runs import PendingGroup, PendingState
-from kruntimes_core.engine.watches import FORBIDDEN, NOT_LISTED, NOT_SERVED
 from kruntimes_core.explanation import AnswerDocument, AnswerOptions
-from kruntimes_core.explanation.advice import GRANT_RULES
-from kruntimes_core.explanation.answer_format import ActionDocument
+from kruntimes_core.explanation.advice import advice_for_reason
 from kruntimes_core.explanation.queue_document import needs_text
 from kruntimes_core.explanation.summary import summary
-from kruntimes_core.framework.runtime import ROOM_HELD
-from kruntimes_core.lab.offline_plan.last_words import WORKSPACE_FORBIDDEN, LastWord, ReportedRun
+from kruntimes_core.lab.offline_plan.last_words import LastWord, ReportedRun
 from kruntimes_core.model.messages import counted
-from kruntimes_core.model.times import format_duration
-from kruntimes_core.model.watch import RBAC_COMMAND
+from kruntimes_core.model.times import format_duration, format_time
 
 _IN_BACKOFF = (PLUGIN_ERROR, WRITE_FAILED.reason)
-_Action = tuple[str, str | None]
-"""An instruction, and a command that carries it out."""
 
 
 def with_last_word(
@@ -59,10 +52,6 @@ def _overruled(planned: AnswerDocument, reported: ReportedRun, options: AnswerOp
     word = reported.word
     answer: AnswerDocument = {
         **planned,
-        "explanation": {
-            "sentences": list(_sentences(planned, reported)),
-            "actions": list(_action_documents(_actions(planned, word))),
-        },
         "outcome": "Backoff" if word.reason in _IN_BACKOFF else "Waiting",
         "reason": word.reason,
         "message": word.message,
@@ -77,6 +66,11 @@ def _overruled(planned: AnswerDocument, reported: ReportedRun, options: AnswerOp
         "expectedStartSeconds": None,
         "missingPods": None,
         "help": {**planned["help"], "suggestions": [], "notes": []},
+        "basis": {**planned["basis"], "notes": [*planned["basis"]["notes"], *_error_notes([word])]},
+    }
+    answer["explanation"] = {
+        "sentences": list(_sentences(planned, reported)),
+        "actions": advice_for_reason(answer, limits_usage=word.limits_usage, fits=not word.overrules),
     }
     answer["summary"] = summary(answer["explanation"])
     if not options.pod and not options.all_pods:  # a table in which Pods pass would contradict the cause
@@ -113,47 +107,9 @@ def _age(since: datetime, now: datetime) -> str:
     return format_duration(max((now - since).total_seconds(), 0))
 
 
-def _actions(planned: AnswerDocument, word: LastWord) -> Iterator[_Action]:
-    """Yield what to do, the best action first."""
-    why = shlex.join(["kruntimes", "why", planned["run"], "-n", planned["namespace"]])
-    if not word.overrules:
-        yield "if it stays Pending, check that a scheduler is running", None
-    elif word.tier is Tier.ERROR or word.reason == WORKSPACE_FORBIDDEN:
-        yield _for_operator(word)
-        return
-    elif word.limits_usage:
-        if word.tier is Tier.NEVER:
-            yield "create the Run again so that it requests less than the limit", None
-        else:
-            yield "wait until other Runs that count against the limit end; more Pods do not lift it", None
-        yield f"ask an operator to raise the limit in the plugin {word.plugin}", None
-    elif word.reason == ROOM_HELD:
-        yield "wait until the Run for which the capacity is held has started", None
-    else:
-        yield (
-            "if what it waits for does not come by itself, change the Run or the cluster to provide it",
-            None,
-        )
-    yield "ask an operator for the details, which this shows with access to the scheduler", why
-
-
-def _for_operator(word: LastWord) -> _Action:
-    if word.reason == FORBIDDEN:
-        return GRANT_RULES, RBAC_COMMAND
-    texts = {
-        WRITE_FAILED.reason: "ask an operator to let the API server accept the scheduler's writes"
-        " of runs/status",
-        WORKSPACE_FORBIDDEN: "ask an operator to let the scheduler list and watch persistentworkspaces",
-        NOT_SERVED: "ask an operator to install the resource, or to correct the plugin's watch",
-        NOT_LISTED: "wait a moment, and ask an operator to read the scheduler's log if this lasts",
-    }
-    return texts.get(word.reason, f"ask an operator to correct or upgrade the plugin {word.plugin}"), None
-
-
-def _action_documents(actions: Iterable[_Action]) -> Iterator[ActionDocument]:
-    for place, (text, command) in enumerate(actions):
-        start = f"Or {text}" if place else text[0].upper() + text[1:]
-        yield {"text": start + (":" if command else "."), "command": command}
+def _error_notes(words: Iterable[LastWord]) -> Iterator[str]:
+    for event in dict.fromkeys(word.possible_error for word in words if word.possible_error):
+        yield f"an Event of {format_time(event.at)} reports an error, which may have ended: {event.note}"
 
 
 def reported_groups(runs: Iterable[ReportedRun]) -> list[tuple[PendingGroup, list[str]]]:
@@ -189,6 +145,8 @@ def _group(oldest: ReportedRun, count: int) -> PendingGroup:
 
 def last_word_notes(runs: Iterable[ReportedRun]) -> Iterator[str]:
     """Yield a note for each Runtime and last word of these Runs."""
+    runs = list(runs)
     counts = Counter((one.run.namespace, one.run.runtime, one.word.message) for one in runs)
     for (namespace, runtime, message), count in counts.most_common():
         yield f"the scheduler's last word on {counted(count, 'Run')} of {namespace}/{runtime}: {message}"
+    yield from _error_notes(one.word for one in runs)

@@ -3,35 +3,37 @@
 A plan on this machine has the default plugins and its user's permissions, so it can come to another result
 than the scheduler. A last word overrules the plan if the plan could not have given that reason. A message has
 no field for its reason, so the reason is recognised by the texts that the installed plugins declare.
+
+An Event stays after its cause has ended, and nothing marks it as ended. So the Run's own message always comes
+first, and an Event is the last word only on a Run that still has no message.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import cache
 
 from kruntimes_core.cluster.event_recorder.event import EventReason
-from kruntimes_core.engine.decisions import HOST, INSUFFICIENT_CAPACITY, WRITE_FAILED, Tier
+from kruntimes_core.engine.decisions import HOST, INSUFFICIENT_CAPACITY, Cause, Tier
 from kruntimes_core.engine.events import ObjectsUnavailable
 from kruntimes_core.engine.watches import missing_objects_in
+from kruntimes_core.explanation.advice import FOR_OPERATOR, PERMANENT_REASONS
 from kruntimes_core.framework.plugin_registry import LoadedPlugin
-from kruntimes_core.framework.profile import Profile, Profiles
+from kruntimes_core.framework.profile import PluginError, Profile, Profiles
 from kruntimes_core.framework.runtime import BASE_COMPLETION, ROOM_HELD, waiting_text
 from kruntimes_core.framework.runtime.waiting_message import HELD_COMPLETION, choose_waiting_message
 from kruntimes_core.lab.offline_plan.live_events import ERRORS, RunEvent
 from kruntimes_core.lab.offline_plan.planner import PlanInput
+from kruntimes_core.model.fields import members
 from kruntimes_core.model.run import Phase, Run, RunObservation
 from kruntimes_core.model.status_patches import is_waiting_text
+from kruntimes_core.model.times import parse_time
 from kruntimes_core.model.watch import Source, source_of
 
 UNKNOWN_REASON = "UnknownReason"
 """The reason of a message that no plugin on this machine declares."""
-WORKSPACE_FORBIDDEN = "WorkspaceForbidden"
-"""This reason of a supplied plugin depends on the scheduler's permissions, which a plan does not have."""
-# A declaration does not say whether a rejection is permanent. For other plugins, only an Event says so.
-_PERMANENT = "LargerThanLimit"
 _MESSAGE_DUE = timedelta(seconds=5)
 """The scheduler writes a message after one second, so a Run that is this old and has none is stuck."""
 
@@ -51,6 +53,8 @@ class LastWord:
     """Whether the plugins of the plan cannot give this reason."""
     event: RunEvent | None = None
     """The Event that has the message, which may be about another Run; None for the Run's own status."""
+    possible_error: RunEvent | None = None
+    """The Event of an error that is either older or newer than the Run's own message, which has no time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,17 +79,31 @@ def last_words(
     """
     open_runs = sorted(filter(_needs_pod, world.runs), key=lambda seen: _since(seen, now))
     pending = {seen.run.uid: seen for seen in open_runs}
-    # A later Event replaces an earlier one, and an Event from an earlier attempt of a Run is over.
-    latest = {e.uid: e for e in events if e.uid in pending and e.at >= _since(pending[e.uid], now)}
+    # A later Event replaces an earlier one, and an Event from an earlier wait of a Run is over.
+    current = [e for e in events if e.uid in pending and e.at >= _wait_began(pending[e.uid], now)]
+    latest = {event.uid: event for event in current}
+    current = [event for event in current if latest[event.uid] is event]
+    errors = {_runtime(pending[e.uid].run): e for e in current if e.reason in ERRORS}
+    never = {_kind(pending[e.uid].run, e.note): e.reason is EventReason.NEVER_FITS for e in current}
     unlisted = {one.source for one in world.watched.listed if isinstance(one, ObjectsUnavailable)}
     known = cache(lambda runtime: _known_words(runtime, profiles.of(runtime), installed, unlisted))
-    words = dict(_waiting_words(pending, latest, known))
-    words.update(_error_words(pending, latest.values(), now))
-    return {
-        uid: ReportedRun(seen.run, _since(seen, now), words[uid])
-        for uid, seen in pending.items()
-        if uid in words
-    }
+    reported = {}
+    for uid, seen in pending.items():
+        own = latest.get(uid)
+        error = _error_of(seen, own, errors.get(_runtime(seen.run)), now)
+        event = None if is_waiting_text(seen.message) else error or own
+        message = event.note if event else seen.message
+        if event and event is error:
+            word = _error_word(event)
+        elif is_waiting_text(message):
+            word = known(seen.run.runtime).get(message) or _undeclared(message)
+            tier = Tier.NEVER if never.get(_kind(seen.run, message)) else word.tier
+            counted = error and (error is own or error.others)
+            word = replace(word, tier=tier, event=event, possible_error=error if counted else None)
+        else:
+            continue
+        reported[uid] = ReportedRun(seen.run, _since(seen, now), word)
+    return reported
 
 
 def _needs_pod(seen: RunObservation) -> bool:
@@ -94,6 +112,17 @@ def _needs_pod(seen: RunObservation) -> bool:
 
 def _since(seen: RunObservation, now: datetime) -> datetime:
     return min((seen.run.created if seen.run.attempt == 1 else seen.stopped_at) or now, now)
+
+
+def _wait_began(seen: RunObservation, now: datetime) -> datetime:
+    """Return when the Run last became Pending, which may have been when it was taken back from a Pod."""
+    scheduled = (one for one in map(members, seen.conditions) if one.get("type") == "Scheduled")
+    times = (parse_time(one.get("lastTransitionTime")) for one in scheduled)
+    return max([_since(seen, now), *filter(None, times)])
+
+
+def _runtime(run: Run) -> tuple[str, str]:
+    return run.namespace, run.runtime
 
 
 # Waiting messages
@@ -116,9 +145,9 @@ def _known_words(
             message=message,
             reason=reason,
             plugin=plugin,
-            tier=Tier.NEVER if reason == _PERMANENT else Tier.NOW,
+            tier=Tier.NEVER if reason in PERMANENT_REASONS else Tier.NOW,
             limits_usage=limit,
-            overrules=blind or not here or reason == WORKSPACE_FORBIDDEN,
+            overrules=blind or not here or reason in FOR_OPERATOR,
         )
         words.setdefault(message, word)
 
@@ -135,22 +164,6 @@ def _known_words(
     return words
 
 
-def _waiting_words(
-    pending: Mapping[str, RunObservation],
-    latest: Mapping[str, RunEvent],
-    known: Callable[[str], Mapping[str, LastWord]],
-) -> Iterator[tuple[str, LastWord]]:
-    """Yield the UID and the last word of each Run that has a waiting message, or else an Event with one."""
-    never = {_kind(pending[e.uid].run, e.note) for e in latest.values() if e.reason is EventReason.NEVER_FITS}
-    for uid, seen in pending.items():
-        event = None if is_waiting_text(seen.message) else latest.get(uid)
-        message = event.note if event else seen.message
-        if is_waiting_text(message):
-            word = known(seen.run.runtime).get(message) or _undeclared(message)
-            tier = Tier.NEVER if _kind(seen.run, message) in never else word.tier
-            yield uid, replace(word, tier=tier, event=event)
-
-
 def _kind(run: Run, message: str) -> tuple[object, ...]:
     """Return what Runs must have in common for the tier in the Event of one to be valid for the others."""
     return run.namespace, run.runtime, run.request, message
@@ -165,45 +178,28 @@ def _undeclared(message: str) -> LastWord:
 # Errors
 
 
-def _error_words(
-    pending: Mapping[str, RunObservation], events: Iterable[RunEvent], now: datetime
-) -> Iterator[tuple[str, LastWord]]:
-    """Yield the UID and the last word of each Run that an error blocks. A later entry replaces an earlier."""
-    errors = {event: _error_word(event) for event in events if event.reason in ERRORS}
-    for event, word in errors.items():
-        yield from ((seen.run.uid, word) for seen in _also_blocked(event, pending, now))
-    yield from ((event.uid, word) for event, word in errors.items())
+def _error_of(
+    seen: RunObservation, own: RunEvent | None, shared: RunEvent | None, now: datetime
+) -> RunEvent | None:
+    """Return the Event of an error that may block a Run. An Event names one Run, and only counts the others.
+
+    own: the Run's latest Event. shared: the latest Event of an error in its Runtime.
+    """
+    if own and own.reason in ERRORS:
+        return own
+    if shared is None or (own and own.at > shared.at):
+        return None
+    return shared if _wait_began(seen, now) <= max(shared.at, now - _MESSAGE_DUE) else None
 
 
 def _error_word(event: RunEvent) -> LastWord:
-    plugin: str | None = HOST
-    if event.reason != WRITE_FAILED.reason:
-        plugin = event.note.split()[1] if event.note.startswith("plugin ") else None
+    plugin = _failing_plugin(event.note) if event.reason is EventReason.PLUGIN_ERROR else HOST
     return LastWord(
         message=event.note, reason=event.reason.value, plugin=plugin, tier=Tier.ERROR, event=event
     )
 
 
-def _also_blocked(
-    event: RunEvent, pending: Mapping[str, RunObservation], now: datetime
-) -> list[RunObservation]:
-    """Return the other Runs that the error of an Event probably blocks, which the Event only counts.
-
-    These are the Runs of the same Runtime that should have a message by now, but have none. If the Event
-    counts more, the oldest Runs are added, because a Run keeps the message that it had before the error.
-    """
-    own, due = pending[event.uid].run, max(event.at, now - _MESSAGE_DUE)
-    others = [
-        seen
-        for seen in pending.values()
-        if (seen.run.namespace, seen.run.runtime) == (own.namespace, own.runtime)
-        and seen.run is not own
-        and _since(seen, now) <= due
-    ]
-    silent = [seen for seen in others if not is_waiting_text(seen.message)]
-    # The Event is about the oldest Run that the error blocks.
-    first = _since(pending[event.uid], now)
-    told = [
-        seen for seen in others if is_waiting_text(seen.message) and first <= _since(seen, now) <= event.at
-    ]
-    return silent + told[: max(event.others - len(silent), 0)]
+def _failing_plugin(note: str) -> str | None:
+    """Return the plugin's name from a message of `Cause.of_error`. An Event has no field for it."""
+    before, after, *_ = Cause.of_error(PluginError("{}", "{}", "{}", "")).message.split("{}")
+    return note.removeprefix(before).partition(after)[0] if note.startswith(before) else None

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from itertools import count
 
 import pytest
@@ -17,6 +17,7 @@ from kruntimes_core.cluster.event_recorder.event import (
     reference_to_run,
     shared_note,
 )
+from kruntimes_core.model.status_patches import condition
 from tests.cli.plugin_folder import PluginFolder
 from tests.cli.test_cluster_access import here
 
@@ -41,6 +42,9 @@ class Developer:
         status = {"status": {"phase": "Pending", "message": message}}
         made = ResourceClient(self.here.api, "runs").merge(name, status, "status")
         self.uids[name] = made["metadata"]["uid"]
+
+    def status(self, name, **fields):
+        ResourceClient(self.here.api, "runs").merge(name, {"status": fields}, "status")
 
     def event(self, name, reason, note, others=0, at=None):
         run = reference_to_run("team-a", name, self.uids[name])
@@ -70,7 +74,7 @@ def developer(here, capsys):
 @pytest.mark.parametrize(
     ("message", "cause", "advice"),
     [
-        (LIMIT, ("LimitReached", "FairShare", "now"), "Wait until other Runs that count against the limit"),
+        (LIMIT, ("LimitReached", "FairShare", "now"), "Wait until other Runs end that count against the"),
         (
             "waiting for a higher limit for its tenant: the run alone requests more",
             ("LargerThanLimit", "FairShare", "never"),
@@ -160,7 +164,8 @@ def test_an_error_is_known_from_the_event_of_the_oldest_run(developer):
     developer.run("other", runtime="go")
     developer.event("a-first", "PluginError", BROKEN, others=2)
     assert developer.queue() == {
-        **dict.fromkeys(["a-first", "b-waited", "c-silent"], "PluginError"),
+        **dict.fromkeys(["a-first", "c-silent"], "PluginError"),
+        "b-waited": None,
         "d-limited": "LimitReached",
         "other": "NoRuntimePods",
     }
@@ -181,6 +186,68 @@ def test_an_event_that_is_over_does_not_count(developer):
     developer.event("ended", "PluginError", BROKEN, others=2)
     ResourceClient(developer.here.api, "runs").merge("ended", {"status": {"phase": "Failed"}}, "status")
     assert developer.queue() == {"repaired": "LimitReached", "retried": None}
+
+
+ERRORS = [("PluginError", BROKEN), ("FailedUpdateStatus", "the decision cannot be written: 403")]
+
+
+@pytest.mark.parametrize(("reason", "note"), ERRORS)
+def test_an_error_is_not_reported_for_runs_that_wait_for_capacity_now(developer, reason, note):
+    developer.run("running", resources={"requests": {"runs": "2"}})
+    developer.status("running", phase="Running", assignedPod="py-0")
+    developer.run("named", FULL)
+    developer.run("counted", FULL)
+    developer.event("named", reason, note, others=1)
+    assert developer.queue() == dict.fromkeys(["named", "counted"], "InsufficientCapacity")
+    for line in ("why named", "why counted", "queue"):
+        assert note not in developer.text(f"{line} -o json")[1]
+    assert "operator" not in developer.text("why named")[1]
+
+
+@pytest.mark.parametrize("message", [FULL, LIMIT])
+def test_an_error_is_only_noted_beside_a_message_that_the_plan_cannot_confirm(developer, message):
+    developer.run("named", message)
+    developer.run("other", message)
+    developer.event("named", "PluginError", BROKEN)
+    noted = f"reports an error, which may have ended: {BROKEN}"
+    code, text = developer.text("why named")
+    assert (code, developer.json("why named")["message"]) == (1, message)
+    assert noted in text
+    assert "correct or upgrade" not in text
+    assert noted in " ".join(developer.json("queue")["basis"]["notes"])
+    assert noted not in developer.text("why other")[1]
+    developer.event("named", "PluginError", BROKEN, others=1)
+    assert noted in developer.text("why other")[1]
+
+
+@pytest.mark.parametrize(
+    ("reason", "note"),
+    [*ERRORS, ("FailedScheduling", LIMIT), ("NeverFits", LICENCE), ("HeartbeatStale", FULL)],
+)
+def test_an_event_from_before_a_run_was_taken_back_is_over(developer, reason, note):
+    developer.run("r")
+    developer.event("r", reason, note)
+    assert developer.json("why r")["message"] == note
+    later = datetime.now(UTC) + timedelta(seconds=1)
+    developer.status("r", conditions=[condition("Scheduled", "False", "PodGone", "gone", later)])
+    assert developer.json("why r")["pod"] == "py-0"
+
+
+def test_a_later_event_about_an_equal_run_ends_the_tier_never(developer):
+    developer.run("a", LICENCE)
+    developer.run("b", LICENCE)
+    developer.event("b", "NeverFits", LICENCE)
+    assert developer.json("why a")["tier"] == "never"
+    developer.event("a", "FailedScheduling", LICENCE, others=1)
+    assert [developer.json(f"why {name}")["tier"] for name in "ab"] == ["now", "now"]
+
+
+def test_a_later_event_about_the_run_ends_the_error_of_another(developer):
+    developer.run("a")
+    developer.run("b")
+    developer.event("a", "PluginError", BROKEN, others=1)
+    developer.event("b", "FailedScheduling", LIMIT)
+    assert developer.queue() == {"a": "PluginError", "b": "LimitReached"}
 
 
 def test_events_give_a_missing_message_and_the_tier(developer):
