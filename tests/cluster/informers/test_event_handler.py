@@ -6,7 +6,7 @@ from kruntimes_core.cluster.informers.event_handler import resource_event_handle
 from kruntimes_core.engine import events
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.run import RunObservation
-from kruntimes_core.testing import run_object
+from kruntimes_core.testing import pod_object, run_object
 
 
 class Runs:
@@ -43,3 +43,18 @@ def test_what_has_no_name_is_read_too() -> None:
     runs = Runs()
     assert runs.seen({"metadata": {"name": 1, "namespace": ["x"]}}).invalid is not None
     assert runs.seen({"metadata": 5}).invalid is not None
+
+
+def test_a_pod_that_no_longer_belongs_to_a_runtime_is_gone() -> None:
+    seen: list[events.Event] = []
+    handlers = resource_event_handlers(Decoder(), None, seen.append)
+    pods, pod = next(one for one in handlers if one.resource.plural == "pods"), pod_object("py-0")
+    pods.on_update(pod)
+    pod["metadata"]["labels"] = {}
+    pods.on_update(pod)
+    assert [type(event) for event in seen] == [events.PodObserved, events.PodGone]
+
+
+def test_messages_give_the_namespace_only_if_one_is_followed() -> None:
+    everywhere, one = (resource_event_handlers(Decoder(), given, print)[0] for given in (None, ["team-a"]))
+    assert (everywhere.title, one.title) == ("pods", "pods in team-a")

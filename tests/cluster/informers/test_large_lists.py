@@ -101,3 +101,24 @@ def test_a_watch_that_lags_is_read_in_parts() -> None:
     batches = run_virtual(main())
     assert [event.object["number"] for batch in batches for event in batch] == list(range(200))
     assert max(map(len, batches)) < 30
+
+
+def test_the_smallest_page_is_read_however_long_it_is() -> None:
+    class Huge(Pages):
+        async def request(self, call: Call) -> Response:
+            if call.most_bytes is not None:
+                raise ResponseTooLongError("too long")
+            return await super().request(call)
+
+    assert len(listed(Huge(3, 10)).observations) == 3
+
+
+def test_an_empty_page_does_not_shorten_the_next_one() -> None:
+    class EmptyFirst(Pages):
+        async def request(self, call: Call) -> Response:
+            if "continue" in dict(call.query):
+                return await super().request(call)
+            return Response(200, b'{"metadata": {"resourceVersion": "77", "continue": "0"}, "items": []}')
+
+    assert len(listed(pages := EmptyFirst(50, 10)).observations) == 50
+    assert pages.limits == [100]

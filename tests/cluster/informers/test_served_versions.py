@@ -9,6 +9,7 @@ from virtual.scheduler_cluster import play
 
 from kruntimes_core import Reject, Watch
 from kruntimes_core.cluster.client.transport import Response
+from kruntimes_core.cluster.informers.event_handler import watched_object_handler
 from kruntimes_core.lab.offline_plan.live_objects import read_watched
 from kruntimes_core.model.watch import selects, source_of
 from kruntimes_core.testing.plugins import fake_plugin
@@ -261,5 +262,42 @@ def test_a_server_that_is_down_is_not_taken_for_missing_and_its_last_values_stay
         server.down = ()
         await site.passes(5)
         assert metric(site, FOLLOWING) == 1
+
+    play(gate(watch_of()), scene)
+
+
+def test_only_a_resource_with_a_group_may_come_from_an_aggregated_server():
+    handlers = (watched_object_handler(source_of(watch_of(one)), print) for one in ("nodes", "a.example.com"))
+    assert [one.may_be_aggregated for one in handlers] == [False, True]
+
+
+def test_a_response_that_is_no_list_does_not_count_as_an_empty_one():
+    async def scene(site):
+        site.api.faults.append(always(("list", "gauges"), document(kind="Status", metadata={})))
+        await begin(site, Aggregated())
+        assert "the response is not a list" in site.log
+
+    play(gate(watch_of(version="v1beta1")), scene)
+
+
+def test_a_list_without_a_version_is_not_watched_when_the_permission_arrives():
+    async def scene(site):
+        site.api.faults.append(refusal := always(("list", "gauges"), FORBIDDEN))
+        await begin(site, server := Aggregated())
+        site.api.faults.remove(refusal)
+        await site.passes(10)
+        assert (site.pod_of("r"), server.count("watch")) == ("py-0", 0)
+
+    play(gate(watch_of(version="v1beta1")), scene)
+
+
+def test_the_log_says_once_that_a_resource_is_not_served_and_once_that_it_is():
+    async def scene(site):
+        site.api.faults.append(absent := always(("list", "persistentworkspaces"), status(404)))
+        await begin(site, Aggregated())
+        await site.passes(70)
+        site.api.faults.remove(absent)
+        await site.passes(70)
+        assert (site.log.count("treating it as empty"), site.log.count("is served now")) == (1, 1)
 
     play(gate(watch_of()), scene)

@@ -196,3 +196,25 @@ async def test_a_watch_goes_on_if_the_server_does_not_tell_its_version(site):
     assert site.api.count("version", "runs") == 1
     assert site.pod_of("r1") == "py-0"
     assert site.why_not_ready() == []
+
+
+@scheduler_scene()
+async def test_broken_watches_cause_no_list_if_those_between_them_have_events(site):
+    await started(site)
+    for number in range(8):
+        if number % 2:
+            site.run(f"r{number}")
+        await site.passes(1)
+        site.api.stream_of("runs").cut()
+        await site.passes(5)
+    assert site.api.count("list", "runs") == 1
+
+
+@scheduler_scene()
+async def test_the_version_is_checked_after_a_watch_that_had_events_but_ended_early(site):
+    await started(site)
+    site.run("r1")
+    await site.passes(10)
+    site.api.stream_of("runs").end()
+    await site.passes(5)
+    assert site.api.count("version", "runs") == 1
