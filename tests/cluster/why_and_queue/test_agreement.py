@@ -204,6 +204,8 @@ async def test_all_say_the_same(
     why = await terminal.document("why team-a/r")
     assert (why["outcome"], why["reason"], why["tier"]) == (row.outcome, row.reason, row.tier)
     assert (why["pod"], why["basis"]["source"]) == (site.pod_of("r"), "host")
+    if row.reason == "WorkspaceForbidden":  # the advice is the same as without the leader
+        assert "Ask an operator to let the scheduler list and watch" in why["summary"]
     refusal = f"{WRITE_FAILED.message}: the API server responds with 422: no"
     assert why["message"] == (refusal if row.reason == WRITE_FAILED.reason else text)
     assert why["summary"] in text_of(await terminal.page("/ui/run?namespace=team-a&run=r"))
