@@ -83,7 +83,7 @@ def answer_lines(
 def _pods_tell_the_cause(answer: AnswerDocument) -> bool:
     """Returns whether the table of Pods says more than the sentences do."""
     if answer["outcome"] == "Scheduled":
-        return answer["pods"] > 1 and not answer["whatIf"]
+        return answer["pods"] > 1 and not answer["whatIf"] and not answer["tier"]
     if answer["tier"] not in ("now", "never") or answer["limit"]:
         return False
     return any(one["reason"] not in (INSUFFICIENT_CAPACITY, ROOM_HELD) for one in answer["candidates"])

@@ -8,7 +8,8 @@ from __future__ import annotations
 import shlex
 
 from kruntimes_core.cli.options import ClusterOptions
-from kruntimes_core.explanation.answer_format import ActionDocument, AnswerDocument
+from kruntimes_core.explanation.answer_format import AnswerDocument
+from kruntimes_core.explanation.summary import summary
 
 _ASK_THE_SCHEDULER = ("why", "queue", "ui")
 _READ_NO_CLUSTER = ("config", "plugins")
@@ -35,16 +36,12 @@ def answer_on_cluster(answer: AnswerDocument, cluster: ClusterOptions) -> Answer
     """Return a copy of an answer whose commands have the options that lead to the cluster."""
     if "explanation" not in {*answer}:  # a scheduler of release 0.2.0 suggests no commands
         return answer
-    summary = answer["summary"]
-    actions: list[ActionDocument] = []
-    for action in answer["explanation"]["actions"]:
-        if plain := action["command"]:
-            command = on_cluster(plain, cluster)
-            actions.append({**action, "command": command})
-            summary = summary.removesuffix(plain) + command if summary.endswith(plain) else summary
-        else:
-            actions.append(action)
-    return {**answer, "summary": summary, "explanation": {**answer["explanation"], "actions": actions}}
+    explained = answer["explanation"].copy()
+    explained["actions"] = [
+        {**one, "command": one["command"] and on_cluster(one["command"], cluster)}
+        for one in explained["actions"]
+    ]
+    return {**answer, "summary": summary(explained), "explanation": explained}
 
 
 def _options(words: list[str], cluster: ClusterOptions) -> list[str]:

@@ -70,8 +70,8 @@ def why(
     RUN is NAME, run/NAME or NAMESPACE/NAME. The command asks the leader through a port-forward. If it
     cannot, it plans on the live objects of the namespace. It never writes to the cluster.
 
-    Exit codes: 0 the Run has got a Pod or would get one, 1 it waits or has ended without a Pod, 2 no such
-    Run, or bad input.
+    Exit codes: 0 the Run has got a Pod or would get one, 1 it waits, is Scheduled on a Pod that is
+    unavailable or gone, or has ended without a Pod, 2 no such Run, or bad input.
     """
     # Imported late: help needs neither the API client nor the engine.
     from kruntimes_core.cli.answer_output import answer_lines
@@ -90,4 +90,5 @@ def why(
         print_lines(answer_lines(answer, screen, question, wide=form == "wide"), screen)
     else:
         (write_json if form == "json" else write_yaml)(answer)
-    return Exit.DONE if answer["outcome"] == "Scheduled" else Exit.NEGATIVE_RESULT
+    placed = answer["outcome"] == "Scheduled" and answer["tier"] is None
+    return Exit.DONE if placed else Exit.NEGATIVE_RESULT

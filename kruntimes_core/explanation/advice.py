@@ -29,11 +29,12 @@ from kruntimes_core.explanation.capacity_advice import (
 from kruntimes_core.explanation.change_format import AddPodDocument, ChangeDocument
 from kruntimes_core.explanation.changes import Job
 from kruntimes_core.explanation.obstacles import Obstacles
-from kruntimes_core.explanation.question import QUEUED, BasisSource
+from kruntimes_core.explanation.question import POD_GONE, QUEUED, BasisSource
 from kruntimes_core.explanation.queue_format import LimitDocument
 from kruntimes_core.framework.runtime import ROOM_HELD
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.metadata import UNSCHEDULABLE
+from kruntimes_core.model.pod import Unavailability
 from kruntimes_core.model.run import Phase
 from kruntimes_core.model.watch import RBAC_COMMAND
 
@@ -146,7 +147,7 @@ def action_label(answer: AnswerDocument, suggestion: SuggestionDocument) -> str 
 def _actions(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
     """Yield the actions for the Run's kind of cause, the best one first. There may be duplicates."""
     if answer["tier"] == Tier.ERROR:
-        yield from _for_error(answer)
+        yield from _for_placed(answer, answer["pod"]) if answer["pod"] else _for_error(answer)
     elif answer["outcome"] == "Failed" and answer["reason"] != Phase.FAILED:
         yield _Action("correct that, and create the Run again")
     elif answer["outcome"] not in WAITS:
@@ -161,10 +162,34 @@ def _actions(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
         yield from _for_no_pods(answer, facts)
     elif waiting_helps(answer) and facts.obstacles.blocked:
         yield from _for_obstacles(answer, facts)
+        yield from _undo_drain(answer, facts)
     elif waiting_helps(answer):
         yield from _for_waiting(answer, facts)
+        yield from _undo_drain(answer, facts)
     else:
         yield from _for_blocked(answer, facts)
+
+
+def _for_placed(answer: AnswerDocument, pod: str) -> Iterator[_Action]:
+    """Yield the actions for a Scheduled Run whose Pod is unavailable or gone."""
+    reason = answer["reason"]
+    if reason in (POD_GONE, Unavailability.TERMINATING):
+        when = "" if reason == POD_GONE else " when the Pod's grace period is over"
+        yield _Action(f"wait, because the scheduler makes the Run Pending again{when}")
+        yield _Action("if that does not happen, check that a scheduler runs with takeBackStrandedRuns on")
+    else:
+        yield _examine(answer, pod, reason)
+
+
+def _examine(answer: AnswerDocument, pod: str, reason: str) -> _Action:
+    return _Action(f"find out why {pod} is {UNAVAILABLE_WORDS[reason]}", _describe(answer, "pod", pod))
+
+
+def _undo_drain(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
+    """Yield the way out for Pods that stay drained, because `drain` had no command or has crashed."""
+    if pods := [f"--pod={pod}" for pod in facts.obstacles.undoable]:
+        text = "if no `kruntimes drain` and no rollout is running, undo the drain"
+        yield _Action(text, _command(answer, "kruntimes", "drain", *pods, "--undo"))
 
 
 def _for_error(answer: AnswerDocument) -> Iterator[_Action]:
@@ -273,6 +298,8 @@ def _for_blocked(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
             if needs_larger_pods(one):
                 yield from _other_runtime(answer, one, facts, only_way=not seen)
             yield _carry_out(answer, changes, facts)
+            if "UndrainPod" in kinds:
+                yield from _undo_drain(answer, facts)
         seen |= kinds
 
 
@@ -309,8 +336,7 @@ def _step(answer: AnswerDocument, change: ChangeDocument, facts: Facts) -> _Acti
         case "AddPod" | "ReplacePod":
             action = _new_pods(answer, change, facts)
         case "RepairPod":
-            text = f"find out why {change['pod']} is {UNAVAILABLE_WORDS[change['reason']]}"
-            action = _Action(text, _describe(answer, "pod", change["pod"]))
+            action = _examine(answer, change["pod"], change["reason"])
         case "UndrainPod" if command_name := facts.obstacles.draining(change["pod"]):
             # The command may be about to delete the Pod, together with any Run that got there.
             action = _Action(f"wait for `kruntimes {command_name}` to end, or ask an operator if it is stuck")

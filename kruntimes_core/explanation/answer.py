@@ -353,6 +353,9 @@ class Answer(Sliced[AnswerDocument]):
             "history": list(self._history()),
             "basis": self._basis(found),
         }
+        if question.pod_problem and not self._changes:
+            document["reason"], document["tier"] = question.pod_problem, Tier.ERROR.value
+            document["plugin"] = HOST
         if not self._assumed and waiting_helps(document) and not found.obstacles.blocked:
             document["expectedStartSeconds"] = question.expected_start_seconds
         for suggestion in document["help"]["suggestions"]:
@@ -467,7 +470,7 @@ class Answer(Sliced[AnswerDocument]):
             yield f"not shown, because of an error in this explanation: {', '.join(sorted(failing))}"
         for missing in self._watched.all_missing if found.candidates else ():
             if missing.plugin != made.plugin or missing is not self._watched.missing:
-                yield f"not asked: {missing.plugin}, which waits for {missing.completion.rpartition(', ')[0]}"
+                yield f"one plugin was not asked, because the scheduler waits for {missing.completion}"
         if question.write_failure and made.reason != WRITE_FAILED.reason:
             yield f"the last write of its status failed: {question.write_failure}"
         if found.situation.run.workspace and found.situation.snapshot.workspaces_forbidden:

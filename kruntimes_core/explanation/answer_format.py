@@ -206,7 +206,9 @@ class AnswerDocument(DecisionDocument):
     phase: str
     """The Run's `status.phase`."""
     tier: str | None
-    """The Run's [tier](metrics-and-events.md#tier)."""
+    """The Run's [tier](metrics-and-events.md#tier). It is also `error` if the Run is Scheduled on a Pod that
+    is unavailable or gone, and `reason` then says which.
+    """
     plugin: str | None
     """The plugin that gives the reason, or `host` for the scheduler."""
     error: str | None

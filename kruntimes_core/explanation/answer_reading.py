@@ -9,7 +9,7 @@ from kruntimes_core.engine.decision_format import OutcomeName
 from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY, Tier
 from kruntimes_core.explanation.answer_format import AnswerDocument, SuggestionDocument
 from kruntimes_core.explanation.changes import Job
-from kruntimes_core.explanation.question import QUEUED
+from kruntimes_core.explanation.question import POD_GONE, QUEUED
 from kruntimes_core.framework.runtime import ROOM_HELD
 from kruntimes_core.model.pod import Unavailability
 from kruntimes_core.model.quantity import format_amount
@@ -22,6 +22,7 @@ UNAVAILABLE_WORDS = {
     Unavailability.NOT_READY.value: "not ready",
     Unavailability.RUNTIMED_NOT_READY.value: "not ready",
     Unavailability.HEARTBEAT_STALE.value: "not sending heartbeats",
+    POD_GONE: "gone, has ended, or is no longer a Runtime Pod",
 }
 
 

@@ -15,6 +15,7 @@ from kruntimes_core.explanation.change_format import ChangeDocument
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Pods
+from kruntimes_core.model.ties import may_be_tied
 
 _MOST_RUNTIMES = 3
 
@@ -34,7 +35,7 @@ def larger_runtimes(run: Run, runtimes: Mapping[str, Pods]) -> tuple[str, ...] |
 
     The result is None if the Run cannot move, because its workspace or its affinity ties it to its Runtime.
     """
-    if run.workspace is not None or run.affinity.required:
+    if may_be_tied(run):
         return None
     others = (name for name in sorted(runtimes) if name != run.runtime)
     return tuple(name for name in others if _has_large_pod(runtimes[name], run))[:_MOST_RUNTIMES]

@@ -29,7 +29,7 @@ from kruntimes_core.explanation.queue_format import (
     StandingsDocument,
 )
 from kruntimes_core.framework.runtime import Held, WaitingMessage
-from kruntimes_core.model.hold import Hold, is_tied
+from kruntimes_core.model.hold import Hold, is_exempt
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pausing import Pausing, finished
 from kruntimes_core.model.pod import Capacity, fits
@@ -203,7 +203,7 @@ class Competition:
             return True
         snapshot = self._engine.cache.snapshot(run.namespace, run.runtime, self._engine.now.wall)
         is_held = self._holds.of_runtime(run.namespace, run.runtime).__contains__
-        return is_tied(run, named_workspace(snapshot, run.workspace), pod, snapshot.pods, is_held)
+        return is_exempt(run, named_workspace(snapshot, run.workspace), pod, snapshot.pods, is_held)
 
     def _shares(self, shares: Shares, groups: Sequence[Group]) -> list[_Share]:
         label = self._profiles.dependencies(shares.profile).group_label

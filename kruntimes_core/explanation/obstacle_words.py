@@ -21,6 +21,13 @@ def during_drains(obstacles: Obstacles) -> str:
     return f" while {' and '.join(drains)}" if drains else ""
 
 
+def tied_cause(obstacles: Obstacles) -> str | None:
+    """Return the cause of a Run that is tied to full Pods, or None for another Run."""
+    if not (pods := obstacles.tied_to):
+        return None
+    return f"it is waiting for capacity on {_names(pods)}, to which its affinity or its workspace ties it"
+
+
 def retired_sentence(obstacles: Obstacles) -> str | None:
     """Return the sentence about the Pods that the guard has retired, or None if there are none."""
     if not (pods := obstacles.retired):
@@ -42,7 +49,7 @@ def obstacle_sentences(answer: AnswerDocument, obstacles: Obstacles) -> Iterator
         named = f"the long-running {plural(len(runs), 'Run')} {_names(runs)}"
         yield f"It waits behind {named}, which {they} not expected to end soon"
     if obstacles.passing:
-        what = "its tenant's limit leaves enough" if answer["limit"] else "capacity becomes free"
+        what = "its limit leaves enough" if answer["limit"] else "capacity becomes free"
         # A plan does not know the scheduler's plugins, and a hold would keep these Runs out.
         unseen = answer["basis"]["source"] == BasisSource.LIVE and not obstacles.holds_enabled
         later = "Unless the scheduler holds a Pod for it, later" if unseen else "Later"

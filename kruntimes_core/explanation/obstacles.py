@@ -23,11 +23,13 @@ from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import Held, HoldsView, InvalidRunResult, Unschedulable
-from kruntimes_core.model.active_runs import Stay
+from kruntimes_core.model.active_runs import Stay, never_ends
 from kruntimes_core.model.hold import queued_resources
 from kruntimes_core.model.metadata import DRAIN_MARK, SCALE_MARK, is_retired
 from kruntimes_core.model.pod import RuntimePod, Unavailability, fits, offers_capacity
 from kruntimes_core.model.run import Run
+from kruntimes_core.model.snapshot import named_workspace
+from kruntimes_core.model.ties import is_tied
 from kruntimes_core.model.usage import added
 
 _SOON = timedelta(minutes=10)
@@ -60,6 +62,10 @@ class Obstacles:
 
     drains: dict[str, list[str]] = field(default_factory=dict)
     """The Pods that `scale` or `drain` has drained, by the name of the command."""
+    undoable: list[str] = field(default_factory=list)
+    """The Pods that `drain --undo` would reopen."""
+    tied_to: list[str] = field(default_factory=list)
+    """The Pods to which the Run is tied, if it only lacks capacity on each of them."""
     retired: list[str] = field(default_factory=list)
     """The Pods that the guard has retired, and has not deleted yet."""
     conflicts: list[Allocation] = field(default_factory=list)
@@ -135,8 +141,11 @@ class ObstacleSearch:
 
     def _look_at(self, pod: RuntimePod) -> None:
         """Record a Pod's drain and its conflicting Runs, and whether the Run could start there."""
-        if is_retired(pod.labels) and pod.unavailable is not Unavailability.TERMINATING:
-            self._found.retired.append(pod.name)
+        if pod.unavailable is not Unavailability.TERMINATING:
+            if is_retired(pod.labels):
+                self._found.retired.append(pod.name)
+            elif pod.drained and DRAIN_MARK in pod.annotations:
+                self._found.undoable.append(pod.name)
         for mark, command in _COMMANDS.items():
             if pod.drained and mark in pod.annotations:
                 self._found.drains.setdefault(command, []).append(pod.name)
@@ -149,6 +158,11 @@ class ObstacleSearch:
         self._found.conflicts += conflicts
         if conflicts or not rejected:
             self._pods.append(pod)
+        if not (rejected or limit or pod.fits(self._run.request)):
+            workspace = named_workspace(self._situation.snapshot, self._run.workspace)
+            bound = workspace is not None and workspace.bound_pod == pod.name
+            if is_tied(self._run, pod.targets, has_workspace=bound):
+                self._found.tied_to.append(pod.name)
 
     def _is_open(self, pod: RuntimePod) -> bool:
         """Return whether the Pod takes such a Run at all. For a retired Pod, only the filter knows that."""
@@ -180,8 +194,7 @@ class ObstacleSearch:
         """Record the Runs that stay, if they keep the Run off every Pod or use up its limit."""
         staying = (yield from self._staying_on_pods(earlier)) or (yield from self._staying_at_limit())
         for name, run in sorted(staying.items()):
-            endless = run.function and run.longest_stay is None
-            (self._found.functions if endless else self._found.long_runs).append(name)
+            (self._found.functions if never_ends(run) else self._found.long_runs).append(name)
 
     def _stays(self, allocation: Allocation) -> bool:
         if (stay := allocation.stay) is None:
@@ -189,14 +202,15 @@ class ObstacleSearch:
         age = self._now - stay.started
         if stay.longest_stay is not None and stay.longest_stay - age <= _SOON:
             return False
-        return stay.function or age.total_seconds() > self._long_run_seconds
+        serving = stay.function and (stay.timeout or timedelta.max) > age + _SOON
+        return serving or age.total_seconds() > self._long_run_seconds
 
     def _staying_on_pods(self, earlier: Sequence[Run]) -> Pausing[dict[str, Stay | Run]]:
         """Return the staying Runs in its way by name, or none if it could start beside them on some Pod.
 
         The functions among the `earlier` Runs count too, each on the first Pod where it fits.
         """
-        coming = [run for run in earlier if run.function and run.longest_stay is None]
+        coming = list(filter(never_ends, earlier))
         found: dict[str, Stay | Run] = {}
         for pod in self._pods:
             staying = list(filter(self._stays, self._runs_on.get(pod.name, ())))

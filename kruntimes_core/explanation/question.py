@@ -31,6 +31,8 @@ from kruntimes_core.model.times import END_OF_TIME
 
 QUEUED = "Queued"
 """The reason of a Run that only waits for its turn."""
+POD_GONE = "PodGone"
+"""The reason of a Scheduled Run whose Pod is not among the Runtime Pods, or has ended."""
 _WAITS = (Outcome.WAITING, Outcome.BACKOFF)
 
 
@@ -84,6 +86,8 @@ class Question:
     """The Pods of the Run's namespace, by Runtime."""
     ended: frozenset[str] = frozenset()
     """The Pods of the Run's Runtime that have Failed or Succeeded."""
+    pod_problem: str | None = None
+    """For a Run in the phase Scheduled: `POD_GONE`, or the `Unavailability` of its Pod."""
     write_failure: str = ""
     """Why the last write failed, if the Run has not changed since."""
 
@@ -195,8 +199,18 @@ class Questions:
                 for pod in self._cache.pods_of(namespace, seen.run.runtime)
                 if self._cache.pods.living_uid(namespace, pod) is None
             ),
+            pod_problem=self._pod_problem(seen),
             write_failure=failure.text if failure and failure.version == seen.version else "",
         )
+
+    def _pod_problem(self, seen: RunObservation) -> str | None:
+        if seen.phase is not Phase.SCHEDULED or seen.assigned_pod is None:
+            return None
+        key = seen.run.namespace, seen.assigned_pod
+        pod = self._cache.pods.get(*key)
+        if pod is None or self._cache.pods.living_uid(*key) != (seen.assigned_pod_uid or pod.uid):
+            return POD_GONE
+        return pod.unavailable.value if pod.unavailable else None
 
     def missing_pods(self, namespace: str, runtime: str, now: Now) -> MissingPods:
         """Return a computation of how many more Pods would place a Runtime's waiting Runs."""

@@ -27,6 +27,7 @@ from kruntimes_core.explanation.obstacle_words import (
     during_drains,
     obstacle_sentences,
     retired_sentence,
+    tied_cause,
 )
 from kruntimes_core.explanation.obstacles import Obstacles
 from kruntimes_core.explanation.question import QUEUED, BasisSource
@@ -95,21 +96,22 @@ def help_notes(answer: AnswerDocument) -> Iterator[str]:
 
 def _opening(answer: AnswerDocument, obstacles: Obstacles) -> str:
     assumed = " and ".join(change["text"] for change in answer["whatIf"])
-    state = f"{answer['namespace']}/{answer['run']} {_state(answer, during_drains(obstacles))}"
+    state = f"{answer['namespace']}/{answer['run']} {_state(answer, obstacles)}"
     return f"If {assumed}, {state}" if assumed else state
 
 
-def _state(answer: AnswerDocument, during: str) -> str:
-    reason, message = answer["reason"], answer["message"]
+def _state(answer: AnswerDocument, obstacles: Obstacles) -> str:
+    reason, message, during = answer["reason"], answer["message"], during_drains(obstacles)
     match answer["outcome"]:
         case "Scheduled":
             return _placed(answer)
         case "Failed" if reason != Phase.FAILED:
             return f"is invalid ({reason}): {message}"
         case "Waiting" | "Backoff" if answer["whatIf"] or not answer["since"]:
-            return f"would wait{during}: {_cause(answer)}"
+            return f"would wait{during}: {_cause(answer, obstacles)}"
         case "Waiting" | "Backoff":
-            return f"has been Pending for {format_duration(age_seconds(answer))}{during}: {_cause(answer)}"
+            age = format_duration(age_seconds(answer))
+            return f"has been Pending for {age}{during}: {_cause(answer, obstacles)}"
         case "Cancelled":
             return "was cancelled before it had a Pod"
         case "Ignored" if answer["phase"] == Phase.PENDING:
@@ -127,10 +129,12 @@ def _placed(answer: AnswerDocument) -> str:
     if pending:
         return f"is Pending, and a scheduler would place it on {pod}"
     ago = f" {format_duration(age_seconds(answer))} ago" if answer["since"] else ""
+    if trouble := UNAVAILABLE_WORDS.get(answer["reason"]):
+        return f"was placed on {pod}{ago}, but has not started, and that Pod is {trouble}"
     return f"was placed on {pod}{ago}; its phase is {answer['phase']}"
 
 
-def _cause(answer: AnswerDocument) -> str:
+def _cause(answer: AnswerDocument, obstacles: Obstacles) -> str:
     message = answer["message"]
     if answer["tier"] == Tier.ERROR:
         return f"an error blocks it: {answer['error'] or message}"
@@ -141,7 +145,7 @@ def _cause(answer: AnswerDocument) -> str:
         return "it is waiting for its turn in the queue"
     if limit := answer["limit"]:
         return f"it is {message}" + (f" ({limit['detail']})" if limit["detail"] else "")
-    return _cause_in_pods(answer) or f"it is {message}"
+    return tied_cause(obstacles) or _cause_in_pods(answer) or f"it is {message}"
 
 
 def _cause_in_pods(answer: AnswerDocument) -> str | None:

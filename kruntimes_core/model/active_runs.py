@@ -43,13 +43,14 @@ class Stay:
     started: datetime
     longest_stay: timedelta | None
     function: bool
+    timeout: timedelta | None = None
     _was_read: bool = False
     _value: ActiveRun | None = None
 
     @classmethod
     def of(cls, run: Run, request: Request, started: datetime) -> Stay:
         """Return the record of a Run that has used `request` on its Pod since `started`."""
-        return cls(request, started, run.longest_stay, run.function)
+        return cls(request, started, run.longest_stay, run.function, run.timeout)
 
     def read(self) -> ActiveRun:
         """Return the Run as plugins see it. Any thread may call this."""
@@ -78,6 +79,11 @@ class Stay:
         return Stay.of(run, request, started) if self._was_read else self
 
 
+def never_ends(run: Run | Stay) -> bool:
+    """Return whether a Run is a function without a timeout, which ends only when somebody cancels it."""
+    return run.function and run.timeout is None
+
+
 class Stays:
     """The records of all Runs on one Pod, in the order in which they were added. Immutable."""
 
@@ -92,7 +98,9 @@ class Stays:
     @classmethod
     def of(cls, runs: Iterable[ActiveRun]) -> Stays:
         """Return new records for the Runs of a Pod that was built from a tuple of them."""
-        return cls(tuple(Stay(one.request, one.started, one.longest_stay, one.function) for one in runs))
+        return cls(
+            tuple(Stay(r.request, r.started, r.longest_stay, r.function, r.longest_stay) for r in runs)
+        )
 
     def changed_by(self, stay: Stay, sign: int) -> Stays:
         """Return a copy with a record added (`sign` 1) or removed (-1)."""

@@ -18,6 +18,7 @@ from kruntimes_core.model.need import Need
 from kruntimes_core.model.pod import RuntimePod, fits, offers_capacity
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.snapshot import Pods, Snapshot, named_workspace
+from kruntimes_core.model.ties import is_tied
 from kruntimes_core.model.times import END_OF_TIME, after
 from kruntimes_core.model.usage import added
 from kruntimes_core.model.workspace import Workspace
@@ -118,33 +119,29 @@ def delayed(hold: Hold, now: datetime) -> DelayedHold:
 
 
 def keeps_off(hold: Hold, run: Run, snapshot: Snapshot, is_held: Callable[[str], bool]) -> bool:
-    """Return whether a hold that binds a Run keeps it off the Pod. For `is_held`, see `is_tied`."""
+    """Return whether a hold that binds a Run keeps it off the Pod. For `is_held`, see `is_exempt`."""
     if hold.allows(run, snapshot.now):
         return False
-    return not is_tied(run, named_workspace(snapshot, run.workspace), hold.pod, snapshot.pods, is_held)
+    return not is_exempt(run, named_workspace(snapshot, run.workspace), hold.pod, snapshot.pods, is_held)
 
 
-def is_tied(
+def is_exempt(
     run: Run, workspace: Workspace | None, pod: RuntimePod, pods: Pods, is_held: Callable[[str], bool]
 ) -> bool:
-    """Return whether a Run needs this held Pod because of its workspace or its required affinity.
+    """Return whether a Run is tied to this held Pod, so that the hold does not block it.
 
-    It does if its workspace is bound to the Pod. It also does if the Pod has targets of its affinity, and
-    each other Pod with such targets is held, unavailable, drained or too small. No hold blocks such a Run,
-    because the Runs whose end the holder waits for may themselves be waiting for it.
+    The Runs whose end the holder waits for may themselves be waiting for such a Run. A Pod that is held,
+    unavailable, drained or too small is no alternative for it.
 
     is_held: returns whether the Pod with a name has a hold that binds the Run.
     """
-    if workspace is not None and workspace.bound_pod == pod.name:
-        return True
-    selectors = [term.selector for term in run.affinity.required if pod.targets.any(term.selector)]
-    if not selectors:
-        return False
-    with_targets = (other for other in pods.values() if all(map(other.targets.any, selectors)))
-    return not any(
-        offers_capacity(other) and fits(other.capacity, {}, run.request) and not is_held(other.name)
-        for other in with_targets
+    others = (
+        other.targets
+        for other in pods.values()
+        if offers_capacity(other) and fits(other.capacity, {}, run.request) and not is_held(other.name)
     )
+    has_workspace = workspace is not None and workspace.bound_pod == pod.name
+    return is_tied(run, pod.targets, has_workspace=has_workspace, others=others)
 
 
 def cannot_delay(hold: Hold, need: Need, now: datetime) -> bool:
@@ -183,9 +180,18 @@ def allow_the_same(hold: Hold, other: Hold) -> bool:
     return same_start and hold.expected_duration == other.expected_duration and hold._usage == other._usage
 
 
+def _stays_from_start(run: ActiveRun) -> bool:
+    """Return whether a Run is a function whose end a hold cannot predict.
+
+    Unlike `never_ends`, this includes a function with a timeout and retries: it has no `latest_end`, and the
+    expected duration of tasks says nothing about it.
+    """
+    return run.function and run.longest_stay is None
+
+
 def stays_from(run: ActiveRun, expected_duration: timedelta | None) -> datetime:
     """Return the time from which a Run that has not ended is assumed to stay for ever."""
-    if run.function and run.longest_stay is None:
+    if _stays_from_start(run):
         return run.started
     if expected_duration is None:
         return END_OF_TIME
@@ -240,4 +246,4 @@ def forecast(
 def stays(run: ActiveRun, expected_duration: timedelta | None, now: datetime) -> bool:
     """Return whether a Run is now assumed to stay for ever."""
     # A function stays from the beginning, even if `now` is from before its start.
-    return (run.function and run.longest_stay is None) or now >= stays_from(run, expected_duration)
+    return _stays_from_start(run) or now >= stays_from(run, expected_duration)

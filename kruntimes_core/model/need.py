@@ -7,6 +7,7 @@ from datetime import timedelta
 from typing import NamedTuple
 
 from kruntimes_core.model.run import Run
+from kruntimes_core.model.ties import may_be_tied
 
 
 class Need(NamedTuple):
@@ -22,5 +23,5 @@ class Need(NamedTuple):
 
     def of(self, run: Run) -> Need:
         """Return the need of `run` with this need's request, which equal Runs can then share."""
-        stay, may_be_tied = run.longest_stay, bool(run.workspace or run.affinity.required)
-        return Need(self.request, stay or timedelta.max, stay is None and not run.function, may_be_tied)
+        stay = run.longest_stay
+        return Need(self.request, stay or timedelta.max, stay is None and not run.function, may_be_tied(run))

@@ -66,8 +66,8 @@ def test_a_waiting_run_has_funnel_help_and_one_line(scheduler: SteppedScheduler)
     scheduler.advance(150)
     answer = ask(scheduler)
     assert answer["summary"] == (
-        f"{NAMESPACE}/r has been Pending for 2m30s: it is waiting for a runtime pod that satisfies required"
-        " run affinity. 1 Run is ahead of it."
+        f"{NAMESPACE}/r has been Pending for 2m30s: it is waiting for capacity on py-0, to which its"
+        " affinity or its workspace ties it. 1 Run is ahead of it."
         " What to do: Wait until the Runs on py-0 other than db end (and 1 more that starts meanwhile)."
     )
     assert [tuple(step.values()) for step in answer["funnel"]] == [

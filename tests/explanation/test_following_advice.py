@@ -120,6 +120,8 @@ class Reader:
             case ["kruntimes", "scale", runtime, "--replicas", replicas]:
                 for _ in range(int(replicas) - len(self.pods[runtime])):
                     self.add_pod(runtime)
+            case ["kruntimes", "drain", "--pod=py-0", "--undo"]:
+                self.annotate("py-0", **{UNSCHEDULABLE: None, DRAIN_MARK: None})
             case ["kruntimes", "drain", "py", "-n", _, "--", *change]:
                 self.let_finish()
                 self.execute([*change, *words[-2:]])
@@ -208,7 +210,7 @@ def behind_functions(reader):
     reader.submit()
 
 
-@scene("Wait for `kruntimes drain`")
+@scene("Wait for `kruntimes drain`", "Or if no `kruntimes drain` and no rollout is running")
 def during_a_drain(reader):
     reader.start("a")
     reader.annotate("py-0", **{UNSCHEDULABLE: "true", DRAIN_MARK: "{}"})

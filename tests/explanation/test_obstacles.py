@@ -15,6 +15,7 @@ from kruntimes_core.testing import affinity_object, term_object
 from tests.explanation.asking import ask
 
 FUNCTION = {"mode": {"function": {}}}
+UNDO = "kruntimes drain --pod=py-1 --undo -n team-a"
 BY_ITSELF = "starts by itself"
 LIMIT = "{name: FairShare, arguments: {limits: {y: {cpu: 4}}}}"
 
@@ -101,6 +102,7 @@ def test_backfill_is_not_advised_if_small_runs_use_up_the_limit():
     passed_by_small_runs(scheduler := with_plugins(LIMIT), 4, labels={"tenant": "y"})
     text = said(scheduler)
     assert ("keep passing it" in text, LONG_WAIT in text, "Backfill" in text) == (True, True, False)
+    assert "as soon as its limit leaves enough" in text  # a licence has a limit too, but no tenant
 
 
 @pytest.mark.parametrize(("enabled", "cpu"), [("", 4), (LIMIT, 2)])
@@ -111,6 +113,16 @@ def test_functions_without_a_timeout_are_named(enabled, cpu):
     text = said(scheduler)
     assert "behind the functions api and web, which have no timeout and do not end by themselves" in text
     assert not ask(scheduler)["explanation"]["actions"][0]["text"].startswith("Wait")
+
+
+@pytest.mark.parametrize(("timeout", "long"), [("5s", False), ("1h", True)])
+def test_a_function_with_a_timeout_and_retries_has_a_timeout(timeout, long):
+    scheduler = with_plugins()
+    spec = FUNCTION | {"timeout": timeout, "retryPolicy": {"maxAttempts": 2}}
+    for name, fields in {"api": spec, "queued": spec, "r": {}}.items():
+        create(scheduler, name, 8, spec=fields)
+    text = said(scheduler)
+    assert ("no timeout" in text, "behind the long-running Run api" in text) == (False, long)
 
 
 def test_the_pod_that_is_advised_behind_a_function_starts_the_run():
@@ -185,7 +197,9 @@ def test_the_first_line_reports_a_command_that_drains(mark, command, other_pod):
     explained = ask(scheduler)["explanation"]
     assert f"while `kruntimes {command}` drains py-1" in explained["sentences"][0][:80]
     # Neither reopening the Pod nor a `scale` is safe while the command is at work.
-    assert [(one["text"][:4], one["command"]) for one in explained["actions"]] == [("Wait", None)]
+    undo = [("Or if no `kruntimes drain` and no rollout is running, undo the drain:", UNDO)]
+    first, *others = [(one["text"], one["command"]) for one in explained["actions"]]
+    assert (first[0][:4], first[1], others) == ("Wait", None, undo if command == "drain" else [])
 
 
 def test_a_pod_that_was_reopened_is_not_reported_as_drained():

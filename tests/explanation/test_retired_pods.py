@@ -26,6 +26,7 @@ def test_the_help_is_a_new_pod_and_never_to_reopen_the_retired_one(scheduler, ma
     assert SENTENCE in answer["explanation"]["sentences"]
     assert helps(answer) == [NEW_POD]
     assert "annotat" not in json.dumps(answer)
+    assert "--undo" not in json.dumps(answer)
 
 
 def test_several_retired_pods_share_a_sentence_which_leaves_out_deleted_ones(scheduler):
@@ -56,6 +57,16 @@ def test_a_tied_run_on_a_full_retired_pod_is_told_to_wait_for_its_turn(scheduler
     waiting = answer["help"]["suggestions"][0]
     assert (answer["reason"], waiting["jobs"], waiting["pod"]) == ("InsufficientCapacity", ["wait"], "py-0")
     assert answer["explanation"]["actions"][0]["text"].startswith("Wait")
+
+
+def test_undo_leaves_out_the_pods_that_are_retired_or_being_deleted(scheduler):
+    marks = {UNSCHEDULABLE: "true", DRAIN_MARK: "{}"}
+    scheduler.pod("py-0", labels={RETIRED: "true"}, annotations=marks)
+    scheduler.pod("py-1", metadata={"deletionTimestamp": "2036-01-01T00:00:00Z"}, annotations=marks)
+    for name in ("py-2", "py-3"):
+        scheduler.pod(name, annotations=marks)
+    commands = [one["command"] for one in asked(scheduler)["explanation"]["actions"] if one["command"]]
+    assert commands == ["kruntimes drain --pod=py-2 --pod=py-3 --undo -n team-a"]
 
 
 def test_a_tied_run_learns_of_the_functions_that_fill_the_retired_pod(scheduler):

@@ -10,7 +10,8 @@ from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.scaling.outages import Outages
 from kruntimes_core.cluster.scaling.progress import Progress, StoppedError, active_runs, now, some, the_runs
 from kruntimes_core.cluster.scaling.state import Deployment, Pod
-from kruntimes_core.cluster.scaling.usage import PodRuns, never_ends
+from kruntimes_core.cluster.scaling.usage import PodRuns
+from kruntimes_core.model.active_runs import never_ends
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 

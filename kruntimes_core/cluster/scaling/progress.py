@@ -6,7 +6,8 @@ import asyncio
 from collections.abc import Callable, Iterable, Sequence
 
 from kruntimes_core.cluster.scaling.state import Pod
-from kruntimes_core.cluster.scaling.usage import PodRuns, never_ends
+from kruntimes_core.cluster.scaling.usage import PodRuns
+from kruntimes_core.model.active_runs import never_ends
 
 _MOST_NAMES = 5
 _ENDLESS = " (a function, which ends when you set its spec.cancelRequested)"

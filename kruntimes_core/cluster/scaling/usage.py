@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterable
 
 from kruntimes_core.cluster.scaling.state import Key, Pod
+from kruntimes_core.model.active_runs import never_ends
 from kruntimes_core.model.run import Phase, Run, RunObservation
+from kruntimes_core.model.targets import Targets
+from kruntimes_core.model.ties import is_tied, may_be_tied
 from kruntimes_core.model.workspace import Workspace, WorkspacePhase
 
 
@@ -21,7 +25,7 @@ class PodRuns:
             run = seen.run
             if seen.assigned_pod:
                 self.placed.setdefault((run.namespace, seen.assigned_pod), []).append(seen)
-            elif _waits(seen) and (run.workspace or run.affinity.required):
+            elif _waits(seen) and may_be_tied(run):
                 self._waiting.setdefault((run.namespace, run.runtime), []).append(run)
         self._workspaces: dict[Key, list[str]] = {}
         """The names of the bound workspaces, by their Pod."""
@@ -55,25 +59,19 @@ class PodRuns:
 
         A Run on the Pod may be waiting for them, as a sandbox waits for its calls. Then a drain never ends.
         """
+        waiting = self._waiting.get(pod.runtime)
+        if not waiting or not (targets := self._targets_on(pod)):
+            return []
+        workspaces = self._workspaces.get((pod.namespace, pod.name), ())
+        elsewhere = [self._targets_on(other) for other in others if other.runtime == pod.runtime]
         return [
             run
-            for run in self._waiting.get(pod.runtime, ())
-            if self._leads_to(run, pod)
-            and not any(other.runtime == pod.runtime and self._leads_to(run, other) for other in others)
+            for run in waiting
+            if is_tied(run, targets, has_workspace=run.workspace in workspaces, others=elsewhere)
         ]
 
-    def _leads_to(self, run: Run, pod: Pod) -> bool:
-        """Return whether the Pod is busy, and has the Run's workspace or the targets of its affinity."""
-        active = self.active_on(pod)
-        if run.workspace in self._workspaces.get((pod.namespace, pod.name), ()):
-            return bool(active)
-        terms = run.affinity.required
-        return bool(terms) and all(any(term.selector.matches(one.labels) for one in active) for term in terms)
-
-
-def never_ends(run: Run) -> bool:
-    """Return whether a Run is a function without a timeout, which ends only when somebody cancels it."""
-    return run.function and run.timeout is None
+    def _targets_on(self, pod: Pod) -> Targets:
+        return Targets(Counter(run.labels for run in self.active_on(pod)))
 
 
 def _waits(seen: RunObservation) -> bool:

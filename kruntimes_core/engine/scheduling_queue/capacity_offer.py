@@ -23,7 +23,7 @@ from kruntimes_core.engine.scheduling_queue.need_index import NeedPredicate
 from kruntimes_core.engine.scheduling_queue.shares import Group
 from kruntimes_core.engine.scheduling_queue.waiting_classes import WaitingClasses
 from kruntimes_core.framework.runtime import Held
-from kruntimes_core.model.hold import Hold, cannot_delay, is_tied
+from kruntimes_core.model.hold import Hold, cannot_delay, is_exempt
 from kruntimes_core.model.pod import RuntimePod, fits
 from kruntimes_core.model.snapshot import Pods
 
@@ -139,7 +139,7 @@ class CapacityOffer:
         for waiting in self._classes.matching(lambda need: need.may_be_tied and has_capacity(need)):
             first = waiting.first()
             workspace = first.prefilter_state.workspace if first and first.prefilter_state else None
-            if first is not None and is_tied(first.run, workspace, pod, pods, holds.__contains__):
+            if first is not None and is_exempt(first.run, workspace, pod, pods, holds.__contains__):
                 yield waiting
 
     def _untried(self, classes: Iterator[EquivalenceClass], changes: int) -> Iterator[EquivalenceClass]:

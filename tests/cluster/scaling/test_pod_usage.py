@@ -50,6 +50,12 @@ def test_a_run_is_tied_only_if_the_pod_has_a_target_for_each_term():
     assert not usage(*runs, call("db", "queue")).tied_to(A, [B])
 
 
+def test_a_term_that_the_run_itself_matches_needs_no_target():
+    first = call("db", "worker")
+    first = replace(first, run=replace(first.run, labels={"worker": "yes"}))
+    assert usage(target_on("a"), first).tied_to(A, [B])
+
+
 def test_a_second_target_helps_only_on_an_open_pod_of_the_same_runtime():
     found = usage(target_on("a"), target_on("b"), call("db"))
     check_ties(found, [A], [A, B, pod("c")])

@@ -1,0 +1,92 @@
+"""The first line of an explanation names the cause."""
+
+import pytest
+
+from kruntimes_core.cli.main import main
+from kruntimes_core.testing.builders import NAMESPACE
+from kruntimes_core.testing.harness import PODS
+from tests.engine.test_retired_pods import IN_WORKSPACE, SANDBOX, near
+from tests.explanation.asking import ask
+
+FOR_CAPACITY = "it is waiting for capacity on py-0"
+TERMINATING = {"metadata": {"deletionTimestamp": "2036-01-01T00:00:00Z"}}
+
+
+def first_line(scheduler, **what_if):
+    scheduler.settle()
+    return ask(scheduler, **what_if)["explanation"]["sentences"][0]
+
+
+@pytest.mark.parametrize("tie", [near(SANDBOX), IN_WORKSPACE])
+def test_a_call_whose_sandbox_is_on_a_full_pod_waits_for_capacity_there(scheduler, tie):
+    for name in ("py-0", "py-1"):
+        scheduler.pod(name)
+    scheduler.workspace()
+    scheduler.run("sandbox", labels=SANDBOX, pod="py-0")
+    scheduler.run("r", **tie)
+    assert FOR_CAPACITY in first_line(scheduler)
+
+
+@pytest.mark.parametrize(("labels", "ready"), [({}, True), (SANDBOX, False)])
+def test_a_call_without_a_usable_sandbox_does_not_wait_for_capacity(scheduler, labels, ready):
+    scheduler.pod("py-0", ready=ready)
+    scheduler.pod("py-1")
+    scheduler.run("other", labels=labels, pod="py-0")
+    scheduler.run("r", **near(SANDBOX))
+    assert FOR_CAPACITY not in first_line(scheduler)
+
+
+def change(patch):
+    return lambda scheduler: scheduler.server.change(PODS, NAMESPACE, "py-0", patch)
+
+
+def silence(scheduler):
+    scheduler.silence("py-0")
+    scheduler.advance(120)
+
+
+def delete(scheduler):
+    scheduler.silence("py-0")
+    scheduler.server.delete(PODS, NAMESPACE, "py-0")
+
+
+def replace(scheduler):
+    delete(scheduler)
+    scheduler.pod(uid="another")
+
+
+@pytest.fixture
+def placed(scheduler):
+    scheduler.pod()
+    scheduler.run("r")
+    scheduler.settle()
+    return scheduler
+
+
+@pytest.mark.parametrize(
+    ("fate", "reason", "words", "advice"),
+    [
+        (change(TERMINATING), "PodTerminating", "being deleted", "when the Pod's grace period is over"),
+        (change({"status": {"conditions": []}}), "PodNotReady", "not ready", "kubectl describe pod py-0"),
+        (silence, "HeartbeatStale", "not sending heartbeats", "kubectl describe pod py-0"),
+        (change({"status": {"phase": "Failed"}}), "PodGone", "gone, has ended", "Pending again."),
+        (delete, "PodGone", "gone", "Pending again."),
+        (replace, "PodGone", "gone", "Pending again."),
+    ],
+)
+def test_a_scheduled_run_is_told_what_is_wrong_with_its_pod(placed, fate, reason, words, advice):
+    assert (ask(placed)["tier"], ask(placed)["explanation"]["actions"]) == (None, [])
+    fate(placed)
+    assert f"but has not started, and that Pod is {words}" in first_line(placed)
+    answer = ask(placed)
+    assert (answer["outcome"], answer["tier"], answer["reason"]) == ("Scheduled", "error", reason)
+    assert advice in answer["summary"]
+
+
+@pytest.mark.parametrize(("patch", "code"), [({}, 0), (TERMINATING, 1)])
+def test_why_exits_with_1_if_the_pod_cannot_start_the_run(placed, monkeypatch, tmp_path, patch, code):
+    change(patch)(placed)
+    placed.settle()
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "none"))
+    monkeypatch.setattr("kruntimes_core.cli.why.find_run", lambda *_: ask(placed))
+    assert main(["why", "r"]) == code
