@@ -114,7 +114,7 @@ class Reader:
             self.do(text[0].lower() + text[1:])
         self.scheduler.settle()
 
-    def execute(self, words):
+    def execute(self, words):  # noqa: C901 - one case for each command
         assert words[-2:] == ["-n", NAMESPACE]
         match words[:-2]:
             case ["kruntimes", "scale", runtime, "--replicas", replicas]:

@@ -47,7 +47,7 @@ def test_a_longer_workload_has_the_same_pods_streams_and_plugins():
 
 
 def test_the_checks_find_a_hold_that_blocks_the_calls_of_a_sandbox(monkeypatch):
-    monkeypatch.setattr(hold, "is_tied", lambda *_: False)
+    monkeypatch.setattr(hold, "is_exempt", lambda *_: False)
     (fault,) = judge(TIED_CALLS).faults
     assert "call" in fault
     assert "waits although it fits" in fault
