@@ -78,7 +78,7 @@ class _Action(NamedTuple):
 
 _CHECK_SCHEDULER = _Action("if it stays Pending, check that a scheduler is running")
 
-# What this package knows about single reasons of the supplied plugins stands here, and nowhere else.
+# What this package knows about the supplied plugins and their reasons stands here, and nowhere else.
 FOR_OPERATOR: Mapping[str, _Action] = {
     PLUGIN_ERROR: _Action("ask an operator to correct or upgrade the plugin {plugin}"),
     WRITE_FAILED.reason: _Action(
@@ -95,6 +95,7 @@ FOR_OPERATOR: Mapping[str, _Action] = {
 """The advice for each reason that lies in the scheduler's installation, which a plan elsewhere cannot see."""
 PERMANENT_REASONS = ("LargerThanLimit",)
 """Waiting does not help with these. A plugin says so in its rejection, but the Run's message does not."""
+_ENABLE_HOLDS = "ask an operator to enable the plugin Backfill{unless}, so that a Pod is held for it"
 
 
 def advice(answer: AnswerDocument, facts: Facts) -> list[ActionDocument]:
@@ -258,7 +259,7 @@ def _for_obstacles(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
     if not staying and not obstacles.holds_enabled:
         # A plan does not know the scheduler's plugins.
         unless = " if it is off" if answer["basis"]["source"] == BasisSource.LIVE else ""
-        yield _Action(f"ask an operator to enable the plugin Backfill{unless}, so that a Pod is held for it")
+        yield _Action(_ENABLE_HOLDS.format(unless=unless))
     yield from _instead_of_waiting(answer, facts)
     if staying:
         yield _Action("ask the owners of the Runs in its way when these will end")
