@@ -1,0 +1,153 @@
+"""The life of a Run on the platform after the scheduler has bound it, for everything that imitates a cluster.
+
+Each step takes a Run object and the time, and returns the Run's whole next `status`. It changes nothing, so
+the next Run object is `{**run, "status": step(run, now)}`.
+
+    Scheduled --start--> Running --succeed--> Succeeded
+                         Running --fail-----> Failed, or Running until `begin_retry` on the same Pod
+                         Running --time_out-> Timeout, or Running until `begin_retry` on the same Pod
+                         Running --lose_pod-> Failed, or Pending for the scheduler to place it again
+    Scheduled or Running --cancel-----------> Cancelled
+
+A function has the same life as a task. The steps follow the platform's runtimed and its stale Run reaper.
+The scheduler's own steps are in `model.status_patches`: it binds a Run, cancels a Pending one, and takes
+back a Scheduled one whose Pod is gone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+from typing import Any
+
+from kruntimes_core.model import fields
+from kruntimes_core.model.status_patches import condition, with_conditions
+from kruntimes_core.model.times import after, format_time, parse_duration, parse_time
+
+Object = Mapping[str, Any]
+Status = dict[str, Any]
+
+POD_LOSSES = {
+    "PodGone": "assigned pod was deleted",
+    "PodTerminating": "assigned pod is terminating",
+    "PodUnhealthy": "assigned pod is not ready",
+}
+"""The reasons for which a Run loses its Pod, with their messages."""
+
+_LONGEST_BACKOFF_SECONDS = 60.0
+
+
+def start(run: Object, now: datetime) -> Status:
+    """Begin to execute a Scheduled Run. In its first attempt, a Run has no `attempt` yet."""
+    running = condition("Running", "True", "Claimed", "claimed by runtimed", now)
+    return _status(run, running, phase="Running", startTime=format_time(now))
+
+
+def succeed(run: Object, now: datetime) -> Status:
+    """End a Run whose attempt has succeeded."""
+    return _status(
+        run,
+        condition("Running", "False", "Completed", "", now),
+        condition("Completed", "True", "RunCompleted", "Completed successfully", now),
+        phase="Succeeded",
+        message="execution completed",
+        attempt=attempt(run),
+        completionTime=format_time(now),
+    )
+
+
+def fail(run: Object, now: datetime, reason: str = "RuntimeError", message: str = "exit status 1") -> Status:
+    """Fail the attempt. If the retry policy allows another, the Run stays Running and keeps its Pod."""
+    if _is_retried(run, reason):
+        return _status(run, condition("Running", "False", reason, message, now), attempt=attempt(run) + 1)
+    return _ended(run, now, "Timeout" if reason == "Timeout" else "Failed", reason, message)
+
+
+def begin_retry(run: Object, now: datetime) -> Status:
+    """Begin the next attempt on the same Pod. `startTime` remains that of the first attempt there."""
+    return _status(run, condition("Running", "True", "Retrying", "Retry after failure", now))
+
+
+def time_out(run: Object, now: datetime) -> Status:
+    """Fail the attempt of a Run that has reached its `deadline`."""
+    seconds = parse_duration(run["spec"].get("timeout")) or 0.0
+    return fail(run, now, "Timeout", f"timeout after {_go_duration(seconds)}")
+
+
+def cancel(run: Object, now: datetime) -> Status:
+    """End a Scheduled or Running Run that has `spec.cancelRequested`."""
+    return _ended(run, now, "Cancelled", "Cancelled", "cancelled by user")
+
+
+def lose_pod(run: Object, now: datetime, reason: str = "PodGone") -> Status:
+    """Send a Running Run back to the scheduler if the retry policy allows another attempt, or else fail it.
+
+    reason: a key of `POD_LOSSES`.
+    """
+    message = POD_LOSSES[reason]
+    if not _is_retried(run, reason):
+        return _ended(run, now, "Failed", reason, message)
+    stopped = condition("Running", "False", reason, message, now)
+    status = _status(run, stopped, phase="Pending", attempt=attempt(run) + 1)
+    return {key: status[key] for key in status if key not in ("assignedPod", "assignedPodUID", "startTime")}
+
+
+def attempt(run: Object) -> int:
+    """Return the number of the current attempt, or of the one that the Run waits for. The first is 1."""
+    return int(run.get("status", {}).get("attempt") or 1)
+
+
+def awaits_retry(run: Object) -> bool:
+    """Return whether a Run is between two attempts on its Pod."""
+    status = run.get("status", {})
+    running = fields.condition(status.get("conditions"), "Running")
+    return status.get("phase") == "Running" and running.get("status") == "False"
+
+
+def backoff_seconds(run: Object) -> float:
+    """Return how long a Run waits after a failed attempt. The time doubles with each retry."""
+    first = parse_duration(run["spec"].get("retryPolicy", {}).get("backoff")) or 0.0
+    # After 64 doublings even a nanosecond is beyond the longest backoff, and a larger power could overflow.
+    doublings = min(max(attempt(run) - 2, 0), 64)
+    return min((first if first > 0 else 1.0) * 2.0**doublings, _LONGEST_BACKOFF_SECONDS)
+
+
+def deadline(run: Object) -> datetime | None:
+    """Return when a started Run times out, or None if it has no timeout.
+
+    All attempts on one Pod share the deadline, so a retry that begins after it times out at once.
+    """
+    started = parse_time(run.get("status", {}).get("startTime"))
+    seconds = parse_duration(run["spec"].get("timeout"))
+    return None if started is None or seconds is None else after(started, timedelta(seconds=max(seconds, 0)))
+
+
+def _is_retried(run: Object, reason: str) -> bool:
+    policy = run["spec"].get("retryPolicy", {})
+    reasons = policy.get("retryableReasons") or [reason]
+    return attempt(run) < policy.get("maxAttempts", 1) and reason in reasons
+
+
+def _ended(run: Object, now: datetime, phase: str, reason: str, message: str) -> Status:
+    return _status(
+        run,
+        *(condition(kind, "False", reason, message, now) for kind in ("Running", "Completed")),
+        phase=phase,
+        message=message,
+        attempt=attempt(run),
+        completionTime=format_time(now),
+    )
+
+
+def _status(run: Object, *conditions: Mapping[str, str], **changes: object) -> Status:
+    status = run.get("status", {})
+    return {**status, **changes, "conditions": with_conditions(status.get("conditions", ()), conditions)}
+
+
+def _go_duration(seconds: float) -> str:
+    """Write a duration as the platform does in a message, such as `1m30s` or `1h0m0s`."""
+    if 0 < seconds < 1:
+        return f"{seconds * 1000:g}ms"
+    minutes, rest = divmod(max(seconds, 0), 60)
+    hours, minutes = divmod(int(minutes), 60)
+    return (f"{hours}h" if hours else "") + (f"{minutes}m" if hours or minutes else "") + f"{rest:g}s"
