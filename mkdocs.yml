@@ -66,6 +66,7 @@ nav:
       - plugins/reading-the-cluster.md
       - plugins/testing.md
       - plugins/packaging.md
+      - plugins/advanced.md
       - plugins/from-kube-scheduler.md
   - Reference:
       - reference/cli.md

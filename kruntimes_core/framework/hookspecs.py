@@ -130,10 +130,13 @@ class SchedulerHooks:
     ) -> Any:
         """Return a Run's sort key in the queue. Runs with smaller keys leave the queue first.
 
-        Called once for each attempt of a Run, when the attempt first becomes eligible, in order of arrival,
-        on one thread; called again only if the Run's labels change. The Run keeps its key while it waits, and
-        after wakeups and errors. At most one plugin may implement this hook, and it may keep state. Without
-        such a plugin, Runs leave the queue in order of arrival.
+        Called once for each attempt that needs a Pod, when the attempt first becomes eligible, in order of
+        arrival, on one thread; called again only if the Run's labels change. The Run keeps its key while it
+        waits, and after wakeups and errors. At most one plugin may implement this hook, and it may keep
+        state. Without such a plugin, Runs leave the queue in order of arrival.
+
+        Most orders need only `run` and `now`. The other arguments are for
+        [advanced plugins](../plugins/advanced.md#let-tenants-take-turns).
 
         run: the Run. now: the time, aware and UTC. last: the greatest key of the Runs placed so far, or None.
         last_of_runtime: the same among the Runs of this Run's namespace and Runtime, which share its Pods.

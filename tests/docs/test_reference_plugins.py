@@ -14,6 +14,7 @@ from kruntimes_core.framework.plugin_registry import HOST_API, PluginRegistry
 from kruntimes_core.framework.plugin_registry import checks as declared
 from kruntimes_core.testing import run_object
 from realcluster.assets import KUBERNETES
+from reference.plugin_api import CORE_HOOKS, SCHEDULER_ONLY
 from tests.docs.pages import ROOT, first_column, page, rows
 
 API = page("docs/reference/plugin-api.md")
@@ -84,6 +85,17 @@ def test_the_diagram_of_a_run_has_all_hooks_in_their_order() -> None:
     assert tuple(", ".join(drawn).split(", ")) == hook_names()
 
 
-def test_the_page_on_writing_opens_with_all_hooks_in_their_order() -> None:
-    cells = first_column(page("docs/plugins/writing.md").text.partition("\n## ")[0])
-    assert tuple(", ".join(cells).split(", ")) == hook_names()
+def test_the_page_on_writing_opens_with_the_core_hooks_and_the_advanced_page_has_the_others() -> None:
+    core = first_column(page("docs/plugins/writing.md").text.partition("\n## ")[0])
+    assert tuple(core) == CORE_HOOKS
+    assert re.findall(r"^### (\w+)$", API.text, re.MULTILINE)[: len(core)] == list(core)
+    advanced = page("docs/plugins/advanced.md").text
+    assert [hook for hook in hook_names() if hook not in core and f"`{hook}`" not in advanced] == []
+
+
+@pytest.mark.parametrize("name", SCHEDULER_ONLY)
+def test_what_only_the_scheduler_needs_is_marked_and_no_plugin_uses_it(name: str) -> None:
+    marked = API.section(name).partition("| only the scheduler needs |")[2]
+    assert tuple(re.findall(r"^\| `(\w+)", marked, re.MULTILINE)) == SCHEDULER_ONLY[name]
+    for path in (*ROOT.glob("plugins/*/src/**/*.py"), *ROOT.glob("docs/examples/**/*.py")):
+        assert not re.search(rf"\.({'|'.join(SCHEDULER_ONLY[name])})\b", path.read_text()), path

@@ -23,7 +23,7 @@ def test_the_largest_value_is_that_of_the_code() -> None:
     assert f"at most {LARGEST_VALUE // KIB} KiB" in PAGE.text
 
 
-@pytest.mark.parametrize("name", ["same_repo", "measured_cpu", "over_budget"])
+@pytest.mark.parametrize("name", ["same_repo", "measured_cpu", "over_budget", "recycle"])
 def test_an_example_passes_the_strict_checks(name: str) -> None:
     assert main(["plugins", "check", "--strict", str(ROOT / f"docs/examples/watches/{name}.py")]) == 0
 

@@ -13,17 +13,27 @@ from reference.docstrings import of_attributes, parsed, summary
 from reference.markup import block, code, paragraphs, table
 
 _WIDTH = 100
+CORE_HOOKS = ("queue_key", "prefilter", "admit", "filter", "score")
+"""The hooks that suffice for most rules."""
+SCHEDULER_ONLY = {
+    "Pods": ("mark", "replacing", "detached", "changed_since"),
+    "Snapshot": ("watched",),
+    "Targets": ("changed_by",),
+    "Usage": ("changed_by",),
+}
+"""The public members with which the scheduler maintains its cache. A plugin has no use for them."""
 
 
 def hook_table() -> str:
     """One row for each hook, in the order of a cycle."""
     return table(
-        ("hook", "purpose", "plugins that may implement it"),
+        ("hook", "purpose", "plugins that may implement it", "kind"),
         (
             (
                 f"[`{hook}`](#{hook})",
                 summary(getattr(SchedulerHooks, hook)),
                 "one" if any(hook in hooks for hooks in SINGLE_HOOKS) else "any number",
+                "**core**" if hook in CORE_HOOKS else "advanced",
             )
             for hook in hook_names()
         ),
@@ -31,8 +41,8 @@ def hook_table() -> str:
 
 
 def hooks() -> str:
-    """A section for each hook."""
-    return paragraphs(*map(_hook, hook_names()))
+    """A section for each hook, beginning with the core hooks."""
+    return paragraphs(*map(_hook, sorted(hook_names(), key=lambda hook: hook not in CORE_HOOKS)))
 
 
 def host_api() -> str:
@@ -70,8 +80,14 @@ def _name(name: str, thing: Callable[..., object]) -> str:
     if inspect.isclass(thing):
         signature = signature.partition(" -> ")[0]
         entries += _members(thing)
+    marked = SCHEDULER_ONLY.get(name, ())
+    internal = [entry for entry in entries if re.split(r"[(:]", entry[0][0])[0] in marked]
     return paragraphs(
-        f"### {name}", block("text", _wrapped(signature)), prose, *_entries("attribute", entries)
+        f"### {name}",
+        block("text", _wrapped(signature)),
+        prose,
+        *_entries("attribute", [entry for entry in entries if entry not in internal]),
+        *_entries("only the scheduler needs", internal),
     )
 
 
