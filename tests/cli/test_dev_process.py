@@ -180,6 +180,8 @@ def test_a_port_in_use_is_one_line(tmp_path: Path) -> None:
         (["--capacity", "cpu=1,cpu=2"], "cpu is given twice: keep one"),
         (["--runtime", "Py"], "'Py' is not a valid name"),
         (["--runtime", "a", "--runtime", "a"], "a is given twice: name each Runtime once"),
+        (["--runtime", "a", "--runtime", "runtime.kruntimes.io/a"], "a is given twice"),
+        (["--runtime", "pod/a"], "'pod/a' names a Pod, not a Runtime"),
         (["--exit-when-done"], "--exit-when-done needs an end: add --runs N"),
         (["--failure-rate", "2"], "2.0 is not in the range"),
         (["--failure-rate", "nan"], "nan is not a finite number"),

@@ -2,8 +2,9 @@
 
 import json
 
-from realcluster.client import PODS
 from run_life import RECORDED, SCRIPT, life, recorded
+
+from realcluster.client import PODS
 
 COMMANDS = {"succeeds": "sleep 1", "fails": "exit 1", "hangs": "sleep 600"}
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import click
 
 from kruntimes_core.cli.commands import Exit
+from kruntimes_core.cli.object_names import RUNTIME
 from kruntimes_core.cli.options import (
     CONFIG,
     PLUGIN,
@@ -20,8 +21,14 @@ from kruntimes_core.cli.options import (
 )
 from kruntimes_core.cli.plugin_command import PluginCommand
 
+
+class _RuntimeName(NameType):
+    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        return super().convert(RUNTIME.without_kind(value), param, ctx)
+
+
 # Short enough for the names of its Pods.
-_RUNTIME = NameType(50, "name: use at most 50 of a-z, 0-9 and -, with no - at either end")
+_RUNTIME = _RuntimeName(50, "name: use at most 50 of a-z, 0-9 and -, with no - at either end")
 
 
 def _no_repetition(ctx: click.Context, param: click.Parameter, names: tuple[str, ...]) -> tuple[str, ...]:

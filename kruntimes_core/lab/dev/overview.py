@@ -15,8 +15,9 @@ from kruntimes_core.lab.apiserver.objects import Object, metadata_of
 from kruntimes_core.lab.apiserver.requests import AcceptedWrite
 from kruntimes_core.lab.dev.workload import NAMESPACE
 from kruntimes_core.lab.runtimes.objects import runtime_of
+from kruntimes_core.lab.runtimes.run_life import attempt
 from kruntimes_core.model.pod import RuntimePod
-from kruntimes_core.model.run import ACTIVE_PHASES, TERMINAL_PHASES, Phase
+from kruntimes_core.model.run import TERMINAL_PHASES, Phase
 
 _RATE_TICKS = 10 * SECOND
 _KEPT_DECISIONS = 20
@@ -85,6 +86,8 @@ class PhaseCounts:
 
     def _run(self, before: Object | None, after: Object | None) -> None:
         was, now = _phase(before), _phase(after)
+        if before is not None and after is not None and attempt(after) > attempt(before):
+            self.retries += 1
         if was == now:
             return
         self.note_progress()
@@ -99,8 +102,6 @@ class PhaseCounts:
             self.alive[now] += 1
         if now == Phase.SCHEDULED and after is not None:
             self._placed(after)
-        if was in ACTIVE_PHASES and now == Phase.PENDING:
-            self.retries += 1
 
     def _placed(self, run: Object) -> None:
         now = self._clock.now().ticks

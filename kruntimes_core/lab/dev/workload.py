@@ -13,6 +13,7 @@ from kruntimes_core.lab.apiserver.errors import ApiError
 from kruntimes_core.lab.apiserver.objects import Object
 from kruntimes_core.lab.apiserver.server import ApiServer
 from kruntimes_core.lab.object_builders import build_custom_resource, build_term, build_terms
+from kruntimes_core.lab.runtimes.behaviour import LONG_RUN
 
 NAMESPACE = "default"
 DEMO_RUNTIMES = ("py", "node", "sql")
@@ -27,10 +28,11 @@ _KEPT_SECONDS = 30
 """How long an ended Run of the demo stays, so that an endless demo does not fill the memory."""
 _PAUSE_SECONDS = (1.0, 2.5)
 _RETRIES = {"maxAttempts": 4, "backoff": "1s"}
-_IDLE_SECONDS = 12
 _TENANTS = ("blue", "green")
-_SERVING_SECONDS = 20
-"""Longer than a Run waits before a Pod is held for it."""
+_FUNCTION: Object = {
+    "mode": {"function": {"handler": "api.handle"}},
+    "source": {"inline": "def handle(event): ...", "inlinePath": "api.py"},
+}
 
 
 # Objects
@@ -178,19 +180,11 @@ def _notebook(stage: _Stage) -> list[Object]:
 
 
 def _function(stage: _Stage) -> list[Object]:
-    """A function stays ready for a while; its caller prefers the same Pod."""
+    """The caller of a function prefers the same Pod."""
     app = {"app": f"api-{stage.number}"}
     affinity = {"runAffinity": build_terms(preferred=[(100, build_term(app))])}
     caller = stage.run("caller", share=8, affinity=affinity)
-    return [stage.run("api", app, **_served(_IDLE_SECONDS)), caller]
-
-
-def _served(idle_seconds: int) -> Object:
-    """The spec of a function."""
-    return {
-        "mode": {"function": {"handler": "api.handle", "idleTimeoutSeconds": idle_seconds}},
-        "source": {"inline": "def handle(event): ...", "inlinePath": "api.py"},
-    }
+    return [stage.run("api", app, **_FUNCTION), caller]
 
 
 def _large(stage: _Stage) -> list[Object]:
@@ -201,8 +195,10 @@ def _large(stage: _Stage) -> list[Object]:
     # With retries or without a timeout, a function is expected to stay, and its Pod would not be held.
     ends = {"timeout": "5m", "retryPolicy": {"maxAttempts": 1}}
     apart = {"runAntiAffinity": build_terms(required=[build_term(app)])}
-    spec = {"affinity": apart, **ends, **_served(_SERVING_SECONDS)}
+    spec = {"affinity": apart, **ends, **_FUNCTION}
     models = [stage.run(f"model-{letter}", app | tenant, share=8, **spec) for letter in "abc"[: stage.pods]]
+    for model in models:
+        model["metadata"]["annotations"] = {LONG_RUN: "true"}
     return [*models, stage.run("render", tenant, share=1)]
 
 

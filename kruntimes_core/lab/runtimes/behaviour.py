@@ -5,6 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from random import Random
 
+LONG_RUN = "demo.kruntimes.io/long-run"
+"""The annotation of the demo's Runs that succeed after `LONG_RUN_SECONDS`, whatever the other Runs do."""
+LONG_RUN_SECONDS = 20.0
+"""Longer than a Run waits before a Pod is held for it."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Behaviour:

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import re
+import zlib
 from collections import Counter
 from collections.abc import Hashable, Mapping
 from datetime import datetime
 from itertools import count
+from math import ceil
 from typing import Any
 
 from kruntimes_core.cluster.client.resources import PODS, RUNTIMES, WORKSPACES
@@ -121,6 +124,10 @@ def _running(container: Object, moment: str) -> Object:
 NODES = ("worker-0", "worker-1", "worker-2")
 """The Pods of each Runtime go to them in turn."""
 
+_TEMPLATE_HASH = "pod-template-hash"
+_ROLLOUT_SHARE = 0.25
+"""The share of extra Pods and of unavailable Pods that a Deployment allows by default during a rollout."""
+
 
 def runtime_stage(runtime: Object) -> Hashable:
     """A Runtime has a single stage, because its steps need no delay."""
@@ -128,7 +135,7 @@ def runtime_stage(runtime: Object) -> Hashable:
 
 
 def runtime_step(seen: KnownObject, world: ObjectIndex) -> NextRequest | None:
-    """Create a missing Pod, delete a surplus one, or report how many are ready."""
+    """Create a missing Pod, delete a surplus or outdated one, or report how many are ready."""
     runtime = seen.object
     request = _next_request(runtime, world)
     return None if request is None else NextRequest(seen.since, lambda _: request)
@@ -141,18 +148,32 @@ def _next_request(runtime: Object, world: ObjectIndex) -> WriteRequest | None:
     if "deletionTimestamp" in metadata:
         return None
     replicas = runtime["spec"].get("replicas", 1)
+    staying = [pod for pod in owned.values() if "deletionTimestamp" not in pod["metadata"]]
+    wanted = _template_hash(runtime)
+    outdated = [pod for pod in staying if pod["metadata"]["labels"].get(_TEMPLATE_HASH) != wanted]
+    current = len(staying) - len(outdated)
+    surge = ceil(replicas * _ROLLOUT_SHARE) if outdated else 0
     # A Pod that is being deleted still counts here, so that its successor gets its name.
-    if len(owned) < replicas:
+    if current < replicas and len(owned) < replicas + surge:
         for number in count():
             if world.object(PODS, metadata["namespace"], name := f"{metadata['name']}-{number}") is None:
                 return _creation(runtime, name, NODES[number % len(NODES)])
-    staying = [pod for pod in owned.values() if "deletionTimestamp" not in pod["metadata"]]
-    if len(staying) > replicas:
-        return delete(PODS, max(staying, key=_deletion_priority))
     ready = sum(is_ready(pod) for pod in owned.values())
+    if outdated:
+        first = max(outdated, key=_deletion_priority)
+        if not is_ready(first) or ready > replicas - int(replicas * _ROLLOUT_SHARE):
+            return delete(PODS, first)
+    elif current > replicas:
+        return delete(PODS, max(staying, key=_deletion_priority))
     if runtime.get("status", {}).get("readyReplicas") == ready:
         return None
     return patch_status(RUNTIMES, runtime, {"readyReplicas": ready})
+
+
+def _template_hash(runtime: Object) -> str:
+    """Return a label value that changes with everything that the Pods of a Runtime are made from."""
+    made_from = json.dumps([runtime["spec"]["template"], _capacity_annotations(runtime)], sort_keys=True)
+    return f"{zlib.crc32(made_from.encode()):08x}"
 
 
 def _deletion_priority(pod: Object) -> tuple[bool, int, int, str]:
@@ -192,9 +213,9 @@ def _creation(runtime: Object, name: str, node: str) -> WriteRequest:
 
 
 def _selector_labels(runtime: Object) -> dict[str, str]:
-    """Return the labels by which the platform's Deployment selects the Pods of a Runtime."""
+    """Return the labels by which the platform's ReplicaSet selects the Pods of a Runtime."""
     name = runtime["metadata"]["name"]
-    return {RUNTIME_LABEL: name, "app": f"kruntimes-{name}"}
+    return {RUNTIME_LABEL: name, "app": f"kruntimes-{name}", _TEMPLATE_HASH: _template_hash(runtime)}
 
 
 def _capacity_annotations(runtime: Object) -> dict[str, str]:

@@ -9,7 +9,7 @@ from typing import Any
 from kruntimes_core.engine.api_calls import Write
 from kruntimes_core.engine.events import ObjectChanged
 from kruntimes_core.lab.apiserver.patches import merge_patched
-from kruntimes_core.lab.runtimes import runtimed
+from kruntimes_core.lab.runtimes import run_life
 from kruntimes_core.lab.simulation.workload import Arrival, Workload
 from kruntimes_core.lab.virtual_time import VirtualTimeDriver
 from kruntimes_core.lab.watch_feed import PODS, RUNS, WatchFeed
@@ -39,24 +39,24 @@ class OwnRuns:
 
     def written(self, write: Write) -> None:
         """Show what the scheduler wrote."""
-        self._patch(write.uid, write.body)
+        self._patch(write.uid, write.body["status"])
 
     def starts(self, uid: str, moment: int) -> None:
         """Show a Run as Running at a time in ticks."""
         if moment == self._driver.now.ticks:
-            self._patch(uid, runtimed.started(self._open[uid], self._driver.now.wall).body)
+            self._patch(uid, run_life.start(self._open[uid], self._driver.now.wall))
         else:
             self._driver.at(moment, partial(self.starts, uid, moment))
 
     def ended(self, uid: str, arrival: Arrival) -> None:
         """Show a Run as Succeeded, or as stopped at its timeout."""
-        ending = runtimed.timed_out if arrival.lasts < arrival.duration else runtimed.succeeded
-        self._patch(uid, ending(self._open[uid], self._driver.now.wall).body)
+        ending = run_life.time_out if arrival.lasts < arrival.duration else run_life.succeed
+        self._patch(uid, ending(self._open[uid], self._driver.now.wall))
         del self._open[uid]
 
-    def _patch(self, uid: str, body: Mapping[str, Any]) -> None:
+    def _patch(self, uid: str, status: Mapping[str, Any]) -> None:
         before = self._open[uid]
-        after = self._open[uid] = merge_patched(before, {"status": body["status"]})
+        after = self._open[uid] = merge_patched(before, {"status": status})
         self._feed.changed(before, after)
 
 

@@ -348,7 +348,7 @@ def test_a_function_is_waited_for_if_it_has_a_timeout_or_its_pod_is_named(spec, 
         with pytest.raises(StoppedError, match=f"of waiting for the Run serve on py-0.*: {advice}"):
             await Drain(site, runtimes=["py"], pods=named).start(timeout=20)
 
-    on_four_pods(scene)
+    on_four_pods(scene, run_seconds=600)
 
 
 @pytest.mark.parametrize("elsewhere", [False, True], ids=["tied", "a second target is on an open Pod"])

@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import json
+import os
+import shlex
+import subprocess
 from pathlib import Path
 
-from devcluster import running
+from devcluster import environment, running
+from realcluster.scheduler import COMMAND
 from tests.e2e.dev.conftest import Client
 
 RUNS = """
@@ -73,6 +77,28 @@ def test_pods_come_back_and_a_runtime_grows(kubectl: Client) -> None:
     names = kubectl("get", "pods", "-o", "name").split()
     assert names == [f"pod/py-{number}" for number in range(4)]
     assert kubectl("get", "pod", "py-3", "--no-headers").split()[1:3] == ["1/1", "Running"]
+
+
+def test_the_advice_to_raise_the_capacity_starts_the_run(
+    kubectl: Client, kubectl_path: str, tmp_path: Path
+) -> None:
+    path = os.pathsep.join(str(Path(program).parent) for program in (COMMAND, kubectl_path))
+    variables = environment(tmp_path, KUBECONFIG=str(tmp_path / "kubeconfig"), PATH=path)
+
+    def run(*words: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.run(words, env=variables, capture_output=True, text=True, timeout=120, check=False)
+
+    kubectl("wait", "runtime/py", "--for=jsonpath={.status.readyReplicas}=3", "--timeout=20s")
+    kubectl("apply", "-f", "-", given=RUNS)
+    kubectl("wait", "runs/train", "--for=jsonpath={.status.message}", "--timeout=20s")
+    answer = run("kruntimes", "why", "train").stdout
+    (advice,) = (line for line in answer.splitlines() if line.lstrip().startswith("kruntimes drain"))
+
+    done = run(*shlex.split(advice))
+
+    assert done.returncode == 0, done.stdout + done.stderr
+    wait(kubectl, "train", "Succeeded")
+    wait(kubectl, "embed", "Succeeded")
 
 
 def test_what_the_api_refuses_is_refused(kubectl: Client) -> None:

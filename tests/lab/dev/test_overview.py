@@ -37,17 +37,16 @@ def test_a_run_is_counted_from_its_creation_to_its_end() -> None:
     play(scene, BEHAVIOUR)
 
 
-def test_a_retry_is_another_placement_of_the_same_run() -> None:
+def test_a_retry_on_the_same_pod_counts_but_is_no_placement() -> None:
     async def scene(site: RuntimeCluster) -> None:
         counts = PhaseCounts(site.clock)
         site.api.observers.append(counts.note)
         site.runtime()
         await passes(2)
         site.run("r", retryPolicy={"maxAttempts": 2})
-        for _ in range(2):
-            site.bind("r", "py-0")
-            await passes(TASK_SECONDS + 1)
-        assert (counts.created, counts.placements, counts.retries) == (1, 2, 1)
+        site.bind("r", "py-0")
+        await passes(2 * TASK_SECONDS + 2)
+        assert (counts.created, counts.placements, counts.retries) == (1, 1, 1)
         assert (dict(counts.ended), counts.well) == ({"Failed": 1}, False)
 
     play(scene, Behaviour(run=(TASK_SECONDS, TASK_SECONDS), failure_rate=1.0))

@@ -63,14 +63,6 @@ class Witness:
                 found[number].append(pod)
         return found
 
-    def first_attempts(self, scene: str) -> list[list[str]]:
-        """The Pods of each performance of a scene in which no Run was tried again."""
-        return [
-            pods
-            for number, pods in self.pods(scene).items()
-            if all(self.run[f"{scene}-{one}-{number}"]["status"].get("attempt", 1) == 1 for one in "abc")
-        ]
-
 
 @pytest.fixture(scope="module")
 def seen() -> tuple[Witness, PhaseCounts]:
@@ -97,22 +89,21 @@ def test_every_run_ends_well_in_the_end(seen: tuple[Witness, PhaseCounts]) -> No
     assert (counts.created, counts.unfinished) == (150, 0)
     assert counts.well
     assert counts.retries > 0
-    assert counts.placements == counts.created + counts.retries
+    assert counts.placements == counts.created
 
 
 def test_replicas_keep_apart(seen: tuple[Witness, PhaseCounts]) -> None:
     witness, _ = seen
-    assert len([pods for pods in witness.pods("web").values() if len(pods) == 3]) > 3
-    first_attempts = witness.first_attempts("web")
-    assert first_attempts
-    assert all(len(set(pods)) == 3 for pods in first_attempts)
+    scenes = [pods for pods in witness.pods("web").values() if len(pods) == 3]
+    assert len(scenes) > 3
+    assert all(len(set(pods)) == 3 for pods in scenes)
 
 
 def test_cohorts_stay_together(seen: tuple[Witness, PhaseCounts]) -> None:
     witness, _ = seen
-    first_attempts = witness.first_attempts("etl")
-    assert len(first_attempts) > 2
-    assert all(len(set(pods)) == 1 for pods in first_attempts)
+    scenes = witness.pods("etl").values()
+    assert len(scenes) > 2
+    assert all(len(set(pods)) == 1 for pods in scenes)
 
 
 def test_cells_of_a_notebook_go_where_its_files_are(seen: tuple[Witness, PhaseCounts]) -> None:

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from unittest.mock import ANY
+
+import pytest
 import yaml
 
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
+from kruntimes_core.lab.runtimes.controllers import is_ready
 from kruntimes_core.model.times import parse_time
 from tests.docs.pages import ROOT
-from tests.lab.runtimes.scene import RuntimeCluster, passes, play
+from tests.lab.runtimes.scene import Object, RuntimeCluster, passes, play
 
 
 def probed(site: RuntimeCluster, pod: str) -> float:
@@ -23,7 +27,7 @@ def test_a_runtime_gets_its_pods_with_its_capacity() -> None:
         await passes(2)
         assert site.names("pods") == ["py-0", "py-1", "py-2"]
         pod = site.get("pods", "py-1")
-        assert pod["metadata"]["labels"] == {"runtime": "py", "app": "kruntimes-py"}
+        assert pod["metadata"]["labels"] == {"runtime": "py", "app": "kruntimes-py", "pod-template-hash": ANY}
         assert pod["metadata"]["annotations"] == {
             "kruntimes.io/capacity.cpu": "500m",
             "kruntimes.io/capacity.runs": "4",
@@ -89,6 +93,41 @@ def test_more_replicas_are_made_and_surplus_ones_go() -> None:
         await passes(2)
         assert site.names("pods") == ["py-0"]
         assert site.get("runtimes", "py")["status"]["readyReplicas"] == 1
+
+    play(scene)
+
+
+@pytest.mark.parametrize(("replicas", "fewest_ready", "most"), [(1, 1, 2), (3, 3, 4), (9, 7, 12)])
+def test_a_new_capacity_replaces_the_pods_a_few_at_a_time(
+    replicas: int, fewest_ready: int, most: int
+) -> None:
+    async def scene(site: RuntimeCluster) -> None:
+        def pods() -> list[Object]:
+            return [site.get("pods", name) for name in site.names("pods")]
+
+        site.runtime("py", replicas, runs="1")
+        await passes(2)
+        old, counts = {pod["metadata"]["uid"] for pod in pods()}, []
+        site.change("runtimes", "py", spec={"capacity": {"resources": {"runs": "2"}}})
+        for _ in range(100):
+            await passes(0.1)
+            counts.append((sum(map(is_ready, pods())), len(pods())))
+        assert old.isdisjoint(pod["metadata"]["uid"] for pod in pods())
+        capacities = [pod["metadata"]["annotations"]["kruntimes.io/capacity.runs"] for pod in pods()]
+        assert capacities == ["2"] * replicas
+        assert min(ready for ready, _ in counts) == fewest_ready
+        assert max(existing for _, existing in counts) == most
+
+    play(scene)
+
+
+def test_a_pod_whose_own_capacity_was_edited_stays() -> None:
+    async def scene(site: RuntimeCluster) -> None:
+        site.runtime()
+        await passes(2)
+        site.change("pods", "py-0", metadata={"annotations": {"kruntimes.io/capacity.runs": "9"}})
+        await passes(10)
+        assert site.get("pods", "py-0")["metadata"]["annotations"] == {"kruntimes.io/capacity.runs": "9"}
 
     play(scene)
 

@@ -57,29 +57,19 @@ def test_a_task_fails_and_is_over_without_a_retry_policy() -> None:
         await bound(site)
         await passes(TASK_SECONDS)
         assert site.status("r")["phase"] == "Failed"
-        assert site.conditions("runs", "r")["Completed"]["reason"] == "TaskFailed"
+        assert site.conditions("runs", "r")["Completed"]["reason"] == "RuntimeError"
         assert truths(site) == {"Running": "False", "Completed": "False"}
 
     play(scene, FAILING)
 
 
-def test_a_failed_attempt_is_queued_again_until_the_last() -> None:
+def test_the_backoff_doubles_up_to_a_minute() -> None:
     async def scene(site: RuntimeCluster) -> None:
-        await bound(site, retryPolicy={"maxAttempts": 2})
-        await passes(TASK_SECONDS)
-        status = site.status("r")
-        assert (status["phase"], status["attempt"]) == ("Pending", 2)
-        assert "assignedPod" not in status
-        assert "assignedPodUID" not in status
-        assert status["message"] == "attempt 1 of 2: the simulated task failed"
-        running = site.conditions("runs", "r")["Running"]
-        assert (running["status"], running["lastTransitionTime"]) == ("False", "2026-01-02T03:04:17Z")
-        assert "completionTime" not in status
-
-        site.bind("r", "py-0")
-        await passes(TASK_SECONDS + 1)
-        assert site.status("r")["phase"] == "Failed"
-        assert site.status("r")["attempt"] == 2
+        await bound(site, retryPolicy={"maxAttempts": 4, "backoff": "20s"})
+        await passes(4 * TASK_SECONDS + 20 + 40 + 60 - 2)
+        assert (site.status("r")["phase"], site.status("r")["attempt"]) == ("Running", 4)
+        await passes(2)
+        assert (site.status("r")["phase"], site.status("r")["attempt"]) == ("Failed", 4)
 
     play(scene, FAILING)
 
@@ -103,13 +93,15 @@ def test_a_timeout_shorter_than_the_task_ends_it() -> None:
     play(scene)
 
 
-def test_a_timeout_is_retried_as_a_failure_is() -> None:
+def test_a_retry_gets_only_the_rest_of_the_timeout() -> None:
     async def scene(site: RuntimeCluster) -> None:
-        await bound(site, timeout="3s", retryPolicy={"maxAttempts": 2})
-        await passes(3)
-        assert (site.status("r")["phase"], site.status("r")["attempt"]) == ("Pending", 2)
+        await bound(site, timeout="15s", retryPolicy={"maxAttempts": 2})
+        await passes(13)
+        assert (site.status("r")["phase"], site.status("r")["attempt"]) == ("Running", 2)
+        await passes(2)
+        assert (site.status("r")["phase"], site.status("r")["message"]) == ("Timeout", "timeout after 15s")
 
-    play(scene)
+    play(scene, FAILING)
 
 
 def test_a_timeout_that_is_not_reached_changes_nothing() -> None:
@@ -132,36 +124,12 @@ def test_a_running_task_is_cancelled_on_request() -> None:
     play(scene)
 
 
-FUNCTION: dict[str, Any] = {
-    "mode": {"function": {"handler": "api.handle", "idleTimeoutSeconds": 30}},
-    "source": {"inline": "def handle(event): ...", "inlinePath": "api.py"},
-}
-
-
-def test_a_function_is_ready_until_it_was_idle_for_long_enough() -> None:
+def test_a_run_whose_pod_has_ended_fails() -> None:
     async def scene(site: RuntimeCluster) -> None:
-        await bound(site, **FUNCTION)
-        assert site.status("r")["phase"] == "Ready"
-        assert truths(site) == {"Ready": "True"}
-        await passes(28)
-        assert site.status("r")["phase"] == "Ready"
+        await bound(site)
+        site.change("pods", "py-0", "status", status={"phase": "Failed"})
         await passes(2)
-        assert site.status("r")["phase"] == "Succeeded"
-        assert truths(site) == {"Ready": "False", "Running": "False", "Completed": "True"}
-
-    play(scene)
-
-
-@pytest.mark.slow
-def test_a_function_without_a_limit_stays_until_it_is_cancelled() -> None:
-    async def scene(site: RuntimeCluster) -> None:
-        mode = {"function": {"handler": "api.handle"}}
-        await bound(site, **{**FUNCTION, "mode": mode})
-        await passes(3600)
-        assert site.status("r")["phase"] == "Ready"
-        site.change("runs", "r", spec={"cancelRequested": True})
-        await passes(1)
-        assert site.status("r")["phase"] == "Cancelled"
+        assert site.conditions("runs", "r")["Completed"]["reason"] == "PodUnhealthy"
 
     play(scene)
 
@@ -172,7 +140,7 @@ def test_a_run_whose_pod_is_gone_fails() -> None:
         site.delete("pods", "py-0")
         await passes(2)
         assert site.status("r")["phase"] == "Failed"
-        assert site.conditions("runs", "r")["Completed"]["reason"] == "RuntimePodLost"
+        assert site.conditions("runs", "r")["Completed"]["reason"] == "PodGone"
 
     play(scene)
 

@@ -42,7 +42,8 @@ class Event:
     def is_take_back(self) -> bool:
         """Whether it shows a Run that a scheduler took back, which it may do only from a Pod that is gone."""
         status = self.object.get("status", {})
-        reasons = [one.get("reason") for one in status.get("conditions", ())]
+        # The platform gives the same reason when it sends a Run back, but in the condition Running.
+        reasons = [one.get("reason") for one in status.get("conditions", ()) if one["type"] == "Scheduled"]
         return self.type == "MODIFIED" and status.get("phase") == "Pending" and "PodGone" in reasons
 
 
