@@ -35,6 +35,8 @@ class OwnRuns:
         # An API server writes whole seconds, so plugins may compare times as text.
         run["metadata"]["creationTimestamp"] = format_time(self._driver.now.wall)
         run["spec"].setdefault("mode", {"task": {}})
+        # The platform does not write the number of the first attempt until that attempt has ended.
+        run["status"].pop("attempt", None)
         self._feed.changed(None, run)
 
     def written(self, write: Write) -> None:
