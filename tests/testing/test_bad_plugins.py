@@ -921,6 +921,20 @@ def test_a_plugin_is_blamed_only_for_its_own_time(
     assert [one.check for one in checked("hook prefilter(self): return 0").findings()] == expected
 
 
+def test_the_check_does_not_blame_a_plugin_for_the_pauses_between_two_threads(
+    checked: Checked, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """On a busy machine, a thread that gives up its processor waits long to get one again."""
+    pauses: list[float] = []
+    clocks = SimpleNamespace(
+        monotonic=lambda: float(len(pauses)), thread_time=lambda: 0.0, sleep=pauses.append
+    )
+    for module in ("determinism", "trial"):
+        monkeypatch.setattr(f"{CONFORMANCE}.{module}.time", clocks)
+    assert checked("hook score(self): return 0").findings() == []
+    assert len(pauses) > 40
+
+
 def test_no_trace_function_is_set_while_two_instances_run(
     checked: Checked, monkeypatch: pytest.MonkeyPatch
 ) -> None:

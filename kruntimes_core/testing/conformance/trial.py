@@ -190,6 +190,9 @@ class Trial:
     @property
     def _seconds(self) -> float:
         """The time that the calls are to blame for, which leaves out the delays of a busy machine."""
+        if self.observer is None:
+            # These calls repeat observed ones, and the check of threads makes them pause at each line.
+            return self._processor_seconds
         waited = self._processor_seconds < _LEAST_PROCESSOR_SHARE * self._elapsed_seconds
         return self._elapsed_seconds if waited else self._processor_seconds
 
