@@ -21,18 +21,29 @@ from kruntimes_core.framework.hookspecs import SINGLE_HOOKS
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import Runner
 from kruntimes_core.lab.offline_plan.as_stored import DEFINITION, has_namespaces
+from kruntimes_core.lab.runtimes import run_life
 from kruntimes_core.lab.watch_feed import WatchFeed
+from kruntimes_core.model.encode import API_VERSION, omit_empty
 from kruntimes_core.model.fields import members
 from kruntimes_core.model.messages import did_you_mean
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import TERMINAL_PHASES
 from kruntimes_core.model.selectors import Affinity, AffinityTerm
 from kruntimes_core.model.snapshot import Snapshot
-from kruntimes_core.model.validation import check_text, check_texts, mapping
+from kruntimes_core.model.validation import check_instance, check_text, check_texts, mapping, whole
 from kruntimes_core.model.watch import object_key
 from kruntimes_core.testing.builders import NAMESPACE, RUNTIME, checked_timeout
 from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES, VirtualScheduler, apply
-from kruntimes_core.testing.objects import Object, affinity_object, term_object, time_text
+from kruntimes_core.testing.objects import (
+    Object,
+    affinity_object,
+    pod_object,
+    run_object,
+    term_object,
+    time_text,
+)
+from kruntimes_core.testing.platform_objects import after_steps, bind_to, node_status, run_spec, started_pod
+from kruntimes_core.testing.platform_steps import PlatformSteps
 from kruntimes_core.testing.plugins import active_plugin, profiles_of, supplied_plugins
 
 
@@ -46,6 +57,9 @@ class RunFields(TypedDict, total=False):
     workspace: str | None
     timeout: float | None
     """Seconds. It ends no Run: only `Cluster.end` does."""
+    max_attempts: int
+    attempt: int
+    function: bool
     runtime: str
     namespace: str
 
@@ -60,7 +74,7 @@ class Placement:
     run: str
     """The name of the Run."""
     phase: str
-    """`status.phase`, such as `Pending`, `Scheduled` or `Failed`."""
+    """`status.phase`, but a Run that the scheduler has bound stays `Scheduled` here while it runs."""
     pod: str | None
     """The name of the Run's Pod, or None."""
     reason: str | None
@@ -89,15 +103,22 @@ class Placement:
 
 
 class _FeedingScheduler(VirtualScheduler):
-    """A scheduler that also shows the Runs, Pods and workspaces of its server to the watches of plugins."""
+    """A scheduler that also shows its server's objects to the watches of plugins, and starts its Runs."""
 
     def __init__(self, profiles: Profiles, *, reuse: bool) -> None:
         super().__init__(profiles, reuse=reuse)
         self.feed = WatchFeed(self)
+        self.platform = PlatformSteps(self)
         self.server.api.observers.append(lambda write: self.feed.changed(write.before, write.after))
 
     def deliver(self) -> bool:
         return super().deliver() or self.feed.keep_once()
+
+    def go_to(self, moment: int) -> None:
+        # A Run starts after its bind, so the scheduler first decides all that it can at that time.
+        while moment > self.now.ticks and self.platform.start_runs():
+            self.settle()
+        super().go_to(moment)
 
 
 class Cluster:
@@ -115,8 +136,8 @@ class Cluster:
     across namespaces: an unknown name raises `LookupError`, and a name that is taken raises `ValueError`.
 
     The `fields` of a Run are `labels`, `annotations`, `request`, `affinity` (from `make_affinity`),
-    `workspace`, `timeout`, `runtime` and `namespace`. The timeout is in seconds. A Run ends only when you
-    call `end`, even if it has a timeout.
+    `workspace`, `timeout` (seconds), `max_attempts`, `attempt`, `function`, `runtime` and `namespace`. A
+    bound Run starts as soon as time passes. Its timeout does not end it.
     """
 
     def __init__(self, *, reuse: bool = True) -> None:
@@ -128,7 +149,7 @@ class Cluster:
         self._decisions: dict[str, Decision] = {}
         self._errors: list[PluginError] = []
         self._scheduler.engine.journal.error_listeners.append(self._errors.append)
-        self._numbers = count(1)
+        self._numbers, self._versions = count(1), count(1)
         self._objects: dict[tuple[str, str, str], Object] = {}
         """Copies of what `apply` got, by API group, kind and key."""
 
@@ -178,18 +199,19 @@ class Cluster:
             # The scheduler would ignore such a capacity, and give the Pod the default capacity.
             raise ValueError(f"a Pod has capacity for 1 Run or more, not {runs}: fill it with `running`")
         for name in names:
-            self._scheduler.pod(
+            pod = pod_object(
                 name,
                 uid=self._new_uid(PODS, name, namespace),
-                runs=runs,
-                capacity=capacity or {},
+                capacity={"runs": str(runs), **(capacity or {})},
                 labels=labels,
                 annotations=annotations,
                 ready=ready,
+                probed_at=self.now,
                 node=node,
                 runtime=runtime,
                 namespace=namespace,
             )
+            self._scheduler.add_pod(started_pod(pod, self.now))
         self.settle()
 
     def label_pod(self, name: str, labels: Mapping[str, str | None]) -> None:
@@ -202,7 +224,7 @@ class Cluster:
         self.settle()
 
     def delete_pod(self, name: str) -> None:
-        """Delete a Pod. Its Runs stay active until they end; a new Pod may take its name."""
+        """Delete a Pod. After 30 seconds, its started Runs fail, or are Pending if attempts are left."""
         self._scheduler.delete(name, self._namespace(PODS, name), PODS)
         del self._namespaces[PODS][name]
         self.settle()
@@ -212,7 +234,10 @@ class Cluster:
     ) -> None:
         """Add or change a PersistentWorkspace: Bound to `pod`, or Pending without one."""
         phase = "Pending" if pod is None else "Bound"
-        self._scheduler.workspace(name, bound_pod=pod, phase=phase, runtime=runtime, namespace=namespace)
+        created = {"creationTimestamp": time_text(self.now)}
+        self._scheduler.workspace(
+            name, bound_pod=pod, phase=phase, runtime=runtime, namespace=namespace, metadata=created
+        )
         self.settle()
 
     # Objects that plugins watch
@@ -232,12 +257,21 @@ class Cluster:
             stored["metadata"]["namespace"] = stored["metadata"].get("namespace") or NAMESPACE
         elif namespaced is not None:
             stored["metadata"].pop("namespace", None)
-        self._replace((obj["apiVersion"].rpartition("/")[0], obj["kind"], object_key(stored)), stored)
+        identity = obj["apiVersion"].rpartition("/")[0], obj["kind"], object_key(stored)
+        former = self._objects.get(identity, {}).get("metadata", {})
+        of_server = {
+            "uid": former.get("uid") or f"uid-{stored['metadata']['name']}-object-{next(self._versions)}",
+            "creationTimestamp": former.get("creationTimestamp") or time_text(self.now),
+            "resourceVersion": str(next(self._versions)),
+        }
+        stored["metadata"] = of_server | stored["metadata"]
+        self._replace(identity, stored)
 
     def node(self, name: str, labels: Mapping[str, str] | None = None) -> None:
         """Add or replace a Node. `pods` puts Pods on `node-1` by default, but does not create that Node."""
         metadata = {"name": name, **_texts("labels", labels)}
-        self.apply({"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": {}, "status": {}})
+        status = self._objects.get(("", "Node", name), {}).get("status") or node_status(name, self.now)
+        self.apply({"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": {}, "status": status})
 
     def config_map(
         self, name: str, data: Mapping[str, str] | None = None, *, namespace: str = NAMESPACE
@@ -280,16 +314,16 @@ class Cluster:
         self._label(RUNS, name, labels)
 
     def end(self, *names: str, phase: str = "Succeeded") -> None:
-        """End Runs, which frees their capacity.
+        """End Runs as `Succeeded` (the default), `Failed`, `Timeout` or `Cancelled`.
 
-        `phase` is `Succeeded` by default, and may be `Failed`, `Timeout` or `Cancelled`.
+        After a failure or timeout, a Run with attempts left is retried on its Pod.
         """
         if phase not in TERMINAL_PHASES:
             hint = did_you_mean(str(phase), sorted(TERMINAL_PHASES))
             raise ValueError(f"a Run cannot end in the phase {phase!r}{hint}")
         self.settle()
         for name in names:
-            self._scheduler.end(name, self._namespace(RUNS, name), phase)
+            self._scheduler.platform.end(self._namespace(RUNS, name), name, phase)
         self.settle()
 
     def refuse_bind(self, name: str) -> None:
@@ -333,7 +367,9 @@ class Cluster:
         decision = (entry and entry.decision) or self._decisions.get(name)
         reason = decision.reason if decision is not None else None
         pod, message = status.get("assignedPod"), status.get("message", "")
-        return Placement(name, status["phase"], pod, reason, message, decision)
+        # The tests of authors compare the phase with Scheduled to learn whether a Run was placed.
+        phase = "Scheduled" if status["phase"] == "Running" and reason == "Assigned" else status["phase"]
+        return Placement(name, phase, pod, reason, message, decision)
 
     def pod(self, name: str) -> RuntimePod:
         """A Pod as hooks see it now, with its usage and targets."""
@@ -391,21 +427,33 @@ class Cluster:
     def _add_run(self, name: str, on: RuntimePod | None = None, /, **fields: Unpack[RunFields]) -> None:
         for unknown in fields.keys() - RunFields.__annotations__.keys():
             raise TypeError(f"a Run has no {unknown!r}{did_you_mean(unknown, RunFields.__annotations__)}")
-        annotations = dict(fields.pop("annotations", {}))
-        timeout = fields.pop("timeout", None)
-        spec = None if timeout is None else {"timeout": f"{checked_timeout(timeout):f}s"}
-        self._scheduler.run(
-            name,
-            uid=self._new_uid(RUNS, name, fields.get("namespace", NAMESPACE)),
-            pod=on and on.name,
-            pod_uid=on and on.uid,
-            requests=fields.pop("request", None),
-            affinity=_affinity_object(fields.pop("affinity", Affinity())) or None,
-            spec=spec,
-            status={"startTime": time_text(self.now)} if on is not None else None,
-            metadata={"creationTimestamp": time_text(self.now), "annotations": annotations},
-            **dict(fields),
+        timeout, function = fields.get("timeout"), fields.get("function", False)
+        check_instance("function", function, bool)
+        attempt = whole("attempt", fields.get("attempt", 1), 1)
+        spec = run_spec(
+            timeout=None if timeout is None else checked_timeout(timeout),
+            max_attempts=whole("max_attempts", fields.get("max_attempts", 1), 1),
+            function=function,
         )
+        namespace, annotations = fields.get("namespace", NAMESPACE), dict(fields.get("annotations", {}))
+        created = {"creationTimestamp": time_text(self.now), "generation": 1}
+        run = run_object(
+            name,
+            namespace=namespace,
+            uid=self._new_uid(RUNS, name, namespace),
+            labels=fields.get("labels") or None,
+            runtime=fields.get("runtime", RUNTIME),
+            requests=fields.get("request"),
+            affinity=_affinity_object(fields.get("affinity", Affinity())) or None,
+            workspace=fields.get("workspace"),
+            spec=spec,
+            status={"attempt": attempt} if attempt > 1 else None,
+            metadata=created | omit_empty(annotations=annotations),
+        )
+        if "workspace" in run["spec"]:
+            run["spec"]["workspace"] |= {"kind": WORKSPACES, "apiGroup": API_VERSION}  # the CRD's defaults
+        steps = () if on is None else (bind_to(on.name, on.uid), run_life.start)
+        self._scheduler.server.create(after_steps(run, self.now, *steps))
 
     def _label(self, kind: str, name: str, labels: Mapping[str, str | None]) -> None:
         patch = {"metadata": {"labels": dict(labels)}}

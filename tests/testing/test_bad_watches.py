@@ -21,7 +21,55 @@ def rule(keep=GPU, hook=READS, watch='"nodes"', more=""):
 
 
 SWITCH = '"configmaps", namespace="ops"'
+RUNS, ANY = '"runs.kruntimes.io"', 'return NO if any(watched["it"].values()) else None'
+STATUS = '(status := obj.get("status", {}))'
+
+
+def of_runs(when, value):
+    return rule(f"return {value} if {STATUS} and {when} else None  # here", ANY, RUNS)
+
+
 BAD = {
+    "a typo for failed Runs": (
+        "failed (objects): keep raises KeyError: 'completedTime'\n  with: a Run that has failed",
+        of_runs('status["phase"] == "Failed"', 'status["completedTime"]'),
+    ),
+    "a typo for Runs that timed out": (
+        "with: a Run that has timed out",
+        of_runs('status["phase"] == "Timeout"', 'status["mesage"]'),
+    ),
+    "a new Run, which has no status": (
+        "failed (objects): keep raises KeyError: 'status'",
+        rule('return obj["status"].get("assignedPod")  # here', ANY, RUNS),
+    ),
+    "a typo for retried Runs": (
+        "with: a Run that waits for a retry on its Pod",
+        of_runs('status.get("attempt", 1) > 1', 'status["pod"]'),
+    ),
+    "a start of each ended Run": (
+        "with: a Run that was cancelled before it started",
+        of_runs('"completionTime" in status', 'status["startTime"]'),
+    ),
+    "a label of failed Runs that is no number": (
+        "failed (objects): keep raises ValueError",
+        of_runs('status["phase"] == "Failed"', f'int({LABELS}.get("cost", 0))'),
+    ),
+    "a hook that trips over a failed Run": (
+        "failed (objects): filter raises TypeError",
+        rule(
+            f'return "py-0" if {STATUS}.get("phase") == "Failed" else None',
+            'sum(watched["it"].values())  # here',
+            RUNS,
+        ),
+    ),
+    "a Pod without a node": (
+        "warning (objects): keep raises KeyError: 'nodeName'",
+        rule('return obj["spec"]["nodeName"]  # here', ANY, '"pods"'),
+    ),
+    "the conditions of Pods with their heartbeats": (
+        "warning (reuse): what keep returns changes with each heartbeat",
+        rule('return obj["status"].get("conditions")  # here', ANY, '"pods"'),
+    ),
     "a Node without labels": (
         "failed (objects): keep raises KeyError: 'labels'\n  with: a Node without labels",
         rule('return obj["metadata"]["labels"].get("gpu")  # here'),
@@ -109,6 +157,12 @@ BAD = {
     ),
 }
 HONEST = {
+    "the images of Pods": rule('return [one["image"] for one in obj["spec"]["containers"]]', ANY, '"pods"'),
+    "the limits of Runtime Pods": rule(
+        'return obj["spec"]["containers"][1]["resources"]["limits"]', ANY, '"pods", selector="runtime"'
+    ),
+    "the conditions of Runs": rule(f'return {STATUS}.get("conditions")', ANY, RUNS),
+    "the end of failed Runs": of_runs('status["phase"] == "Failed"', 'status["completionTime"]'),
     "a label": rule(),
     "the hooks that order the queue": rule(
         more="""group_label = "tenant"

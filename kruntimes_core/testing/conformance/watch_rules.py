@@ -24,6 +24,8 @@ from kruntimes_core.testing.conformance.watched_objects import (
 
 _Kept = list[tuple[Sample, Any]]
 """The samples of which `keep` kept something, each with its value."""
+_MOST_TURNS = 64
+"""Runs have hundreds of samples. Each goes to `keep`, but the hooks need not see them all."""
 _LITTLE = "return only the fields that the hooks need: each change of the value wakes the Runs that read it"
 
 
@@ -72,7 +74,8 @@ def with_objects(trial: Trial, cases: Sequence[Case], vocabulary: Vocabulary) ->
     if not kept:
         return
     # Each value for the plain Run; then each Run with the value that equals its label, as filters compare.
-    plain = [(cases[1], turn, None) for turn in range(max(map(len, kept.values())))]
+    turns = min(max(map(len, kept.values())), _MOST_TURNS)
+    plain = [(cases[1], turn, None) for turn in range(turns)]
     others = [(case, case.number, next(iter(case.run.labels.values()), None)) for case in cases]
     for number, (case, turn, text) in enumerate([*plain, *others], len(cases)):
         chosen = {name: _choose(values, turn, text) for name, values in kept.items()}

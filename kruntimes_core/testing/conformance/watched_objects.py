@@ -7,14 +7,17 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple
 
+from kruntimes_core.model.encode import omit_empty
 from kruntimes_core.model.selectors import LabelSelector, LabelSet
 from kruntimes_core.model.watch import CORE_WITH_NAMESPACE, Watch, source_of
-from kruntimes_core.testing.builders import NAMESPACE, RUNTIME
-from kruntimes_core.testing.objects import Object
+from kruntimes_core.testing.builders import NAMESPACE, NOW
+from kruntimes_core.testing.conformance.platform_samples import POD_LABELS, pod_samples, run_samples
+from kruntimes_core.testing.objects import Object, time_text
+from kruntimes_core.testing.platform_objects import node_status
 
-_TIME, _LATER = "2026-01-02T03:04:05Z", "2026-01-02T03:09:05Z"
-_READY = {"type": "Ready", "status": "True", "reason": "Ready", "message": "", "lastTransitionTime": _TIME}
-_RESOURCES = {"cpu": "3920m", "memory": "15842304Ki", "ephemeral-storage": "95491281146", "pods": "110"}
+_TIME, _LATER = time_text(NOW), "2026-01-02T03:09:05Z"
+_RUNS, _PODS = "runs.kruntimes.io", "pods"
+_USUAL_LABELS = {"app.kubernetes.io/managed-by": "Helm"}
 _TAINTS = [
     {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"},
     {"key": "dedicated", "value": "batch", "effect": "PreferNoSchedule"},
@@ -34,37 +37,26 @@ _KINDS = {
         {"spec": {}, "status": {}},
         {
             "spec": {"podCIDR": "10.244.1.0/24", "unschedulable": True, "taints": _TAINTS},
-            "status": {
-                "capacity": _RESOURCES,
-                "allocatable": _RESOURCES,
-                "conditions": [_READY | {"lastHeartbeatTime": _TIME}],
-                "addresses": [{"type": "Hostname", "address": "node-1"}],
-                "nodeInfo": {
-                    "architecture": "amd64",
-                    "operatingSystem": "linux",
-                    "kubeletVersion": "v1.34.0",
-                },
-                "images": [{"names": ["example.invalid/runtime:1"], "sizeBytes": 120_000_000}],
-            },
+            "status": node_status("node-1", NOW),
         },
         {"kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64", "topology.kubernetes.io/zone": "east"},
     ),
     "configmaps": _Kind("ConfigMap", {}, {"data": {"config.yaml": "a: 1\n"}}),
     "namespaces": _Kind("Namespace", {"spec": {}, "status": {}}, {"spec": {}, "status": {"phase": "Active"}}),
 }
-_RUN_SPEC = {"runtime": RUNTIME, "mode": {"task": {"entrypoint": "main"}}}
-_RUN_STATUS = {"phase": "Running", "assignedPod": "py-0", "assignedPodUID": "uid-py-0", "startTime": _TIME}
 _MEASURED = {"timestamp": _TIME, "window": "15s"}
 _CONTAINERS = [{"name": "runtime", "usage": {"cpu": "1843920n", "memory": "20480Ki"}}]
 _PARTLY_KNOWN = {
-    "runs.kruntimes.io": _Kind(
-        "Run", {"spec": _RUN_SPEC, "status": {}}, {"spec": _RUN_SPEC, "status": _RUN_STATUS}
-    ),
     "pods.metrics.k8s.io": _Kind(
         "PodMetrics", _MEASURED | {"containers": []}, _MEASURED | {"containers": _CONTAINERS}
     ),
 }
 """All have namespaces. A `keep` that misses a field of these gets only a warning."""
+_OTHER_POD = {
+    "kind": "Pod",
+    "spec": {"containers": [{"name": "main", "image": "example.invalid/other", "resources": {}}]},
+    "status": {"phase": "Pending"},
+}
 
 
 class Texts(dict[str, str]):
@@ -98,47 +90,76 @@ class Sample(NamedTuple):
         if later:
             metadata["resourceVersion"] = "2"
             for condition in obj.get("status", {}).get("conditions", ()):
-                condition["lastHeartbeatTime"] = _LATER
+                condition |= {
+                    key: _LATER for key in ("lastHeartbeatTime", "lastProbeTime") if condition.get(key)
+                }
         return obj
 
 
 def has_known_fields(watch: Watch) -> bool:
     """Whether the samples have all fields that the objects of this resource must have."""
-    return watch.resource in _KINDS
+    return watch.resource in {*_KINDS, _RUNS}
 
 
 def is_namespaced(watch: Watch) -> bool:
     """Whether its objects are known to have a namespace."""
-    return watch.namespace is not None or watch.resource in {*CORE_WITH_NAMESPACE, *_PARTLY_KNOWN}
+    return watch.namespace is not None or watch.resource in {*CORE_WITH_NAMESPACE, *_PARTLY_KNOWN, _RUNS}
 
 
 def samples(watch: Watch, keys: Sequence[str], values: Sequence[str]) -> Iterator[Sample]:
     """Objects that the watch selects, the usual one first. keys: of labels, annotations and data."""
+    selector = LabelSelector.parse(watch.selector)
+    plain, usual = _objects(watch, selector)
+    for about, obj in plain.items():
+        yield _sample(watch, selector, about, obj)
+    for value in values if keys else ():
+        texts = dict.fromkeys(keys, value)
+        for about, obj in usual.items():
+            data = {"data": obj["data"] | texts} if "data" in obj else {}
+            sample = _sample(watch, selector, f"{about} with {texts}", _marked(obj, texts) | data)
+            yield sample._replace(text=value)
+
+
+def _marked(obj: Object, texts: dict[str, str]) -> Object:
+    """The object with these further labels and annotations."""
+    metadata = obj.get("metadata", {})
+    marked = {name: metadata.get(name, {}) | texts for name in ("labels", "annotations")}
+    return obj | {"metadata": metadata | marked}
+
+
+def _objects(watch: Watch, selector: LabelSelector) -> tuple[dict[str, Object], dict[str, Object]]:
+    """The objects to try as they are, and those to try with the keys that are looked up, by description."""
+    if watch.resource == _RUNS:
+        runs = run_samples()
+        # The observer sees a lookup only in labels and annotations that exist.
+        labelled = {f"{about}, with a label": _marked(run, _USUAL_LABELS) for about, run in runs.items()}
+        return runs | labelled, {f"{about},": run for about, run in runs.items()}
+    if watch.resource == _PODS:
+        pods = pod_samples()
+        only_runtimes = any(one.key in POD_LABELS for one in selector.requirements)
+        others = {} if only_runtimes else {"a Pod of no Runtime, without optional fields": _OTHER_POD}
+        return pods | others, {f"{about},": pod for about, pod in pods.items()}
     empty: Object = {"spec": {}, "status": {}}
     kind = (_KINDS | _PARTLY_KNOWN).get(watch.resource) or _Kind(watch.kind or "Object", empty, empty)
     title = f"a {kind.name}" if has_known_fields(watch) else f"one of the {watch.resource}"
-    usual = {"app.kubernetes.io/managed-by": "Helm", **kind.labels}
-    variants: list[tuple[str, Object, dict[str, str], str | None]] = [
-        (f"{title} as a cluster has it", kind.usual, usual, None),
-        (f"{title} without labels, annotations or other optional fields", kind.bare, {}, None),
-    ]
-    for value in values if keys else ():
-        texts = dict.fromkeys(keys, value)
-        variants.append((f"{title} with {texts}", kind.usual, usual | texts, value))
-    selector = LabelSelector.parse(watch.selector)
-    for about, fields, texts, text in variants:
-        labels = _selected(texts, selector)
-        metadata = {"name": "node-1" if kind.name == "Node" else "x", "uid": "uid-x", "resourceVersion": "1"}
-        metadata |= {"namespace": watch.namespace or NAMESPACE} if is_namespaced(watch) else {}
-        optional = {name: one for name, one in (("labels", labels), ("annotations", texts)) if one}
-        obj = fields | {
-            "apiVersion": f"{source_of(watch).group}/{watch.version}".lstrip("/"),
-            "kind": kind.name,
-            "metadata": {**metadata, "creationTimestamp": _TIME, **optional},
-        }
-        if "data" in obj and text is not None:
-            obj["data"] = obj["data"] | dict.fromkeys(keys, text)
-        yield Sample(about, json.dumps(obj), text)
+    usual = _marked(kind.usual | {"kind": kind.name}, {**_USUAL_LABELS, **kind.labels})
+    bare = kind.bare | {"kind": kind.name}
+    plain = {
+        f"{title} as a cluster has it": usual,
+        f"{title} without labels, annotations or other optional fields": bare,
+    }
+    return plain, {title: usual}
+
+
+def _sample(watch: Watch, selector: LabelSelector, about: str, obj: Object) -> Sample:
+    name = "node-1" if obj["kind"] == "Node" else "x"
+    metadata = {"name": name, "uid": "uid-x", "resourceVersion": "1", "creationTimestamp": _TIME}
+    metadata |= obj.get("metadata", {})
+    metadata |= {"namespace": watch.namespace or NAMESPACE} if is_namespaced(watch) else {}
+    labels = _selected(obj.get("metadata", {}).get("labels", {}), selector)
+    version = f"{source_of(watch).group}/{watch.version}".lstrip("/")
+    stored = omit_empty(**{**metadata, "labels": labels})
+    return Sample(about, json.dumps(obj | {"apiVersion": version, "metadata": stored}))
 
 
 def _selected(labels: Mapping[str, str], selector: LabelSelector) -> dict[str, str]:

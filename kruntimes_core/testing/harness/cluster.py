@@ -23,10 +23,13 @@ class SimulatedCluster:
         """Create a Runtime Pod with capacity for `runs` Runs, alive now. fields: of `pod_object`."""
         capacity = {"runs": str(runs), **fields.pop("capacity", {})}
         fields.setdefault("probed_at", self._wall())
-        made = self.server.create(pod_object(name, capacity=capacity, **fields))
+        return self.add_pod(pod_object(name, capacity=capacity, **fields), beating=beating)
+
+    def add_pod(self, pod: Object, *, beating: bool = True) -> Object:
+        """Create this Pod. beating: whether it sends heartbeats."""
         if beating:
-            self._beating.add((made["metadata"]["namespace"], name))
-        return made
+            self._beating.add((pod["metadata"]["namespace"], pod["metadata"]["name"]))
+        return self.server.create(pod)
 
     def run(self, name: str, **fields: Any) -> Object:
         """Create a Run; on a Pod when `pod` is given. fields: of `run_object`."""
@@ -55,9 +58,17 @@ class SimulatedCluster:
 
     def ready(self, name: str, ready: bool, namespace: str = NAMESPACE) -> None:
         """Make a Pod Ready, or not."""
-        conditions = self.server.get(PODS, namespace, name)["status"]["conditions"]
-        told = [c | {"status": str(ready)} if c["type"] == "Ready" else c for c in conditions]
-        self.server.change(PODS, namespace, name, {"status": {"conditions": told}})
+        status = self.server.get(PODS, namespace, name)["status"]
+        changed = {"status": str(ready), "lastTransitionTime": time_text(self._wall())}
+        conditions = [
+            one | changed
+            if one["type"] in ("Ready", "ContainersReady") and one["status"] != str(ready)
+            else one
+            for one in status["conditions"]
+        ]
+        containers = [one | {"ready": ready} for one in status.get("containerStatuses", ())]
+        patch = {"conditions": conditions, "containerStatuses": containers or None}
+        self.server.change(PODS, namespace, name, {"status": patch})
 
     def change(self, name: str, namespace: str = NAMESPACE, /, **patch: Any) -> None:
         """Change a Run by a merge patch of its `metadata`, `spec` or `status`."""

@@ -1,0 +1,83 @@
+"""Runs and Runtime Pods at each stage of their life, with which the `keep` of a watch is checked."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+from functools import partial
+from typing import Any
+
+from kruntimes_core.lab.runtimes.run_life import begin_retry, cancel, fail, lose_pod, start, succeed, time_out
+from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.pod import RUNTIME_LABEL
+from kruntimes_core.model.run import Phase
+from kruntimes_core.model.status_patches import terminal_patch
+from kruntimes_core.testing.builders import NOW, RUNTIME
+from kruntimes_core.testing.objects import Object, pod_object, run_object, time_text
+from kruntimes_core.testing.platform_objects import Step, after_steps, bind_to, run_spec, started_pod
+
+POD_LABELS = {RUNTIME_LABEL: RUNTIME, "app": f"kruntimes-{RUNTIME}"}
+"""The labels that the platform gives each Pod of a Runtime."""
+
+_CREATED = NOW - timedelta(minutes=5)
+_STEP_SECONDS = 30
+
+
+def _end_unplaced(phase: Phase, reason: str, run: Mapping[str, Any], now: datetime) -> Object:
+    status: Object = terminal_patch(Decoder().run(run), phase, reason, "it was not placed", now)["status"]
+    return status
+
+
+def run_samples() -> dict[str, Object]:
+    """Return Runs by their description. All their times are before the kit's initial time."""
+    bind, bind_again = bind_to("py-0", "uid-py-0"), bind_to("py-1", "uid-py-1")
+    retried, timed = run_spec(max_attempts=2), run_spec(timeout=_STEP_SECONDS)
+    cancelled = {"cancelRequested": True}
+    again = (bind, start, fail, begin_retry)
+    lives: dict[str, tuple[Object, tuple[Step, ...]]] = {
+        "is Running": ({}, (bind, start)),
+        "is Pending": ({}, ()),
+        "is Scheduled": ({}, (bind,)),
+        "has succeeded": ({}, (bind, start, succeed)),
+        "has failed": ({}, (bind, start, fail)),
+        "has timed out": (timed, (bind, start, time_out)),
+        "was cancelled": (cancelled, (bind, start, cancel)),
+        "was cancelled before it started": (cancelled, (bind, cancel)),
+        "was cancelled without a Pod": (cancelled, (partial(_end_unplaced, Phase.CANCELLED, "Cancelled"),)),
+        "has failed without a Pod": ({}, (partial(_end_unplaced, Phase.FAILED, "InvalidRun"),)),
+        "waits for a retry on its Pod": (retried, (bind, start, fail)),
+        "is in its second attempt": (retried, again),
+        "has succeeded in its second attempt": (retried, (*again, succeed)),
+        "has failed twice": (retried, (*again, fail)),
+        "has failed because it lost its Pod": ({}, (bind, start, lose_pod)),
+        "is Pending because it lost its Pod": (retried, (bind, start, lose_pod)),
+        "is Scheduled on its second Pod": (retried, (bind, start, lose_pod, bind_again)),
+        "is a function": (run_spec(function=True), (bind, start)),
+    }
+    runs = {f"a Run that {about}": _run(*life) for about, life in lives.items()}
+    # An API server drops the status of a new Run, so it has none until the scheduler writes one.
+    new = {key: value for key, value in _run({}, ()).items() if key != "status"}
+    return runs | {"a Run that is new and has no status": new}
+
+
+def _run(spec: Object, steps: tuple[Step, ...]) -> Object:
+    run = run_object("x", spec=spec, metadata={"creationTimestamp": time_text(_CREATED), "generation": 1})
+    for number, step in enumerate(steps):
+        run = after_steps(run, _CREATED + timedelta(seconds=number * _STEP_SECONDS), step)
+    return run
+
+
+def pod_samples() -> dict[str, Object]:
+    """Return Pods of a Runtime by their description."""
+    ready, unready = (
+        started_pod(pod_object(labels=POD_LABELS, capacity={"runs": 2}, ready=is_ready), _CREATED)
+        for is_ready in (True, False)
+    )
+    spec = {key: value for key, value in ready["spec"].items() if key != "nodeName"}
+    deleted = {"deletionTimestamp": time_text(NOW), "deletionGracePeriodSeconds": 30}
+    return {
+        "a Runtime Pod that is ready": ready,
+        "a Runtime Pod that is not ready": unready,
+        "a Runtime Pod that has no node yet": ready | {"spec": spec, "status": {"phase": "Pending"}},
+        "a Runtime Pod that is being deleted": ready | {"metadata": ready["metadata"] | deleted},
+    }

@@ -1,0 +1,103 @@
+"""Decides when the Runs of a `Cluster` take the steps of `run_life`, in virtual time."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from kruntimes_core.lab.apiserver.requests import AcceptedWrite
+from kruntimes_core.lab.runtimes import run_life
+from kruntimes_core.model.run import TERMINAL_PHASES
+from kruntimes_core.testing.harness import PODS, RUNS, VirtualScheduler
+from kruntimes_core.testing.objects import Object
+from kruntimes_core.testing.platform_objects import Step, after_steps
+
+_REAPER_SECONDS = 30.0
+"""The platform looks at the Pod of each Running Run this often, so it notices a loss by then."""
+_ENDS: dict[str, Step] = {
+    "Succeeded": run_life.succeed,
+    "Failed": run_life.fail,
+    "Timeout": run_life.time_out,
+}
+
+_Key = tuple[str, str]
+"""The namespace and name of a Run."""
+
+
+class PlatformSteps:
+    """Writes to Runs what runtimed and the platform's controller would write."""
+
+    def __init__(self, scheduler: VirtualScheduler) -> None:
+        self._scheduler, self._server = scheduler, scheduler.server
+        self._scheduled: dict[_Key, None] = {}
+        """The Runs that were bound since the last call of `start_runs`, in that order."""
+        self._server.api.observers.append(self._observe)
+
+    def start_runs(self) -> bool:
+        """Start the Scheduled Runs whose Pods exist. Returns whether there were any."""
+        runs = [self._get(key) for key in self._scheduled]
+        self._scheduled.clear()
+        starting = [run for run in runs if run["status"]["phase"] == "Scheduled" and self._has_pod(run)]
+        for run in starting:
+            self._take(run, run_life.start)
+        return bool(starting)
+
+    def end(self, namespace: str, name: str, phase: str) -> None:
+        """End the current attempt of a Run, unless the Run has ended."""
+        run = self._get((namespace, name))
+        current = run["status"]["phase"]
+        if current in TERMINAL_PHASES:
+            return
+        if phase == "Cancelled":
+            request = {"metadata": {"generation": 2}, "spec": {"cancelRequested": True}}
+            run = self._server.change(RUNS, namespace, name, request)
+            if current != "Pending":  # the scheduler cancels a Pending Run
+                self._take(run, run_life.cancel)
+        elif current == "Pending":
+            # No platform does this, but a test may end any Run. Without a Pod, it cannot be retried.
+            spec = {key: value for key, value in run["spec"].items() if key != "retryPolicy"}
+            self._take(run | {"spec": spec}, run_life.start, _ENDS[phase])
+        else:
+            if current == "Scheduled":
+                run = self._take(run, run_life.start)
+            elif run_life.awaits_retry(run):
+                run = self._take(run, run_life.begin_retry)
+            self._end_attempt(run, phase)
+
+    def _end_attempt(self, run: Object, phase: str) -> None:
+        run = self._take(run, _ENDS[phase])
+        if run_life.awaits_retry(run):
+            self._scheduler.later(run_life.backoff_seconds(run), partial(self._retry, run, phase))
+
+    def _retry(self, failed: Object, phase: str) -> None:
+        run = self._get(_key(failed))
+        if run["status"] == failed["status"] and self._has_pod(run):
+            run = self._take(run, run_life.begin_retry)
+            if phase == "Timeout":  # all attempts on one Pod share the deadline
+                self._end_attempt(run, phase)
+
+    def _observe(self, write: AcceptedWrite) -> None:
+        if write.plural == "runs" and write.after and write.after["status"]["phase"] == "Scheduled":
+            self._scheduled[_key(write.after)] = None
+        elif write.plural == "pods" and write.before and write.after is None:
+            self._scheduler.later(_REAPER_SECONDS, partial(self._reap, write.before["metadata"]["uid"]))
+
+    def _reap(self, pod_uid: str) -> None:
+        for run in list(self._server.all(RUNS)):
+            if (run["status"]["phase"], run["status"].get("assignedPodUID")) == ("Running", pod_uid):
+                self._take(run, run_life.lose_pod)
+
+    def _has_pod(self, run: Object) -> bool:
+        place = PODS, run["metadata"]["namespace"], run["status"]["assignedPod"]
+        uid = run["status"]["assignedPodUID"]
+        return self._server.exists(*place) and self._server.get(*place)["metadata"]["uid"] == uid
+
+    def _get(self, key: _Key) -> Object:
+        return self._server.get(RUNS, *key)
+
+    def _take(self, run: Object, *steps: Step) -> Object:
+        status = after_steps(run, self._scheduler.now.wall, *steps)["status"]
+        return self._server.change(RUNS, *_key(run), {"status": dict.fromkeys(run["status"]) | status})
+
+
+def _key(run: Object) -> _Key:
+    return run["metadata"]["namespace"], run["metadata"]["name"]
