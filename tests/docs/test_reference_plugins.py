@@ -85,12 +85,15 @@ def test_the_diagram_of_a_run_has_all_hooks_in_their_order() -> None:
     assert tuple(", ".join(drawn).split(", ")) == hook_names()
 
 
-def test_the_page_on_writing_opens_with_the_core_hooks_and_the_advanced_page_has_the_others() -> None:
-    core = first_column(page("docs/plugins/writing.md").text.partition("\n## ")[0])
-    assert tuple(core) == CORE_HOOKS
-    assert re.findall(r"^### (\w+)$", API.text, re.MULTILINE)[: len(core)] == list(core)
-    advanced = page("docs/plugins/advanced.md").text
-    assert [hook for hook in hook_names() if hook not in core and f"`{hook}`" not in advanced] == []
+def test_the_manual_begins_with_the_core_hooks_and_explains_the_others_later() -> None:
+    writing, advanced = page("docs/plugins/writing.md").text, page("docs/plugins/advanced.md").text
+    core = tuple(first_column(writing.partition("\n## ")[0]))
+    assert core == CORE_HOOKS == ("prefilter", "filter", "score", "normalize", "reserve")
+    first = [*core, "unreserve"]
+    assert re.findall(r"^### (\w+)$", API.text, re.MULTILINE)[: len(first)] == first
+    in_writing = {hook for hook in hook_names() if f"`{hook}`" in writing}
+    assert in_writing == {*first, "admit", "queue_key"}
+    assert [hook for hook in hook_names() if hook not in in_writing and f"`{hook}`" not in advanced] == []
 
 
 @pytest.mark.parametrize("name", SCHEDULER_ONLY)

@@ -13,8 +13,9 @@ from reference.docstrings import of_attributes, parsed, summary
 from reference.markup import block, code, paragraphs, table
 
 _WIDTH = 100
-CORE_HOOKS = ("queue_key", "prefilter", "admit", "filter", "score")
-"""The hooks that suffice for most rules."""
+CORE_HOOKS = ("prefilter", "filter", "score", "normalize", "reserve")
+"""The hooks that an author learns first."""
+_KINDS = {**dict.fromkeys(CORE_HOOKS, "**core**"), "unreserve": "companion of `reserve`"}
 SCHEDULER_ONLY = {
     "Pods": ("mark", "replacing", "detached", "changed_since"),
     "Snapshot": ("watched",),
@@ -33,7 +34,7 @@ def hook_table() -> str:
                 f"[`{hook}`](#{hook})",
                 summary(getattr(SchedulerHooks, hook)),
                 "one" if any(hook in hooks for hooks in SINGLE_HOOKS) else "any number",
-                "**core**" if hook in CORE_HOOKS else "advanced",
+                _KINDS.get(hook, "additional"),
             )
             for hook in hook_names()
         ),
@@ -42,7 +43,7 @@ def hook_table() -> str:
 
 def hooks() -> str:
     """A section for each hook, beginning with the core hooks."""
-    return paragraphs(*map(_hook, sorted(hook_names(), key=lambda hook: hook not in CORE_HOOKS)))
+    return paragraphs(*map(_hook, sorted(hook_names(), key=lambda hook: hook not in _KINDS)))
 
 
 def host_api() -> str:
