@@ -121,7 +121,7 @@ class Counters:
     def used(self, runtime: str, labels: Mapping[str, str], slots: int) -> None:
         """Add the slots that a Run with these labels began to use. They are negative if it has freed them."""
         self.slots_in_use[self.runtime_label(runtime)] += slots
-        self.tenant_slots_in_use[self.tenants.of(labels)] += slots
+        self.tenant_slots_in_use[self.tenants.of(labels) if self.tenants.names else OTHER] += slots
 
     def offered(self, runtime: str, slots: int) -> None:
         """Add the slots that a Pod began to offer. They are negative if it no longer offers them."""

@@ -381,7 +381,7 @@ class Engine:
     @property
     def deciding(self) -> bool:
         """Return whether the engine places Runs now: it leads, and all resources are listed."""
-        return self._leads and self.synced
+        return self._leads and self._kinds_seen >= _LISTS
 
     @property
     def wake_at(self) -> int | None:

@@ -73,7 +73,7 @@ class AssumedRuns:
         ahead. A start time that the cache already has for this Pod is kept, unless the Run has a timeout and
         reports its real start.
         """
-        run, started, now = entry.run, entry.observation.started_at, self._clock.now.wall
+        run, started, now = entry.observation.run, entry.observation.started_at, self._clock.now.wall
         if started is not None and started > now:
             started = None
         known = self._cache.allocation(entry.key)

@@ -127,13 +127,13 @@ class ScheduleOne:
         return GroupWork.of(due, self._cache.watched(due.runtime)) if due is not None else None
 
     def _take_run(self, without: Set[str]) -> PlanWork | BatchRetryWork | None:
-        if self._sweeping and self._taken % _SWEEP_SHARE == 0 and (work := self._take_swept(without)):
+        if self._taken % _SWEEP_SHARE == 0 and (work := self._take_swept(without)):
             return work
         while (target := self._queue.pop(without)) is not None:
             work = self._start_class(target) if isinstance(target, EquivalenceClass) else self._start(target)
             if work is not None:
                 return work
-        return self._take_swept(without)
+        return self._take_swept(without) if self._sweeping else None
 
     def _take_swept(self, without: Set[str]) -> PlanWork | BatchRetryWork | None:
         while (waiting := self._sweeping.pop(without)) is not None:

@@ -102,6 +102,13 @@ def interned(text: str) -> str:
     return _intern(text) if type(text) is str else text
 
 
+def interned_text(value: object) -> str:
+    """Return `interned` of a JSON string, or an empty string if `value` is anything else."""
+    if type(value) is str:
+        return _intern(value)
+    return value if isinstance(value, str) else ""
+
+
 @lru_cache(maxsize=16_384)
 def _first_seen(text: str) -> str:
     return text

@@ -11,7 +11,7 @@ from typing import Any
 
 from kruntimes_core.model.active_runs import ActiveRun, Stays
 from kruntimes_core.model.fields import condition, is_whole, marked_for_deletion, members, text, texts
-from kruntimes_core.model.frozen import CompileCache, FrozenMap, InternedMaps, interned
+from kruntimes_core.model.frozen import CompileCache, FrozenMap, InternedMaps, interned, interned_text
 from kruntimes_core.model.metadata import CAPACITY_PREFIX, RETIRED, UNSCHEDULABLE, SharedMetadata, is_drained
 from kruntimes_core.model.quantity import capacity_amount
 from kruntimes_core.model.run import Request
@@ -285,11 +285,11 @@ class PodDecoder:
         probed_at = parse_time(runtimed.get("lastProbeTime"))
         trusted = _is_trusted(metadata, labels, annotations)
         pod = RuntimePod(
-            namespace=interned(text(metadata.get("namespace"))),
-            name=interned(text(metadata.get("name"))),
-            uid=interned(text(metadata.get("uid"))),
+            namespace=interned_text(metadata.get("namespace")),
+            name=interned_text(metadata.get("name")),
+            uid=interned_text(metadata.get("uid")),
             runtime=interned(runtime),
-            node=interned(text(members(fields.get("spec")).get("nodeName"))) or None,
+            node=interned_text(members(fields.get("spec")).get("nodeName")) or None,
             labels=labels,
             annotations=self._metadata.annotations(annotations),
             capacity=self._capacities.of(_advertised(annotations)),

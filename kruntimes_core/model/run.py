@@ -26,7 +26,7 @@ from kruntimes_core.model.fields import (
     text,
     texts,
 )
-from kruntimes_core.model.frozen import CompileCache, FrozenMap, InternedMaps, interned
+from kruntimes_core.model.frozen import CompileCache, FrozenMap, InternedMaps, interned_text
 from kruntimes_core.model.messages import quoted
 from kruntimes_core.model.metadata import SharedMetadata
 from kruntimes_core.model.quantity import MAX_AMOUNT, QuantityError, read_quantity, request_amount
@@ -292,18 +292,18 @@ class RunDecoder:
         then everything else is taken from `before`.
         """
         fields = members(obj)
-        unchanged = before is not None and self._asks_the_same(fields, before)
-        desired = before if before is not None and unchanged else self._desired(fields)
         metadata, status = members(fields.get("metadata")), members(fields.get("status"))
+        unchanged = before is not None and self._asks_the_same(fields, before)
+        desired = before if before is not None and unchanged else self._desired(fields, metadata, status)
         phase, conditions = _phase(status.get("phase")), status.get("conditions")
         return RunObservation(
             run=desired.run,
             version=text(metadata.get("resourceVersion")),
             generation=desired.generation,
             phase=phase,
-            assigned_pod=interned(text(status.get("assignedPod"))) or None,
-            assigned_pod_uid=interned(text(status.get("assignedPodUID"))) or None,
-            message=interned(text(status.get("message"))),
+            assigned_pod=interned_text(status.get("assignedPod")) or None,
+            assigned_pod_uid=interned_text(status.get("assignedPodUID")) or None,
+            message=interned_text(status.get("message")),
             conditions=tuple(conditions) if phase is Phase.PENDING and isinstance(conditions, list) else (),
             stopped_at=_stopped_at(conditions),
             started_at=None if phase is Phase.PENDING else _started_at(status, phase),
@@ -346,25 +346,27 @@ class RunDecoder:
         readable = texts(annotations)
         return is_whole(annotations, readable) and self._metadata.annotations(readable) is run.annotations
 
-    def _desired(self, fields: Mapping[str, object]) -> RunObservation:
+    def _desired(
+        self, fields: Mapping[str, object], metadata: Mapping[str, object], status: Mapping[str, object]
+    ) -> RunObservation:
         """Decode everything outside of the status, except for the version and the mark of deletion."""
-        metadata, spec = members(fields.get("metadata")), members(fields.get("spec"))
+        spec = members(fields.get("spec"))
         resources = self._resources.of(spec.get("resources"))
         affinity, bad_affinity = self._affinity.of(spec.get("affinity"))
         workspace, bad_workspace = _workspace(spec.get("workspace"))
         retry_policy = members(spec.get("retryPolicy"))
         run = Run(
-            namespace=interned(text(metadata.get("namespace"))),
+            namespace=interned_text(metadata.get("namespace")),
             name=text(metadata.get("name")),
             uid=text(metadata.get("uid")),
-            runtime=interned(text(spec.get("runtime"))),
+            runtime=interned_text(spec.get("runtime")),
             labels=self._metadata.labels(metadata.get("labels")),
             annotations=self._metadata.annotations(texts(metadata.get("annotations"))),
             created=_shared_time(metadata.get("creationTimestamp")),
             request=resources.request,
             affinity=affinity,
             workspace=workspace,
-            attempt=_attempt(members(fields.get("status"))),
+            attempt=_attempt(status),
             timeout=_timeout(spec.get("timeout")),
             max_attempts=_at_least_one(retry_policy.get("maxAttempts")),
             function=members(spec.get("mode")).get("function") is not None,
@@ -418,7 +420,7 @@ def _invalid(reason: InvalidReason, error: DecodeError) -> InvalidInput:
 def _phase(value: object) -> Phase:
     if value is None or value == "":
         return Phase.PENDING
-    return _PHASES.get(text(value), Phase.UNKNOWN)
+    return _PHASES.get(value, Phase.UNKNOWN) if isinstance(value, str) else Phase.UNKNOWN
 
 
 def _stopped_at(conditions: object) -> datetime | None:
@@ -439,12 +441,12 @@ def _shared_time(value: object) -> datetime | None:
 
 
 def _timeout(value: object) -> timedelta | None:
-    seconds = parse_duration(value)
+    seconds = None if value is None else parse_duration(value)
     return (timedelta(seconds=seconds) or None) if seconds is not None and seconds > 0 else None
 
 
 def _backoff_seconds(value: object) -> float:
-    seconds = parse_duration(value)
+    seconds = None if value is None else parse_duration(value)
     return seconds if seconds is not None and seconds > 0 else _DEFAULT_BACKOFF_SECONDS
 
 

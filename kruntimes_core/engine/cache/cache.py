@@ -222,10 +222,11 @@ class Cache:
     ) -> None:
         info = self._namespaces.infos[namespace]
         pods = info.pods.get(runtime, self._namespaces.no_pods)
-        before, after = offered_capacity(pods.get(name)), offered_capacity(pod)
-        for capacity, sign in ((after, 1), (before, -1)) if before != after else ():
-            if capacity is not None:
-                self._count_capacity(namespace, runtime, capacity, sign)
+        if not _differ_only_in_runs(former := pods.get(name), pod):
+            before, after = offered_capacity(former), offered_capacity(pod)
+            for capacity, sign in ((after, 1), (before, -1)) if before != after else ():
+                if capacity is not None:
+                    self._count_capacity(namespace, runtime, capacity, sign)
         info.pods[runtime] = pods.replacing(name, pod)
         if pod is None and not info.pods[runtime]:
             del info.pods[runtime]
@@ -253,6 +254,14 @@ class Cache:
         info.targets = before.changed_by(labels, difference)
         self._namespaces.changed(namespace, info)
         self._handler.targets_changed(namespace, labels, before, info.targets, cause)
+
+
+def _differ_only_in_runs(one: RuntimePod | None, other: RuntimePod | None) -> bool:
+    """Return True for two versions of a Pod that certainly offer the same capacity, as after a placement."""
+    if one is None or other is None:
+        return False
+    same_objects = one.capacity is other.capacity and one.annotations is other.annotations
+    return same_objects and one.unavailable is other.unavailable
 
 
 def offered_capacity(pod: RuntimePod | None) -> Capacity | None:

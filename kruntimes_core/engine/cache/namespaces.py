@@ -28,11 +28,6 @@ class NamespaceInfo:
     usage: Usage = NO_USAGE
     version: int = 0
 
-    @property
-    def empty(self) -> bool:
-        """Whether the namespace has no Pods, workspaces or targets."""
-        return not (self.pods or self.workspaces or self.targets)
-
 
 class Namespaces:
     """The state of all namespaces.
@@ -58,10 +53,10 @@ class Namespaces:
         return self.infos.get(namespace, self._nothing).pods.get(runtime, self.no_pods)
 
     def changed(self, namespace: str, info: NamespaceInfo) -> None:
-        """Give a namespace a new version, and drop it if it is now empty."""
+        """Give a namespace a new version, and drop it if it has no Pods, workspaces or targets any more."""
         self._version += 1
         info.version = self._version
-        if info.empty:
+        if not (info.pods or info.workspaces or info.targets):
             del self.infos[namespace]
 
     def all_changed(self) -> None:

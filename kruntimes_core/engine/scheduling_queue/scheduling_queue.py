@@ -215,7 +215,8 @@ class SchedulingQueue:
         binding.
         """
         self.unschedulable.remove(entry)
-        self._flows.set_waiting(entry, False)
+        if self._profiles.current.queue_plugin is not None:
+            self._flows.set_waiting(entry, False)
         former = entry.stage
         entry.enter(stage)
         if self._profiles.groups:
