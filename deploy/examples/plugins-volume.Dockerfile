@@ -2,7 +2,7 @@
 # deploy/Dockerfile made: its Python decides which wheels fit.
 #
 #   docker build --file plugins-volume.Dockerfile --tag <repository>-plugins:1 \
-#     --build-arg HOST_IMAGE=<repository>:0.4.0@sha256:<digest> .
+#     --build-arg HOST_IMAGE=<repository>:0.5.0@sha256:<digest> .
 #
 # Put the wheels of the plugins into the folder `wheels` beside this file, and a `requirements.txt` that lists them, and what
 # they need beyond the scheduler, each with its hash.
