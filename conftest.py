@@ -53,6 +53,14 @@ gc.set_threshold(20_000)
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
+# The tests' servers are on loopback, which a proxy cannot reach. Child processes inherit this.
+_BYPASSED = os.environ.get("no_proxy") or os.environ.get("NO_PROXY")  # noqa: SIM112 - both spellings are usual
+if _BYPASSED != "*" and any(
+    name.lower() in ("http_proxy", "https_proxy", "all_proxy") for name in os.environ
+):
+    _hosts = ",".join(filter(None, [_BYPASSED, "localhost", "127.0.0.1", "::1"]))
+    os.environ |= {"no_proxy": _hosts, "NO_PROXY": _hosts}
+
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_auto_num_workers():

@@ -134,7 +134,8 @@ def typed(
                 error.add_note(f"$ {line.rstrip()}\n{unfinished}")
                 raise
             finally:
-                with suppress(ProcessLookupError):
+                # macOS reports EPERM if the group has only processes that have exited.
+                with suppress(ProcessLookupError, PermissionError):
                     os.killpg(shell.pid, signal.SIGKILL)
     return _outputs(printed)[:-1]
 

@@ -13,12 +13,15 @@ from lines import TOLERATED
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).parents[2]
+BEHIND_A_PROXY = {"http_proxy": "http://127.0.0.1:9", "no_proxy": "kept.example"}
 SAMPLE = """
 import warnings
 import pytest
 from hypothesis import given, strategies
 
-def test_new(): pass
+def test_new():
+    from urllib.request import proxy_bypass_environment
+    assert proxy_bypass_environment("127.0.0.1:8080") and proxy_bypass_environment("kept.example")
 
 def test_deprecated(): warnings.warn("old", DeprecationWarning)
 
@@ -41,7 +44,7 @@ def outcomes(project, line):
     printed = subprocess.run(
         [sys.executable, "-m", "pytest", "-rA", "--tb=no", "tests"],
         cwd=project,
-        env=os.environ | {"KRUNTIMES_TESTS": line, "COLUMNS": "200"},
+        env=os.environ | {"KRUNTIMES_TESTS": line, "COLUMNS": "200"} | BEHIND_A_PROXY,
         capture_output=True,
         text=True,
         check=False,

@@ -197,7 +197,8 @@ class Running:
             await self._process.wait()
 
     def _signal(self, number: signal.Signals) -> None:
-        with suppress(ProcessLookupError):
+        # macOS reports EPERM if the group has only processes that have exited.
+        with suppress(ProcessLookupError, PermissionError):
             os.killpg(self._process.pid, number)
 
 
