@@ -54,7 +54,7 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 # The tests' servers are on loopback, which a proxy cannot reach. Child processes inherit this.
-_BYPASSED = os.environ.get("no_proxy") or os.environ.get("NO_PROXY")  # noqa: SIM112 - both spellings are usual
+_BYPASSED = os.environ.get("no_proxy") or os.environ.get("NO_PROXY")
 if _BYPASSED != "*" and any(
     name.lower() in ("http_proxy", "https_proxy", "all_proxy") for name in os.environ
 ):
