@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime
 from functools import wraps
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -16,6 +15,7 @@ from kruntimes_core.model.times import parse_duration
 from kruntimes_core.output.screen import note_waiting, print_note
 
 if TYPE_CHECKING:
+    from kruntimes_core.lab.simulation.start_time import StartTime
     from kruntimes_core.lab.simulation.workloads import Workloads
 
 _LONGEST_LATENCY = 86_400
@@ -32,7 +32,7 @@ class WorkloadOptions(NamedTuple):
     duration: DurationRange | None = None
     start_latency: float | None = None
     seed: int | None = None
-    start_time: datetime | None = None
+    start_time: StartTime | None = None
 
     @property
     def any_given(self) -> bool:
@@ -69,7 +69,8 @@ class WorkloadOptions(NamedTuple):
         workloads.cluster.note_missing(workloads.pools, note)
         if self.seed is not None:
             workloads = replace(workloads, seed=self.seed)
-        return workloads.with_start_time(self.start_time, note).with_start_latency(self.start_latency, note)
+        start_time = self.start_time.noted("--start-time", note) if self.start_time else None
+        return workloads.with_start_time(start_time, note).with_start_latency(self.start_latency, note)
 
     def check_for_live(self, scenario: str | None) -> None:
         """Raises `click.UsageError` for what a cluster gives instead."""
@@ -89,7 +90,7 @@ class WorkloadOptions(NamedTuple):
             "--pods": self.pods,
             "--capacity": self.capacity and ",".join(map("=".join, self.capacity.items())),
             "--start-latency": None if self.start_latency is None else _duration_text(self.start_latency),
-            "--start-time": self.start_time and self.start_time.isoformat(),
+            "--start-time": self.start_time and self.start_time.moment.isoformat(),
             "--seed": self.seed,
         }
         return [word for pair in values.items() if pair[1] is not None for word in map(str, pair)]
@@ -117,11 +118,12 @@ def _start_latency(ctx: click.Context, param: click.Parameter, given: str | None
     return seconds
 
 
-def _start_time(ctx: click.Context, param: click.Parameter, given: str | None) -> datetime | None:
+def _start_time(ctx: click.Context, param: click.Parameter, given: str | None) -> StartTime | None:
     if given is None:
         return None
     # Imported late: help does not need the simulation's package.
-    from kruntimes_core.lab.simulation.start_time import START_TIME_ADVICE, parse_start_time
+    from kruntimes_core.lab.simulation.start_time import START_TIME_ADVICE
+    from kruntimes_core.lab.simulation.traces.given_start import parse_start_time
 
     if (moment := parse_start_time(given)) is None:
         raise click.BadParameter(f"a simulation cannot start at {given!r}: {START_TIME_ADVICE}")

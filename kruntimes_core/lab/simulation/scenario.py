@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from datetime import datetime
 from fractions import Fraction
 from typing import Annotated, Any, Literal, NoReturn
 
@@ -12,8 +11,9 @@ from pydantic import AfterValidator, Field, PlainValidator, StringConstraints, W
 from pydantic_core import PydanticCustomError
 
 from kruntimes_core.framework.configuration.models import Listed, RuntimeName, Section, what
-from kruntimes_core.lab.simulation.start_time import START_TIME_ADVICE, parse_start_time
+from kruntimes_core.lab.simulation.start_time import START_TIME_ADVICE, StartTime
 from kruntimes_core.lab.simulation.streams import Between, Durations, Exponential
+from kruntimes_core.lab.simulation.traces.given_start import parse_start_time
 from kruntimes_core.lab.simulation.workload import LONGEST_SECONDS, MOST_PODS, MOST_RUNS
 from kruntimes_core.model.fields import (
     DNS_LABEL,
@@ -57,7 +57,7 @@ def _span(value: object) -> float:
     return seconds
 
 
-def _start_time(value: object) -> datetime:
+def _start_time(value: object) -> StartTime:
     return parse_start_time(value) or _refuse(START_TIME_ADVICE)
 
 
@@ -295,7 +295,9 @@ class Scenario(Section):
     left out and a trace has real waits, it is estimated from them.
     """
 
-    start_time: Annotated[datetime, PlainValidator(_start_time, json_schema_input_type=str)] | None = None
+    start_time: (
+        Annotated[StartTime, PlainValidator(_start_time, json_schema_input_type=str | float)] | None
+    ) = None
     """The time that plugins see at the start, as in `2026-03-02T09:00:00+01:00`, unless `--start-time` is
     given. Default: the time of the first trace that has one, or else midnight UTC on 1 January 2026.
     """

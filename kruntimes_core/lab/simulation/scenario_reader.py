@@ -47,7 +47,7 @@ def read_scenario(path: str, note: Note, cluster: ClusterObjects | None = None) 
         streams=streams,
         seed=scenario.seed,
         start_latency=scenario.start_latency if "start_latency" in scenario.model_fields_set else None,
-        start_time=scenario.start_time,
+        start_time=scenario.start_time.noted(f"{path}: startTime", note) if scenario.start_time else None,
         source_files=reader.files,
     )
 

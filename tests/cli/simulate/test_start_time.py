@@ -125,7 +125,28 @@ def test_the_traces_that_we_write_keep_the_time(simulate, kruntimes):
     assert simulate("--trace out.csv")[:2] == (FIVE, 2 * HOUR)
 
 
-@pytest.mark.parametrize("time", ["09:00", "2026-03-02T05:00:00", "9999-12-31T23:59:59Z", "7"])
+@pytest.mark.parametrize(
+    ("time", "assumed"),
+    [
+        ("2026-03-02t05:00:00z", ""),
+        ("Sun, 1 Mar 2026 23:30:00 -0530", ""),
+        ("1772427600", ""),
+        ("2026-03-02 05:00", "no time zone"),
+        ("02/03/2026 5:00 AM UTC", "the day or the month"),
+    ],
+)
+def test_a_start_time_is_spelled_as_in_a_trace(simulate, time, assumed):
+    Path("s.yaml").write_text(f"{BURST}startTime: {time}\n")
+    Path("plain.yaml").write_text(BURST)
+    for arguments, source in (("s.yaml", "startTime"), (f"plain.yaml --start-time '{time}'", "--start-time")):
+        started, _, notes = simulate(arguments)
+        assert (started, f"{source} is read as {FIVE}" in notes) == (FIVE, bool(assumed))
+        assert assumed in notes
+
+
+@pytest.mark.parametrize(
+    "time", ["09:00", "2026-02-30T05:00:00", "true", "1e99", "9999-12-31T23:59:59Z", "7"]
+)
 def test_a_bad_start_time_is_refused_with_an_example(simulate, kruntimes, time):
     Path("s.yaml").write_text(f"{BURST}startTime: {time}\n")
     for arguments in (["s.yaml"], ["--start-time", time]):

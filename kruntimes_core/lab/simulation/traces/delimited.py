@@ -7,28 +7,32 @@ from array import array
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import timedelta
-from functools import cache, partial
-from itertools import islice, repeat
+from functools import cache
+from itertools import compress, islice, repeat
 from math import fsum, inf, isclose
 from typing import TypeVar
 
-from kruntimes_core.lab.simulation.start_time import DEFAULT_START_TIME, UNIX_EPOCH
+from kruntimes_core.lab.simulation.traces import slurm
+from kruntimes_core.lab.simulation.traces.ci_jobs import CiRows
 from kruntimes_core.lab.simulation.traces.formulas import unescaped
 from kruntimes_core.lab.simulation.traces.header import (
     ARRIVAL,
     ARRIVAL_TIMESTAMP,
     DURATION,
     EMPTY_LABEL,
+    END,
     ESTIMATED,
     FOREVER,
     INVISIBLE,
     LABEL,
+    MOMENTS,
     NAME,
     NAMESPACE,
     REAL_POD,
     REAL_WAIT,
     REQUEST,
     RUNTIME,
+    START,
     TIMEOUT,
     TIMES,
     Header,
@@ -37,18 +41,19 @@ from kruntimes_core.lab.simulation.traces.header import (
     listed,
     title_in,
 )
-from kruntimes_core.lab.simulation.traces.numbers import CLOCK, DecimalMark
-from kruntimes_core.lab.simulation.traces.slurm import Remark, SlurmRows
-from kruntimes_core.lab.simulation.traces.timestamps import CellError, has_date, read_timestamps
+from kruntimes_core.lab.simulation.traces.numbers import CLOCK, SECONDS_EXAMPLES, DecimalMark, NotSecondsError
+from kruntimes_core.lab.simulation.traces.remarks import Remark
+from kruntimes_core.lab.simulation.traces.timestamps import CellError, has_date, read_times, read_timestamps
 from kruntimes_core.lab.simulation.traces.trace import NO_DURATION, FirstArrival, Trace, from_zero
 from kruntimes_core.lab.simulation.traces.trace_file import TraceFile
 from kruntimes_core.lab.simulation.workload import LONGEST_SECONDS, Arrival, Pool, RunTemplate
-from kruntimes_core.model.messages import InputError, plural, quoted
+from kruntimes_core.model.messages import InputError, counted, plural, quoted
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import LabelSet
 
 T = TypeVar("T")
+Cell = TypeVar("Cell")
 
 MOST_CELLS = 200_000_000
 _ROWS_IN_A_STEP = 256
@@ -57,8 +62,6 @@ _NO_TIME = frozenset({"UNLIMITED", "INFINITE", "Partition_Limit", "INVALID", "NO
 """What Slurm writes in the place of a time span."""
 _SERIAL_DATES = (36_526, 55_000)
 """The numbers by which spreadsheets store the dates from 2000 to 2050."""
-_UNIX_TIME_FROM = timedelta(days=20 * 365)
-"""A first arrival with a larger number is Unix time, because no trace begins with a pause of 20 years."""
 
 
 def read_delimited(file: TraceFile, columns: Mapping[str, str], pool: Pool) -> Trace:
@@ -69,17 +72,6 @@ def read_delimited(file: TraceFile, columns: Mapping[str, str], pool: Pool) -> T
     return _Table(file, header).trace(pool)
 
 
-def _first_by_number(seconds: float, cell: str) -> FirstArrival | None:
-    """Return the first arrival if its `seconds` are Unix time or a time of day. cell: shows the notation."""
-    number = timedelta(seconds=seconds)
-    if not CLOCK.fullmatch(cell):
-        return FirstArrival(number) if number >= _UNIX_TIME_FROM else None
-    if number >= timedelta(days=1):
-        return None
-    assumption = "the arrivals have no date, so they are read as times of day in UTC"
-    return FirstArrival(DEFAULT_START_TIME - UNIX_EPOCH + number, (assumption,))
-
-
 class _Table:
     """The cells of the columns that we use, and the line of each row."""
 
@@ -88,24 +80,24 @@ class _Table:
         self._lines = array("I")
         self._odd: defaultdict[str, list[int]] = defaultdict(list)
         """The lines that are not plain rows, by what a note says about them."""
-        self._cells: dict[str, list[str]] = {column: [] for column in header.places}
+        places = {**header.places, **self._slurm_counts()}
+        self._cells: dict[str, list[str]] = {column: [] for column in places}
         self._last_row: Sequence[str] = ()
-        rows = self._without_skipped_slurm_rows(self._rows())
+        rows = self._without_rows_that_are_no_runs(self._rows())
         while step := list(islice(rows, _ROWS_IN_A_STEP)):
             self._last_row = step[-1]
-            for column, place in header.places.items():
+            for column, place in places.items():
                 self._cells[column] += [row[place].strip() for row in step]
-        if not self._lines and Remark.NOT_STARTED.value in self._odd:
-            raise InputError(f"{file.name} has no job to simulate: none of its Slurm jobs has started")
-        if not self._lines:
-            raise InputError(f"{file.name} has no row below its header: add a row for each Run")
+        self._refuse_no_rows()
         file.check_rows(len(self._lines))
         numbers = [
             cells
             for column, cells in self._cells.items()
-            if (column in TIMES or column.startswith(REQUEST)) and not has_date(cells[0])
+            if (column in (*TIMES, *MOMENTS) or column.startswith(REQUEST)) and not has_date(cells[0])
         ]
         self._mark = DecimalMark(numbers, header.delimiter)
+        self._measured = self._measure() if START in header.places else {}
+        """The durations and real waits that follow from the start and the end."""
         self._note_what_is_ignored()
 
     def trace(self, pool: Pool) -> Trace:
@@ -118,9 +110,9 @@ class _Table:
         self._refuse_total(durations)
         given = self._cells.get(NAME) or repeat("", len(times))
         names = [unescaped(name) if name else str(number) for number, name in enumerate(given, 1)]
-        real = self._spans(REAL_WAIT, None), self._texts(REAL_POD, None)
+        real = self._measured.get(REAL_WAIT) or self._spans(REAL_WAIT, None), self._texts(REAL_POD, None)
         rows = map(Arrival, times, durations, names, self._templates(pool), timeouts, *real)
-        return Trace(rows, self._file.notes, self._missing_durations(), first)
+        return Trace(rows, list(dict.fromkeys(self._file.notes)), self._missing_durations(), first)
 
     # Rows
 
@@ -143,19 +135,42 @@ class _Table:
             problem = f"cannot read the row ({error}): close each quote, and double a quote inside quotes"
             raise InputError(f"{self._file.name}:{line}: {problem}") from error
 
-    def _without_skipped_slurm_rows(self, rows: Iterator[list[str]]) -> Iterator[list[str]]:
-        """Leave out the rows of Slurm's sacct that are no Runs, and note all that are special."""
-        slurm = SlurmRows(self._header.titles)
-        if not slurm.recognized:
+    def _without_rows_that_are_no_runs(self, rows: Iterator[list[str]]) -> Iterator[list[str]]:
+        """Leave out the rows of Slurm or a CI system that are no Runs, and note all that are special."""
+        judges = [
+            one for one in (slurm.SlurmRows(self._header.titles), CiRows(self._header)) if one.recognized
+        ]
+        if not judges:
             yield from rows
             return
         for row in rows:
-            if remark := slurm.remark(row):
+            remarks = [one for judge in judges if (one := judge.remark(row))]
+            if remark := max(remarks, key=lambda one: one.skips_row, default=None):
                 self._odd[remark.value].append(self._lines[-1])
             if remark and remark.skips_row:
                 self._lines.pop()
             else:
                 yield row
+
+    def _slurm_counts(self) -> dict[str, int]:
+        """Return the places of the columns by which Slurm's memory may have to be multiplied."""
+        titles = [title.lower() for title in self._header.titles] if self._memory_columns() else []
+        return {title: place for place, title in enumerate(titles) if title in slurm.COUNTS}
+
+    def _memory_columns(self) -> list[str]:
+        return [one for one in self._header.places if self._header.title(one).lower() == slurm.MEMORY]
+
+    def _refuse_no_rows(self) -> None:
+        if self._lines:
+            return
+        name = self._file.name
+        reasons = [one for one in Remark if one.skips_row and one.value in self._odd]
+        if Remark.NOT_STARTED in reasons and set(reasons) <= {Remark.NOT_STARTED, Remark.STEP}:
+            raise InputError(f"{name} has no job to simulate: none of its Slurm jobs has started")
+        if reasons:
+            counts = (one.value.format(counted(len(self._odd[one.value]), "line")) for one in reasons)
+            raise InputError(f"{name} has no job to simulate: {'; '.join(counts)}")
+        raise InputError(f"{name} has no row below its header: add a row for each Run")
 
     def _is_run(self, row: list[str], line: int) -> bool:
         """Whether an unusual row is a Run; if so, it has all cells afterwards."""
@@ -195,6 +210,8 @@ class _Table:
                 self._odd["skipped {} above the header"].append(number)
         for note, lines in self._odd.items():
             self._file.note_lines(note, lines)
+        if any(slurm.needs_count(cell) for column in self._memory_columns() for cell in self._cells[column]):
+            used.update(self._slurm_counts().values())
         if header.recorded:
             used.add(header.titles.index(ESTIMATED))
         if ignored := [title for place, title in enumerate(header.titles) if title and place not in used]:
@@ -204,29 +221,70 @@ class _Table:
 
     # Columns
 
+    def _measure(self) -> dict[str, Sequence[float | None]]:
+        """Return the spans between arrival, start and end. Leave out the rows that end before they start."""
+        places, spans = self._header.places, dict[str, Sequence[float | None]]()
+        if END in places:
+            durations = self._between(START, END)
+            ran = [duration >= 0 for duration in durations]
+            self._remark(Remark.ENDED_BEFORE_START, ran)
+            self._lines = array("I", compress(self._lines, ran))
+            self._cells = {column: list(compress(cells, ran)) for column, cells in self._cells.items()}
+            self._refuse_no_rows()
+            spans[DURATION] = durations = list(compress(durations, ran))
+            self._check_range(END, durations, 0)
+        if REAL_WAIT not in places and places[START] != places[ARRIVAL]:
+            waits = self._between(ARRIVAL, START)
+            self._remark(Remark.STARTED_BEFORE_ARRIVAL, [wait >= 0 for wait in waits])
+            spans[REAL_WAIT] = [wait if wait >= 0 else None for wait in waits]
+        return spans
+
+    def _remark(self, remark: Remark, plain: Sequence[bool]) -> None:
+        if not all(plain):
+            self._odd[remark.value] += (
+                line for line, fine in zip(self._lines, plain, strict=True) if not fine
+            )
+
+    def _between(self, earlier: str, later: str) -> list[float]:
+        """Return the seconds from one column to another. They are read as one, to agree on zone and order."""
+        rows = len(self._lines)
+        _, times = self._times(earlier, later)
+        return [round(end - start, 6) for start, end in zip(times[:rows], times[rows:], strict=True)]
+
+    def _times(self, *columns: str) -> tuple[FirstArrival | None, list[float]]:
+        """Return the earliest moment in these columns if it is known, and all their times in seconds."""
+
+        def as_seconds() -> list[float]:
+            times: list[float] = []
+            for column in columns:
+                self._check_range(column, seconds := self._seconds(column), -LONGEST_SECONDS)
+                times += seconds
+            return times
+
+        cells: list[str] = []
+        for column in columns:
+            if "" in self._cells[column]:
+                row = self._cells[column].index("")
+                raise self._error(column, row, "the cell is empty: write a time, or remove the row")
+            cells += self._cells[column]
+        try:
+            return read_times(cells, as_seconds)
+        except CellError as error:
+            index, row = divmod(error.row, len(self._lines))
+            raise self._error(columns[index], row, str(error)) from error
+
     def _arrivals(self) -> tuple[FirstArrival | None, Sequence[float]]:
         """Return when the first Run arrived, if the file says so, and the seconds from then to each Run."""
-        first: FirstArrival | None = None
-        cells = self._cells[ARRIVAL]
-        if "" in cells:
-            raise self._error(ARRIVAL, cells.index(""), "the cell is empty: write a time, or remove the row")
-        if has_date(cells[0]):
-            try:
-                first, times = read_timestamps(cells)
-            except CellError as error:
-                raise self._error(ARRIVAL, error.row, str(error)) from error
-        else:
-            times = self._seconds(ARRIVAL)
-            self._check_range(ARRIVAL, times, -LONGEST_SECONDS)
-            if CLOCK.fullmatch(cells[0]):
-                self._file.note("arrivals have no date: a time after midnight counts as earlier, not later")
-            elif _SERIAL_DATES[0] < min(times) <= max(times) < _SERIAL_DATES[1]:
-                self._file.note("arrivals are read as seconds: if they are dates, save them as dates")
+        first, times = self._times(ARRIVAL)
         since_first = from_zero(times)
         self._check_range(ARRIVAL, since_first, 0)
-        return first or self._first_by_timestamps(since_first) or _first_by_number(
-            min(times), cells[0]
-        ), since_first
+        if has_date(cell := self._cells[ARRIVAL][0]):
+            return first, since_first
+        if CLOCK.fullmatch(cell):
+            self._file.note("arrivals have no date: a time after midnight counts as earlier, not later")
+        elif _SERIAL_DATES[0] < min(times) <= max(times) < _SERIAL_DATES[1]:
+            self._file.note("arrivals are read as seconds: if they are dates, save them as dates")
+        return self._first_by_timestamps(since_first) or first, since_first
 
     def _first_by_timestamps(self, since_first: Sequence[float]) -> FirstArrival | None:
         """Return the first arrival according to the column `arrival_timestamp`, which may have gaps."""
@@ -245,6 +303,8 @@ class _Table:
         return earliest._replace(since_epoch=earliest.since_epoch - after_first)
 
     def _durations(self) -> list[float]:
+        if DURATION in self._measured:
+            return [duration or 0.0 for duration in self._measured[DURATION]]
         cells = self._cells.get(DURATION, [])
         endless = [row for row, cell in enumerate(cells) if cell.lower() == FOREVER]
         for row in endless:
@@ -324,10 +384,37 @@ class _Table:
         if unit != 1:
             rounded = "" if unit.denominator == 1 else ", and each request is rounded up to a whole number"
             self._file.note(f"a bare 1 in the column {quoted(title)} is {format_amount(unit)}{rounded}")
-        amount = (
-            self._mark.slurm_memory if title.lower() == "reqmem" else partial(self._mark.amount, unit=unit)
+        if title.lower() == slurm.MEMORY:
+            return self._slurm_memory(column)
+        if title.lower() in slurm.TRES and any("=" in cell for cell in self._cells[column]):
+            return self._slurm_resource(column)
+        return self._converted(column, lambda cell: self._mark.amount(cell, unit) if cell else 0)
+
+    def _slurm_resource(self, column: str) -> list[int]:
+        requests, resource = slurm.SlurmRequests(self._mark), column.removeprefix(REQUEST)
+        amounts = self._converted(column, lambda cell: requests.listed(cell, resource) if cell else 0)
+        if not any(amounts):
+            self._file.note(
+                f"no job has {quoted(resource)} in the column {quoted(self._header.title(column))}"
+            )
+        return amounts
+
+    def _slurm_memory(self, column: str) -> list[int]:
+        requests, unit = slurm.SlurmRequests(self._mark), self._header.amount_unit(column)
+        titles = list(self._slurm_counts())
+        rows = list(zip(self._cells[column], *(self._cells[title] for title in titles), strict=True))
+        amounts = self._each_once(
+            column,
+            rows,
+            lambda row: (
+                requests.memory(row[0], unit, dict(zip(titles, row[1:], strict=True))) if row[0] else 0
+            ),
         )
-        return self._converted(column, lambda cell: amount(cell) if cell else 0)
+        if requests.assumed_one_node:
+            self._file.note(
+                "memory for each node is counted once: add the column NNodes to the output of sacct"
+            )
+        return amounts
 
     def _texts(self, column: str, empty: T) -> Sequence[str | T]:
         if column not in self._cells:
@@ -335,20 +422,26 @@ class _Table:
         return self._converted(column, lambda cell: unescaped(cell) or empty)
 
     def _converted(self, column: str, convert: Callable[[str], T]) -> list[T]:
+        return self._each_once(column, self._cells[column], convert)
+
+    def _each_once(self, column: str, cells: Sequence[Cell], convert: Callable[[Cell], T]) -> list[T]:
         """Convert each distinct cell once."""
-        cells = self._cells[column]
-        values: dict[str, T] = {}
+        values: dict[Cell, T] = {}
         for cell in dict.fromkeys(cells):
             try:
                 values[cell] = convert(cell)
             except ValueError as error:
                 problem = str(error)
-                if column == ARRIVAL:
-                    problem = problem.replace("a duration: write", "a time: write timestamps in all rows, or")
+                if isinstance(error, NotSecondsError) and column in (ARRIVAL, *MOMENTS):
+                    problem = (
+                        f"{quoted(cell)} is not a time: write timestamps in all rows, or {SECONDS_EXAMPLES}"
+                    )
                 raise self._error(column, cells.index(cell), problem) from error
         return list(map(values.__getitem__, cells))
 
     def _missing_durations(self) -> str | None:
+        if DURATION in self._measured:
+            return None
         if DURATION not in self._cells:
             return (
                 f"{self._file.name} has no column {DURATION}:"

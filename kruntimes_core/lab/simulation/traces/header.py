@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import csv
 import re
-from collections.abc import Iterator, Mapping, Sequence
+import shlex
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 
@@ -14,6 +15,8 @@ from kruntimes_core.model.messages import InputError, did_you_mean, quoted
 
 ARRIVAL, DURATION, TIMEOUT, REAL_WAIT = TIMES = ("arrival", "duration", "timeout", "real_wait")
 NAME, NAMESPACE, RUNTIME, REAL_POD = _TEXTS = ("name", "namespace", "runtime", "real_pod")
+START, END = MOMENTS = ("start", "end")
+"""They are read only if `--column` maps them. Earlier releases ignored them, and `--runs-out` writes them."""
 REQUEST, LABEL = "request.", "label."
 ESTIMATED = "estimated"
 ARRIVAL_TIMESTAMP = "arrival_timestamp"
@@ -26,7 +29,7 @@ INVISIBLE = "\N{ZERO WIDTH NO-BREAK SPACE}\N{ZERO WIDTH SPACE}"
 
 _COLUMNS = {
     name.replace("_", gap): name
-    for name in (*TIMES, *_TEXTS, ARRIVAL_TIMESTAMP)
+    for name in (*TIMES, *MOMENTS, *_TEXTS, ARRIVAL_TIMESTAMP)
     for gap in ("_", " ", "-", "")
 }
 """By each spelling in lower case: `Real Wait` is `real_wait`."""
@@ -35,9 +38,16 @@ _RECORDED = [NAME, ARRIVAL, ESTIMATED, DURATION, TIMEOUT, NAMESPACE, RUNTIME]
 _DELIMITERS = "\t,;|"
 _DECLARED = re.compile(r'"?sep=(.)"?[,;\t]*\s*', re.IGNORECASE)
 _LOWER_CASE_KEYS = frozenset({"runs", "cpu", "memory", TENANT_LABEL})
-_PROBABLY_MEANT = {key: REQUEST + key for key in ("cpu", "memory", "gpu")} | {
-    TENANT_LABEL: LABEL + TENANT_LABEL
+_USUAL_TITLES = {
+    ARRIVAL: ("runnableat", "createdat", "submit", "startedat", "start"),
+    START: ("startedat", "start"),
+    END: ("completedat", "finishedat", "end"),
+    REQUEST + "cpu": ("cpu",),
+    REQUEST + "memory": ("memory",),
+    REQUEST + "gpu": ("gpu", "alloctres", "reqtres"),
+    LABEL + TENANT_LABEL: (TENANT_LABEL,),
 }
+"""What people, CI systems and Slurm call a column, in lower case and without gaps. The best comes first."""
 _SECONDS = {
     **dict.fromkeys(("s", "sec", "secs", "seconds"), 1.0),
     **dict.fromkeys(("ms", "millis", "milliseconds"), 1e-3),
@@ -102,12 +112,8 @@ class Header:
         return _is_recorded(self.titles)
 
     def hint(self, ignored: Sequence[str]) -> str:
-        """The end of a note on ignored titles: how to read those that look like a request or the tenant."""
-        meant = {_PROBABLY_MEANT.get(title.lower()): title for title in ignored}
-        options = [
-            f"--column {name}={title}" for name, title in meant.items() if name and name not in self.places
-        ]
-        return f": did you mean {' '.join(options)}?" if options else ""
+        """The end of a note on ignored titles: how to read those that look like one of our columns."""
+        return _hint(ignored, self.places)
 
 
 def find_header(file: TraceFile, columns: Mapping[str, str]) -> Header:
@@ -137,8 +143,11 @@ def find_header(file: TraceFile, columns: Mapping[str, str]) -> Header:
             raise InputError(f"{file.name} is JSON or YAML: kruntimes trace -f makes a trace of Runs")
         raise InputError(
             f"{where}: no column {ARRIVAL} among {listed(titles)}:"
-            f" add a header row, or name the column with --column {ARRIVAL}=HEADER"
+            f" add a header row, or name the column with --column {ARRIVAL}=HEADER{_hint(titles, found)}"
         )
+    if END in found:
+        _check_end(found, mapped, where)
+        found.pop(DURATION, None)
     for name, (first, *others) in found.items():
         if others:
             raise InputError(f"{where}: columns {first + 1} and {others[0] + 1} are both {name}: rename one")
@@ -160,6 +169,26 @@ def is_declaration(line: str) -> bool:
 def title_in(cell: str) -> str:
     """A cell of the header without what cannot be seen."""
     return " ".join(cell.strip().strip(INVISIBLE).split())
+
+
+def _check_end(found: Collection[str], mapped: Collection[str], where: str) -> None:
+    if START not in found:
+        raise InputError(f"{where}: an end needs a start: name its column with --column {START}=HEADER")
+    if DURATION in mapped:
+        raise InputError(f"{where}: the columns for {END} and {DURATION} exclude each other: map only one")
+
+
+def _hint(titles: Sequence[str], known: Collection[str]) -> str:
+    by_letters = {re.sub("[ _-]", "", title.lower()): title for title in titles}
+    meant = {
+        name: title
+        for name, usual in _USUAL_TITLES.items()
+        if name not in known and (title := next(filter(None, map(by_letters.get, usual)), None))
+    }
+    if DURATION in known or END not in meant or not (START in meant or START in known):
+        meant = {name: title for name, title in meant.items() if name not in MOMENTS}
+    options = [f"--column {shlex.quote(f'{name}={title}')}" for name, title in meant.items()]
+    return f": did you mean {' '.join(options)}?" if options else ""
 
 
 def _candidates(head: Sequence[str]) -> Iterator[tuple[int, str, list[str]]]:
@@ -194,7 +223,7 @@ def _places(titles: Sequence[str], mapped: Mapping[str, str]) -> dict[str, list[
     recorded = _is_recorded(titles)
     for place, title in enumerate(titles):
         meaning = _meaning(title, exact_keys=recorded)
-        if meaning is not None and meaning not in mapped and place not in taken:
+        if meaning is not None and meaning not in (*mapped, *MOMENTS) and place not in taken:
             found.setdefault(meaning, []).append(place)
     return found
 
@@ -217,11 +246,11 @@ def _meaning(title: str, *, exact_keys: bool = False) -> str | None:
             return title if exact else lower
     match = _WITH_TIME_UNIT.fullmatch(title)
     column = _COLUMNS.get(match[1].lower()) if match else None
-    return column if column in TIMES else None
+    return column if column in (*TIMES, *MOMENTS) else None
 
 
 def _our_name(name: str) -> str:
     if (meaning := _meaning(name.strip())) is None:
-        hint = did_you_mean(name, (*TIMES, *_TEXTS, f"{REQUEST}RESOURCE", f"{LABEL}KEY"))
+        hint = did_you_mean(name, (*TIMES, *MOMENTS, *_TEXTS, f"{REQUEST}RESOURCE", f"{LABEL}KEY"))
         raise InputError(f"a trace has no column {quoted(name)} (a mapping is NAME=HEADER){hint}")
     return meaning

@@ -25,6 +25,11 @@ _FLOAT = re.compile(r"[-+]?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][-+]?[0-9]+)?"
 _NOT_IN_A_FLOAT = re.compile(r"[^-+0-9.eE]")
 CLOCK = re.compile(r"(?:([0-9]{1,5})-)?([0-9]{1,6}):([0-5][0-9]):([0-5][0-9](?:[.,][0-9]+)?)")
 """Hours, minutes and seconds; Slurm writes days before them."""
+SECONDS_EXAMPLES = "seconds (1.5), 300ms or 0:01:30"
+
+
+class NotSecondsError(ValueError):
+    """A cell has none of the spellings of a number of seconds."""
 
 
 class DecimalMark:
@@ -73,7 +78,7 @@ class DecimalMark:
         if _FLOAT.fullmatch(text):
             return float(text) * unit
         if (seconds := parse_duration(text.replace(" ", "").replace("min", "m"))) is None:
-            raise ValueError(f"{quoted(cell)} is not a duration: write seconds (1.5), 300ms or 0:01:30")
+            raise NotSecondsError(f"{quoted(cell)} is not a duration: write {SECONDS_EXAMPLES}")
         return seconds
 
     def amount(self, cell: str, unit: Fraction) -> int:
@@ -82,11 +87,6 @@ class DecimalMark:
         if unit != 1 and _FLOAT.fullmatch(text) and (number := read_quantity(text)) > 0:
             return request_amount(ceil(number * unit))
         return request_amount(text)
-
-    def slurm_memory(self, cell: str) -> int:
-        """Memory as Slurm writes it: `4G` is 4Gi, and may have rounded decimals. Raises `ValueError`."""
-        power = " KMGTP".find(cell[-1])
-        return self.amount(cell[:-1], Fraction(1024**power)) if power > 0 else self.amount(cell, Fraction(1))
 
     @property
     def _points_are_decimal(self) -> bool:

@@ -1,31 +1,28 @@
-"""Finds the special rows of Slurm's sacct: the steps of jobs, and jobs that have not started or ended."""
+"""Slurm's sacct: the rows of steps and of jobs that have not started or ended, and its requests."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from enum import Enum
+import re
+from collections.abc import Mapping, Sequence
+from fractions import Fraction
 
+from kruntimes_core.lab.simulation.traces.numbers import DecimalMark
+from kruntimes_core.lab.simulation.traces.remarks import Remark
+from kruntimes_core.model.messages import quoted
+from kruntimes_core.model.quantity import request_amount
+
+MEMORY = "reqmem"
+TRES = ("alloctres", "reqtres")
+"""The columns that list a job's trackable resources, as in `cpu=8,gres/gpu=1,mem=32G,node=1`."""
+_CPUS, _NODES = ("ncpus", "alloccpus", "reqcpus"), ("nnodes", "allocnodes", "reqnodes")
+COUNTS = (*_CPUS, *_NODES, *TRES)
+"""The columns that say how many CPUs or nodes a job has."""
+_MEBIBYTE = Fraction(1 << 20)
+_PER_CPU_OR_NODE = re.compile(r"(.*[0-9KMGTP])([cn])")
 _JOB_ID = ("jobid", "jobidraw")
 _ELAPSED = ("elapsed", "elapsedraw")
 _NO_TIMESTAMP = frozenset({"none", "unknown"})
 """What sacct writes in the place of a start or an end that has not happened."""
-
-
-class Remark(Enum):
-    """Why a row is not a plain job. The value is the note for the user, with `{}` for the number of lines."""
-
-    STEP = "skipped {} with a step of a Slurm job"
-    NOT_STARTED = "left out {} with a Slurm job that has not started"
-    NOT_ENDED = "read {} with a Slurm job that has not ended, so its duration is too short"
-    MAYBE_NOT_STARTED = (
-        "read {} with a Slurm job that took no time:"
-        " add the column Start to leave out jobs that never started"
-    )
-
-    @property
-    def skips_row(self) -> bool:
-        """Whether such a row is no Run."""
-        return self in (Remark.STEP, Remark.NOT_STARTED)
 
 
 class SlurmRows:
@@ -64,3 +61,66 @@ class SlurmRows:
             if title in self._places:
                 return row[self._places[title]].strip().lower()
         return ""
+
+
+def needs_count(memory: str) -> bool:
+    """Return whether a cell of ReqMem is for each CPU or node, and not for the whole job."""
+    return _PER_CPU_OR_NODE.fullmatch(memory) is not None
+
+
+class SlurmRequests:
+    """Reads the amounts in the cells of sacct. Its methods raise `ValueError` for an unusable cell."""
+
+    def __init__(self, mark: DecimalMark) -> None:
+        self._mark = mark
+        self.assumed_one_node = False
+        """Whether some memory was given for each node, and its row did not say how many there were."""
+
+    def listed(self, cell: str, resource: str) -> int:
+        """Return how much of a resource a cell of AllocTRES or ReqTRES lists, or 0."""
+        entries = [entry.strip().partition("=") for entry in cell.split(",")]
+        if not all(equals and amount for _, equals, amount in entries):
+            raise ValueError(f"{quoted(cell)} is not a list of resources: write it as cpu=8,gres/gpu=1")
+        amounts = {name.lower(): amount for name, _, amount in entries}
+        # Kubernetes puts the vendor before a device, as in nvidia.com/gpu.
+        name = "mem" if resource == "memory" else resource.rpartition("/")[2].lower()
+        for key in (resource.lower(), name, f"gres/{name}"):
+            if key in amounts:
+                return self._scaled(amounts[key], _MEBIBYTE if key == "mem" else Fraction(1))
+        # The entry gres/gpu already includes those for each type, such as gres/gpu:a100, but may be missing.
+        return sum(self._scaled(one) for key, one in amounts.items() if key.startswith(f"gres/{name}:"))
+
+    def memory(self, cell: str, unit: Fraction, counts: Mapping[str, str]) -> int:
+        """Return the bytes of a whole job from ReqMem. counts: the row's cells in the columns `COUNTS`.
+
+        Before Slurm 21.08, the amount is followed by `c` if it is for each CPU, and by `n` for each node.
+        """
+        if (match := _PER_CPU_OR_NODE.fullmatch(cell)) is None:
+            return self._scaled(cell, unit)
+        if not (each := self._scaled(match[1], _MEBIBYTE)):
+            return 0
+        per_cpu = match[2] == "c"
+        if count := self._count(counts, _CPUS, "cpu") if per_cpu else self._count(counts, _NODES, "node"):
+            return request_amount(each * count)
+        if per_cpu:
+            raise ValueError(f"{quoted(cell)} is for each CPU: add the column NCPUS to the output of sacct")
+        self.assumed_one_node = True
+        return each
+
+    def _count(self, cells: Mapping[str, str], titles: Sequence[str], resource: str) -> int:
+        for title in (*titles, *TRES):
+            if not (cell := cells.get(title)):
+                continue
+            try:
+                count = self.listed(cell, resource) if title in TRES else self._scaled(cell)
+            except ValueError as error:
+                raise ValueError(f"it depends on the column {title.upper()}, where {error}") from error
+            if count:
+                return count
+        return 0
+
+    def _scaled(self, text: str, bare: Fraction = Fraction(1)) -> int:
+        """Read a number whose suffix is binary, so that `4G` is 4Gi. bare: the unit without a suffix."""
+        if (power := " KMGTP".find(text[-1])) > 0:
+            return self._mark.amount(text[:-1], Fraction(1024**power))
+        return self._mark.amount(text, bare)

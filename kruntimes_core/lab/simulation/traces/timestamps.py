@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from functools import cache
 
-from kruntimes_core.lab.simulation.start_time import UNIX_EPOCH
+from kruntimes_core.lab.simulation.start_time import DEFAULT_START_TIME, UNIX_EPOCH
+from kruntimes_core.lab.simulation.traces.numbers import CLOCK
 from kruntimes_core.lab.simulation.traces.trace import FirstArrival
+from kruntimes_core.lab.simulation.workload import LONGEST_SECONDS
 from kruntimes_core.model.messages import quoted
 
 _ISO = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}:[0-9]{2}(?:[.,][0-9]+)?(?:Z|[-+]..:..)?")
@@ -31,6 +33,9 @@ _MICROS = 10**6
 _EXAMPLE = "2026-01-31T14:05:09Z"
 _NO_ZONE = "the timestamps have no time zone, so they are read as UTC"
 _NO_ORDER = "the date may begin with the day or the month, and is read with the day first"
+_NO_DATE = "the times have no date, so they are read as times of day in UTC"
+_UNIX_TIME_FROM = 20 * 365 * 86_400
+"""A first arrival with a larger number is Unix time, because no trace begins with a pause of 20 years."""
 
 
 class CellError(ValueError):
@@ -44,6 +49,25 @@ class CellError(ValueError):
 def has_date(cell: str) -> bool:
     """Whether a cell is meant as a timestamp, and not as a number of seconds."""
     return _DATED.search(cell) is not None
+
+
+def read_times(
+    cells: Sequence[str], as_seconds: Callable[[], list[float]]
+) -> tuple[FirstArrival | None, list[float]]:
+    """Return the earliest moment, if the cells give one, and each time in seconds. Raises `CellError`.
+
+    as_seconds: reads the cells as numbers. It is called if they have no dates.
+    """
+    if has_date(cells[0]):
+        return read_timestamps(cells)
+    times = as_seconds()
+    first = min(times)
+    if not CLOCK.fullmatch(cells[0]):
+        is_unix_time = _UNIX_TIME_FROM <= first <= LONGEST_SECONDS
+        return FirstArrival(timedelta(seconds=first)) if is_unix_time else None, times
+    if first >= 86_400:
+        return None, times
+    return FirstArrival(DEFAULT_START_TIME - UNIX_EPOCH + timedelta(seconds=first), (_NO_DATE,)), times
 
 
 def read_timestamps(cells: Sequence[str]) -> tuple[FirstArrival, list[float]]:

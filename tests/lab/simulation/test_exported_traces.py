@@ -1,0 +1,124 @@
+"""The exports of CI systems and of Slurm give the jobs that ran, and say which rows were left out."""
+
+import re
+import shlex
+
+import pytest
+
+from kruntimes_core.lab.simulation.traces import read_trace
+from kruntimes_core.model.messages import InputError
+
+GITHUB = """name,conclusion,created_at,started_at,completed_at
+early,skipped,2026-01-31T09:00:00Z,2026-01-31T09:00:01Z,2026-01-31T09:00:00Z
+dropped,cancelled,2026-01-31T09:30:00Z,2026-01-31T09:30:05Z,2026-01-31T09:30:00Z
+build,success,2026-01-31T10:00:00Z,2026-01-31T10:00:04Z,2026-01-31T10:01:34Z
+docs,skipped,2026-01-31T10:00:00Z,2026-01-31T10:00:00Z,2026-01-31T10:00:00Z
+test,cancelled,2026-01-31T10:00:10Z,2026-01-31T10:00:09Z,2026-01-31T10:00:39Z
+busy,,2026-01-31T10:00:20Z,2026-01-31T10:00:21Z,0001-01-01T00:00:00Z
+queued,,2026-01-31T10:00:30Z,null,
+"""
+TIMES = {"arrival": "created_at", "start": "started_at", "end": "completed_at"}
+GI = 1 << 30
+
+
+@pytest.fixture
+def read(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+    def read(content, **columns):
+        (tmp_path / "t.csv").write_text(content)
+        return read_trace("t.csv", columns=columns, pool=("default", "py"))
+
+    return read
+
+
+def times(trace):
+    return [(run.at, run.duration, run.real_wait) for run in trace.arrivals(lambda: 7)]
+
+
+def test_a_start_and_an_end_give_the_duration_and_the_real_wait(read):
+    trace = read(GITHUB, **TIMES)
+    assert (times(trace), trace.has_durations) == ([(0, 90, 4), (10, 30, None)], True)
+    assert trace.first_arrival.since_epoch.seconds == 10 * 3600
+    assert {note.removeprefix("t.csv: ") for note in trace.notes} == {
+        "left out 2 lines with a job that was skipped, or cancelled before it ran (first on line 2)",
+        "left out 1 line with a job whose end is before its start (first on line 3)",
+        "read 1 line without a real wait, because the start is before the arrival (first on line 6)",
+        "left out 1 line with a job that has not ended (first on line 7)",
+        "left out 1 line with a job that has not started (first on line 8)",
+        "ignored the column 'conclusion'",
+    }
+
+
+@pytest.mark.parametrize(
+    ("content", "expected"),
+    [
+        (GITHUB, [(0, 90, 4), (10, 30, None)]),
+        ("Created At,Started At,Finished At\n1,2,4.5\n", [(0, 2.5, 1)]),
+        ("startedAt,completedAt\n12/02/2026 23:59,13/02/2026 00:01\n", [(0, 120, None)]),
+        ("created_at,runnable_at,started_at,finished_at\n0,50,51,60\n0,,,\n", [(0, 9, 1)]),
+    ],
+)
+def test_the_options_that_the_error_suggests_read_the_export(read, content, expected):
+    with pytest.raises(InputError) as error:
+        read(content)
+    words = shlex.split(re.search(r"did you mean (.*)\?", str(error.value))[1])
+    assert times(read(content, **dict(word.split("=") for word in words[1::2]))) == expected
+
+
+def test_a_start_and_an_end_are_read_only_when_they_are_mapped(read):
+    content = "arrival,start,end\n0,1000,3000\n"
+    assert times(read(content)) == [(0, 7, None)]
+    assert read(content).notes[0].endswith("did you mean --column start=start --column end=end?")
+    assert times(read(content, start_ms="start", end_ms="end")) == [(0, 2, 1)]
+
+
+def test_a_row_with_a_duration_is_left_out_only_if_the_job_never_ran(read):
+    rows = "0,-1,skipped\n1,-3,canceled\n2,,skipped\n3,0,success\n4,5,skipped\n5,9,canceled\n"
+    assert times(read("arrival,duration,status\n" + rows)) == [(0, 0, None), (1, 5, None), (2, 9, None)]
+
+
+@pytest.mark.parametrize(
+    ("content", "columns", "error"),
+    [
+        ("arrival,duration,status\n0,-1,success\n", {}, ":2: column 'duration': '-1' is negative"),
+        ("arrival,a,b\n0,5,1\n", {"start": "a", "end": "b"}, "no job to simulate: left out 1 line with"),
+        ("arrival,a,b\n0,1,2\n0,1,x\n", {"start": "a", "end": "b"}, ":3: column 'b': 'x' is not a time"),
+        ("arrival,b\n0,1\n", {"end": "b"}, "an end needs a start"),
+        ("arrival,b\n0,1\n", {"start": "b", "end": "b", "duration": "b"}, "exclude each other"),
+        (GITHUB.replace("10:01:34Z", "10:01:34"), TIMES, ":4: column 'completed_at': .* has no time zone"),
+        ("arrival|ReqMem\n0|4Gc\n", {"request.memory": "ReqMem"}, ":2: .* add the column NCPUS"),
+        ("arrival|ReqMem|NNodes\n0|4Gn|x\n", {"request.memory": "ReqMem"}, "column NNODES, where 'x'"),
+        ("arrival|ReqTRES\n0|cpu=1,gres/g+\n", {"request.gpu": "ReqTRES"}, ":2: .* not a list of resources"),
+    ],
+)
+def test_an_unusable_export_is_refused(read, content, columns, error):
+    with pytest.raises(InputError, match=error):
+        read(content, **columns)
+
+
+@pytest.mark.parametrize(
+    ("resource", "titles", "cells", "amount"),
+    [
+        ("gpu", "AllocTRES", "cpu=8,gres/gpu:a100=2,gres/gpu=2,gres/gpumem=80G", 2),
+        ("nvidia.com/gpu", "ReqTRES", "gres/gpu:a100=2,gres/gpu:v100=1,gres/gpuutil=9", 3),
+        ("gpu", "AllocTRES", "cpu=8", None),
+        ("gpu", "AllocTRES", "2", 2),
+        ("cpu", "AllocTRES", "billing=9,cpu=8", 8),
+        ("memory", "AllocTRES", "cpu=8,mem=62.50G,node=2", 64_000 << 20),
+        ("memory", "ReqMem|NNodes|NCPUS", "4Gn|2|16", 8 * GI),
+        ("memory", "ReqMem|NNodes|NCPUS", "4Gc|2|16", 64 * GI),
+        ("memory", "ReqMem|NNodes|NCPUS", "4G|2|16", 4 * GI),
+        ("memory", "ReqMem|AllocTRES", "512Mc|cpu=6,node=1", 3 * GI),
+        ("memory", "ReqMem", "0n", None),
+    ],
+)
+def test_slurm_gives_the_request_of_the_whole_job(read, resource, titles, cells, amount):
+    trace = read(f"arrival|{titles}\n0|{cells}\n", **{f"request.{resource}": titles.partition("|")[0]})
+    assert trace.arrivals(lambda: 1)[0].template.request.get(resource) == amount
+
+
+def test_memory_for_each_of_an_unknown_number_of_nodes_is_noted(read):
+    trace = read("arrival|ReqMem\n0|4Gn\n", **{"request.memory": "ReqMem"})
+    assert trace.arrivals(lambda: 1)[0].template.request["memory"] == 4 * GI
+    assert "add the column NNodes" in trace.notes[0]
