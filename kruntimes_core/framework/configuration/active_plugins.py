@@ -169,11 +169,12 @@ def build_profiles(
         builder.check_names()
     profiles = Profiles(tuple(build_on(builder.build) for builder in builders))
     _check_single_hooks(profiles, configuration.origin)
+    sections = {builder.profile.name: builder.profile for builder in builders}
     for builder, built in zip(builders, profiles.all, strict=True):
         if not configuration.allow_no_capacity_filter:
             builder.check_capacity(built)
         builder.check_constraints(built)
-        builder.log_pitfalls(built, profiles)
+        builder.log_pitfalls(built, profiles, sections)
     return profiles
 
 
@@ -313,13 +314,16 @@ class _ProfileBuilder:
                 f" {remedy}; {self._how_to_disable(ConfiguredPlugin(name))}",
             )
 
-    def log_pitfalls(self, built: Profile, profiles: Profiles) -> None:
+    def log_pitfalls(
+        self, built: Profile, profiles: Profiles, sections: Mapping[str, ConfiguredProfile]
+    ) -> None:
         """Log a warning for each setting of the built profile that defeats its own purpose."""
         loaded = {}
         for plugin in configured_plugins(self.profile, self.registry):
             with suppress(LoadError):  # a plugin that is off by default may be broken
                 loaded[plugin.name] = self.registry.load(plugin.name)
-        for plugin_name, problem, advice in pitfalls(CheckedProfile(self.profile, built, profiles, loaded)):
+        checked = CheckedProfile(self.profile, built, profiles, sections, loaded)
+        for plugin_name, problem, advice in pitfalls(checked):
             logging.getLogger(plugin_name).warning("%s: %s", problem, advice)
 
     def _log_replacement(self, name: str) -> None:

@@ -181,9 +181,9 @@ class PluginSet(Section):
 
 
 class ProfileSection(Section):
-    """A further profile: its Runtimes' Runs are placed by these plugins and no others.
+    """A further profile, whose plugins place the Runs of its Runtimes.
 
-    Profiles share nothing: `plugins` of one says nothing about another's.
+    It inherits no `plugins`, but all profiles share one queue and its order.
     """
 
     name: Name

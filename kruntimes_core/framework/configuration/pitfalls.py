@@ -1,7 +1,8 @@
 """Finds settings that are valid, but defeat their own purpose. They cause a warning, and no error.
 
 To add a warning, write a function that yields a `Pitfall` for a profile, and list it in `_CHECKS`. A check
-recognises plugins by their hooks and attributes, so that it also covers plugins that are not supplied.
+recognises plugins by their hooks and attributes, so that it also covers plugins that are not supplied. The
+exception is `_OPPOSITES`, because no hook or attribute tells which Pods a scorer prefers.
 """
 
 from __future__ import annotations
@@ -10,10 +11,13 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from kruntimes_core.framework.configuration.models import ConfiguredProfile, dotted
+from kruntimes_core.framework.configuration.models import EVERY, ConfiguredProfile, dotted
 from kruntimes_core.framework.hookspecs import GROUP_HOOKS
 from kruntimes_core.framework.plugin_registry import LoadedPlugin
-from kruntimes_core.framework.profile import Profile, Profiles
+from kruntimes_core.framework.profile import ActivePlugin, Profile, Profiles, Subject
+
+_OPPOSITES = {"MostLoaded": "LeastLoaded"}
+"""For a scorer that is off by default, the default scorer that prefers the opposite Pods."""
 
 
 class Pitfall(NamedTuple):
@@ -31,7 +35,9 @@ class CheckedProfile:
     configured: ConfiguredProfile
     built: Profile
     profiles: Profiles
-    """All profiles, because one plugin orders the queue for all of them."""
+    """All profiles, because they share one queue and the usage of a namespace."""
+    sections: Mapping[str, ConfiguredProfile]
+    """What the configuration says about each profile, by the profile's name."""
     loaded: Mapping[str, LoadedPlugin]
     """The working plugins that the profile does not disable, including those that are off by default."""
 
@@ -60,4 +66,90 @@ def _flows_pass_holds(profile: CheckedProfile) -> Iterator[Pitfall]:
         )
 
 
-_CHECKS: tuple[Callable[[CheckedProfile], Iterator[Pitfall]], ...] = (_flows_pass_holds,)
+def _limits_are_lifted(profile: CheckedProfile) -> Iterator[Pitfall]:
+    """A limit counts the Runs of all Runtimes, but only the plugins of a Run's own profile can stop it."""
+    known = {limit for plugin in profile.built.plugins for limit in _limits(plugin).values()}
+    for other in profile.profiles.all:
+        for plugin in other.plugins:
+            lifted = {name: limit for name, limit in _limits(plugin).items() if limit not in known}
+            known.update(lifted.values())
+            if lifted:
+                more = f" and {len(lifted) - 1} more" if len(lifted) > 1 else ""
+                yield Pitfall(
+                    plugin.name,
+                    f"profile {profile.built.name} lacks {next(iter(lifted))}{more} of profile {other.name},"
+                    " so its Runs can exceed what is allowed there",
+                    f"give {plugin.name} the same limits in {dotted(profile.configured.path)}.enabled",
+                )
+
+
+def _limits(plugin: ActivePlugin) -> Mapping[str, Subject | str]:
+    """Return what a plugin limits, by the name of the argument, if its `admit` reads the usage.
+
+    A plugin that does not declare `applies_to` counts as one limit, which only the same plugin can enforce.
+    """
+    if "admit" not in plugin.hooks or "usage" not in plugin.hooks["admit"].names:
+        return {}
+    if not plugin.applies_to:
+        return {f"the limits of {plugin.name}": plugin.name}
+    return {name: subject for name, subject in plugin.applies_to.items() if subject.request is not None}
+
+
+def _scorers_cancel(profile: CheckedProfile) -> Iterator[Pitfall]:
+    """Enabling a scorer does not turn off the default scorer that does the opposite."""
+    scorers = {plugin.name for plugin in profile.built.implementing("score")}
+    plugins, place = profile.configured.plugins, dotted(profile.configured.path)
+    for name, opposite in _OPPOSITES.items():
+        if {name, opposite} <= scorers:
+            steps = []
+            if any(entry.name == opposite for entry in plugins.enabled):
+                steps.append(f"take {opposite} out of {place}.enabled")
+            if EVERY not in plugins.disabled:
+                steps.append(f"add {opposite} to {place}.disabled")
+            yield Pitfall(
+                name,
+                f"in profile {profile.built.name}, {opposite} is active too, and prefers the opposite Pods",
+                " and ".join(steps) or f"add {opposite} to {place}.disabled",
+            )
+
+
+def _weights_are_ignored(profile: CheckedProfile) -> Iterator[Pitfall]:
+    """A weight multiplies scores. It is easily mistaken for a plugin's importance, or a tenant's weight."""
+    for plugin in profile.built.plugins:
+        if plugin.weight != 1 and "score" not in plugin.hooks:
+            yield Pitfall(
+                plugin.name,
+                f"in profile {profile.built.name}, the weight {plugin.weight} has no effect,"
+                f" because {plugin.name} does not score Pods",
+                f"remove the weight from its entry in {dotted(profile.configured.path)}.enabled",
+            )
+
+
+def _queue_arguments_are_ignored(profile: CheckedProfile) -> Iterator[Pitfall]:
+    """The instance of one profile orders the queue for all, whatever arguments the other instances have."""
+    ordering, owner = profile.profiles.queue_plugin, profile.profiles.queue_profile
+    if ordering is None or owner is None:
+        return
+    used = profile.sections[owner.name]
+    own = _arguments(profile.configured, ordering.name)
+    if own and own != _arguments(used, ordering.name):
+        yield Pitfall(
+            ordering.name,
+            f"the arguments of {ordering.name} in profile {profile.built.name} do not order the queue,"
+            f" because those in profile {owner.name} order it for all profiles",
+            f"give it the same arguments in {dotted(used.path)}.enabled"
+            f" and {dotted(profile.configured.path)}.enabled",
+        )
+
+
+def _arguments(profile: ConfiguredProfile, plugin: str) -> Mapping[str, object] | None:
+    return next((entry.arguments for entry in profile.plugins.enabled if entry.name == plugin), None)
+
+
+_CHECKS: tuple[Callable[[CheckedProfile], Iterator[Pitfall]], ...] = (
+    _flows_pass_holds,
+    _limits_are_lifted,
+    _scorers_cancel,
+    _weights_are_ignored,
+    _queue_arguments_are_ignored,
+)
