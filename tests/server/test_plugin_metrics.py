@@ -4,12 +4,15 @@ import asyncio
 import io
 import sys
 import threading
+from datetime import UTC, datetime
 from importlib.metadata import PathDistribution
+from types import SimpleNamespace
 
 import aiohttp
+import prometheus_client
 import pytest
-from prometheus_client import REGISTRY, Counter, Gauge
-from prometheus_client.core import GaugeMetricFamily
+from prometheus_client import REGISTRY, Counter, Gauge, Metric
+from prometheus_client.core import Exemplar, GaugeMetricFamily, Timestamp
 from prometheus_client.openmetrics.parser import text_string_to_metric_families as openmetrics
 from prometheus_client.parser import text_string_to_metric_families as text_format
 from virtual.scheduler_cluster import SchedulerCluster
@@ -128,9 +131,58 @@ class Custom:
         yield self._family
 
 
+def with_sample(**fields):
+    """Register a counter whose one sample has these fields, which the library does not check."""
+    custom = Custom("acme_odd", 1)
+    custom._family = Metric("acme_odd", "", "counter")
+    custom._family.add_sample(**{"name": "acme_odd_total", "labels": {}, "value": 1, **fields})
+    REGISTRY.register(custom)
+
+
+NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"timestamp": NOON.timestamp()},
+        {"timestamp": Timestamp(1_767_268_800, 5)},
+        {"labels": {"a.b": ""}},
+        {"exemplar": Exemplar({"trace": "a"}, 1, 1_767_268_800)},
+    ],
+)
+def test_an_unusual_sample_that_prometheus_accepts_is_served(fields):
+    with_sample(**fields)
+    pages, log = scraped()
+    assert ([page["acme_odd_total"] for page in pages], log) == ([1, 1], "")
+
+
+def test_plugins_load_and_their_metrics_are_served_without_the_private_list(tmp_path, monkeypatch):
+    public = SimpleNamespace(register=REGISTRY.register, unregister=REGISTRY.unregister)
+    monkeypatch.setattr(prometheus_client, "REGISTRY", public)
+    build_plugin(installed(tmp_path, monkeypatch, RULE % "").load("Counting"))
+    pages, log = scraped()
+    assert [(page["acme_built_total"], page[ERRORS]) for page in pages] == [(1, 0), (1, 0)]
+    assert ("python_info" in pages[0], log) == (False, "")
+
+
 @pytest.mark.parametrize(
     ("define", "why"),
     [
+        (lambda: with_sample(timestamp=NOON), "not a number of seconds"),
+        (lambda: with_sample(timestamp=float("nan")), "not a number of seconds"),
+        (lambda: with_sample(timestamp=1_767_268_800 * 10**9), "not a number of seconds"),
+        (lambda: with_sample(exemplar=Exemplar({"a": "b"}, 1, NOON)), "not a number of seconds"),
+        (lambda: with_sample(labels={"": "a"}), "label is empty"),
+        (lambda: with_sample(labels={"__name__": "a"}), "__name__"),
+        (lambda: with_sample(exemplar=Exemplar({"": "b"}, 1)), "label is empty"),
+        (lambda: with_sample(labels={"a.b": "1", "a_b": "2"}), "differ only in special characters"),
+        (lambda: with_sample(labels={"a": 1}), "Error"),
+        (lambda: with_sample(name="acme_odd_total\n"), "line break"),
+        (lambda: with_sample(labels={"a\n": "b"}), "line break"),
+        (lambda: with_sample(name=""), "sample is empty"),
+        (lambda: with_sample(value=None), "no value"),
+        (lambda: Gauge("acme_bad", "", unit="m/s"), "the unit"),
         (lambda: Gauge("acme_bad", "").set_function(lambda: 1 / 0), "ZeroDivisionError"),
         (lambda: Gauge("acme_bad", "").set_function(sys.exit), "SystemExit"),
         (lambda: Gauge("acme_bad", "", ["who"]).labels("\ud800"), "UnicodeEncodeError"),

@@ -23,11 +23,32 @@ from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.model.run import InvalidReason
 
 PREFIX = "kruntimes_scheduler_"
-_CYCLE_BUCKETS = (0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5)
-_ATTEMPT_BUCKETS = (1, 2, 3, 5, 10, 20, 50, 100, 1_000)
-_QUEUE_BUCKETS = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1_800)
-_TENANT_QUEUE_BUCKETS = (1, 2.5, 5, 10, 30, 60, 120, 300, 600, 1_800, 3_600, 10_800, 43_200)
-"""A tenant that competes for a Runtime may wait for hours."""
+_CYCLE_BUCKETS = (
+    0.0001,
+    0.00025,
+    0.0005,
+    0.001,
+    0.0025,
+    0.005,
+    0.01,
+    0.025,
+    0.05,
+    0.1,
+    0.25,
+    0.5,
+    1,
+    2.5,
+    5,
+    10,
+)
+_ATTEMPT_BUCKETS = (1, 2, 3, 5, 10, 20, 50, 100, 200, 500, 1_000)
+_TENANT_QUEUE_BUCKETS = (
+    *(1, 2.5, 5, 10, 20, 30),
+    *(60 * minutes for minutes in (1, 2, 3, 5, 7, 10, 15, 20, 30, 45)),
+    *(3_600 * hours for hours in (1, 1.5, 2, 3, 4, 6, 8, 12, 18, 24)),
+)
+"""A Run may wait for hours. Prometheus interpolates within a bucket, so wide buckets give wrong quantiles."""
+_QUEUE_BUCKETS = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, *_TENANT_QUEUE_BUCKETS)
 
 Encoder = Callable[[Collector], bytes]
 Labels = tuple[str, ...]

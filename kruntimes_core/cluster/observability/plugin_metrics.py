@@ -9,10 +9,11 @@ from __future__ import annotations
 import asyncio
 import re
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from threading import Thread
 
-from prometheus_client import GC_COLLECTOR, PLATFORM_COLLECTOR, PROCESS_COLLECTOR, Metric
+from prometheus_client import GC_COLLECTOR, PLATFORM_COLLECTOR, PROCESS_COLLECTOR, REGISTRY, Metric
+from prometheus_client.openmetrics.exposition import UNDERSCORES, escape_label_name
 from prometheus_client.registry import Collector
 
 from kruntimes_core.cluster.observability.log import Log
@@ -29,6 +30,8 @@ _ESCAPED = re.compile(r"[^a-zA-Z0-9_:]")
 """The characters of a name that the library writes as underscores for most clients."""
 _TEXT_SUFFIXES = {"counter": "_total", "info": "_info"}
 """What the text format appends to the name of a metric of these types."""
+_TIMESTAMP = re.compile(r"[0-9]{1,15}(\.[0-9]*)?")
+"""Seconds since 1970, and few enough that Prometheus can store them as milliseconds in 64 bits."""
 
 
 class _Families(Collector):
@@ -39,6 +42,20 @@ class _Families(Collector):
 
     def collect(self) -> Sequence[Metric]:
         return self._families
+
+
+class _WholeRegistry(Collector):
+    """All metrics of plugins as one collector, for a version of the library whose list we cannot read.
+
+    This is only the fallback, because one bad metric then hides those of all other plugins.
+    """
+
+    def collect(self) -> Sequence[Metric]:
+        of_the_library = {family.name for one in _OF_THE_LIBRARY for family in one.collect()}
+        return [family for family in REGISTRY.collect() if family.name not in of_the_library]
+
+
+_WHOLE_REGISTRY = _WholeRegistry()
 
 
 class _Reading(Thread):
@@ -56,6 +73,8 @@ class _Reading(Thread):
     def run(self) -> None:
         try:
             families = list(self._collector.collect())
+            for family in families:
+                _check(family)
             self.names = {_ESCAPED.sub("_", name) for family in families for name in _names_of(family)}
             self.text = self._encode(_Families(families)).removesuffix(_END_OF_PAGE)
         except BaseException as error:  # noqa: BLE001 - a plugin may raise anything: the log says what it was
@@ -85,9 +104,10 @@ class PluginMetrics:
 
     async def scrape(self, accept: str) -> tuple[bytes, str]:
         """Return all metrics in the format that an `Accept` header asks for, and their media type."""
+        registered = registered_collectors() or {_WHOLE_REGISTRY: ["all metrics of plugins"]}
         collectors = {
             one: names[0] if names else type(one).__qualname__
-            for one, names in registered_collectors().items()
+            for one, names in registered.items()
             if one not in _OF_THE_LIBRARY
         }
         text = b""
@@ -140,6 +160,38 @@ class PluginMetrics:
             if collector not in self._failing:
                 self._log.warning("a metric of a plugin is left out", metric=titles[collector], why=problem)
         self._failing = set(problems)
+
+
+def _check(family: Metric) -> None:
+    """Raise `ValueError` for what an encoder writes although Prometheus would then refuse the whole page.
+
+    The library's parser is no substitute, because it also refuses metrics that Prometheus accepts.
+    """
+    _check_names(_names_of(family), "metric or sample")
+    if _ESCAPED.search(family.unit):
+        raise ValueError(f"the unit {family.unit!r} may have only letters, digits and underscores")
+    for sample in family.samples:
+        if sample.value is None and not sample.native_histogram:
+            raise ValueError("a sample has no value")
+        for part in filter(None, (sample, sample.exemplar)):
+            _check_labels(part.labels or {})
+            if part.timestamp is not None and not _TIMESTAMP.fullmatch(str(part.timestamp)):
+                raise ValueError(f"the timestamp {part.timestamp!r} is not a number of seconds since 1970")
+
+
+def _check_labels(labels: Mapping[str, str]) -> None:
+    _check_names(labels, "label")
+    written = {escape_label_name(name, UNDERSCORES) for name in labels}
+    if "__name__" in written:
+        raise ValueError("the label __name__ is reserved")
+    if len(written) < len(labels):
+        raise ValueError(f"two of the labels {', '.join(labels)} differ only in special characters")
+
+
+def _check_names(names: Iterable[str], of_what: str) -> None:
+    # The encoders escape every other special character.
+    if any(not name or name.endswith("\n") for name in names):
+        raise ValueError(f"the name of a {of_what} is empty or ends with a line break")
 
 
 def _names_of(family: Metric) -> set[str]:

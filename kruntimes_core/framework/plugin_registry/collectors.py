@@ -20,10 +20,12 @@ _added_by: dict[str, dict[Collector, list[str]]] = {}
 
 
 def registered_collectors() -> dict[Collector, list[str]]:
-    """Return the collectors in the library's default registry, each with the names that it declares."""
-    registry = _default_registry()
-    # The library has no public list, and its `collect` ends at the first collector that raises.
-    return {} if registry is None else dict(registry._collector_to_names)
+    """Return the collectors in the library's default registry, each with the names that it declares.
+
+    The library has no public list, so this reads a private one. The result is empty if a version of the
+    library lacks it. Plugins then still load, but a plugin cannot define the same metric a second time.
+    """
+    return dict(getattr(_default_registry(), "_collector_to_names", {}))
 
 
 @contextmanager
