@@ -7,8 +7,13 @@ groups:
       description: No Run has been placed for 2 minutes, because no replica decides or none is scraped.
       runbook: docs/runbooks.md#nobodydecides
       summary: No replica of the scheduler decides.
-    expr: max by (job, namespace) (kruntimes_scheduler_deciding{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
-      == 0 or absent(kruntimes_scheduler_deciding{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
+    expr: 'max by (cluster, job, namespace) (kruntimes_scheduler_deciding{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
+      == 0 or
+
+      group by (cluster, job, namespace) (last_over_time(kruntimes_scheduler_deciding{cluster!="",job="kruntimes-scheduler-host",namespace="kruntimes-system"}[1d]))
+      unless on (cluster) kruntimes_scheduler_deciding{job="kruntimes-scheduler-host",namespace="kruntimes-system"}
+
+      or on () absent(kruntimes_scheduler_deciding{job="kruntimes-scheduler-host",namespace="kruntimes-system"})'
     for: 2m
     labels:
       severity: critical
@@ -18,7 +23,8 @@ groups:
         they have capacity for.
       runbook: docs/runbooks.md#twodecide
       summary: '{{ $value }} schedulers decide at the same time.'
-    expr: sum(kruntimes_scheduler_deciding{} unless on (instance, job, namespace) kruntimes_scheduler_dry_run_held) > 1
+    expr: sum by (cluster) (kruntimes_scheduler_deciding{} unless on (cluster, instance, job, namespace) kruntimes_scheduler_dry_run_held)
+      > 1
     for: 2m
     labels:
       severity: critical
@@ -28,7 +34,7 @@ groups:
         shows what the Runs wait for.
       runbook: docs/runbooks.md#runswaittoolong
       summary: A Run has waited for {{ $value | humanizeDuration }} for something that can change.
-    expr: max by (job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="now",job="kruntimes-scheduler-host",namespace="kruntimes-system"})
+    expr: max by (cluster, job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="now",job="kruntimes-scheduler-host",namespace="kruntimes-system"})
       > 3600
     for: 5m
     labels:
@@ -39,7 +45,7 @@ groups:
         The runbook shows which.
       runbook: docs/runbooks.md#runswaittoolong
       summary: A Run has waited for {{ $value | humanizeDuration }}, and an error blocks it.
-    expr: max by (job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="error",job="kruntimes-scheduler-host",namespace="kruntimes-system"})
+    expr: max by (cluster, job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="error",job="kruntimes-scheduler-host",namespace="kruntimes-system"})
       > 300
     for: 2m
     labels:
@@ -49,7 +55,7 @@ groups:
       description: Waiting does not help these Runs. They need smaller requests, or larger Runtime Pods.
       runbook: docs/runbooks.md#runsneverfit
       summary: A Run has waited for {{ $value | humanizeDuration }}, and fits no Runtime Pod even when all others end.
-    expr: max by (job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="never",job="kruntimes-scheduler-host",namespace="kruntimes-system"})
+    expr: max by (cluster, job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="never",job="kruntimes-scheduler-host",namespace="kruntimes-system"})
       > 900
     for: 5m
     labels:
@@ -59,7 +65,7 @@ groups:
       description: The Runtime Pods are there, but no runtimed in them has reported for longer than heartbeatStalenessSeconds.
       runbook: docs/runbooks.md#heartbeatsstale
       summary: '{{ $value }} Runs wait because their Runtime Pods send no heartbeat.'
-    expr: sum by (job, namespace) (kruntimes_scheduler_waiting_runs{reason="HeartbeatStale",job="kruntimes-scheduler-host",namespace="kruntimes-system"})
+    expr: sum by (cluster, job, namespace) (kruntimes_scheduler_waiting_runs{reason="HeartbeatStale",job="kruntimes-scheduler-host",namespace="kruntimes-system"})
       > 0
     for: 2m
     labels:
@@ -69,7 +75,7 @@ groups:
       description: A Run for which a plugin fails is not placed; it is tried again after a backoff.
       runbook: docs/runbooks.md#pluginerrors
       summary: The plugin {{ $labels.plugin }} fails in its hook {{ $labels.hook }}.
-    expr: sum by (job, namespace, plugin, hook) (increase(kruntimes_scheduler_plugin_errors_total{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[10m]))
+    expr: sum by (cluster, job, namespace, plugin, hook) (increase(kruntimes_scheduler_plugin_errors_total{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[10m]))
       > 0
     labels:
       severity: warning
@@ -78,7 +84,7 @@ groups:
       description: No plugin of its profile is called before the call returns, so none of the profile's Runs is placed.
       runbook: docs/runbooks.md#pluginstuck
       summary: A call of the plugin {{ $labels.plugin }} does not return.
-    expr: max by (job, namespace, plugin) (kruntimes_scheduler_plugin_stuck_calls{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
+    expr: max by (cluster, job, namespace, plugin) (kruntimes_scheduler_plugin_stuck_calls{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
       > 0
     for: 1m
     labels:
@@ -88,7 +94,7 @@ groups:
       description: The Runs of these writes wait, and the capacity that they may have taken stays reserved.
       runbook: docs/runbooks.md#writesindoubt
       summary: For 5 minutes the scheduler has not known whether {{ $value }} of its writes were applied.
-    expr: max by (job, namespace) (kruntimes_scheduler_writes_outcome_unknown{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
+    expr: max by (cluster, job, namespace) (kruntimes_scheduler_writes_outcome_unknown{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
       > 0
     for: 5m
     labels:
@@ -98,14 +104,14 @@ groups:
       description: Something else writes Runs, or fills Runtime Pods, while the scheduler places Runs there.
       runbook: docs/runbooks.md#conflicts
       summary: '{{ $value | humanize }} placements in 15 minutes met a Run or a Pod that had changed.'
-    expr: 'sum by (job, namespace) (increase(kruntimes_scheduler_reservation_conflicts_total{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[15m]))
+    expr: 'sum by (cluster, job, namespace) (increase(kruntimes_scheduler_reservation_conflicts_total{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[15m]))
       > 10
 
       and
 
-      sum by (job, namespace) (increase(kruntimes_scheduler_reservation_conflicts_total{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[15m]))
+      sum by (cluster, job, namespace) (increase(kruntimes_scheduler_reservation_conflicts_total{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[15m]))
 
-      > 0.1 * sum by (job, namespace) (increase(kruntimes_scheduler_sync_total{result="scheduled",job="kruntimes-scheduler-host",namespace="kruntimes-system"}[15m]))'
+      > 0.1 * sum by (cluster, job, namespace) (increase(kruntimes_scheduler_sync_total{result="scheduled",job="kruntimes-scheduler-host",namespace="kruntimes-system"}[15m]))'
     for: 5m
     labels:
       severity: warning
@@ -114,9 +120,9 @@ groups:
       description: Timeouts, broken connections and 5xx responses. The scheduler tries each of them again.
       runbook: docs/runbooks.md#apierrors
       summary: More than 5 % of the scheduler's requests get no response from the API server, or one that says it failed.
-    expr: 'sum by (job, namespace) (rate(kruntimes_scheduler_requests_total{outcome="OutcomeUnknown",job="kruntimes-scheduler-host",namespace="kruntimes-system"}[5m]))
+    expr: 'sum by (cluster, job, namespace) (rate(kruntimes_scheduler_requests_total{outcome="OutcomeUnknown",job="kruntimes-scheduler-host",namespace="kruntimes-system"}[5m]))
 
-      > 0.05 * sum by (job, namespace) (rate(kruntimes_scheduler_requests_total{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[5m]))'
+      > 0.05 * sum by (cluster, job, namespace) (rate(kruntimes_scheduler_requests_total{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[5m]))'
     for: 5m
     labels:
       severity: warning
@@ -125,7 +131,7 @@ groups:
       description: It decides nothing while it does not know what is in the cluster.
       runbook: docs/runbooks.md#watchstopped
       summary: The scheduler cannot list and watch {{ $labels.resource }}.
-    expr: min by (job, namespace, resource) (kruntimes_scheduler_watch_following{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
+    expr: min by (cluster, job, namespace, resource) (kruntimes_scheduler_watch_following{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
       == 0
     for: 5m
     labels:
@@ -135,7 +141,7 @@ groups:
       description: The Runs of the plugin's profiles wait, or are placed by what was last seen.
       runbook: docs/runbooks.md#watchstopped
       summary: The scheduler cannot list and watch the objects of the plugin {{ $labels.plugin }}.
-    expr: min by (job, namespace, plugin) (kruntimes_scheduler_plugin_watch_following{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
+    expr: min by (cluster, job, namespace, plugin) (kruntimes_scheduler_plugin_watch_following{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
       == 0
     for: 5m
     labels:
@@ -145,7 +151,7 @@ groups:
       description: What happens without it depends on the right; the runbook says so.
       runbook: docs/runbooks.md#missingpermissions
       summary: The API server refuses the scheduler the right to {{ $labels.verb }} {{ $labels.resource }}.
-    expr: max by (job, namespace, verb, resource) (kruntimes_scheduler_missing_permissions{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
+    expr: max by (cluster, job, namespace, verb, resource) (kruntimes_scheduler_missing_permissions{job="kruntimes-scheduler-host",namespace="kruntimes-system"})
       > 0
     for: 5m
     labels:
@@ -164,7 +170,10 @@ groups:
         are not affected.
       runbook: docs/runbooks.md#guarddown
       summary: No replica of the guard is ready, or none is scraped.
-    expr: absent(kruntimes_guard_retired_pods{job="kruntimes-scheduler-host-guard",namespace="kruntimes-system"})
+    expr: 'group by (cluster, job, namespace) (last_over_time(kruntimes_guard_retired_pods{cluster!="",job="kruntimes-scheduler-host-guard",namespace="kruntimes-system"}[1d]))
+      unless on (cluster) kruntimes_guard_retired_pods{job="kruntimes-scheduler-host-guard",namespace="kruntimes-system"}
+
+      or on () absent(kruntimes_guard_retired_pods{job="kruntimes-scheduler-host-guard",namespace="kruntimes-system"})'
     for: 5m
     labels:
       severity: warning
@@ -173,7 +182,7 @@ groups:
       description: The Pod stays until its Runs end. Meanwhile it uses room and quota, and its node cannot be drained.
       runbook: docs/runbooks.md#guardwaitstoolong
       summary: The guard has delayed the deletion of a Runtime Pod for {{ $value | humanizeDuration }}.
-    expr: max by (job, namespace) (kruntimes_guard_oldest_retired_pod_seconds{job="kruntimes-scheduler-host-guard",namespace="kruntimes-system"})
+    expr: max by (cluster, job, namespace) (kruntimes_guard_oldest_retired_pod_seconds{job="kruntimes-scheduler-host-guard",namespace="kruntimes-system"})
       > 3600
     labels:
       severity: warning

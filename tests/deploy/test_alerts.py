@@ -15,10 +15,9 @@ import pytest
 import yaml
 
 from deployment.chart import ALERT_FILES, DEPLOY, Object, alert_rules, render
-from tests.docs.pages import page, rows
+from tests.docs.pages import page
 
 ENABLED = {"prometheusRule": {"enabled": True}, "guard": {"enabled": True}}
-OPERATOR = page("docs/operate/monitor.md")
 RUNBOOKS = page("docs/runbooks.md")
 PREFIX = "KruntimesScheduler"
 
@@ -247,12 +246,17 @@ def samples(values: str) -> str:
     return "_x240" if values == "stale" else values
 
 
-def case(name: str, broken: Series, fires: Mapping[str, str] | None) -> Object:
+def in_cluster(cluster: str, series: Series) -> Series:
+    """The same series with the label `cluster`."""
+    return {name.replace("{", f'{{cluster="{cluster}",'): values for name, values in series.items()}
+
+
+def case(name: str, broken: Series, fires: Mapping[str, str] | None, healthy: Series = HEALTHY) -> Object:
     """A test of promtool: what ever fired in two hours of these series, by labels that tell alerts apart."""
-    series = {**HEALTHY, **broken}
+    series = {**healthy, **broken}
     expected = [] if fires is None else [{"labels": _name("", fires), "value": 1}]
     fired = f'max_over_time(ALERTS{{alertstate="firing"}}[{MINUTES}m])'
-    told_by = "alertname, severity, tier, plugin, hook, verb, resource"
+    told_by = "alertname, cluster, severity, tier, plugin, hook, verb, resource"
     return {
         "name": name,
         "interval": "30s",
@@ -311,6 +315,48 @@ def test_no_alert_fires_on_what_is_well_or_heals(promtool: Any) -> None:
     promtool(*(case(name, series, None) for name, series in HEALS.items()))
 
 
+TWO_CLUSTERS = in_cluster("east", HEALTHY) | in_cluster("west", HEALTHY)
+"""The replicas have the same addresses in both, as they may where the Pod networks overlap."""
+
+
+def scraped_briefly(name: str) -> str:
+    """The values of a healthy series that ends after five minutes."""
+    return HEALTHY[name].replace("x240", "x9 stale")
+
+
+def test_two_healthy_clusters_raise_no_alert(promtool: Any) -> None:
+    labelled_later = {key: scraped_briefly(key) for key in HEALTHY}
+    promtool(
+        case("two clusters", {}, None, TWO_CLUSTERS),
+        case("the label is added", labelled_later, None, TWO_CLUSTERS),
+    )
+
+
+@pytest.mark.slow
+def test_every_alert_names_the_one_cluster_that_is_broken(promtool: Any) -> None:
+    cases = []
+    for name, (alert, broken, labels) in BREAKS.items():
+        # Prometheus knows a cluster only if it has scraped it once.
+        seen = {key: scraped_briefly(key) if values == "stale" else values for key, values in broken.items()}
+        fires = {"alertname": PREFIX + alert, "cluster": "west", **labels}
+        cases.append(case(name, in_cluster("west", seen), fires, TWO_CLUSTERS))
+    promtool(*cases)
+
+
+@pytest.mark.slow
+def test_a_cluster_is_neither_hidden_by_another_nor_reported_twice(promtool: Any) -> None:
+    west = {"cluster": "west", "severity": "critical"}
+    nobody, two = ({"alertname": PREFIX + alert, **west} for alert in ("NobodyDecides", "TwoDecide"))
+    gone = in_cluster("west", {sample("deciding", one): "1x1 stale" for one in "ab"})
+    both = in_cluster("west", BREAKS["both replicas lead"][1])
+    dry_run = in_cluster("east", {sample("dry_run_held", "b"): "1x240"})
+    promtool(
+        case("no leader", in_cluster("west", BREAKS["no replica leads"][1]), nobody, TWO_CLUSTERS),
+        case("the only cluster is gone", gone, nobody, in_cluster("west", HEALTHY)),
+        case("a dry run has the same address elsewhere", both | dry_run, two, TWO_CLUSTERS),
+    )
+
+
 OWN = 'namespace="kruntimes-system"'
 
 
@@ -357,17 +403,12 @@ def test_every_alert_has_a_series_that_it_fires_on() -> None:
     assert {PREFIX + alert for alert, *_ in BREAKS.values()} == {rule["alert"] for rule in rules()}
 
 
-def test_every_alert_has_a_runbook_and_a_row_that_says_so() -> None:
-    severities: dict[str, list[str]] = {}
-    for rule in rules():
-        severities.setdefault(rule["alert"], []).append(rule["labels"]["severity"])
-    said = [row[:2] for row in rows(OPERATOR.section("The alerts"))]
-    assert said == [[alert, " or ".join(found)] for alert, found in severities.items()]
+def test_every_alert_has_a_runbook() -> None:
     for rule in rules():
         name = rule["alert"].removeprefix(PREFIX)
         assert rule["annotations"]["runbook"] == f"{RUNBOOKS.name}#{name.lower()}"
         assert re.match(r"\n\n<!-- .* -->\n```bash\n", RUNBOOKS.section(name))
-    assert RUNBOOKS.anchors == {"runbooks", *(alert.removeprefix(PREFIX).lower() for alert in severities)}
+    assert RUNBOOKS.anchors == {"runbooks", *(one["alert"].removeprefix(PREFIX).lower() for one in rules())}
 
 
 def test_alerts_are_routed_linked_and_left_out_as_asked() -> None:

@@ -16,7 +16,7 @@ from deployment.dashboard import DASHBOARD, dashboard_json
 from tests.docs.pages import page
 
 REFERENCE = page("docs/reference/metrics-and-events.md")
-TARGET = frozenset({"instance", "job", "namespace"})
+TARGET = frozenset({"cluster", "instance", "job", "namespace"})
 """Labels that Prometheus adds to what it scrapes."""
 OF_HISTOGRAM = ("_bucket", "_sum", "_count")
 GRAFANA = {"$__rate_interval": "5m"}
@@ -121,6 +121,22 @@ def test_a_wrong_name_is_found_wherever_it_stands(expression: str, problem: str)
 def test_a_label_of_a_histogram_is_known() -> None:
     metric = "kruntimes_scheduler_sync_duration_seconds"
     assert problems(f"histogram_quantile(0.5, sum by (le) (rate({metric}_bucket[5m])))") == []
+
+
+def test_no_expression_mixes_clusters() -> None:
+    for name, expression in expressions():
+        for one in parts(expression):
+            if isinstance(one, promql_parser.AggregateExpr):
+                assert one.modifier is not None, name
+                assert "cluster" in one.modifier.labels, name
+
+
+def test_the_dashboard_selects_clusters_and_shows_series_without_the_label() -> None:
+    variables = {one["name"]: one for one in json.loads(DASHBOARD.read_text())["templating"]["list"]}
+    assert variables["cluster"]["allValue"] == ".*"
+    for target in (target for panel in panels() for target in panel["targets"]):
+        assert target["expr"].count('cluster=~"$cluster"') == target["expr"].count("{")
+        assert "{{cluster}}" in target["legendFormat"]
 
 
 def test_the_dashboard_is_what_its_generator_writes() -> None:

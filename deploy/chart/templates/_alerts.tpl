@@ -4,14 +4,25 @@
 {{- .Values.prometheusRule.matchers | default $service -}}
 {{- end -}}
 
+{{- /* Like absent() of the given series, but for each cluster. Prometheus has no list of clusters, so this knows those that had the series
+     within a day. The plain absent() covers series without the label, and those that no cluster has had. */ -}}
+{{- define "kruntimes-scheduler.absent" -}}
+{{- $series := printf "%s{%s}" .metric .matchers -}}
+group by (cluster, job, namespace) (last_over_time({{ .metric }}{cluster!="", {{- .matchers -}} }[1d])) unless on (cluster) {{ $series }}
+or on () absent({{ $series }})
+{{- end -}}
+
 {{- /* Every alert; its runbook is the section of docs/runbooks.md with its name. An API server may be away for a minute, and a handover or a
-     rollout takes about as long: what heals by then is no alert. */ -}}
+     rollout takes about as long: what heals by then is no alert. Every rule keeps the label cluster, because one Prometheus or Thanos may
+     have the series of several clusters. */ -}}
 {{- define "kruntimes-scheduler.alerts" -}}
 {{- $s := include "kruntimes-scheduler.matchers" . -}}
 {{- $scope := ternary "" $s (and (empty .Values.namespaces) (empty .Values.prometheusRule.matchers)) -}}
 {{- $oldest := .Values.prometheusRule.oldestWaitingSeconds -}}
 - alert: KruntimesSchedulerNobodyDecides
-  expr: max by (job, namespace) (kruntimes_scheduler_deciding{ {{- $s -}} }) == 0 or absent(kruntimes_scheduler_deciding{ {{- $s -}} })
+  expr: |-
+    max by (cluster, job, namespace) (kruntimes_scheduler_deciding{ {{- $s -}} }) == 0 or
+    {{- include "kruntimes-scheduler.absent" (dict "metric" "kruntimes_scheduler_deciding" "matchers" $s) | nindent 4 }}
   for: 2m
   labels: {severity: critical}
   annotations:
@@ -19,55 +30,55 @@
     description: No Run has been placed for 2 minutes, because no replica decides or none is scraped.
 - alert: KruntimesSchedulerTwoDecide
   # Also of other releases, where this one decides in all namespaces. A dry run, which has the second metric, writes nothing.
-  expr: sum(kruntimes_scheduler_deciding{ {{- $scope -}} } unless on (instance, job, namespace) kruntimes_scheduler_dry_run_held) > 1
+  expr: sum by (cluster) (kruntimes_scheduler_deciding{ {{- $scope -}} } unless on (cluster, instance, job, namespace) kruntimes_scheduler_dry_run_held) > 1
   for: 2m
   labels: {severity: critical}
   annotations:
     summary: '{{ "{{ $value }}" }} schedulers decide at the same time.'
     description: Both place Runs, and neither knows what the other one is about to place, so Runtime Pods may get more than they have capacity for.
 - alert: KruntimesSchedulerRunsWaitTooLong
-  expr: max by (job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="now", {{- $s -}} }) > {{ int $oldest.now }}
+  expr: max by (cluster, job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="now", {{- $s -}} }) > {{ int $oldest.now }}
   for: 5m
   labels: {severity: warning}
   annotations:
     summary: A Run has waited for {{ "{{ $value | humanizeDuration }}" }} for something that can change.
     description: Runtime Pods could take the Run when they have free capacity, or when what it asks for changes. The runbook shows what the Runs wait for.
 - alert: KruntimesSchedulerRunsWaitTooLong
-  expr: max by (job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="error", {{- $s -}} }) > {{ int $oldest.error }}
+  expr: max by (cluster, job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="error", {{- $s -}} }) > {{ int $oldest.error }}
   for: 2m
   labels: {severity: critical}
   annotations:
     summary: A Run has waited for {{ "{{ $value | humanizeDuration }}" }}, and an error blocks it.
     description: A plugin fails for these Runs or lacks the objects that it watches, or the API server refuses their writes. The runbook shows which.
 - alert: KruntimesSchedulerRunsNeverFit
-  expr: max by (job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="never", {{- $s -}} }) > {{ int $oldest.never }}
+  expr: max by (cluster, job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="never", {{- $s -}} }) > {{ int $oldest.never }}
   for: 5m
   labels: {severity: warning}
   annotations:
     summary: A Run has waited for {{ "{{ $value | humanizeDuration }}" }}, and fits no Runtime Pod even when all others end.
     description: Waiting does not help these Runs. They need smaller requests, or larger Runtime Pods.
 - alert: KruntimesSchedulerHeartbeatsStale
-  expr: sum by (job, namespace) (kruntimes_scheduler_waiting_runs{reason="HeartbeatStale", {{- $s -}} }) > 0
+  expr: sum by (cluster, job, namespace) (kruntimes_scheduler_waiting_runs{reason="HeartbeatStale", {{- $s -}} }) > 0
   for: 2m
   labels: {severity: critical}
   annotations:
     summary: '{{ "{{ $value }}" }} Runs wait because their Runtime Pods send no heartbeat.'
     description: The Runtime Pods are there, but no runtimed in them has reported for longer than heartbeatStalenessSeconds.
 - alert: KruntimesSchedulerPluginErrors
-  expr: sum by (job, namespace, plugin, hook) (increase(kruntimes_scheduler_plugin_errors_total{ {{- $s -}} }[10m])) > 0
+  expr: sum by (cluster, job, namespace, plugin, hook) (increase(kruntimes_scheduler_plugin_errors_total{ {{- $s -}} }[10m])) > 0
   labels: {severity: warning}
   annotations:
     summary: The plugin {{ "{{ $labels.plugin }}" }} fails in its hook {{ "{{ $labels.hook }}" }}.
     description: A Run for which a plugin fails is not placed; it is tried again after a backoff.
 - alert: KruntimesSchedulerPluginStuck
-  expr: max by (job, namespace, plugin) (kruntimes_scheduler_plugin_stuck_calls{ {{- $s -}} }) > 0
+  expr: max by (cluster, job, namespace, plugin) (kruntimes_scheduler_plugin_stuck_calls{ {{- $s -}} }) > 0
   for: 1m
   labels: {severity: critical}
   annotations:
     summary: A call of the plugin {{ "{{ $labels.plugin }}" }} does not return.
     description: No plugin of its profile is called before the call returns, so none of the profile's Runs is placed.
 - alert: KruntimesSchedulerWritesInDoubt
-  expr: max by (job, namespace) (kruntimes_scheduler_writes_outcome_unknown{ {{- $s -}} }) > 0
+  expr: max by (cluster, job, namespace) (kruntimes_scheduler_writes_outcome_unknown{ {{- $s -}} }) > 0
   for: 5m
   labels: {severity: warning}
   annotations:
@@ -76,10 +87,10 @@
 - alert: KruntimesSchedulerConflicts
   # More than one of ten placements, and not a single one by chance.
   expr: |-
-    sum by (job, namespace) (increase(kruntimes_scheduler_reservation_conflicts_total{ {{- $s -}} }[15m])) > 10
+    sum by (cluster, job, namespace) (increase(kruntimes_scheduler_reservation_conflicts_total{ {{- $s -}} }[15m])) > 10
     and
-    sum by (job, namespace) (increase(kruntimes_scheduler_reservation_conflicts_total{ {{- $s -}} }[15m]))
-    > 0.1 * sum by (job, namespace) (increase(kruntimes_scheduler_sync_total{result="scheduled", {{- $s -}} }[15m]))
+    sum by (cluster, job, namespace) (increase(kruntimes_scheduler_reservation_conflicts_total{ {{- $s -}} }[15m]))
+    > 0.1 * sum by (cluster, job, namespace) (increase(kruntimes_scheduler_sync_total{result="scheduled", {{- $s -}} }[15m]))
   for: 5m
   labels: {severity: warning}
   annotations:
@@ -87,29 +98,29 @@
     description: Something else writes Runs, or fills Runtime Pods, while the scheduler places Runs there.
 - alert: KruntimesSchedulerApiErrors
   expr: |-
-    sum by (job, namespace) (rate(kruntimes_scheduler_requests_total{outcome="OutcomeUnknown", {{- $s -}} }[5m]))
-    > 0.05 * sum by (job, namespace) (rate(kruntimes_scheduler_requests_total{ {{- $s -}} }[5m]))
+    sum by (cluster, job, namespace) (rate(kruntimes_scheduler_requests_total{outcome="OutcomeUnknown", {{- $s -}} }[5m]))
+    > 0.05 * sum by (cluster, job, namespace) (rate(kruntimes_scheduler_requests_total{ {{- $s -}} }[5m]))
   for: 5m
   labels: {severity: warning}
   annotations:
     summary: More than 5 % of the scheduler's requests get no response from the API server, or one that says it failed.
     description: Timeouts, broken connections and 5xx responses. The scheduler tries each of them again.
 - alert: KruntimesSchedulerWatchStopped
-  expr: min by (job, namespace, resource) (kruntimes_scheduler_watch_following{ {{- $s -}} }) == 0
+  expr: min by (cluster, job, namespace, resource) (kruntimes_scheduler_watch_following{ {{- $s -}} }) == 0
   for: 5m
   labels: {severity: critical}
   annotations:
     summary: The scheduler cannot list and watch {{ "{{ $labels.resource }}" }}.
     description: It decides nothing while it does not know what is in the cluster.
 - alert: KruntimesSchedulerWatchStopped
-  expr: min by (job, namespace, plugin) (kruntimes_scheduler_plugin_watch_following{ {{- $s -}} }) == 0
+  expr: min by (cluster, job, namespace, plugin) (kruntimes_scheduler_plugin_watch_following{ {{- $s -}} }) == 0
   for: 5m
   labels: {severity: warning}
   annotations:
     summary: The scheduler cannot list and watch the objects of the plugin {{ "{{ $labels.plugin }}" }}.
     description: The Runs of the plugin's profiles wait, or are placed by what was last seen.
 - alert: KruntimesSchedulerMissingPermissions
-  expr: max by (job, namespace, verb, resource) (kruntimes_scheduler_missing_permissions{ {{- $s -}} }) > 0
+  expr: max by (cluster, job, namespace, verb, resource) (kruntimes_scheduler_missing_permissions{ {{- $s -}} }) > 0
   for: 5m
   labels: {severity: warning}
   annotations:
@@ -117,7 +128,7 @@
     description: What happens without it depends on the right; the runbook says so.
 - alert: KruntimesSchedulerRestarts
   {{- /* The user's matchers select the guard's series too. */}}
-  {{- $notGuard := printf " unless on (instance, job, namespace) last_over_time(kruntimes_guard_retired_pods{%s}[1h])" $s }}
+  {{- $notGuard := printf " unless on (cluster, instance, job, namespace) last_over_time(kruntimes_guard_retired_pods{%s}[1h])" $s }}
   expr: changes(process_start_time_seconds{ {{- $s -}} }[1h]) > 2{{ if .Values.prometheusRule.matchers }}{{ $notGuard }}{{ end }}
   labels: {severity: warning}
   annotations:
@@ -127,14 +138,15 @@
 {{- $g := .Values.prometheusRule.matchers | default (printf "job=%q,namespace=%q" (include "kruntimes-scheduler.guardName" .) .Release.Namespace) }}
 - alert: KruntimesSchedulerGuardDown
   # Only ready replicas of the guard are scraped.
-  expr: absent(kruntimes_guard_retired_pods{ {{- $g -}} })
+  expr: |-
+    {{- include "kruntimes-scheduler.absent" (dict "metric" "kruntimes_guard_retired_pods" "matchers" $g) | nindent 4 }}
   for: 5m
   labels: {severity: warning}
   annotations:
     summary: No replica of the guard is ready, or none is scraped.
     description: Runtime Pods cannot be deleted or evicted, so their rollouts wait and drains of their nodes fail. Runs are not affected.
 - alert: KruntimesSchedulerGuardWaitsTooLong
-  expr: max by (job, namespace) (kruntimes_guard_oldest_retired_pod_seconds{ {{- $g -}} }) > 3600
+  expr: max by (cluster, job, namespace) (kruntimes_guard_oldest_retired_pod_seconds{ {{- $g -}} }) > 3600
   labels: {severity: warning}
   annotations:
     summary: The guard has delayed the deletion of a Runtime Pod for {{ "{{ $value | humanizeDuration }}" }}.

@@ -20,7 +20,7 @@ _HEIGHT = 7
 _WIDTH = 24
 """Of a row, in the dashboard's columns."""
 _SOURCE = DataSourceRef(type_val="prometheus", uid="${datasource}")
-_RELEASE = 'job=~"$job",namespace=~"$namespace"'
+_RELEASE = 'cluster=~"$cluster",job=~"$job",namespace=~"$namespace"'
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,14 +48,19 @@ def _metric(name: str, **labels: str) -> str:
     return f"kruntimes_scheduler_{name}{{{_RELEASE}{inside}}}"
 
 
+def _by(*labels: str) -> str:
+    """The grouping of an aggregation, which never mixes clusters."""
+    return f"by ({', '.join(('cluster', *labels))})"
+
+
 def _sum(name: str, *labels: str) -> Query:
     """The sum of a gauge by some labels; in the legend, they stand beside each other."""
-    return Query(f"sum by ({', '.join(labels)}) ({_metric(name)})", _legend(labels))
+    return Query(f"sum {_by(*labels)} ({_metric(name)})", _legend(labels))
 
 
 def _rate(name: str, *labels: str) -> Query:
     """The rate of a counter by some labels."""
-    return Query(f"sum by ({', '.join(labels)}) (rate({_metric(name)}[$__rate_interval]))", _legend(labels))
+    return Query(f"sum {_by(*labels)} (rate({_metric(name)}[$__rate_interval]))", _legend(labels))
 
 
 def _by_runtime(name: str, legend: str) -> Query:
@@ -69,19 +74,23 @@ def _legend(labels: Sequence[str]) -> str:
 
 def _quantiles(name: str, *labels: str) -> list[Query]:
     """The median, and what one of a hundred exceeds, of a histogram."""
-    by = ", ".join(("le", *labels))
-    rate = f"sum by ({by}) (rate({_metric(f'{name}_bucket')}[$__rate_interval]))"
+    rate = f"sum {_by('le', *labels)} (rate({_metric(f'{name}_bucket')}[$__rate_interval]))"
     return [
         Query(f"histogram_quantile({share}, {rate})", f"{named} {_legend(labels)}".removesuffix(" all"))
         for share, named in ((0.5, "median"), (0.99, "99 %"))
     ]
 
 
-_PLACEMENTS = Query(f"sum(rate({_metric('sync_total', result='scheduled')}[$__rate_interval]))", "")
+_PLACEMENTS = Query(f"sum {_by()} (rate({_metric('sync_total', result='scheduled')}[$__rate_interval]))", "")
 
 ROWS: dict[str, list[Panel]] = {
     "Now": [
-        Panel("Replicas that decide", "Must be 1.", [Query(f"sum({_metric('deciding')})", "")], number=True),
+        Panel(
+            "Replicas that decide",
+            "Must be 1 in each cluster.",
+            [Query(f"sum {_by()} ({_metric('deciding')})", "")],
+            number=True,
+        ),
         Panel(
             "Waiting Runs", "Runs for which no Pod was found.", [_sum("waiting_runs", "tier")], number=True
         ),
@@ -90,7 +99,7 @@ ROWS: dict[str, list[Panel]] = {
             "By tier: now, something can change; never, it fits no Pod; error, a plugin fails.",
             [
                 Query(
-                    f"max by (tier) ({_metric('oldest_waiting_seconds')})",
+                    f"max {_by('tier')} ({_metric('oldest_waiting_seconds')})",
                     "{{tier}}",
                 )
             ],
@@ -194,8 +203,8 @@ ROWS: dict[str, list[Panel]] = {
             "Requests without a response yet",
             "Under way, and writes whose outcome is unknown.",
             [
-                Query(f"sum({_metric('requests_in_flight')})", "in flight"),
-                Query(f"sum({_metric('writes_outcome_unknown')})", "outcome unknown"),
+                Query(f"sum {_by()} ({_metric('requests_in_flight')})", "in flight"),
+                Query(f"sum {_by()} ({_metric('writes_outcome_unknown')})", "outcome unknown"),
             ],
         ),
         Panel(
@@ -203,7 +212,7 @@ ROWS: dict[str, list[Panel]] = {
             "Since the API server last sent something.",
             [
                 Query(
-                    f"max by (resource) ({_metric('watch_event_age_seconds')})",
+                    f"max {_by('resource')} ({_metric('watch_event_age_seconds')})",
                     "{{resource}}",
                 )
             ],
@@ -247,8 +256,12 @@ def dashboard_json() -> str:
         .time("now-6h", "now")
         .refresh("30s")
         .with_variable(dashboard.DatasourceVariable("datasource").label("Data source").type("prometheus"))
-        .with_variable(_variable("namespace", "kruntimes_scheduler_deciding"))
-        .with_variable(_variable("job", 'kruntimes_scheduler_deciding{namespace=~"$namespace"}'))
+        # Unlike a list of all values, this pattern also selects the series that lack the label.
+        .with_variable(_variable("cluster", "kruntimes_scheduler_deciding").all_value(".*"))
+        .with_variable(_variable("namespace", 'kruntimes_scheduler_deciding{cluster=~"$cluster"}'))
+        .with_variable(
+            _variable("job", 'kruntimes_scheduler_deciding{cluster=~"$cluster",namespace=~"$namespace"}')
+        )
     )
     numbers = itertools.count(1)
     for title, panels in ROWS.items():
@@ -277,7 +290,8 @@ def _drawn(panel: Panel) -> stat.Panel | timeseries.Panel:
     drawn = stat.Panel().reduce_options(_latest()) if panel.number else timeseries.Panel().legend(_below())
     drawn.title(panel.title).description(panel.about).datasource(_SOURCE).unit(panel.unit).height(_HEIGHT)
     for name, query in zip(string.ascii_uppercase, panel.queries, strict=False):
-        target = prometheus.Dataquery().ref_id(name).expr(query.expr).legend_format(query.legend)
+        legend = f"{_legend(['cluster'])} {query.legend}".strip()
+        target = prometheus.Dataquery().ref_id(name).expr(query.expr).legend_format(legend)
         drawn.with_target(target)
     return drawn
 
