@@ -171,12 +171,19 @@ def _check(family: Metric) -> None:
     if _ESCAPED.search(family.unit):
         raise ValueError(f"the unit {family.unit!r} may have only letters, digits and underscores")
     for sample in family.samples:
-        if sample.value is None and not sample.native_histogram:
+        value: object = sample.value  # a plugin may not keep to the library's annotation
+        if value is None and not sample.native_histogram:
             raise ValueError("a sample has no value")
-        for part in filter(None, (sample, sample.exemplar)):
-            _check_labels(part.labels or {})
-            if part.timestamp is not None and not _TIMESTAMP.fullmatch(str(part.timestamp)):
-                raise ValueError(f"the timestamp {part.timestamp!r} is not a number of seconds since 1970")
+        _check_labels(sample.labels or {})
+        _check_timestamp(sample.timestamp)
+        if sample.exemplar:
+            _check_labels(sample.exemplar.labels)
+            _check_timestamp(sample.exemplar.timestamp)
+
+
+def _check_timestamp(timestamp: object) -> None:
+    if timestamp is not None and not _TIMESTAMP.fullmatch(str(timestamp)):
+        raise ValueError(f"the timestamp {timestamp!r} is not a number of seconds since 1970")
 
 
 def _check_labels(labels: Mapping[str, str]) -> None:
