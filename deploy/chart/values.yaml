@@ -111,7 +111,7 @@ health:
   port: 8081
 debug:
   # The port of the live page and the debug pages, on the Pod's loopback. kruntimes why, queue and ui reach it by kubectl
-  # port-forward; a user with that right sees the Runs of all namespaces. 0 switches it off; a dry run then takes 8082.
+  # port-forward; first read Ports in docs/reference/scheduler.md. 0 switches it off; a dry run then takes 8082.
   port: 0
 service:
   # Annotations of the Service. The Service is headless, so that Prometheus scrapes each replica.

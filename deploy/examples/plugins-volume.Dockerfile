@@ -1,11 +1,8 @@
 # An image with installed plugins and nothing else, to be mounted as a volume beside the scheduler. HOST_IMAGE is the image that
 # deploy/Dockerfile made: its Python decides which wheels fit.
 #
-#   docker build --file plugins-volume.Dockerfile --tag <repository>-plugins:1 \
-#     --build-arg HOST_IMAGE=<repository>:0.5.0@sha256:<digest> .
-#
-# Put the wheels of the plugins into the folder `wheels` beside this file, and a `requirements.txt` that lists them, and what
-# they need beyond the scheduler, each with its hash.
+# The build context is a folder with the plugins' wheels in `wheels`, and a `requirements.txt` that lists each with its hash.
+# "Add plugins" in docs/operate/install.md has the commands.
 
 ARG HOST_IMAGE
 

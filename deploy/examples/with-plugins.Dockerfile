@@ -1,10 +1,7 @@
 # Plugins in an image of your own. HOST_IMAGE is the image that deploy/Dockerfile made, by tag and digest.
 #
-#   docker build --file with-plugins.Dockerfile --tag <repository>:0.5.0-1 \
-#     --build-arg HOST_IMAGE=<repository>:0.5.0@sha256:<digest> .
-#
-# Put the wheels of the plugins into the folder `wheels` beside this file, and a `requirements.txt` that lists them, and what
-# they need beyond the scheduler, each with its hash.
+# The build context is a folder with the plugins' wheels in `wheels`, and a `requirements.txt` that lists each with its hash.
+# "Add plugins" in docs/operate/install.md has the commands.
 
 ARG HOST_IMAGE
 

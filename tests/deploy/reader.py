@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
+import os
 import shlex
+import shutil
+import sys
 from collections.abc import Iterable
 from pathlib import Path
 
 import yaml
 
-from tests.docs.pages import ROOT, Block, page
+from tests.deploy.image import Image
+from tests.deploy.scratch import Builder
+from tests.docs.pages import ROOT, Block, blocks_of, page
 from tests.docs.shell import typed
 
 ROLE = "on a cluster"
 GUIDE = page("docs/operate/replace-the-go-scheduler.md")
+INSTALL, MONITOR, UPGRADE = (page(f"docs/operate/{name}.md") for name in ("install", "monitor", "upgrade"))
 PLATFORM_CHART = Path(__file__).with_name("data") / "platform-chart"
 
 
@@ -33,6 +39,36 @@ def follow(blocks: Iterable[Block], environment: dict[str, str], folder: Path) -
             before = yaml.safe_load(target.read_text()) if target.exists() else {}
             target.write_text(yaml.safe_dump(before | yaml.safe_load(block.text)))
         if block.role == ROLE:
-            line = f"/bin/bash -euc {shlex.quote(block.text)} < /dev/null"
-            printed, status = typed([line, "echo $?"], checkout, environment)
-            assert status == "0\n", f"{block.text}{printed}"
+            _type(block, checkout, environment)
+
+
+def make_wheels(checkout: Path) -> Path:
+    """Type the first commands of "Add plugins" for the example ZoneSpread; gives their folder."""
+    shutil.copytree(ROOT / "docs/examples/zone-spread", checkout / "my-plugin")
+    pip = checkout / "bin" / "pip"
+    pip.parent.mkdir()
+    pip.write_text(f'#!/bin/sh\nexec {sys.executable} -m pip "$@"\n')
+    pip.chmod(0o755)
+    # pip reads the second variable as the value of `--build-isolation`.
+    offline = {"PIP_NO_INDEX": "1", "PIP_NO_BUILD_ISOLATION": "0"}
+    environment = {**os.environ, **offline, "PATH": f"{pip.parent}:{os.environ['PATH']}"}
+    _type(blocks_of(INSTALL.section("Add plugins"))[0], checkout, environment)
+    return checkout / "extra"
+
+
+def build_with_plugins(checkout: Path, base: Image, root: Path) -> tuple[str, Image]:
+    """Carry out the manual's `docker build` without a container engine; gives the tag and the image."""
+    build, push = blocks_of(INSTALL.section("An image of your own"))[0].text.replace("\\\n", "").splitlines()
+    _, _, *words, context = shlex.split(build)
+    options = dict(zip(words[::2], words[1::2], strict=True))
+    assert push == f"docker push {options['--tag']}"
+    name, value = options["--build-arg"].split("=")
+    assert f"docker push {value.partition('@')[0]}\n" in INSTALL.section("Build the image")
+    builder = Builder(checkout / context, root, {name: value}, {value: base})
+    return options["--tag"], builder.build(ROOT / options["--file"])
+
+
+def _type(block: Block, folder: Path, environment: dict[str, str]) -> None:
+    line = f"/bin/bash -euc {shlex.quote(block.text)} < /dev/null"
+    printed, status = typed([line, "echo $?"], folder, environment)
+    assert status == "0\n", f"{block.text}{printed}"

@@ -1,12 +1,13 @@
-"""Three ways in which plugins come into a Pod, carried out in a folder: each shows them to the scheduler."""
+"""Three ways in which plugins come into a Pod, carried out in a folder: each shows them to the scheduler.
+
+`test_switch_over.py` builds and starts an image of one's own.
+"""
 
 from __future__ import annotations
 
-import hashlib
 import os
 import shutil
 import subprocess
-import sys
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -15,6 +16,7 @@ import pytest
 from deployment.chart import DEPLOY, Rendered, render
 from kruntimes_core import __version__
 from tests.deploy.image import BuildError, Image
+from tests.deploy.reader import make_wheels
 from tests.deploy.scratch import Builder
 
 pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(600)]
@@ -35,18 +37,7 @@ class Wheels:
 
 @pytest.fixture(scope="session")
 def wheels(tmp_path_factory: pytest.TempPathFactory) -> Wheels:
-    folder = tmp_path_factory.mktemp("plugins")
-    options = ["--no-index", "--no-deps", "--no-build-isolation", "--quiet"]
-    source, built = DEPLOY.parent / "docs" / "examples" / "zone-spread", folder / "wheels"
-    subprocess.run(
-        [sys.executable, "-m", "pip", "wheel", *options, f"--wheel-dir={built}", source], check=True
-    )
-    (wheel,) = built.iterdir()
-    name, version, *_ = wheel.name.split("-")
-    digest = hashlib.sha256(wheel.read_bytes()).hexdigest()
-    line = f"{name.replace('_', '-')}=={version} \\\n    --hash=sha256:{digest}\n"
-    (folder / "requirements.txt").write_text(line)
-    return Wheels(folder)
+    return Wheels(make_wheels(tmp_path_factory.mktemp("plugins")))
 
 
 @pytest.fixture
@@ -85,15 +76,6 @@ def start(rendered: Rendered, pod: Image, wheels: Wheels) -> subprocess.Complete
 
 def at_start(requirements: str) -> Rendered:
     return render({"plugins": {"requirements": requirements, "wheelhouse": {"emptyDir": {}}}})
-
-
-def test_an_image_of_ones_own_has_its_plugins(image: Image, wheels: Wheels, tmp_path: Path) -> None:
-    builder = Builder(wheels.folder, tmp_path / "root", {"HOST_IMAGE": HOST}, {HOST: image})
-    derived = builder.build(DEPLOY / "examples" / "with-plugins.Dockerfile")
-    assert names(derived) == [*names(image), PLUGIN]
-    assert (derived.user, derived.entry_point) == (image.user, image.entry_point)
-    assert derived.command == image.command
-    assert not any(derived.path("/mnt").iterdir())
 
 
 def test_a_wheel_that_is_not_the_one_that_was_meant_stops_the_build(

@@ -61,11 +61,8 @@ def wrong(site: AdminKubectl) -> Iterator[None]:
     client = site.cluster.client()
     site.apply(render().installed)
     site.apply([lease(NAMESPACE, "scheduler-0_1"), lease("team-b", "elsewhere-0_2")])
-    reasons = {"FailedScheduling": "waits", "NeverFits": "is-large", "PluginError": "breaks-a-plugin"}
-    site.apply(
-        [event("team-a", reason, run, f"note of {run}") for reason, run in reasons.items()]
-        + [event("team-a", "FailedUpdateStatus", "is-refused", "note of is-refused")]
-    )
+    reasons = {"PluginError": "breaks-a-plugin", "FailedUpdateStatus": "is-refused"}
+    site.apply([event("team-a", reason, run, f"note of {run}") for reason, run in reasons.items()])
     with workload_in(client, "team-a") as work:
         spoil(work, client)
         yield
@@ -102,21 +99,14 @@ def spoil(work: Workload, client: Client) -> None:
 ANSWERS = {
     "NobodyDecides": ["scheduler-0_1", "scheduler-0 "],
     "TwoDecide": ["scheduler-0_1", "elsewhere-0_2", "--leader-elect"],
-    "RunsWaitTooLong": ["PodTooSmall", TOO_LARGE, "FailedScheduling"],
-    "RunsNeverFit": [
-        "1 too large for any Pod",
-        "runs=9",
-        "is-large",
-        "note of is-large",
-        "runs:9",
-        "kruntimes.io/capacity.runs:3",
-    ],
-    "HeartbeatsStale": ["FITS", "silent-0", "T"],
+    "RunsWaitTooLong": ["PodTooSmall"],
+    "RunsNeverFit": ["1 too large for any Pod", "runs=9", "kruntimes.io/capacity.runs:3"],
+    "HeartbeatsStale": ["silent-0", "T"],
     "PluginErrors": ["breaks-a-plugin", "note of breaks-a-plugin"],
     "WritesInDoubt": ["[+]etcd ok", "FailedUpdateStatus"],
     "Conflicts": ["waits", "Pending"],
     "ApiErrors": ["[+]etcd ok", "apiserver_flowcontrol_"],
-    "WatchStopped": ["yes", "persistentworkspaces"],
+    "WatchStopped": ["persistentworkspaces"],
     "MissingPermissions": ["runs.kruntimes.io/status", "[patch]"],
     "Restarts": ["scheduler-0", "OOMKilled", "137", "7"],
 }

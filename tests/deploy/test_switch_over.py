@@ -1,4 +1,4 @@
-"""The switch-over guide, walked on a real API server beside a stand-in for the platform's chart.
+"""The switch and the pages that follow it, on a real API server beside a stand-in for the platform's chart.
 
 The tests play the kubelet, the platform's controller and the Go scheduler; our scheduler is its own process.
 """
@@ -7,28 +7,51 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable
-from contextlib import AbstractContextManager
+import subprocess
+import sys
+from base64 import b64decode
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 
 import pytest
 import yaml
 
 from deployment.chart import NAMESPACE, Object, Release, Rendered, render
+from kruntimes_core.model.metadata import RETIRED, RETIRED_AT
 from kruntimes_core.model.quantity import read_quantity
-from realcluster.client import LEASES, RUNS, RUNTIMES, WORKSPACES, Resource
+from realcluster.client import LEASES, PODS, RUNS, RUNTIMES, WORKSPACES, Resource
 from realcluster.leases import LEASE
-from realcluster.scheduler import Scheduler
+from realcluster.scheduler import COMMAND, FREE_PORTS, Scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed, workload_in
 from tests.contract import test_platform_objects as platform
 from tests.deploy.admin_kubectl import AdminKubectl
 from tests.deploy.image import Image
-from tests.deploy.reader import GUIDE, PLATFORM_CHART, follow
+from tests.deploy.reader import (
+    GUIDE,
+    INSTALL,
+    MONITOR,
+    PLATFORM_CHART,
+    UPGRADE,
+    build_with_plugins,
+    follow,
+    make_wheels,
+)
+from tests.docs.pages import Page, blocks_of
 
 pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(600)]
 
-GO, HOST = "kruntimes-scheduler", "next-kruntimes-scheduler-host"
+GO, HOST = "kruntimes-scheduler", "kruntimes-scheduler-host"
+GUARD = f"{HOST}-guard"
+IN_THE_POD_LEADER = (
+    sys.executable,
+    "-c",
+    "import runpy, socket; socket.gethostname = lambda: 'leader';"
+    " runpy.run_module('kruntimes_core.cli', run_name='__main__')",
+)
+"""`kruntimes` with the hostname of a Pod. The name of this machine may be none that a Pod can have."""
 NEVER_BOUND = {"phase": "Pending", "conditions": [platform.condition("Bound", "False", "NotImplemented")]}
 
 
@@ -41,13 +64,26 @@ class Walk:
         self.release = Release(site.cluster.kubeconfig, NAMESPACE, "kruntimes", PLATFORM_CHART)
         self.release.install({"scheduler": {"image": "go:2"}}, create_namespace=True)
         site.have_namespace("team-a", restricted=False)
+        for crd in yaml.safe_load_all((PLATFORM_CHART.parent / "monitor.yaml").read_text()):
+            site.install_crd(crd)
+        self.checkout = folder / "checkout"
+        follow([], environment, folder)
 
-    def follow(self, title: str) -> None:
+    def follow(self, title: str, page: Page = GUIDE) -> None:
         """Type what a section says."""
-        section = GUIDE.section(title)
-        blocks = dict.fromkeys(block for block in GUIDE.blocks if f"\n{block.text}```" in section)
+        blocks = blocks_of(page.section(title))
         assert blocks, title
-        follow(sorted(blocks, key=lambda block: section.index(block.text)), self._environment, self._folder)
+        follow(blocks, self._environment, self._folder)
+
+    def change_the_values(self, title: str) -> None:
+        """Set the values of a section of the installation, and upgrade as that page says."""
+        self.follow(title, INSTALL)
+        follow(blocks_of(INSTALL.section("Change the values"))[-1:], self._environment, self._folder)
+
+    def names(self, kind: str) -> list[str]:
+        """The objects that the releases of our chart have made."""
+        get = ("get", kind, "--all-namespaces", "--selector=app.kubernetes.io/version")
+        return self.site.kubectl(*get, "--output=jsonpath={.items[*].metadata.name}").split()
 
     def installed(self, name: str) -> Rendered:
         """What a kubelet needs for the Pods of a Deployment, as the cluster has it now."""
@@ -59,8 +95,59 @@ class Walk:
         """Of the Go scheduler and of ours."""
         return [self.installed(name).one("Deployment")["spec"]["replicas"] for name in (GO, HOST)]
 
-    def scheduler(self) -> AbstractContextManager[Scheduler]:
-        return self.site.started(self.installed(HOST), self._folder)
+    def scheduler(self, program: Sequence[str] = (COMMAND,)) -> AbstractContextManager[Scheduler]:
+        return self.site.started(self.installed(HOST), self._folder, program)
+
+    @contextmanager
+    def guard(self) -> Iterator[Scheduler]:
+        """The process of the installed guard, with its own account and its Secret."""
+        installed = self.installed(GUARD)
+        secret = self.client.get(Resource("", "v1", "secrets"), GUARD, NAMESPACE).body
+        for name, data in secret["data"].items():
+            (self._folder / name).write_bytes(b64decode(data))
+        token = self.site.kubectl("create", "token", GUARD, f"--namespace={NAMESPACE}").strip()
+        arguments = [
+            *(
+                re.sub(r"/etc/kruntimes/\w+", str(self._folder), one)
+                for one in installed.pod["spec"]["containers"][0]["args"]
+            ),
+            f"--kubeconfig={self.site.cluster.kubeconfig_of(token, self._folder)}",
+            *(port.replace("debug", "webhook") for port in FREE_PORTS),
+        ]
+        guard = Scheduler(arguments, subcommand="guard")
+        try:
+            yield guard
+        finally:
+            guard.kill()
+
+    def why_and_ui_reach(self, leader: Scheduler, run: str) -> None:
+        """Both commands find the leader by its Lease. A script stands for the kubelet's port-forward."""
+        name, spec = "leader", self.installed(HOST).pod["spec"]
+        assert self.holder.startswith(f"{name}_")
+        assert self.client.create(PODS, {"metadata": {"name": name}, "spec": spec}, NAMESPACE).status == 201
+        kubectl, calls = self._folder / "forward" / "kubectl", self._folder / "forward" / "calls"
+        kubectl.parent.mkdir(exist_ok=True)
+        calls.write_text("")
+        forwarding = f"Forwarding from {leader.address('debug')} -> 8082"
+        kubectl.write_text(f'#!/bin/sh\necho "$@" >> {calls}\necho "{forwarding}"\nexec sleep 60\n')
+        kubectl.chmod(0o755)
+        environment = {**self._environment, "PATH": f"{kubectl.parent}:{self._environment['PATH']}"}
+        why = subprocess.run(
+            [COMMAND, "why", run], env=environment, capture_output=True, text=True, check=False
+        )
+        assert (why.returncode, why.stderr) == (0, "")
+        with subprocess.Popen(
+            [COMMAND, "ui", "--no-browser"], env=environment, stdout=subprocess.PIPE, text=True
+        ) as ui:
+            try:
+                assert ui.stdout is not None
+                assert ui.stdout.readline() == f"http://{leader.address('debug')}/\n"
+            finally:
+                ui.terminate()
+        assert [line.split()[-2:] for line in calls.read_text().splitlines()] == [
+            [f"pod/{name}", ":8082"]
+        ] * 2
+        assert self.client.delete(PODS, name, NAMESPACE, gracePeriodSeconds=0).status == 200
 
     def go_holds_the_lease(self) -> None:
         spec = {"holderIdentity": "go", "leaseDurationSeconds": 3600}
@@ -110,7 +197,7 @@ def status(work: Workload, name: str) -> Object:
     return {"message": "", **work.get(name).get("status", {})}
 
 
-def test_a_dry_run_the_switch_and_the_way_back(walk: Walk) -> None:
+def test_switch_monitor_add_a_plugin_upgrade_and_go_back(walk: Walk, image: Image, tmp_path: Path) -> None:
     with workload_in(walk.client, "team-a") as work:
         uid = start_platform(work)
         walk.go_holds_the_lease()
@@ -132,7 +219,7 @@ def test_a_dry_run_the_switch_and_the_way_back(walk: Walk) -> None:
         create(work, RUNS, "task", platform.RUN_SPEC)
         of_others = {"artifactStore": platform.S3_STORE, "outputs": {"rows": "1"}, "later": {"field": 1}}
         work.write("task", **of_others)
-        with walk.scheduler() as scheduler:
+        with walk.scheduler(IN_THE_POD_LEADER) as scheduler:
             scheduler.says("following")
             scheduler.wait_until(lambda: scheduler.get("probes", "/readyz")[0] == 200)
             assert (walk.replicas(), walk.holder, status(work, "task")["phase"]) == ([2, 2], "go", "Pending")
@@ -147,21 +234,106 @@ def test_a_dry_run_the_switch_and_the_way_back(walk: Walk) -> None:
             create(work, RUNS, "function", platform.FUNCTION_SPEC)
             create(work, RUNS, "step", {**platform.WORKFLOW_STEP_SPEC, "runtime": "python"})
             until(scheduler, work, lambda: placed(status(work, "function")) and placed(status(work, "step")))
-            walk.follow("See that it works")
+            walk.why_and_ui_reach(scheduler, "team-a/task")
+            assert (scheduler.stop(), walk.holder) == (0, "")
+            assert {line["level"] for line in scheduler.all_lines()} == {"info"}
 
-            walk.follow("Turn on the guard")
-            assert walk.installed(f"{HOST}-guard").of("Deployment")
+        walk.follow("Change the values", INSTALL)
+        walk.follow("Set up monitoring", MONITOR)
+        walk.change_the_values("Turn on the guard")
+        for title in (
+            "In a namespace with policies",
+            "Installation when a Pod starts",
+            "A volume with installed packages",
+        ):
+            walk.change_the_values(title)
+
+        make_wheels(walk.checkout)
+        tag, derived = build_with_plugins(walk.checkout, image, tmp_path / "root")
+        assert (derived.user, derived.entry_point) == (image.user, image.entry_point)
+        assert not any(derived.path("/mnt").iterdir())
+        values = yaml.safe_load((walk.checkout / "values.yaml").read_text())
+        values["config"]["plugins"]["enabled"].append({"name": "ZoneSpread"})
+        (walk.checkout / "values.yaml").write_text(yaml.safe_dump(values | {"plugins": {}}))
+        walk.change_the_values("An image of your own")
+        walk.follow("Roll out, and roll back", UPGRADE)
+
+        # There is still one scheduler, and no step has lost the values of an earlier one.
+        assert walk.names("deployments") == walk.names("servicemonitors") == [HOST, GUARD]
+        assert walk.names("clusterrolebindings") == []
+        (container,) = walk.installed(HOST).pod["spec"]["containers"]
+        assert container["image"] == tag
+        assert {"--debug-bind-address=127.0.0.1:8082", "--namespaces=team-a"} <= set(container["args"])
+        work.end(["task", "function", "step"])
+        with walk.scheduler(derived.process(*derived.entry_point)) as scheduler:
+            create(work, RUNS, "later", platform.RUN_SPEC)
+            until(scheduler, work, lambda: placed(status(work, "later")))
+            assert "ZoneSpread" in scheduler.get("debug", "/configuration")[1]
 
             walk.follow("Go back")
-            assert walk.installed(f"{HOST}-guard").objects == []
+            assert walk.names("deployments,validatingwebhookconfigurations") == [HOST]
             assert (walk.replicas(), scheduler.stop(), walk.holder) == ([2, 0], 0, "")
-            # A later upgrade with the same values must not start this scheduler again.
-            walk.follow("Let this scheduler stand by")
-            assert walk.replicas() == [2, 0]
-            assert {line["level"] for line in scheduler.all_lines()} == {"info"}
-        walk.follow("Remove this scheduler")
+        # A later upgrade with the same values must not start this scheduler again.
+        walk.follow("Roll out, and roll back", UPGRADE)
+        assert walk.replicas() == [2, 0]
+        walk.follow("Uninstall", INSTALL)
         assert walk.installed(HOST).objects == []
         assert walk.installed(GO).pod["spec"]["containers"][0]["image"] == "go:2"
+
+
+def test_the_release_next_is_replaced_while_its_guard_waits_for_a_run(walk: Walk) -> None:
+    values = {"guard": {"enabled": True}}
+    (walk.checkout / "values.yaml").write_text(yaml.safe_dump(values))
+    Release(walk.site.cluster.kubeconfig, NAMESPACE, "next").install(values)
+    former = [f"next-{HOST}", f"next-{GUARD}"]
+
+    def become_available(name: str) -> None:
+        patch = json.dumps(
+            {"status": {"observedGeneration": 1, "conditions": [{"type": "Available", "status": "True"}]}}
+        )
+        walk.site.kubectl(
+            "patch",
+            "deployment",
+            name,
+            f"--namespace={NAMESPACE}",
+            "--subresource=status",
+            f"--patch={patch}",
+        )
+
+    with pytest.raises(AssertionError, match="has no deployed releases"):
+        walk.follow("Set up monitoring", MONITOR)
+    assert walk.names("deployments") == former
+
+    with workload_in(walk.client, "team-a") as work, ThreadPoolExecutor() as reader:
+        uid = work.pod("retired")
+        work.run("long")
+        work.write("long", phase="Running", assignedPod="retired", assignedPodUID=uid)
+        marks = {
+            "labels": {"app": "kruntimes-py", RETIRED: "true"},
+            "annotations": {RETIRED_AT: "2026-01-02T03:04:05Z", "kruntimes.io/unschedulable": "true"},
+        }
+        assert walk.client.patch(PODS, "retired", {"metadata": marks}, "team-a").status == 200
+
+        typing = reader.submit(walk.follow, "If your release is named next", UPGRADE)
+        walk.site.cluster.server.wait_until(
+            lambda: typing.done() or GUARD in walk.names("deployments"), 60, "release"
+        )
+        become_available(HOST)
+        with walk.guard() as guard:
+            guard.wait_until(lambda: guard.said("following") and guard.get("probes", "/readyz")[0] == 200, 90)
+            assert walk.names("deployments") == [HOST, GUARD, *former]
+            become_available(GUARD)
+            typing.result()
+            assert walk.names("deployments") == [HOST, GUARD]
+            assert walk.names("validatingwebhookconfigurations") == [f"{GUARD}.{NAMESPACE}"]
+            assert (
+                "--debug-bind-address=127.0.0.1:8082"
+                in walk.installed(HOST).pod["spec"]["containers"][0]["args"]
+            )
+
+            assert walk.client.get(PODS, "retired", "team-a").status == 200
+            work.end(["long"])
+            guard.wait_until(lambda: walk.client.get(PODS, "retired", "team-a").status == 404, 60)
 
 
 def test_the_platforms_deployment_works_with_only_the_image_changed(
