@@ -211,7 +211,7 @@ class Cluster:
                 runtime=runtime,
                 namespace=namespace,
             )
-            self._scheduler.add_pod(started_pod(pod, self.now))
+            self._scheduler.create_pod(started_pod(pod, self.now))
         self.settle()
 
     def label_pod(self, name: str, labels: Mapping[str, str | None]) -> None:

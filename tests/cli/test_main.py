@@ -88,6 +88,7 @@ def test_help_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
         "config",
         "dev",
         "drain",
+        "guard",
         "plan",
         "plugins",
         "queue",

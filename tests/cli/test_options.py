@@ -43,6 +43,7 @@ def test_every_command_of_numbers_is_among_them() -> None:
         "bench",
         "compare",
         "dev",
+        "guard",
         "queue",
         "scale",
         "scheduler",

@@ -12,3 +12,7 @@ def test_the_manual_is_the_pages_in_docs_without_the_examples() -> None:
     names = {page.name for page in manual()}
     assert {"docs/index.md", "docs/reference/cli.md"} <= names
     assert not names & {"README.md", "docs/examples/zone-spread/README.md"}
+
+
+def test_the_manual_stays_short() -> None:
+    assert sum(written_words(page.text) for page in manual()) <= 42_000

@@ -29,7 +29,7 @@ ONLY_PRINTED = {
 
 
 def words_of_plugins():
-    supplied = {path.name for path in (CORE.parent / "plugins").iterdir()}
+    supplied = {path.name for path in (Path(__file__).parents[2] / "plugins").iterdir()}
     points = [one for one in entry_points(group="kruntimes.plugins") if one.dist.name in supplied]
     reasons = {reason for one in points for reason in getattr(one.load(), "reasons", ())}
     return {one.name for one in points} | reasons - {INSUFFICIENT_CAPACITY, *Unavailability}

@@ -57,6 +57,9 @@ SUPPLIED = (
 _CONSTRAINTS = {"RunAffinity": "their required affinity", "WorkspacePlacement": "their workspace"}
 """The plugins that enforce a constraint of Runs. A profile may lack one only if it disables it explicitly."""
 
+_OPPOSITES = {"MostLoaded": "LeastLoaded"}
+"""For a scorer that is off by default, the default scorer that prefers the opposite Pods."""
+
 _DOCUMENT_VERSION = "kruntimes.io/plugins/v1"
 BuildAttempts = dict[tuple[str, str], ActivePlugin | InputError]
 """The result of building each plugin, by (profile name, plugin name).
@@ -322,7 +325,7 @@ class _ProfileBuilder:
         for plugin in configured_plugins(self.profile, self.registry):
             with suppress(LoadError):  # a plugin that is off by default may be broken
                 loaded[plugin.name] = self.registry.load(plugin.name)
-        checked = CheckedProfile(self.profile, built, profiles, sections, loaded)
+        checked = CheckedProfile(self.profile, built, profiles, sections, loaded, _OPPOSITES)
         for plugin_name, problem, advice in pitfalls(checked):
             logging.getLogger(plugin_name).warning("%s: %s", problem, advice)
 

@@ -2,7 +2,7 @@
 
 To add a warning, write a function that yields a `Pitfall` for a profile, and list it in `_CHECKS`. A check
 recognises plugins by their hooks and attributes, so that it also covers plugins that are not supplied. The
-exception is `_OPPOSITES`, because no hook or attribute tells which Pods a scorer prefers.
+exception is `profile.opposites`, because no hook or attribute tells which Pods a scorer prefers.
 """
 
 from __future__ import annotations
@@ -15,9 +15,6 @@ from kruntimes_core.framework.configuration.models import EVERY, ConfiguredProfi
 from kruntimes_core.framework.hookspecs import GROUP_HOOKS
 from kruntimes_core.framework.plugin_registry import LoadedPlugin
 from kruntimes_core.framework.profile import ActivePlugin, Profile, Profiles, Subject
-
-_OPPOSITES = {"MostLoaded": "LeastLoaded"}
-"""For a scorer that is off by default, the default scorer that prefers the opposite Pods."""
 
 
 class Pitfall(NamedTuple):
@@ -40,6 +37,8 @@ class CheckedProfile:
     """What the configuration says about each profile, by the profile's name."""
     loaded: Mapping[str, LoadedPlugin]
     """The working plugins that the profile does not disable, including those that are off by default."""
+    opposites: Mapping[str, str]
+    """For a scorer, the scorer that prefers the opposite Pods."""
 
 
 def pitfalls(profile: CheckedProfile) -> Iterator[Pitfall]:
@@ -99,7 +98,7 @@ def _scorers_cancel(profile: CheckedProfile) -> Iterator[Pitfall]:
     """Enabling a scorer does not turn off the default scorer that does the opposite."""
     scorers = {plugin.name for plugin in profile.built.implementing("score")}
     plugins, place = profile.configured.plugins, dotted(profile.configured.path)
-    for name, opposite in _OPPOSITES.items():
+    for name, opposite in profile.opposites.items():
         if {name, opposite} <= scorers:
             steps = []
             if any(entry.name == opposite for entry in plugins.enabled):

@@ -23,9 +23,9 @@ class SimulatedCluster:
         """Create a Runtime Pod with capacity for `runs` Runs, alive now. fields: of `pod_object`."""
         capacity = {"runs": str(runs), **fields.pop("capacity", {})}
         fields.setdefault("probed_at", self._wall())
-        return self.add_pod(pod_object(name, capacity=capacity, **fields), beating=beating)
+        return self.create_pod(pod_object(name, capacity=capacity, **fields), beating=beating)
 
-    def add_pod(self, pod: Object, *, beating: bool = True) -> Object:
+    def create_pod(self, pod: Object, *, beating: bool = True) -> Object:
         """Create this Pod. beating: whether it sends heartbeats."""
         if beating:
             self._beating.add((pod["metadata"]["namespace"], pod["metadata"]["name"]))

@@ -46,6 +46,8 @@ class Row:
     run: dict[str, Any] = field(default_factory=dict)
     before: Change = lambda site: None
     after: Change = lambda site: None
+    bad_pod: str = ""
+    """What `why` reports of the Pod of a Scheduled Run."""
 
 
 def availability(reason: str, text: str, **row: Any) -> Row:
@@ -146,7 +148,7 @@ TABLE = [
     ),
     placed(run={"affinity": affinity_object(preferred=[(10, DB)])}),
     placed(before=refusing(409, "/status", times=1)),
-    placed(after=lambda site: site.ready("py-0", ready=False)),
+    placed(after=lambda site: site.ready("py-0", ready=False), bad_pod="PodNotReady"),
     Row("PluginError", "Fickle", "", "error", "PluginError", "Backoff", before=broken_plugin),
     Row(
         "FailedUpdateStatus",
@@ -202,7 +204,8 @@ async def test_all_say_the_same(
     assert terminal.metric("sync_total").get("scheduled", 0) == (row.outcome == "Scheduled")
 
     why = await terminal.document("why team-a/r")
-    assert (why["outcome"], why["reason"], why["tier"]) == (row.outcome, row.reason, row.tier)
+    cause = (row.bad_pod, "error") if row.bad_pod else (row.reason, row.tier)
+    assert (why["outcome"], why["reason"], why["tier"]) == (row.outcome, *cause)
     assert (why["pod"], why["basis"]["source"]) == (site.pod_of("r"), "host")
     if row.reason == "WorkspaceForbidden":  # the advice is the same as without the leader
         assert "Ask an operator to let the scheduler list and watch" in why["summary"]
