@@ -287,7 +287,7 @@ def _demo_guide(options: DevOptions, settings: DevSettings, debug: str) -> Itera
     runtimes = ", ".join("node (for Node.js)" if name == "node" else name for name in settings.runtimes)
     yield "The scheduler places Runs (short tasks) on the warm Pods of their Runtime."
     yield f"Runtimes, each with {counted(settings.pods, 'simulated Pod')}: {runtimes}"
-    yield "The demo repeats these scenes. A Run's name ends with the number of its scene."
+    yield "The demo repeats these scenes. The last number in a Run's name counts the scenes so far."
     longest = max(len(scene.runs) for scene in SCENES)
     yield from (f"  {scene.runs:{longest}}  {scene.shows}" for scene in SCENES)
     if options.runs is None:
