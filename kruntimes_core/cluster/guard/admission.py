@@ -41,7 +41,7 @@ class Refusal(NamedTuple):
     """Tools that drain nodes try again only after a 429, and are content when the Pod is gone."""
 
 
-class Admission:
+class DeletionReviewer:
     """Answers the API server. A request for a Pod that is retired already writes nothing."""
 
     def __init__(self, api: PodApi, cache: GuardCache, log: Log, namespaces: Collection[str | None]) -> None:

@@ -14,7 +14,7 @@ from prometheus_client.registry import Collector
 from kruntimes_core.cluster.client.resources import PODS, RUNS
 from kruntimes_core.cluster.client.transport import Transport
 from kruntimes_core.cluster.clock import Clock
-from kruntimes_core.cluster.guard.admission import Admission
+from kruntimes_core.cluster.guard.admission import DeletionReviewer
 from kruntimes_core.cluster.guard.cache import GuardCache, decode_pod
 from kruntimes_core.cluster.guard.deleter import Deleter
 from kruntimes_core.cluster.guard.pod_api import PodApi
@@ -43,7 +43,7 @@ class Guard(Collector):
         """namespaces: empty for all. limit_seconds: see `Deleter`."""
         api, cache = PodApi(transport, clock), GuardCache(log)
         self._cache = cache
-        self.admission = Admission(api, cache, log, namespaces)
+        self.admission = DeletionReviewer(api, cache, log, namespaces)
         self._deleter = Deleter(api, cache, clock, log, random, limit_seconds)
         handlers = [
             # The cache is changed at once, so there is no event to handle.
