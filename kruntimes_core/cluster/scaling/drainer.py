@@ -322,7 +322,7 @@ class Drainer:
                 # A command that failed may have changed something too.
                 await effects.wait(marking)
                 marking.cancel()
-                usage, self._pods = await self._api.usage(), await self._api.pods()
+                lost = await self._lost_runs(effects.witness)
         except TimeoutError as error:
             if harm := effects.harm():
                 self._say(harm)
@@ -332,11 +332,19 @@ class Drainer:
         finally:
             marking.cancel()
             await asyncio.gather(marking, return_exceptions=True)
-        if harm := effects.harm(effects.witness.lost(usage, self._pods)):
+        if harm := effects.harm(lost):
             raise StoppedError(harm)
         if failure:
             raise StoppedError(f"the command {failure}")
         effects.report_missing(self._selected)
+
+    async def _lost_runs(self, witness: Witness) -> list[tuple[str, Key]]:
+        usage, self._pods = await self._api.usage(), await self._api.pods()
+        if not (suspected := witness.lost(usage, self._pods)):
+            return []
+        # A Run may have succeeded between those two lists, before its Pod went.
+        confirmed = set(witness.lost(await self._api.usage(), self._pods))
+        return [one for one in suspected if one in confirmed]
 
     async def _keep_drained(self, witness: Witness) -> None:
         """Drain each new Pod that is at risk, and reopen the Pods of each Runtime whose wait is over."""

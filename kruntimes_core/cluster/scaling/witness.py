@@ -68,7 +68,7 @@ class Witness:
         return [key for key, exposed in counts.items() if loses_pods(key, exposed)]
 
     def lost(self, usage: PodRuns, pods: Iterable[Pod]) -> list[tuple[str, Key]]:
-        """Return each Run that may have ended with its Pod, and that Pod. pods: listed after `usage`."""
+        """Return each Run that may have ended with its Pod, and that Pod, if the lists are of one time."""
         uids = {(pod.namespace, pod.name): pod.uid for pod in pods}
         return [
             (seen.run.name, pod)

@@ -19,7 +19,7 @@ from tests.cluster.scaling.scene import (
     place,
     under_load,
 )
-from tests.lab.runtimes.scene import passes
+from tests.lab.runtimes.scene import passes, phases
 
 
 async def give_up(site):
@@ -90,6 +90,26 @@ def test_it_fails_if_the_command_deletes_another_busy_pod(namespace, title):
         place(site, "build", "py-2")
         with pytest.raises(StoppedError, match=f"1 Run may have ended with a Pod: check build on {title}$"):
             await Drain(site, namespace, pods=["py-1"]).start(Change(lambda: site.delete("pods", "py-2")))
+
+    on_four_pods(scene, run_seconds=100)
+
+
+def test_a_run_that_succeeds_between_its_last_two_lists_is_not_reported():
+    async def scene(site):
+        place(site, "build", "py-2")
+        command, change = Drain(site, pods=["py-1"]), Change(lambda: site.delete("pods", "py-1"))
+
+        async def end_the_run_and_then_its_pod(_):
+            if command.transport.calls[-2][2].path.endswith("/runs"):
+                command.transport.faults.clear()
+                site.change("runs", "build", "status", status={"phase": "Succeeded"})
+                site.delete("pods", "py-2")
+
+        task = command.start(change)
+        await change.started.wait()
+        command.transport.faults.append(end_the_run_and_then_its_pod)
+        await task
+        assert [*phases(site)] == ["Succeeded"]
 
     on_four_pods(scene, run_seconds=100)
 
