@@ -6,7 +6,7 @@ import asyncio
 import time
 from collections import Counter
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 
 from kruntimes_core.cluster.client.resources import RUNS
@@ -74,7 +74,7 @@ class LoadRound:
         self._patience_seconds = patience_seconds
         self._measure: Measure = lambda: None
         self._group = group
-        self._executing: set[asyncio.Task[None]] = set()
+        self._stopped = asyncio.Event()
 
     async def create(self) -> None:
         """Let the Runs come; returns when all are seen."""
@@ -119,9 +119,11 @@ class LoadRound:
             self._place(run)
 
     def stop(self) -> None:
-        """Leave what runs as it is."""
-        for task in self._executing:
-            task.cancel()
+        """Leave what runs as it is.
+
+        A write that is under way goes on, because only its response shows that it was not the scheduler's.
+        """
+        self._stopped.set()
 
     def _place(self, run: RunVersion) -> None:
         self.placed += 1
@@ -131,16 +133,16 @@ class LoadRound:
             self.last = self._mark()
         seconds = self._cluster.load.draw_seconds(run.name)
         if seconds is not None:
-            task = self._group.create_task(self._execute(run, seconds))
-            self._executing.add(task)
-            task.add_done_callback(self._executing.discard)
+            self._group.create_task(self._execute(run, seconds))
 
     async def _execute(self, run: RunVersion, seconds: float) -> None:
         api = self._cluster.pods_api
         try:
             await api.patch_status(RUNS, run.namespace, run.name, objects.running())
-            await asyncio.sleep(seconds)
-            await api.patch_status(RUNS, run.namespace, run.name, objects.ended())
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._stopped.wait(), seconds)
+            if not self._stopped.is_set():
+                await api.patch_status(RUNS, run.namespace, run.name, objects.ended())
         except RefusedError as error:
             # A Run that was deleted while it ran is a violation, and reported as one.
             if error.code != GONE:

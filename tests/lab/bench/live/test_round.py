@@ -14,7 +14,7 @@ import pytest
 from kruntimes_core.lab.bench.live.cluster import LoadedCluster
 from kruntimes_core.lab.bench.live.load import BenchLoad, Cell, Mode
 from kruntimes_core.lab.bench.live.results import RoundResult, round_of
-from kruntimes_core.lab.bench.live.round import LoadRound, Mark, RunTimes, create_load
+from kruntimes_core.lab.bench.live.round import LoadRound, Mark, RunTimes, create_load, loading
 from kruntimes_core.lab.bench.live.scheduler import ProcessUsage
 from kruntimes_core.lab.bench.objects import ROLE_LABEL
 from kruntimes_core.lab.invariants import RunVersion
@@ -26,6 +26,13 @@ def figured(round_: LoadRound, in_flight: int = 1, *, waited: bool = False) -> R
     """The figures of a round that is over."""
     return round_of(
         1, round_, waited=waited, own_versions={"1"}, ceiling=[1.0, 3.0], in_flight=in_flight, late_seconds=0
+    )
+
+
+def placed_run(name: str) -> RunVersion:
+    fields: dict[str, Any] = {"namespace": "ns", "name": name, "uid": name, "version": name}
+    return RunVersion(
+        **fields, labels={ROLE_LABEL: "load"}, phase="Scheduled", pod="p", pod_uid="P", requests={}
     )
 
 
@@ -55,12 +62,7 @@ class Scene:
     async def _until(self, holds: Callable[[], bool], seconds: float) -> bool:
         self.waits.append(seconds)
         if next(self._placed):
-            number = str(self.loading.placed)
-            fields: dict[str, Any] = {"namespace": "ns", "name": number, "uid": number, "version": number}
-            run = RunVersion(
-                **fields, labels={ROLE_LABEL: "load"}, phase="Scheduled", pod="p", pod_uid="P", requests={}
-            )
-            self.loading.heard(run, 0.0)
+            self.loading.heard(placed_run(str(self.loading.placed)), 0.0)
         return holds()
 
 
@@ -83,6 +85,31 @@ def test_a_round_goes_on_after_a_lull() -> None:
     # The lull was a look too, and not the last one.
     assert scene.seconds() == pytest.approx(3.0)
     assert scene.loading.done
+
+
+def test_the_end_of_a_round_awaits_the_response_to_its_own_write_and_begins_no_other() -> None:
+    answered = []
+
+    async def patch_status(*arguments: Any) -> None:
+        await asyncio.sleep(0)
+        answered.append(arguments[-1]["status"]["phase"])
+
+    async def remove_runs(role: str) -> None:
+        answered.append("removed")
+
+    async def play() -> None:
+        cluster: Any = SimpleNamespace(
+            load=BenchLoad(mode=Mode.OPEN, duration=(3600, 3600)),
+            watch=SimpleNamespace(listeners=[]),
+            pods_api=SimpleNamespace(patch_status=patch_status),
+            remove_runs=remove_runs,
+        )
+        async with loading(cluster, 1, PATIENCE) as round_:
+            round_.heard(placed_run("0"), 0.0)
+            await asyncio.sleep(0)
+
+    asyncio.run(play())
+    assert answered == ["Running", "removed"]
 
 
 def result(runs: int, seconds: float, in_flight: int = 1, *, waited: bool = False) -> RoundResult:
