@@ -5,14 +5,15 @@ from __future__ import annotations
 import click
 
 from kruntimes_core.cli.commands import Exit
-from kruntimes_core.cli.options import Count, examples
+from kruntimes_core.cli.options import examples
 from kruntimes_core.cli.process_options import (
     LOG_FORMAT,
     address_option,
     connection_options,
     duration_option,
-    namespace_names,
+    namespaces_option,
     probe_options,
+    verbosity_option,
 )
 from kruntimes_core.output.screen import own_errors
 from kruntimes_core.server.options import GuardOptions
@@ -30,23 +31,8 @@ from kruntimes_core.server.options import GuardOptions
 @duration_option("--time-limit", "0", "Delete a retired Pod after this time, with its Runs; 0 is no limit.")
 @probe_options
 @connection_options
-@click.option(
-    "--namespaces",
-    metavar="NAMES",
-    multiple=True,
-    callback=namespace_names,
-    help="Watch these namespaces only, which must be those of the webhook's configuration. Separated by"
-    " commas, or given many times. Default: all namespaces.",
-)
-@click.option(
-    "-v",
-    "--v",
-    "verbosity",
-    metavar="LEVEL",
-    type=Count(0),
-    default=0,
-    help="0: each Pod that is retired or deleted, 1: also each list. Default: 0.",
-)
+@namespaces_option("Watch these namespaces only, which must be those of the webhook's configuration.")
+@verbosity_option("0: each Pod that is retired or deleted, 1: also each list.")
 @LOG_FORMAT
 def guard(**options: object) -> Exit:
     """Let the Runs of a Runtime Pod end before it is deleted.

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import click
 
-from kruntimes_core.cli.options import NAMESPACE, Command, with_default
+from kruntimes_core.cli.options import NAMESPACE, Command, Count, with_default
 from kruntimes_core.model.times import parse_duration
 
 LOG_FORMAT = click.option(
@@ -32,12 +32,30 @@ class GoDuration(click.ParamType[float]):
         return seconds
 
 
-def namespace_names(ctx: click.Context, param: click.Parameter, values: tuple[str, ...]) -> tuple[str, ...]:
+def _namespace_names(ctx: click.Context, param: click.Parameter, values: tuple[str, ...]) -> tuple[str, ...]:
     """Namespaces, given many times or with commas. An empty name is a mistake, not all namespaces."""
     names = [name.strip() for value in values for name in value.split(",")]
     if not all(names):
         raise click.BadParameter("a name is empty: leave the option out for all namespaces")
     return tuple(dict.fromkeys(NAMESPACE.convert(name, param, ctx) for name in names))
+
+
+def namespaces_option(about: str) -> Callable[[Command], Command]:
+    """Return `--namespaces`. about: the first sentence of its help."""
+    return click.option(
+        "--namespaces",
+        metavar="NAMES",
+        multiple=True,
+        callback=_namespace_names,
+        help=f"{about} Separated by commas, or given many times. Default: all namespaces.",
+    )
+
+
+def verbosity_option(levels: str) -> Callable[[Command], Command]:
+    """Return `-v`. levels: says what each level logs."""
+    return click.option(
+        "-v", "--v", "verbosity", metavar="LEVEL", type=Count(0), default=0, help=f"{levels} Default: 0."
+    )
 
 
 def duration_option(name: str, default: str, about: str) -> Callable[[Command], Command]:

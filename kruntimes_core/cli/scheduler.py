@@ -11,15 +11,16 @@ import click
 
 from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.object_names import NAMESPACE_KIND
-from kruntimes_core.cli.options import CONFIG, Command, Count, examples
+from kruntimes_core.cli.options import CONFIG, Command, examples
 from kruntimes_core.cli.plugin_command import PluginCommand, plugin_output
 from kruntimes_core.cli.process_options import (
     LOG_FORMAT,
     address_option,
     connection_options,
     duration_option,
-    namespace_names,
+    namespaces_option,
     probe_options,
+    verbosity_option,
 )
 from kruntimes_core.output.screen import own_errors, print_lines, standard_output
 from kruntimes_core.server.options import SchedulerOptions
@@ -110,23 +111,8 @@ def _switch(name: str, about: str) -> Callable[[Command], Command]:
 )
 @CONFIG
 @connection_options
-@click.option(
-    "--namespaces",
-    metavar="NAMES",
-    multiple=True,
-    callback=namespace_names,
-    help="Place Runs in these namespaces only, which needs rights in these alone. Separated by commas, or"
-    " given many times. Default: all namespaces.",
-)
-@click.option(
-    "-v",
-    "--v",
-    "verbosity",
-    metavar="LEVEL",
-    type=Count(0),
-    default=0,
-    help="0: what an operator needs to know, 1: each decision, 2: each request. Default: 0.",
-)
+@namespaces_option("Place Runs in these namespaces only, which needs rights in these alone.")
+@verbosity_option("0: what an operator needs to know, 1: each decision, 2: each request.")
 @LOG_FORMAT
 def scheduler(**options: object) -> Exit:
     """Place the Runs of a cluster, until SIGTERM or SIGINT.
