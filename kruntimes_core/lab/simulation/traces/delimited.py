@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import csv
-from array import array
-from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import timedelta
 from functools import cache
@@ -13,7 +10,6 @@ from math import fsum, inf, isclose
 from typing import TypeVar
 
 from kruntimes_core.lab.simulation.traces import slurm
-from kruntimes_core.lab.simulation.traces.ci_jobs import CiRows
 from kruntimes_core.lab.simulation.traces.formulas import unescaped
 from kruntimes_core.lab.simulation.traces.header import (
     ARRIVAL,
@@ -23,7 +19,6 @@ from kruntimes_core.lab.simulation.traces.header import (
     END,
     ESTIMATED,
     FOREVER,
-    INVISIBLE,
     LABEL,
     MOMENTS,
     NAME,
@@ -37,17 +32,16 @@ from kruntimes_core.lab.simulation.traces.header import (
     TIMES,
     Header,
     find_header,
-    is_declaration,
     listed,
-    title_in,
 )
 from kruntimes_core.lab.simulation.traces.numbers import CLOCK, SECONDS_EXAMPLES, DecimalMark, NotSecondsError
 from kruntimes_core.lab.simulation.traces.remarks import Remark
+from kruntimes_core.lab.simulation.traces.rows import Rows
 from kruntimes_core.lab.simulation.traces.timestamps import CellError, has_date, read_times, read_timestamps
 from kruntimes_core.lab.simulation.traces.trace import NO_DURATION, FirstArrival, Trace, from_zero
 from kruntimes_core.lab.simulation.traces.trace_file import TraceFile
 from kruntimes_core.lab.simulation.workload import LONGEST_SECONDS, Arrival, Pool, RunTemplate
-from kruntimes_core.model.messages import InputError, counted, plural, quoted
+from kruntimes_core.model.messages import InputError, plural, quoted
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import LabelSet
@@ -73,23 +67,21 @@ def read_delimited(file: TraceFile, columns: Mapping[str, str], pool: Pool) -> T
 
 
 class _Table:
-    """The cells of the columns that we use, and the line of each row."""
+    """The cells of the columns that we use."""
 
     def __init__(self, file: TraceFile, header: Header) -> None:
         self._file, self._header = file, header
-        self._lines = array("I")
-        self._odd: defaultdict[str, list[int]] = defaultdict(list)
-        """The lines that are not plain rows, by what a note says about them."""
+        self._rows = Rows(file, header)
         places = {**header.places, **self._slurm_counts()}
         self._cells: dict[str, list[str]] = {column: [] for column in places}
         self._last_row: Sequence[str] = ()
-        rows = self._without_rows_that_are_no_runs(self._rows())
+        rows = self._rows.read()
         while step := list(islice(rows, _ROWS_IN_A_STEP)):
             self._last_row = step[-1]
             for column, place in places.items():
                 self._cells[column] += [row[place].strip() for row in step]
-        self._refuse_no_rows()
-        file.check_rows(len(self._lines))
+        self._rows.refuse_none()
+        file.check_rows(len(self._rows.lines))
         numbers = [
             cells
             for column, cells in self._cells.items()
@@ -114,44 +106,6 @@ class _Table:
         rows = map(Arrival, times, durations, names, self._templates(pool), timeouts, *real)
         return Trace(rows, list(dict.fromkeys(self._file.notes)), self._missing_durations(), first)
 
-    # Rows
-
-    def _rows(self) -> Iterator[list[str]]:
-        header = self._header
-        lines = islice(self._file.lines(), header.line, None)
-        # Strict, or a stray quote would swallow the rows after it.
-        reader = csv.reader(lines, delimiter=header.delimiter, skipinitialspace=True, strict=True)
-        width, arrival, line = len(header.titles), header.places[ARRIVAL], header.line + 1
-        try:
-            for row in reader:
-                plain = len(row) == width and row[arrival][:1].isdigit() and row[0][:1] != "#"
-                if plain or self._is_run(row, line):
-                    self._lines.append(line)
-                    yield row
-                if (last := header.line + reader.line_num) > line:
-                    self._odd["read {} with an open quote as going on below"].append(line)
-                line = last + 1
-        except csv.Error as error:
-            problem = f"cannot read the row ({error}): close each quote, and double a quote inside quotes"
-            raise InputError(f"{self._file.name}:{line}: {problem}") from error
-
-    def _without_rows_that_are_no_runs(self, rows: Iterator[list[str]]) -> Iterator[list[str]]:
-        """Leave out the rows of Slurm or a CI system that are no Runs, and note all that are special."""
-        judges = [
-            one for one in (slurm.SlurmRows(self._header.titles), CiRows(self._header)) if one.recognized
-        ]
-        if not judges:
-            yield from rows
-            return
-        for row in rows:
-            remarks = [one for judge in judges if (one := judge.remark(row))]
-            if remark := max(remarks, key=lambda one: one.skips_row, default=None):
-                self._odd[remark.value].append(self._lines[-1])
-            if remark and remark.skips_row:
-                self._lines.pop()
-            else:
-                yield row
-
     def _slurm_counts(self) -> dict[str, int]:
         """Return the places of the columns by which Slurm's memory may have to be multiplied."""
         titles = [title.lower() for title in self._header.titles] if self._memory_columns() else []
@@ -160,39 +114,6 @@ class _Table:
     def _memory_columns(self) -> list[str]:
         return [one for one in self._header.places if self._header.title(one).lower() == slurm.MEMORY]
 
-    def _refuse_no_rows(self) -> None:
-        if self._lines:
-            return
-        name = self._file.name
-        reasons = [one for one in Remark if one.skips_row and one.value in self._odd]
-        if Remark.NOT_STARTED in reasons and set(reasons) <= {Remark.NOT_STARTED, Remark.STEP}:
-            raise InputError(f"{name} has no job to simulate: none of its Slurm jobs has started")
-        if reasons:
-            counts = (one.value.format(counted(len(self._odd[one.value]), "line")) for one in reasons)
-            raise InputError(f"{name} has no job to simulate: {'; '.join(counts)}")
-        raise InputError(f"{name} has no row below its header: add a row for each Run")
-
-    def _is_run(self, row: list[str], line: int) -> bool:
-        """Whether an unusual row is a Run; if so, it has all cells afterwards."""
-        titles, arrival = self._header.titles, self._header.places[ARRIVAL]
-        if not "".join(row).strip().strip(INVISIBLE + "\x1a"):  # Ctrl-Z ends a file of DOS
-            return False
-        if row[0].startswith(("#", "```")) and not (len(row) == len(titles) and row[arrival][:1].isdigit()):
-            self._odd["skipped {} with a comment"].append(line)
-            return False
-        if [title_in(cell).strip('"') for cell in row] == titles:
-            self._odd["skipped {} with the header again"].append(line)
-            return False
-        if "".join(row[len(titles) :]).strip():
-            raise InputError(
-                f"{self._file.name}:{line}: the row has {len(row)} cells and the header {len(titles)}:"
-                f" put a cell that contains {self._header.delimiter!r} in quotes"
-            )
-        if len(row) <= max(self._header.places.values()):
-            self._odd["read the missing cells of {} as empty"].append(line)
-        row += [""] * (len(titles) - len(row))
-        return True
-
     def _refuse_total(self, seconds: Sequence[float]) -> None:
         """A spreadsheet's row of sums would be one more Run, and the longest."""
         if self._header.recorded and self._last_row[self._header.titles.index(ESTIMATED)].strip():
@@ -200,16 +121,12 @@ class _Table:
         named = any(cell.strip(" :").lower() in _TOTALS for cell in self._last_row)
         if named and len(seconds) > 2 and isclose(seconds[-1], fsum(seconds[:-1]), rel_tol=1e-3):
             raise InputError(
-                f"{self._file.name}:{self._lines[-1]}: this row is the total of the others: remove it"
+                f"{self._file.name}:{self._rows.lines[-1]}: this row is the total of the others: remove it"
             )
 
     def _note_what_is_ignored(self) -> None:
         header, used = self._header, set(self._header.places.values())
-        for number, line in enumerate(self._file.head[: header.line - 1], 1):
-            if line.replace(header.delimiter, "").strip() and not is_declaration(line):
-                self._odd["skipped {} above the header"].append(number)
-        for note, lines in self._odd.items():
-            self._file.note_lines(note, lines)
+        self._rows.note_odd_lines()
         if any(slurm.needs_count(cell) for column in self._memory_columns() for cell in self._cells[column]):
             used.update(self._slurm_counts().values())
         if header.recorded:
@@ -219,35 +136,26 @@ class _Table:
                 f"ignored the {plural(len(ignored), 'column')} {listed(ignored)}{header.hint(ignored)}"
             )
 
-    # Columns
-
     def _measure(self) -> dict[str, Sequence[float | None]]:
         """Return the spans between arrival, start and end. Leave out the rows that end before they start."""
         places, spans = self._header.places, dict[str, Sequence[float | None]]()
         if END in places:
             durations = self._between(START, END)
             ran = [duration >= 0 for duration in durations]
-            self._remark(Remark.ENDED_BEFORE_START, ran)
-            self._lines = array("I", compress(self._lines, ran))
+            self._rows.remark(Remark.ENDED_BEFORE_START, ran)
             self._cells = {column: list(compress(cells, ran)) for column, cells in self._cells.items()}
-            self._refuse_no_rows()
+            self._rows.refuse_none()
             spans[DURATION] = durations = list(compress(durations, ran))
             self._check_range(END, durations, 0)
         if REAL_WAIT not in places and places[START] != places[ARRIVAL]:
             waits = self._between(ARRIVAL, START)
-            self._remark(Remark.STARTED_BEFORE_ARRIVAL, [wait >= 0 for wait in waits])
+            self._rows.remark(Remark.STARTED_BEFORE_ARRIVAL, [wait >= 0 for wait in waits])
             spans[REAL_WAIT] = [wait if wait >= 0 else None for wait in waits]
         return spans
 
-    def _remark(self, remark: Remark, plain: Sequence[bool]) -> None:
-        if not all(plain):
-            self._odd[remark.value] += (
-                line for line, fine in zip(self._lines, plain, strict=True) if not fine
-            )
-
     def _between(self, earlier: str, later: str) -> list[float]:
         """Return the seconds from one column to another. They are read as one, to agree on zone and order."""
-        rows = len(self._lines)
+        rows = len(self._rows.lines)
         _, times = self._times(earlier, later)
         return [round(end - start, 6) for start, end in zip(times[:rows], times[rows:], strict=True)]
 
@@ -270,7 +178,7 @@ class _Table:
         try:
             return read_times(cells, as_seconds)
         except CellError as error:
-            index, row = divmod(error.row, len(self._lines))
+            index, row = divmod(error.row, len(self._rows.lines))
             raise self._error(columns[index], row, str(error)) from error
 
     def _arrivals(self) -> tuple[FirstArrival | None, Sequence[float]]:
@@ -296,7 +204,7 @@ class _Table:
             earliest, seconds = read_timestamps([cells[row] for row in rows])
         except CellError as error:
             # This is no error, because earlier releases ignored the column and such traces must still open.
-            title, line = quoted(self._header.title(ARRIVAL_TIMESTAMP)), self._lines[rows[error.row]]
+            title, line = quoted(self._header.title(ARRIVAL_TIMESTAMP)), self._rows.lines[rows[error.row]]
             self._file.note(f"ignored the column {title}, because on line {line} {error}")
             return None
         after_first = timedelta(seconds=since_first[rows[seconds.index(0)]])
@@ -316,11 +224,13 @@ class _Table:
 
     def _spans(self, column: str, empty: T) -> Sequence[float | T]:
         if column not in self._cells:
-            return [empty] * len(self._lines)
+            return [empty] * len(self._rows.lines)
         cells = self._cells[column]
         for word in sorted(_NO_TIME.intersection(cells)):
             rows = [row for row, cell in enumerate(cells) if cell == word]
-            self._file.note_lines(f"read {word} as no {column} in {{}}", [self._lines[row] for row in rows])
+            self._file.note_lines(
+                f"read {word} as no {column} in {{}}", [self._rows.lines[row] for row in rows]
+            )
             for row in rows:
                 cells[row] = ""
         spans = self._seconds(column)
@@ -418,7 +328,7 @@ class _Table:
 
     def _texts(self, column: str, empty: T) -> Sequence[str | T]:
         if column not in self._cells:
-            return [empty] * len(self._lines)
+            return [empty] * len(self._rows.lines)
         return self._converted(column, lambda cell: unescaped(cell) or empty)
 
     def _converted(self, column: str, convert: Callable[[str], T]) -> list[T]:
@@ -454,4 +364,4 @@ class _Table:
 
     def _error(self, column: str, row: int, problem: str) -> InputError:
         title = quoted(self._header.title(column))
-        return InputError(f"{self._file.name}:{self._lines[row]}: column {title}: {problem}")
+        return InputError(f"{self._file.name}:{self._rows.lines[row]}: column {title}: {problem}")

@@ -1,0 +1,118 @@
+"""Splits a CSV or TSV file into rows, and leaves out the lines that are no Runs."""
+
+from __future__ import annotations
+
+import csv
+from array import array
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from itertools import compress, islice
+
+from kruntimes_core.lab.simulation.traces import slurm
+from kruntimes_core.lab.simulation.traces.ci_jobs import CiRows
+from kruntimes_core.lab.simulation.traces.header import ARRIVAL, INVISIBLE, Header, is_declaration, title_in
+from kruntimes_core.lab.simulation.traces.remarks import Remark
+from kruntimes_core.lab.simulation.traces.trace_file import TraceFile
+from kruntimes_core.model.messages import InputError, counted
+
+
+class Rows:
+    """The rows below a header."""
+
+    def __init__(self, file: TraceFile, header: Header) -> None:
+        self._file, self._header = file, header
+        self.lines = array("I")
+        """The line of each row that has been read and is a Run."""
+        self._odd: defaultdict[str, list[int]] = defaultdict(list)
+        """The lines that are not plain rows, by what a note says about them."""
+
+    def read(self) -> Iterator[list[str]]:
+        """Yield the cells of each row that is a Run. Call it once."""
+        return self._without_rows_that_are_no_runs(self._rows())
+
+    def remark(self, remark: Remark, plain: Sequence[bool]) -> None:
+        """Note the rows that are not plain, and remove them from `lines` if the remark skips its row."""
+        if all(plain):
+            return
+        self._odd[remark.value] += (line for line, fine in zip(self.lines, plain, strict=True) if not fine)
+        if remark.skips_row:
+            self.lines = array("I", compress(self.lines, plain))
+
+    def refuse_none(self) -> None:
+        """Raise `InputError` if no row is a Run."""
+        if self.lines:
+            return
+        name = self._file.name
+        reasons = [one for one in Remark if one.skips_row and one.value in self._odd]
+        if Remark.NOT_STARTED in reasons and set(reasons) <= {Remark.NOT_STARTED, Remark.STEP}:
+            raise InputError(f"{name} has no job to simulate: none of its Slurm jobs has started")
+        if reasons:
+            counts = (one.value.format(counted(len(self._odd[one.value]), "line")) for one in reasons)
+            raise InputError(f"{name} has no job to simulate: {'; '.join(counts)}")
+        raise InputError(f"{name} has no row below its header: add a row for each Run")
+
+    def note_odd_lines(self) -> None:
+        """Add the file's notes about the lines that are not plain rows."""
+        header = self._header
+        for number, line in enumerate(self._file.head[: header.line - 1], 1):
+            if line.replace(header.delimiter, "").strip() and not is_declaration(line):
+                self._odd["skipped {} above the header"].append(number)
+        for note, lines in self._odd.items():
+            self._file.note_lines(note, lines)
+
+    def _rows(self) -> Iterator[list[str]]:
+        header = self._header
+        lines = islice(self._file.lines(), header.line, None)
+        # Strict, or a stray quote would swallow the rows after it.
+        reader = csv.reader(lines, delimiter=header.delimiter, skipinitialspace=True, strict=True)
+        width, arrival, line = len(header.titles), header.places[ARRIVAL], header.line + 1
+        try:
+            for row in reader:
+                plain = len(row) == width and row[arrival][:1].isdigit() and row[0][:1] != "#"
+                if plain or self._is_run(row, line):
+                    self.lines.append(line)
+                    yield row
+                if (last := header.line + reader.line_num) > line:
+                    self._odd["read {} with an open quote as going on below"].append(line)
+                line = last + 1
+        except csv.Error as error:
+            problem = f"cannot read the row ({error}): close each quote, and double a quote inside quotes"
+            raise InputError(f"{self._file.name}:{line}: {problem}") from error
+
+    def _without_rows_that_are_no_runs(self, rows: Iterator[list[str]]) -> Iterator[list[str]]:
+        """Leave out the rows of Slurm or a CI system that are no Runs, and note all that are special."""
+        judges = [
+            one for one in (slurm.SlurmRows(self._header.titles), CiRows(self._header)) if one.recognized
+        ]
+        if not judges:
+            yield from rows
+            return
+        for row in rows:
+            remarks = [one for judge in judges if (one := judge.remark(row))]
+            if remark := max(remarks, key=lambda one: one.skips_row, default=None):
+                self._odd[remark.value].append(self.lines[-1])
+            if remark and remark.skips_row:
+                self.lines.pop()
+            else:
+                yield row
+
+    def _is_run(self, row: list[str], line: int) -> bool:
+        """Whether an unusual row is a Run; if so, it has all cells afterwards."""
+        titles, arrival = self._header.titles, self._header.places[ARRIVAL]
+        if not "".join(row).strip().strip(INVISIBLE + "\x1a"):  # Ctrl-Z ends a file of DOS
+            return False
+        if row[0].startswith(("#", "```")) and not (len(row) == len(titles) and row[arrival][:1].isdigit()):
+            self._odd["skipped {} with a comment"].append(line)
+            return False
+        if [title_in(cell).strip('"') for cell in row] == titles:
+            self._odd["skipped {} with the header again"].append(line)
+            return False
+        if "".join(row[len(titles) :]).strip():
+            raise InputError(
+                f"{self._file.name}:{line}: the row has {len(row)} cells and the header {len(titles)}:"
+                f" put a cell that contains {self._header.delimiter!r} in quotes"
+            )
+        if len(row) <= max(self._header.places.values()):
+            self._odd["read the missing cells of {} as empty"].append(line)
+        row += [""] * (len(titles) - len(row))
+        return True
