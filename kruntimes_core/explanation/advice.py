@@ -54,7 +54,7 @@ class Facts(NamedTuple):
     """What the sentences need to know besides the document."""
 
     replicas: int
-    """How many Pods the Runtime has, without those that have ended or are being deleted."""
+    """How many Pods the Runtime has, without those that have ended, are retired or are being deleted."""
     similar_runtime: str | None = None
     """If the Run's Runtime has no Pods, a Runtime whose name the user may have meant."""
     watched: str | None = None

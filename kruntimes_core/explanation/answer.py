@@ -57,6 +57,7 @@ from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.framework.runtime import BASE_COMPLETION, waiting_text
 from kruntimes_core.model.kept_values import Watched
 from kruntimes_core.model.messages import InputError, object_hint, similar_object
+from kruntimes_core.model.metadata import is_retired
 from kruntimes_core.model.pod import Unavailability
 from kruntimes_core.model.run import DISCARDED_AFFINITY, Phase
 from kruntimes_core.model.times import format_time
@@ -398,8 +399,8 @@ class Answer(Sliced[AnswerDocument]):
     def _facts(self, found: _Findings) -> Facts:
         """Return what the sentences need besides the document."""
         question, runtime, pods = self._question, found.situation.run.runtime, found.situation.snapshot.pods
-        staying = (name for name, pod in pods.items() if pod.unavailable is not Unavailability.TERMINATING)
-        replicas = sum(name not in question.ended for name in staying)
+        staying = (pod for pod in pods.values() if pod.unavailable is not Unavailability.TERMINATING)
+        replicas = sum(pod.name not in question.ended and not is_retired(pod.labels) for pod in staying)
         if found.decision.outcome is not Outcome.WAITING:
             return Facts(replicas)
         rejecting = next((one for one in question.profile.plugins if one.name == found.decision.plugin), None)
