@@ -111,3 +111,24 @@ def test_a_busy_tenant_owes_nothing_for_its_placements_while_runs_are_left_behin
     turns(cluster, 20)
     submit(cluster, "b", 10, cpu=1, tenant="b")
     assert turns(cluster, 6) == order
+
+
+@pytest.mark.parametrize(
+    ("priority", "order"),
+    [
+        pytest.param(0, "l" * 20 + "u", id="another flow"),
+        pytest.param(1, "u" + "l" * 20, id="the flow of the burst"),
+    ],
+)
+def test_a_burst_keeps_the_turns_that_it_misses_to_another_flow(priority: int, order: str) -> None:
+    cluster = Cluster()
+    cluster.enable("FairQueue")
+    cluster.enable("FairShare")
+    cluster.pods("py-0", runs=8, capacity={"cpu": 4})
+    cluster.running("x", on="py-0", request={"cpu": 3})
+    submit(cluster, "large", 20, cpu=3, priority=1)
+    submit(cluster, "small", 2, cpu=1, priority=priority)
+    cluster.end("small0")
+    cluster.end("small1")
+    submit(cluster, "urgent", 1, cpu=3, priority=3)
+    assert turns(cluster, 21, "x") == order

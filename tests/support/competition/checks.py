@@ -11,7 +11,8 @@
 
 A Run behind a burst waits in proportion to the burst, and rightly so. Two kinds of waiting count therefore:
 the time for which a Run is *overtaken*, and the age of a Run that still waits when the arrivals end, by
-which time a burst should be over.
+which time a burst should be over. The Runs that piled up behind a burst may take longer, because only the
+spare capacity works them off.
 """
 
 from __future__ import annotations
@@ -25,9 +26,9 @@ from math import inf
 
 from competition import rules
 from competition.player import PlayedRun, Player
-from competition.workloads import Stream, Workload, draw
+from competition.workloads import MOST_LOAD, Stream, Workload, draw
 
-_LENGTHS = (1, 4, 16)
+_LENGTHS = (1, 4, 16, 64)
 _LONG_WAIT = 0.1
 """As a fraction of the time for which Runs arrive."""
 _SHORT_WAIT_SECONDS = 30
@@ -64,6 +65,10 @@ def judge(seed: int, play: Callable[[Workload], Player] = Player) -> Verdict:
     """Play a seed, at greater lengths too if some wait is long, and return what the checks found."""
     verdict, suspects = Verdict(), None
     for length in _LENGTHS:
+        # Idle held capacity can bring a Pod close to full load, where a backlog comes and goes by chance.
+        # Nothing else needs the greatest length, which is slow.
+        if length == _LENGTHS[-1] and any(what.endswith("overtaken") for what in suspects):
+            break
         workload = draw(seed, length)
         long = max(_LONG_WAIT * workload.seconds, _SHORT_WAIT_SECONDS * length) + workload.longest
         watch = Watch(player := play(workload), verdict)
@@ -104,6 +109,8 @@ class Watch:
         """The seconds for which a Run was overtaken, less the seconds in between for which it was not."""
         self._excused: defaultdict[Stream, float] = defaultdict(float)
         """By stream, the seconds for which the manual let its first Run starve."""
+        self._backlog: dict[Stream, float] = {}
+        """By stream, the seconds by which the bursts of other streams may still have set it back."""
         self._longest: Counter[str] = Counter()
         self._holdings: dict[PlayedRun, Holding] = {}
         self._seen_starts = 0
@@ -133,6 +140,7 @@ class Watch:
             if stream.name != "call":  # it waits for ever only because its sandbox has ended
                 # The Runs that piled up while their stream was excused delay its later Runs too.
                 age = player.seconds - first.arrival.at - self._excused[stream]
+                age -= self._backlog.get(stream, 0)
                 self._longest[f"the last Runs of {stream.name} wait"] = age
         found = {what for what, wait in self._longest.items() if wait > long}
         return found & (suspects or found)
@@ -179,11 +187,15 @@ class Watch:
     def _sample(self, firsts, seconds: float) -> None:
         player, delayed = self._player, self._delayed_by_urgent_runs()
         excused: dict[Stream, float] = {}
+        backlog: dict[Stream, float] = {}
         for line in player.waiting.values():
             run, stream = line[0], line[0].arrival.stream
             excuse = self._excuse(run, firsts[run])
             part = 1.0 if excuse else self._lost_to_urgent_runs(run, firsts[run], delayed)
             excused[stream] = max(excused.get(stream, 0), part)
+            # With all its Pods, a stream is served at least 1 / MOST_LOAD times as fast as it arrives.
+            served = (1 - self._lost_to_bursts(run, firsts[run])) / MOST_LOAD
+            backlog[stream] = max(self._backlog.get(stream, 0) + (1 - served) * seconds, 0)
             protected = stream.name == "large" and "Backfill" in self._workload.plugins
             self.waited[excuse or "urgent Runs delay a hold", protected] += part * seconds * len(line)
             self.waited[NOT_EXCUSED, protected] += (1 - part) * seconds * len(line)
@@ -195,6 +207,7 @@ class Watch:
                 self._overtaken[run] = max(self._overtaken[run] - seconds, 0)
         for stream, part in excused.items():
             self._excused[stream] += part * seconds
+        self._backlog = backlog
 
     def _excuse(self, run: PlayedRun, pods: list[str]) -> str | None:
         """Return why the manual promises this Run nothing at present, if that is so."""
@@ -235,6 +248,20 @@ class Watch:
         usable = [pod for pod in pods if rules.fits(run, self._workload.pods[pod], [])]
         return len(delayed.intersection(usable)) / len(usable)
 
+    def _lost_to_bursts(self, run: PlayedRun, pods: list[str]) -> float:
+        """Return the part of a Run's Pods that it lacks only because another stream's burst is ahead."""
+        sizes, ahead, lost = self._workload.pods, self._ahead_of(run), 0
+        usable = [pod for pod in pods if rules.fits(run, sizes[pod], [])]
+        for pod in usable:
+            running = self._player.running[pod]
+            rest = [
+                one
+                for one in running
+                if not (one.arrival.in_burst and one.arrival.stream is not run.arrival.stream and ahead(one))
+            ]
+            lost += rules.fits(run, sizes[pod], rest) and not rules.fits(run, sizes[pod], running)
+        return lost and lost / len(usable)
+
     def _beyond_holds(self, run: PlayedRun) -> bool:
         """Return whether a running Run is expected to stay, or is of a group that no hold keeps out."""
         stream = run.arrival.stream
@@ -265,10 +292,9 @@ class Watch:
     def _ahead_of(self, run: PlayedRun) -> Callable[[PlayedRun], bool]:
         """Return a test of whether the manual lets another Run go first, however often that happens."""
         plugins, own = self._workload.plugins, run.arrival.stream
-        flow = (own.tenant, own.priority)
         # With FairQueue, a Run's key is behind those of all earlier Runs of its flow.
         behind_in_flow = any(
-            first.number < run.number and (first.arrival.stream.tenant, first.arrival.stream.priority) == flow
+            first.number < run.number and first.arrival.stream.flow == own.flow
             for first in (line[0] for line in self._player.waiting.values())
         )
 
@@ -276,9 +302,10 @@ class Watch:
             stream = other.arrival.stream
             if "FairShare" in plugins and stream.tenant != own.tenant:
                 return self._cost(stream.tenant) <= self._cost(own.tenant)
-            if "FairQueue" in plugins and (stream.tenant, stream.priority) != flow:
+            if "FairQueue" in plugins and stream.flow != own.flow:
                 # Tenants take turns only if their Runs fit the same capacity. If not, arrival may decide.
-                return behind_in_flow or (stream.priority, -other.number) > (own.priority, -run.number)
+                before = (stream.priority, -other.number) > (own.priority, -run.number)
+                return behind_in_flow or before or rules.missed_turn(self._player, other, run)
             return other.number < run.number
 
         return ahead

@@ -9,7 +9,7 @@ To ask the engine something in the middle of a workload:
 
 from __future__ import annotations
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import cache, partial
@@ -43,6 +43,8 @@ class PlayedRun:
     number: int
     found_queue: bool
     """Whether other Runs were waiting when it arrived."""
+    place_in_flow: int
+    """How many Runs of its flow were waiting when it arrived, with itself."""
     start: float | None = None
     pod: str | None = None
 
@@ -59,6 +61,8 @@ class Player(VirtualTimeDriver):
         """All Runs that have arrived, by name."""
         self.started: list[PlayedRun] = []
         """All Runs that have started, in that order."""
+        self.starts: defaultdict[tuple[str, int], list[float]] = defaultdict(list)
+        """By flow, the times at which its Runs have started."""
         self.running: dict[str, list[PlayedRun]] = {name: [] for name in workload.pods}
         self.waiting: dict[object, list[PlayedRun]] = {}
         """Lines of Runs with the same stream and affinity, each in order of arrival. None is empty."""
@@ -93,6 +97,7 @@ class Player(VirtualTimeDriver):
             del self.waiting[key]
         played.start, played.pod = self.seconds, pod.name
         self.started.append(played)
+        self.starts[played.arrival.stream.flow].append(played.start)
         self.running[pod.name].append(played)
         seen = RunObservation(run=run, version=next(self._versions), uses=run.request, phase=Phase.RUNNING)
         seen = replace(seen, assigned_pod=pod.name, assigned_pod_uid=pod.uid, started_at=self.now.wall)
@@ -108,9 +113,12 @@ class Player(VirtualTimeDriver):
         return True
 
     def _arrive(self, arrival: Arrival) -> None:
-        played = self.runs[arrival.name] = PlayedRun(arrival, len(self.runs), bool(self.waiting))
-        self.waiting.setdefault(_line_of(arrival), []).append(played)
         stream = arrival.stream
+        before = sum(
+            len(line) for line in self.waiting.values() if line[0].arrival.stream.flow == stream.flow
+        )
+        played = self.runs[arrival.name] = PlayedRun(arrival, len(self.runs), bool(self.waiting), before + 1)
+        self.waiting.setdefault(_line_of(arrival), []).append(played)
         labels = {"tenant": stream.tenant, "priority": stream.priority, "app": arrival.app}
         run = make_run(
             arrival.name,

@@ -6,6 +6,7 @@ holder was to start. The order of Runs comes from their labels and arrivals.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterable
 from math import inf
 
@@ -15,6 +16,7 @@ from kruntimes_core import Hold
 from kruntimes_core.testing.builders import NOW
 
 _ROUNDING_SECONDS = 0.001
+_PRIORITY_FACTOR = 10
 
 
 def use_of(runs: Iterable[PlayedRun], resource: str) -> int:
@@ -108,6 +110,24 @@ def must_pass(player: Player, run: PlayedRun, holder: PlayedRun) -> bool:
         may_pass(player, one, holder) and one.arrival.stream is not run.arrival.stream
         for one in player.started
         if holder.arrival.at <= one.start <= run.arrival.at
+    )
+
+
+def missed_turn(player: Player, run: PlayedRun, later: PlayedRun) -> bool:
+    """Return whether another tenant was served past the Run's turn before `later` arrived, without FairShare.
+
+    The Run keeps that turn, and the manual's remedy is FairShare. A flow of the Run's own tenant has the same
+    effect, but FairShare does not help there, so that is not excused.
+    """
+    if "FairShare" in player.workload.plugins:
+        return False
+    stream = run.arrival.stream
+    rounds = run.place_in_flow / _PRIORITY_FACTOR**stream.priority
+    return any(
+        bisect_left(starts, later.arrival.at) - bisect_left(starts, run.arrival.at)
+        >= rounds * _PRIORITY_FACTOR**priority
+        for (tenant, priority), starts in player.starts.items()
+        if tenant != stream.tenant
     )
 
 

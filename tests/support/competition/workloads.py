@@ -16,6 +16,9 @@ from typing import Any, NamedTuple
 
 RUNS = 150
 """About so many Runs arrive in a workload of length 1, and twice as many in a large cluster."""
+MOST_LOAD = 0.85
+"""The arrivals need at most this part of any resource."""
+_BURST_AT = 20
 _LONG_SECONDS = 200
 """How long the few long Runs of a large cluster last."""
 _CALLS = 6
@@ -50,6 +53,10 @@ class Stream:
     calls: Stream | None = field(default=None, repr=False)
     """If the Runs are sandboxes: the short Runs that need a sandbox's Pod, by required affinity."""
 
+    @property
+    def flow(self) -> tuple[str, int]:
+        return self.tenant, self.priority
+
 
 class Arrival(NamedTuple):
     """One Run. `needs` and `avoids` are values of the label `app`, for its required affinity terms."""
@@ -61,6 +68,10 @@ class Arrival(NamedTuple):
     app: str
     needs: str | None = None
     avoids: str | None = None
+
+    @property
+    def in_burst(self) -> bool:
+        return self.stream.burst and self.at == _BURST_AT
 
 
 @dataclass(frozen=True)
@@ -216,7 +227,7 @@ def _with_rates(random: Random, pods: Mapping[str, Amounts], streams: list[Strea
 
     A Run counts with the capacity that it makes unusable: if two Runs of 3 cpu fit into 8, each takes half.
     """
-    load = random.uniform(0.6, 0.85)
+    load = random.uniform(0.6, MOST_LOAD)
     used: dict[str, Counter[str]] = {name: Counter() for name in pods}
     parts = {"large": 0.08, "urgent": 0.03, "gpu": 0.9, "long": 0.4, "medium": 0.6, "small": 1.0}
     result = []
@@ -246,7 +257,7 @@ def _arrivals(random: Random, stream: Stream, seconds: float) -> Iterator[Arriva
     while (at := at + gap() / stream.rate) < seconds:
         name, lasts = f"{stream.name}-{(number := number + 1)}", stream.seconds * random.uniform(0.7, 1.3)
         app = name if stream.calls else stream.name
-        arrives = 20 if stream.burst and at < seconds * 2 / 3 else at
+        arrives = _BURST_AT if stream.burst and at < seconds * 2 / 3 else at
         yield Arrival(
             arrives, name, stream, lasts, app, app if stream.together else None, app if stream.apart else None
         )

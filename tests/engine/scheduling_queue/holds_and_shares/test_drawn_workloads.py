@@ -59,13 +59,14 @@ def test_the_checks_find_a_queue_for_gpus_that_uses_up_the_holds(monkeypatch):
     assert "Runs of large are overtaken ever longer" in str(judge(GPU_QUEUE).faults)
 
 
+def without_priorities(workload):
+    player = Player(replace(workload, plugins={**workload.plugins, "FairQueue": {"maxPriority": 0}}))
+    player.workload = workload
+    return player
+
+
 @slow
 def test_the_checks_find_urgent_runs_that_wait_behind_a_burst():
-    def without_priorities(workload):
-        player = Player(replace(workload, plugins={**workload.plugins, "FairQueue": {"maxPriority": 0}}))
-        player.workload = workload
-        return player
-
     assert "Runs of urgent are overtaken ever longer" in str(judge(URGENT_RUNS, without_priorities).faults)
 
 
@@ -98,3 +99,43 @@ def test_the_checks_find_a_hold_that_binds_an_urgent_run(monkeypatch):
     assert faults() == []
     monkeypatch.setattr(Held, "binds", lambda *_: True)
     assert faults() == ["at 2.000 s, urgent waits although it fits on py-0, which is held for large"]
+
+
+def evenly(stream, times):
+    return [
+        Arrival(at, f"{stream.name}-{n}", stream, stream.seconds, stream.name) for n, at in enumerate(times)
+    ]
+
+
+def long_waits(pod, plugins, arrivals, seconds, long, play=Player):
+    streams = list(dict.fromkeys(one.stream for one in arrivals))
+    workload = Workload({"py-0": pod}, streams, plugins, seconds, sorted(arrivals, key=lambda one: one.at))
+    found = Watch(play(workload), verdict := Verdict()).long_waits(long, None)
+    assert verdict.faults == []
+    return found
+
+
+@pytest.mark.parametrize(("seconds", "found"), [(8, set()), (10, {"the last Runs of gpu wait"})])
+def test_a_backlog_behind_a_burst_is_excused_only_if_it_shrinks(seconds, found):
+    burst = Stream("burst", {"runs": 1, "cpu": 1}, 10, burst=True)
+    gpu = Stream("gpu", {"runs": 1, "cpu": 1, "gpu": 1}, seconds)
+    arrivals = evenly(burst, [20] * 20) + evenly(gpu, range(21, 600, 10))
+    assert long_waits({"runs": 4, "cpu": 1, "gpu": 1}, {}, arrivals, 600, long=50) == found
+
+
+@pytest.mark.parametrize(
+    ("tenant", "small_runs", "play", "found"),
+    [
+        pytest.param("b", 12, Player, False, id="missed to another tenant"),
+        pytest.param("b", 2, without_priorities, True, id="more than were missed"),
+        pytest.param("", 12, without_priorities, True, id="none missed"),
+    ],
+)
+def test_only_the_turns_that_a_burst_has_missed_may_go_before_an_urgent_run(tenant, small_runs, play, found):
+    small = Stream("small", {"runs": 1}, 0.1, tenant)
+    urgent = Stream("urgent", {"runs": 1, "cpu": 1}, 1, priority=3)
+    burst = Stream("burst", {"runs": 1, "cpu": 1}, 10)
+    # Without Backfill, only Runs as large as those of the last stream are judged.
+    arrivals = evenly(burst, [0] * 12) + evenly(small, [1] * small_runs) + evenly(urgent, [5])
+    waits = long_waits({"runs": 4, "cpu": 1}, {"FairQueue": {}}, arrivals, 150, long=50, play=play)
+    assert waits == ({"Runs of urgent are overtaken"} if found else set())
