@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
@@ -11,30 +12,24 @@ from kruntimes_core.engine.watches import FORBIDDEN, NOT_LISTED, NOT_SERVED
 from kruntimes_core.explanation.answer_format import ActionDocument, AnswerDocument, SuggestionDocument
 from kruntimes_core.explanation.answer_reading import (
     UNAVAILABLE_WORDS,
-    WAITS,
     age_seconds,
+    amounts_text,
     lacks_capacity,
+    raised_capacity,
     time_until,
     waiting_helps,
     waiting_suggestion,
 )
-from kruntimes_core.explanation.capacity_advice import (
-    move_text,
-    needs_larger_pods,
-    new_runtime_text,
-    raise_text,
-    raise_words,
-    raised_capacity,
-)
 from kruntimes_core.explanation.change_format import AddPodDocument, ChangeDocument
 from kruntimes_core.explanation.changes import Job
 from kruntimes_core.explanation.obstacles import Obstacles
-from kruntimes_core.explanation.question import POD_GONE, QUEUED, BasisSource
+from kruntimes_core.explanation.question import POD_GONE, QUEUED, WAITS, BasisSource
 from kruntimes_core.explanation.queue_format import LimitDocument
 from kruntimes_core.framework.runtime import ROOM_HELD
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 from kruntimes_core.model.pod import Unavailability
+from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.run import Phase
 from kruntimes_core.model.watch import RBAC_COMMAND
 
@@ -66,7 +61,7 @@ class Facts(NamedTuple):
     limits_tenants: bool = False
     """Whether the plugin that rejects the Run has tenants. A limit of another plugin is not a tenant's."""
     larger_runtimes: tuple[str, ...] | None = None
-    """The result of `larger_runtimes`, for a Run that never fits."""
+    """The result of `Question.larger_runtimes`, for a Run that never fits."""
     obstacles: Obstacles = Obstacles()
 
 
@@ -77,6 +72,7 @@ class _Action(NamedTuple):
 
 
 _CHECK_SCHEDULER = _Action("if it stays Pending, check that a scheduler is running")
+_DISABLE = "have the plugin {plugin} disabled, which affects all Runs"
 
 # What this package knows about the supplied plugins and their reasons stands here, and nowhere else.
 FOR_OPERATOR: Mapping[str, _Action] = {
@@ -141,8 +137,13 @@ def action_label(answer: AnswerDocument, suggestion: SuggestionDocument) -> str 
     """
     if waiting_helps(answer) and any(map(_drops_request, suggestion["changes"])):
         return None
-    jobs = {**_JOBS, Job.FLEET: "raise spec.capacity"} if needs_larger_pods(suggestion) else _JOBS
-    return ", ".join(jobs[job] for job in suggestion["jobs"])
+    return ", ".join(job_labels(suggestion))
+
+
+def job_labels(suggestion: SuggestionDocument) -> list[str]:
+    """Return a few words for each of a suggestion's `jobs`."""
+    jobs = {**_JOBS, Job.FLEET: "raise spec.capacity"} if raised_capacity(suggestion) else _JOBS
+    return [jobs[job] for job in suggestion["jobs"]]
 
 
 def _actions(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
@@ -200,7 +201,7 @@ def _for_error(answer: AnswerDocument) -> Iterator[_Action]:
     elif reason in FOR_OPERATOR:
         yield _for_operator(reason, plugin)
     if reason != NOT_LISTED and answer["help"]["suggestions"]:
-        yield _Action(f"have the plugin {plugin} disabled, which affects all Runs")
+        yield _Action(_DISABLE.format(plugin=plugin))
 
 
 def _for_operator(reason: str, plugin: str | None) -> _Action:
@@ -292,12 +293,12 @@ def _for_blocked(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
     # Each kind of change is offered once, so that there is only one size to scale to.
     seen: set[str] = set()
     # Larger Pods come last, because that change stops the whole Runtime for a while.
-    for one in sorted(mild, key=needs_larger_pods) or suggestions[:1]:
+    for one in sorted(mild, key=lambda one: bool(raised_capacity(one))) or suggestions[:1]:
         changes = [change for change in one["changes"] if change["kind"] != "IdlePod"] or one["changes"]
         kinds = {change["kind"] for change in changes}
         if kinds.isdisjoint(seen):
-            if needs_larger_pods(one):
-                yield from _other_runtime(answer, one, facts, only_way=not seen)
+            if amounts := raised_capacity(one):
+                yield from _other_runtime(answer, amounts, facts, only_way=not seen)
             yield _carry_out(answer, changes, facts)
             if "UndrainPod" in kinds:
                 yield from _undo_drain(answer, facts)
@@ -305,17 +306,19 @@ def _for_blocked(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
 
 
 def _other_runtime(
-    answer: AnswerDocument, larger: SuggestionDocument, facts: Facts, *, only_way: bool
+    answer: AnswerDocument, amounts: Mapping[str, int], facts: Facts, *, only_way: bool
 ) -> Iterator[_Action]:
     """Yield the advice to move the Run to a Runtime with larger Pods, if it can move.
 
     only_way: whether nothing else spares the Run's Runtime the change. Only then is a new Runtime worth it.
     """
     if facts.larger_runtimes:
-        yield _Action(move_text(facts.larger_runtimes))
+        # Only the Run's owner knows which Runtime can run its code.
+        move = "create the Run again there, where Pods are larger"
+        yield _Action(f"if the Runtime {' or '.join(facts.larger_runtimes)} can run its code, {move}")
     elif facts.larger_runtimes is not None and only_way:
-        amounts = next(filter(None, map(raised_capacity, larger["changes"])))
-        yield _Action(new_runtime_text(answer["runtime"], amounts))
+        new = f"a Runtime like {answer['runtime']} with the capacity {amounts_text(amounts)}"
+        yield _Action(f"create {new}, and create the Run again there")
 
 
 def _carry_out(answer: AnswerDocument, changes: Sequence[ChangeDocument], facts: Facts) -> _Action:
@@ -349,21 +352,34 @@ def _step(answer: AnswerDocument, change: ChangeDocument, facts: Facts) -> _Acti
             text = f"make sure that the workspace {change['workspace']} exists and is bound to a Pod"
             action = _Action(text, _describe(answer, "persistentworkspace", change["workspace"]))
         case "WithoutPlugin":
-            action = _Action(f"have the plugin {change['plugin']} disabled, which affects all Runs")
+            action = _Action(_DISABLE.format(plugin=change["plugin"]))
     return action
 
 
 def _new_pods(answer: AnswerDocument, change: AddPodDocument, facts: Facts) -> _Action:
     """Return the way in which the platform can provide the new Pods of a suggestion."""
-    runtime, amounts = answer["runtime"], change["capacity"]
-    if amounts:
-        words = raise_words(answer["namespace"], runtime, amounts)
-        return _Action(raise_text(runtime, amounts), None if answer["whatIf"] else shlex.join(words))
+    if change["capacity"]:
+        return _raise_capacity(answer, change["capacity"])
     # Nobody has to replace a Pod that has ended: its ReplicaSet does, and the ended Pod stays listed.
     if change["kind"] == "ReplacePod" and not facts.replicas:
         text = f"find out why no new Pod has replaced {change['like']}, which has ended"
-        return _Action(text, _describe(answer, "deployment", f"runtime-{runtime}"))
+        return _Action(text, _describe(answer, "deployment", f"runtime-{answer['runtime']}"))
     return _more_pods(answer, facts, change["count"], "so that it need not wait")
+
+
+def _raise_capacity(answer: AnswerDocument, amounts: Mapping[str, int]) -> _Action:
+    """Return the advice to raise `spec.capacity`, because the platform has no way to add one larger Pod.
+
+    A change of that field replaces all Pods of the Runtime, which ends their Runs unless they are drained.
+    """
+    runtime, resources = answer["runtime"], {name: format_amount(n) for name, n in amounts.items()}
+    # The field only says what a Pod advertises. It gives the containers no more memory or devices.
+    condition = ", if its containers can get that much" if amounts.keys() - {"runs"} else ""
+    text = f"raise spec.capacity of Runtime {runtime} to {amounts_text(amounts)}{condition}."
+    patch = json.dumps({"spec": {"capacity": {"resources": resources}}}, separators=(",", ":"))
+    change = _command(answer, "kubectl", "patch", "runtime", runtime, "--type=merge", "-p", patch)
+    command = None if answer["whatIf"] else f"{_command(answer, 'kruntimes', 'drain', runtime)} -- {change}"
+    return _Action(f"{text} That replaces all its Pods, so do it under a drain", command)
 
 
 def _more_pods(answer: AnswerDocument, facts: Facts, needed: int, effect: str) -> _Action:

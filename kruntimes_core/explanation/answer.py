@@ -32,16 +32,15 @@ from kruntimes_core.explanation.answer_format import (
 from kruntimes_core.explanation.answer_reading import waiting_helps
 from kruntimes_core.explanation.backlog import Backlog, backlog_of
 from kruntimes_core.explanation.candidates import candidate_groups, surveyed_candidates
-from kruntimes_core.explanation.capacity_advice import larger_runtimes
 from kruntimes_core.explanation.changes import AddPod, Change, Job, Situation, WaitUntil, WithoutPlugin
 from kruntimes_core.explanation.competition import RunStandings
 from kruntimes_core.explanation.missing_pods import count_missing_pods, waiting_now
 from kruntimes_core.explanation.obstacles import Obstacles, ObstacleSearch
-from kruntimes_core.explanation.question import QUEUED, BasisSource, Question
+from kruntimes_core.explanation.question import QUEUED, WAITS, BasisSource, Question
 from kruntimes_core.explanation.queue_document import selector_text
 from kruntimes_core.explanation.queue_format import MissingPodsDocument
-from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays, runs_text
-from kruntimes_core.explanation.slices import Pausing, Sliced
+from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays
+from kruntimes_core.explanation.slices import Sliced
 from kruntimes_core.explanation.suggestions import HelpSearch, Suggestion
 from kruntimes_core.explanation.summary import explanation, help_notes, summary, watched_cause
 from kruntimes_core.explanation.survey import (
@@ -56,8 +55,9 @@ from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.framework.runtime import BASE_COMPLETION, waiting_text
 from kruntimes_core.model.kept_values import Watched
-from kruntimes_core.model.messages import InputError, object_hint, similar_object
+from kruntimes_core.model.messages import InputError, counted, object_hint, similar_object
 from kruntimes_core.model.metadata import is_retired
+from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.pod import Unavailability
 from kruntimes_core.model.run import DISCARDED_AFFINITY, Phase
 from kruntimes_core.model.times import format_time
@@ -161,7 +161,7 @@ class Answer(Sliced[AnswerDocument]):
             yield from self._line_up(replays, found)
             errors = yield from self._survey(replays.surveyor, found)
             found.decision = self._decide(found, errors)
-            if found.decision.outcome in (Outcome.WAITING, Outcome.BACKOFF):
+            if found.decision.outcome in WAITS:
                 yield from self._search(replays, found, errors)
             if (
                 found.decision.outcome is Outcome.WAITING
@@ -386,7 +386,8 @@ class Answer(Sliced[AnswerDocument]):
 
     def _first(self, found: _Findings) -> Iterator[str]:
         if found.first:
-            yield f"{runs_text([one.run_name for one in found.first])} would start before it"
+            others = f" and {counted(len(found.first) - 1, 'other Run')}" if found.first[1:] else ""
+            yield f"{found.first[0].run_name}{others} would start before it"
 
     def _foreign_pods(self) -> Iterator[str]:
         """Return a note for each added Pod that copies a Pod of another Runtime than the Run's.
@@ -413,7 +414,7 @@ class Answer(Sliced[AnswerDocument]):
             admit is not None and "usage" in admit.names,
             found.new_pod_fits,
             limits_tenants=rejecting is not None and rejecting.group_label is not None,
-            larger_runtimes=larger_runtimes(found.situation.run, question.runtimes) if never else None,
+            larger_runtimes=question.larger_runtimes(found.situation.run) if never else None,
             obstacles=found.obstacles,
         )
 

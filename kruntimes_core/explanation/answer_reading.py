@@ -5,17 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from datetime import datetime
 
-from kruntimes_core.engine.decision_format import OutcomeName
 from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY, Tier
 from kruntimes_core.explanation.answer_format import AnswerDocument, SuggestionDocument
 from kruntimes_core.explanation.changes import Job
-from kruntimes_core.explanation.question import POD_GONE, QUEUED
+from kruntimes_core.explanation.question import POD_GONE, QUEUED, WAITS
 from kruntimes_core.framework.runtime import ROOM_HELD
 from kruntimes_core.model.pod import Unavailability
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.times import format_duration
 
-WAITS: tuple[OutcomeName, ...] = ("Waiting", "Backoff")
 UNAVAILABLE_WORDS = {
     Unavailability.TERMINATING.value: "being deleted",
     Unavailability.NOT_RUNNING.value: "not running",
@@ -44,6 +42,14 @@ def waiting_suggestion(answer: AnswerDocument) -> SuggestionDocument | None:
 def lacks_capacity(answer: AnswerDocument) -> bool:
     """Return whether the Run waits because the Pods are full, or their free capacity is held."""
     return answer["reason"] in (INSUFFICIENT_CAPACITY, ROOM_HELD)
+
+
+def raised_capacity(suggestion: SuggestionDocument) -> Mapping[str, int]:
+    """Return the amounts to which a suggestion raises `spec.capacity`; empty if it raises none."""
+    for change in suggestion["changes"]:
+        if change["kind"] == "AddPod" or change["kind"] == "ReplacePod":
+            return change["capacity"]
+    return {}
 
 
 def amounts_text(amounts: Mapping[str, int]) -> str:

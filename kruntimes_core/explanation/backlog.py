@@ -15,9 +15,9 @@ from kruntimes_core.engine.clock import EngineClock, Now
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.runs import Order, Stage
 from kruntimes_core.engine.scheduling_queue import BucketMember, GroupRecord, PendingState, SharesRecord
-from kruntimes_core.explanation.slices import Pausing
 from kruntimes_core.framework.runtime import Held
 from kruntimes_core.model.hold import Hold
+from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.run import Run
 
 RUNS_A_STEP = 100
@@ -51,6 +51,10 @@ class Standing:
 
     holds: tuple[Held, ...] = ()
     shares: SharesRecord = field(default_factory=SharesRecord)
+
+    def pod_held_for(self, run: Run) -> str | None:
+        """Return the name of the Pod that is held for a Run, or None if the Run has no hold."""
+        return next((one.hold.pod.name for one in self.holds if one.hold.run.uid == run.uid), None)
 
 
 def waiters_of(

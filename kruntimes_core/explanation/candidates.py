@@ -13,9 +13,9 @@ from kruntimes_core.explanation.answer_format import (
     PodGroupDocument,
     SurveyedCandidateDocument,
 )
-from kruntimes_core.explanation.slices import Pausing
 from kruntimes_core.explanation.survey import Survey
 from kruntimes_core.framework.profile import PluginError
+from kruntimes_core.model.pausing import Pausing, finished
 
 MOST_GROUPS = 20
 _NAMED_PODS = 5
@@ -64,11 +64,7 @@ def candidate_groups(candidates: Iterable[CandidateDocument]) -> Pausing[list[Po
 
     Only the first `MOST_GROUPS` rows are returned, and at most half of that number are Pods that passed.
     """
-    by_key: dict[object, list[CandidateDocument]] = {}
-    for candidate in candidates:
-        by_key.setdefault(_what_was_said(candidate), []).append(candidate)
-        yield
-    groups = by_key.values()
+    groups = yield from _alike_in_steps(candidates)
     passed = [group for group in groups if not group[0]["reason"]]
     hidden = {id(group) for group in passed[MOST_GROUPS // 2 :]}
     documents = []
@@ -80,9 +76,14 @@ def candidate_groups(candidates: Iterable[CandidateDocument]) -> Pausing[list[Po
 
 def alike(candidates: Iterable[CandidateDocument]) -> list[list[CandidateDocument]]:
     """Divide Pods into lists with equal results. Rejections that differ only in numbers count as equal."""
+    return finished(_alike_in_steps(candidates))
+
+
+def _alike_in_steps(candidates: Iterable[CandidateDocument]) -> Pausing[list[list[CandidateDocument]]]:
     groups: dict[object, list[CandidateDocument]] = {}
     for candidate in candidates:
         groups.setdefault(_what_was_said(candidate), []).append(candidate)
+        yield
     return list(groups.values())
 
 

@@ -6,7 +6,7 @@ A change is applied to a copy of the situation, and never to the engine.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import StrEnum
@@ -455,7 +455,7 @@ class AddPod(Change):
 
     def copy_of(self, model: RuntimePod, taken: Container[str]) -> RuntimePod:
         """Return an idle, available copy of `model` with this capacity, under a name not in `taken`."""
-        name = new_pod_name(model.runtime, taken)
+        name = next(new_pod_names(model.runtime, taken))
         amounts = {**model.capacity, **self.capacity}
         capacity = Capacity({resource: amount for resource, amount in amounts.items() if amount})
         idle = carrying(undrained(model), PodAllocations())
@@ -514,9 +514,9 @@ class ReplacePod(AddPod):
         return {**super().document(), "kind": "ReplacePod"}
 
 
-def new_pod_name(runtime: str, taken: Container[str]) -> str:
-    """Return the name that `AddPod` gives its next Pod: the first `RUNTIME-new-N` not in `taken`."""
-    return next(name for number in count(1) if (name := f"{runtime}-new-{number}") not in taken)
+def new_pod_names(runtime: str, taken: Container[str]) -> Iterator[str]:
+    """Yield the names for new Pods in order: each `RUNTIME-new-N` that is not in `taken`."""
+    return (name for number in count(1) if (name := f"{runtime}-new-{number}") not in taken)
 
 
 # An operator

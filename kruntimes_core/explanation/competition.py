@@ -58,6 +58,13 @@ class _Share(NamedTuple):
     waiting: int
     standing: str | None
 
+    @property
+    def amounts(self) -> list[str]:
+        return [
+            f"{name}={format_amount(amount)} of {format_amount(self.capacity.get(name, 0))}"
+            for name, amount in sorted(self.used.items())
+        ] or ["nothing"]
+
 
 class _Limited(NamedTuple):
     """Runs that `admit` rejects with the same message. These tuples sort by the age of the oldest Run."""
@@ -89,6 +96,10 @@ class Standings:
             "shares": [_share_document(share) for share in shares],
             "limits": _limit_documents(self.limited),
         }
+
+    def uses(self) -> dict[_Tenant, list[str]]:
+        """Return what each tenant uses of each resource, as in `cpu=2 of 8`."""
+        return {share.tenant: share.amounts for share in self.shares}
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,7 +162,7 @@ class Competition:
         shares, limited = [], []
         for bucket in list(self._queue.index.buckets()):
             if bucket.size and wanted(bucket.key.namespace, bucket.key.runtime):
-                limited += _limited([bucket])
+                limited += _limited(bucket)
             yield
         for one in [one for one in self._queue.groups if wanted(one.namespace, one.runtime)]:
             groups = list(one.groups.values())
@@ -168,7 +179,7 @@ class Competition:
         group = runtime.groups.get(name or "") if runtime is not None else None
         shares = self._shares(runtime, [group]) if runtime is not None and group is not None else ()
         holds = [*view.others, *([view.own] if view.own else [])]
-        limited = _limited([bucket] if bucket is not None else [])
+        limited = _limited(bucket) if bucket is not None else []
         barred = view.barred(self._engine.cache.snapshot(run.namespace, run.runtime, self._engine.now.wall))
         standings = Standings(holds, shares, limited, finished(self._passable(holds)))
         return RunStandings(standings, run.uid, frozenset(barred))
@@ -244,14 +255,12 @@ def tenant_text(tenant: str | None) -> str:
     return tenant or "<none>"
 
 
-def _limited(buckets: Iterable[Bucket]) -> list[_Limited]:
-    found = []
-    for bucket in buckets:
-        waiting, oldest = bucket.key.blocked_by, bucket.heap[0]
-        if isinstance(waiting, EquivalenceClass) and waiting.message.limit is not None:
-            tenant, name = (*waiting.key.runtime_key, waiting.group), oldest.entry.run.name
-            found.append(_Limited(oldest.since, oldest.arrival, name, tenant, waiting.message, bucket.size))
-    return found
+def _limited(bucket: Bucket) -> list[_Limited]:
+    waiting, oldest = bucket.key.blocked_by, bucket.heap[0]
+    if not isinstance(waiting, EquivalenceClass) or waiting.message.limit is None:
+        return []
+    tenant, name = (*waiting.key.runtime_key, waiting.group), oldest.entry.run.name
+    return [_Limited(oldest.since, oldest.arrival, name, tenant, waiting.message, bucket.size)]
 
 
 def _pod_key(hold: Hold) -> tuple[str, str]:
@@ -284,21 +293,16 @@ def _hold_document(hold: Hold, passable: bool, now: datetime) -> HoldDocument:
 
 def _share_document(share: _Share) -> ShareDocument:
     namespace, runtime, tenant = share.tenant
-    used = dict(sorted(share.used.items()))
-    amounts = (
-        f"{name}={format_amount(amount)} of {format_amount(share.capacity.get(name, 0))}"
-        for name, amount in used.items()
-    )
     return {
         "namespace": namespace,
         "runtime": runtime,
         "tenant": tenant,
         "label": share.label,
-        "used": used,
+        "used": dict(sorted(share.used.items())),
         "share": round(share.share, 4),
         "waiting": share.waiting,
         "standing": share.standing,
-        "uses": ", ".join(amounts) or "nothing",
+        "uses": ", ".join(share.amounts),
     }
 
 

@@ -25,9 +25,6 @@ def expected_start(place: QueuePlace | None) -> float | None:
 
 def latest(starts: Iterable[float | None]) -> float | None:
     """Return the latest of some expected starts, or None if one is unknown or there are none."""
-    known = []
-    for start in starts:
-        if start is None:
-            return None
-        known.append(start)
-    return max(known, default=None)
+    given = list(starts)
+    known = [start for start in given if start is not None]
+    return max(known, default=None) if known == given else None

@@ -13,10 +13,11 @@ from kruntimes_core.explanation.changes import AddPod
 from kruntimes_core.explanation.pod_to_copy import pod_to_copy
 from kruntimes_core.explanation.queue_format import MissingPodsDocument
 from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays
-from kruntimes_core.explanation.slices import Pausing, Sliced
+from kruntimes_core.explanation.slices import Sliced
 from kruntimes_core.explanation.survey import Surveyor, stateful_plugins, unasked_blockers
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.model.messages import counted
+from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.model.times import format_time

@@ -17,7 +17,6 @@ from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY
 from kruntimes_core.explanation.backlog import Backlog
 from kruntimes_core.explanation.changes import FreeLimit, Situation, carried
 from kruntimes_core.explanation.question import Question, age_order, on_pods
-from kruntimes_core.explanation.slices import Pausing
 from kruntimes_core.explanation.survey import Survey, Surveyor, in_time
 from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.plugin_registry import CAPACITY
@@ -26,6 +25,7 @@ from kruntimes_core.framework.runtime import Held, HoldsView, InvalidRunResult, 
 from kruntimes_core.model.active_runs import Stay, never_ends
 from kruntimes_core.model.hold import queued_resources
 from kruntimes_core.model.metadata import DRAIN_MARK, SCALE_MARK, is_retired
+from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.pod import RuntimePod, Unavailability, fits, offers_capacity
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import named_workspace
@@ -257,7 +257,7 @@ class ObstacleSearch:
     def _find_passing(self, later: Sequence[Run]) -> Pausing[None]:
         """Record why a large Run has no hold, and the later Runs that keep passing it for that reason."""
         run, at_limit = self._run, self._survey.admission.rejection is not None
-        if any(one.hold.run.uid == run.uid for one in self._backlog.standing.holds):
+        if self._backlog.standing.pod_held_for(run):
             return
         for pod in () if at_limit else self._pods:
             if pod.fits(run.request) or queued_resources(pod, run.request):

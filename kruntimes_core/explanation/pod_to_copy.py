@@ -9,10 +9,10 @@ from typing import Any, NamedTuple
 
 from kruntimes_core.explanation.backlog import Backlog
 from kruntimes_core.explanation.changes import AddPod, Situation
-from kruntimes_core.explanation.slices import Pausing
 from kruntimes_core.explanation.survey import Surveyor, in_time
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import PreFilterState
+from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.pod import RuntimePod, Unavailability, nameless_order, typical_pods
 from kruntimes_core.model.snapshot import Pods, Snapshot
 

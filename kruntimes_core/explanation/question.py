@@ -24,16 +24,18 @@ from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import ROOM_HELD
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.pausing import Pausing, finished
-from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.pod import RuntimePod, fits, offers_capacity
 from kruntimes_core.model.run import Phase, Run, RunObservation
 from kruntimes_core.model.snapshot import Pods
+from kruntimes_core.model.ties import may_be_tied
 from kruntimes_core.model.times import END_OF_TIME
 
 QUEUED = "Queued"
 """The reason of a Run that only waits for its turn."""
 POD_GONE = "PodGone"
 """The reason of a Scheduled Run whose Pod is not among the Runtime Pods, or has ended."""
-_WAITS = (Outcome.WAITING, Outcome.BACKOFF)
+WAITS = (Outcome.WAITING, Outcome.BACKOFF)
+_MOST_RUNTIMES = 3
 
 
 def age_order(run: Run, arrival: int) -> tuple[datetime, int]:
@@ -109,6 +111,22 @@ class Question:
         others = {pod: no for pod, no in made.turned_down.items() if no.plugin and no.reject.reason != past}
         return stateful | others
 
+    def larger_runtimes(self, run: Run) -> tuple[str, ...] | None:
+        """Return the first few other Runtimes that have a working Pod which is large enough for the Run.
+
+        The result is None if the Run cannot move, because its workspace or affinity ties it to its Runtime.
+        """
+        if may_be_tied(run):
+            return None
+        return tuple(
+            name
+            for name in sorted(self.runtimes.keys() - {run.runtime})
+            if any(
+                offers_capacity(pod) and fits(pod.capacity, {}, run.request)
+                for pod in self.runtimes[name].values()
+            )
+        )[:_MOST_RUNTIMES]
+
     def runtime_mismatch(self, pod: str | None) -> str | None:
         """Return a message if `pod` belongs to another Runtime than the Run's, and otherwise None."""
         own, candidates = self.seen.run.runtime, self.situation.snapshot.pods
@@ -149,7 +167,7 @@ class Questions:
         if entry is None:
             return None
         question = self._without_other_runs(entry, now, source)
-        if question.decision.outcome not in _WAITS:
+        if question.decision.outcome not in WAITS:
             return question
         members, pace, order = self._pending.members(), self._pending.pace_of(entry), entry.order
         first = self._pending.first_place(entry, now) if source is BasisSource.HOST else None
@@ -179,7 +197,7 @@ class Questions:
         history = entry.history or kept
         decision = self._of_pending(entry, now) if pending else _of_others(seen, entry.decision or last)
         decided_at = history[-1][0] if history and history[-1][1] is decision.outcome else None
-        waits = decision.outcome in _WAITS
+        waits = decision.outcome in WAITS
         return Question(
             source=source,
             now=now.wall,

@@ -16,6 +16,7 @@ from kruntimes_core.engine.pending_runs import URGENCY, ListedRun, PendingGroup,
 from kruntimes_core.explanation.competition import Standings
 from kruntimes_core.explanation.expected_start import expected_start, latest
 from kruntimes_core.explanation.queue_format import GroupDocument, MissingPodsDocument, QueueDocument
+from kruntimes_core.explanation.waiting_words import some_names
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.run import Run
@@ -26,7 +27,7 @@ QUEUE_API_VERSION = "kruntimes.io/queue/v1"
 AnyGroup = TypeVar("AnyGroup", PendingGroup, GroupDocument)
 TIER_LABELS: Mapping[str, str] = {Tier.ERROR: "error", Tier.NEVER: "never fits", Tier.NOW: "not now"}
 """The tiers as tables and pages show them. A bare `now` would read as "is placed now"."""
-_NAMED_OUTAGES = 3
+_BETWEEN_PARTS = "; "
 # In bytes. A selector may have a megabyte, which no row can show.
 _LONGEST_SELECTOR = 512
 _TIER_WORDS = {Tier.ERROR: "blocked by an error", Tier.NEVER: "too large for any Pod", Tier.NOW: "waiting"}
@@ -64,7 +65,7 @@ def queue_document(
         "apiVersion": QUEUE_API_VERSION,
         "now": format_time(now),
         "basis": {"source": source, "notes": []},
-        "summary": "; ".join(filter(None, [outage_text(groups), _counts_text(groups)])),
+        "summary": _BETWEEN_PARTS.join(filter(None, [outage_text(groups), _counts_text(groups)])),
         "states": {state.value: sum(g.count for g in groups if g.state is state) for state in PendingState},
         "tiers": {tier.value: sum(g.count for g in groups if g.tier is tier) for tier in Tier},
         "groups": [group_document(group, now) for group in groups],
@@ -81,6 +82,14 @@ def queue_document(
             for name, group, next_try, tenant, place in runs
         ],
     }
+
+
+def summary_parts(document: QueueDocument) -> list[str]:
+    """Return the parts of the key `summary`: the outage if there is one, and then the counts.
+
+    The document may come from the scheduler of an earlier release, and no other key has these parts.
+    """
+    return document["summary"].split(_BETWEEN_PARTS)
 
 
 def group_document(group: PendingGroup, now: datetime) -> GroupDocument:
@@ -125,17 +134,11 @@ def outage_text(groups: Sequence[PendingGroup]) -> str:
 def outage_of(*, stale: Iterable[tuple[str, str]] = (), ended: Iterable[tuple[str, str]] = ()) -> str:
     """Return the message of `outage_text` for Runtimes that are given by namespace and name."""
     causes = []
-    if named := _runtimes(stale):
+    if named := some_names(map("/".join, stale)):
         causes.append(f"no Runtime Pod of {named} has a fresh heartbeat")
-    if named := _runtimes(ended):
+    if named := some_names(map("/".join, ended)):
         causes.append(f"all Runtime Pods of {named} have ended: replace them")
     return f"outage: {', and '.join(causes)}" if causes else ""
-
-
-def _runtimes(keys: Iterable[tuple[str, str]]) -> str:
-    runtimes = list(dict.fromkeys(map("/".join, keys)))
-    more = f" and {len(runtimes) - _NAMED_OUTAGES} more" if len(runtimes) > _NAMED_OUTAGES else ""
-    return ", ".join(runtimes[:_NAMED_OUTAGES]) + more
 
 
 def by_reason(groups: Iterable[AnyGroup]) -> list[list[AnyGroup]]:

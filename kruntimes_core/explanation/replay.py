@@ -14,21 +14,19 @@ that is too long as well, it is a lower bound.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
-from itertools import count
 
 from kruntimes_core.engine.cache import Allocation
 from kruntimes_core.explanation.backlog import Backlog, Waiter
-from kruntimes_core.explanation.changes import Situation, carried
+from kruntimes_core.explanation.changes import Situation, carried, new_pod_names
 from kruntimes_core.explanation.replay_queue import ReplayQueue, Turn
-from kruntimes_core.explanation.slices import Pausing
 from kruntimes_core.explanation.survey import Surveyor, in_time
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import ScheduleResult, Unschedulable
 from kruntimes_core.model.active_runs import Stay
-from kruntimes_core.model.messages import counted
 from kruntimes_core.model.metadata import is_retired
+from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.pod import RuntimePod, offers_capacity
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.snapshot import Pods, Snapshot
@@ -91,7 +89,7 @@ class Replay:
         """The Pods that could fit some waiting Run. Plans see only these, unless `_sees_all` is set."""
         hooks = (hook for plugin in self._runner.profile.plugins for hook in plugin.hooks.values())
         self._sees_all = self._queue.needs.holds or any("snapshot" in hook.names for hook in hooks)
-        self._names = self._new_names()
+        self._names = new_pod_names(snapshot.runtime, snapshot.pods)
         self._queue.looks += len(snapshot.pods)
 
     @classmethod
@@ -190,10 +188,6 @@ class Replay:
         # A retired Pod offers no capacity, but the filters may still let some Runs onto it.
         return (offers_capacity(pod) or is_retired(pod.labels)) and pod.fits(self._least)
 
-    def _new_names(self) -> Iterator[str]:
-        names = (f"{self.snapshot.runtime}-new-{number}" for number in count(1))
-        return (name for name in names if name not in self.snapshot.pods)
-
     def _spend(self) -> None:
         """Charge the budget for one plan and the visits since the last. Raise if it is used up."""
         plans, self._queue.looks = divmod(self._queue.looks + _LOOKS_A_PLAN, _LOOKS_A_PLAN)
@@ -209,8 +203,3 @@ def _competes(waiter: Waiter, snapshot: Snapshot, without: frozenset[str]) -> bo
     if waiter.failing:
         return waiter.blocked_by in without
     return waiter.due is None or waiter.due <= snapshot.now
-
-
-def runs_text(runs: Sequence[str]) -> str:
-    """Return the first of these names and the number of the others, as in `a and 2 other Runs`."""
-    return runs[0] + (f" and {counted(len(runs) - 1, 'other Run')}" if len(runs) > 1 else "")

@@ -20,10 +20,10 @@ from kruntimes_core.engine.scheduling_queue import EquivalenceClass, RunBackoff,
 from kruntimes_core.engine.scheduling_queue.queue_sort import by_arrival
 from kruntimes_core.engine.watched_values import WatchedValues
 from kruntimes_core.explanation.backlog import Line, Standing, Waiter
-from kruntimes_core.explanation.slices import Pausing
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import HoldsView, Unschedulable
+from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.pod import Capacity, RuntimePod
 from kruntimes_core.model.run import RunObservation
 from kruntimes_core.model.snapshot import Pods, Snapshot

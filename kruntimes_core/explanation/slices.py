@@ -9,8 +9,6 @@ from typing import Generic, TypeVar
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.model.pausing import Pausing
 
-__all__ = ["Pausing", "Sliced"]
-
 Document_co = TypeVar("Document_co", covariant=True)
 
 

@@ -37,12 +37,11 @@ from kruntimes_core.explanation.changes import (
     WithoutTerm,
     labels_for,
     least_amount,
-    new_pod_name,
+    new_pod_names,
 )
 from kruntimes_core.explanation.question import on_pods
 from kruntimes_core.explanation.queue_document import selector_text
 from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays
-from kruntimes_core.explanation.slices import Pausing
 from kruntimes_core.explanation.survey import Survey, in_time
 from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.plugin_registry import CAPACITY
@@ -51,6 +50,7 @@ from kruntimes_core.framework.runtime import InvalidRunResult
 from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.metadata import is_retired
+from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.pod import RuntimePod, Unavailability, typical_pods
 from kruntimes_core.model.selectors import LabelSelector
 from kruntimes_core.model.workspace import WorkspacePhase
@@ -148,7 +148,7 @@ class HelpSearch:
         self._situation = situation
         self._survey = survey
         self._run, self._pods = situation.run, situation.snapshot.pods
-        self._new_pod = new_pod_name(self._run.runtime, self._pods)
+        self._new_pod = next(new_pod_names(self._run.runtime, self._pods))
         self._typical = {pod.name for pod in typical_pods(self._pods.values())}
         self._nearest: list[str] = []
         self._allocations = allocations
@@ -353,7 +353,7 @@ class HelpSearch:
         Deleting it makes a difference only if it has a hold, because other Runs may then take that capacity.
         """
         now = self._situation
-        if all(one.hold.run.uid != self._run.uid for one in self._backlog.standing.holds):
+        if not self._backlog.standing.pod_held_for(self._run):
             return now, self._backlog, []
         replay = Replay(replays, now.snapshot, now.without, self._backlog)
         yield from replay.settle()
@@ -367,8 +367,7 @@ class HelpSearch:
         A Pod that is held for the Run comes first. Among Pods that are rejected in the same way, the one that
         lacks the least is taken, then the second of each such set, and so on.
         """
-        holds = (one.hold for one in self._backlog.standing.holds)
-        held = {hold.pod.name for hold in holds if hold.run.uid == self._run.uid}
+        held = self._backlog.standing.pod_held_for(self._run)
         lacks = {}
         for name in self._survey.results:
             lacks[name] = self._lacks(self._pods[name])
@@ -382,7 +381,7 @@ class HelpSearch:
             reasons = [no.reason for no in self._survey.results[name].values() if isinstance(no, Reject)]
             alike = (self._pods[name].capacity, self._pods[name].unavailable, *reasons, *lacks[name])
             seen[alike] += 1
-            ranks[name] = (name not in held, seen[alike], len(reasons))
+            ranks[name] = (name != held, seen[alike], len(reasons))
             yield
         return sorted(ranks, key=ranks.__getitem__)[:MOST_PODS]
 

@@ -17,6 +17,7 @@ from kruntimes_core.explanation.answer_reading import (
     age_seconds,
     amounts_text,
     lacks_capacity,
+    raised_capacity,
     time_until,
     waiting_helps,
     waiting_suggestion,
@@ -31,7 +32,7 @@ from kruntimes_core.explanation.obstacle_words import (
 )
 from kruntimes_core.explanation.obstacles import Obstacles
 from kruntimes_core.explanation.question import QUEUED, BasisSource
-from kruntimes_core.explanation.waiting_words import about
+from kruntimes_core.explanation.waiting_words import about, some_names
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.framework.runtime import ROOM_HELD
 from kruntimes_core.framework.runtime.watch_reads import WatchReads
@@ -39,8 +40,6 @@ from kruntimes_core.model.messages import counted
 from kruntimes_core.model.run import Phase
 from kruntimes_core.model.times import format_duration
 from kruntimes_core.model.watch import source_of
-
-_MOST_KEYS = 3
 
 
 def explanation(answer: AnswerDocument, facts: Facts) -> ExplanationDocument:
@@ -70,8 +69,7 @@ def watched_cause(plugin: ActivePlugin, reads: WatchReads) -> str | None:
         if (plugin.name, name, None) in reads:
             named.append(f"all {source_of(watch).title}")
         elif keys:
-            more = f" and {len(keys) - _MOST_KEYS} more" if len(keys) > _MOST_KEYS else ""
-            named.append(f"{watch.resource} ({', '.join(keys[:_MOST_KEYS])}{more})")
+            named.append(f"{watch.resource} ({some_names(keys)})")
     if not named:
         return None
     objects = " and ".join(dict.fromkeys(named))
@@ -153,10 +151,9 @@ def _cause_in_pods(answer: AnswerDocument) -> str | None:
     reason, runtime = answer["reason"], f"Runtime {answer['runtime']}"
     if not answer["pods"]:
         return f"{runtime} has no Pods in this namespace"
-    changes = [change for one in answer["help"]["suggestions"] for change in one["changes"]]
-    new_pods = [one for one in changes if one["kind"] == "AddPod" or one["kind"] == "ReplacePod"]
-    if answer["tier"] == Tier.NEVER and (large := [one["capacity"] for one in new_pods if one["capacity"]]):
-        return f"it requests {amounts_text(large[0])}, which is more than a Pod of {runtime} has"
+    large = next(filter(None, map(raised_capacity, answer["help"]["suggestions"])), None)
+    if answer["tier"] == Tier.NEVER and large:
+        return f"it requests {amounts_text(large)}, which is more than a Pod of {runtime} has"
     if reason == INSUFFICIENT_CAPACITY:
         return _pods_are(answer, "full" if max(answer["request"].values()) == 1 else "too full for it")
     if reason in UNAVAILABLE_WORDS:

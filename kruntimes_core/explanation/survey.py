@@ -11,10 +11,15 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import chain
 
-from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY, NONE_TURNED_DOWN, Decision, PodRejection
+from kruntimes_core.engine.decisions import (
+    INSUFFICIENT_CAPACITY,
+    NONE_TURNED_DOWN,
+    PLUGIN_ERROR,
+    Decision,
+    PodRejection,
+)
 from kruntimes_core.explanation.answer_format import FunnelStepDocument
 from kruntimes_core.explanation.changes import Situation
-from kruntimes_core.explanation.slices import Pausing
 from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import ActivePlugin, PluginError, Profile
@@ -36,6 +41,7 @@ from kruntimes_core.framework.runtime.waiting_message import (
     waiting_text,
 )
 from kruntimes_core.framework.runtime.watch_reads import NO_WATCHES, WatchedArgument, WatchReads
+from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.pod import RuntimePod, shortage
 
 FilterResult = Reject | PluginError | None
@@ -107,7 +113,7 @@ class Survey:
         for plugin in self.steps:
             noes = {pod: no for pod, said in self.results.items() if (no := said.get(plugin.name))}
             left -= noes.keys()
-            reasons = Counter(no.reason if isinstance(no, Reject) else "PluginError" for no in noes.values())
+            reasons = Counter(no.reason if isinstance(no, Reject) else PLUGIN_ERROR for no in noes.values())
             yield {
                 "plugin": plugin.name,
                 "alone": None if plugin.name in self.without else len(self.results) - len(noes),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from datetime import datetime
 
 from kruntimes_core.model.times import format_duration
@@ -17,6 +17,14 @@ HAS_HAD: Mapping[str, str] = {
 """What a tenant has had, by its `standing`. A bare "ahead" would read as "goes first", the opposite."""
 # Documents have whole seconds, so a count that was made just now can seem one second old.
 _OLD_SECONDS = 2
+_MOST_NAMES = 3
+
+
+def some_names(names: Iterable[str]) -> str:
+    """Return the first different names and the number of the others, as in `a, b, c and 2 more`."""
+    distinct = list(dict.fromkeys(names))
+    more = len(distinct) - _MOST_NAMES
+    return ", ".join(distinct[:_MOST_NAMES]) + (f" and {more} more" if more > 0 else "")
 
 
 def about(seconds: float) -> str:

@@ -13,7 +13,7 @@ from kruntimes_core.cli.options import ClusterOptions
 from kruntimes_core.cli.printed_commands import on_cluster
 from kruntimes_core.engine.decisions import HOST, Tier
 from kruntimes_core.explanation.competition import tenant_text
-from kruntimes_core.explanation.queue_document import RowDocument, by_reason, row_document
+from kruntimes_core.explanation.queue_document import RowDocument, by_reason, row_document, summary_parts
 from kruntimes_core.explanation.queue_format import GroupDocument, QueueDocument
 from kruntimes_core.explanation.waiting_words import FITS, about, counted_ago
 from kruntimes_core.model.times import format_duration
@@ -75,13 +75,14 @@ def queue_lines(
     lines = list(_lines(completed_queue(document), screen, namespace, wide=wide))
     yield from lines
     if len(lines) > _LINES_IN_SIGHT and any(cause["outage"] for cause in document["groups"]):
-        yield from ("", *_fitted(document["summary"].partition("; ")[0], screen))
+        yield from ("", *_fitted(summary_parts(document)[0], screen))
 
 
 def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wide: bool) -> Iterator[str]:
     causes, now = document["groups"], datetime.fromisoformat(document["now"])
     where = f" in the namespace {namespace}: -A shows all" if namespace and not causes else ""
-    for part in (document["summary"] + where).split("; "):
+    *outage, counts = summary_parts(document)
+    for part in (*outage, counts + where):
         yield from _fitted(part, screen)
     if causes:
         shown = causes if wide else _by_reason(causes)

@@ -20,6 +20,8 @@ from kruntimes_core.model.times import micro_time
 CONTROLLER = "kruntimes.com/scheduler"
 """`reportingController` of every Event."""
 
+_ALSO_BLOCKS = " (this also blocks {} of this runtime)"
+_MORE_RUN = "more run"
 _NOTE_BYTES = 1_024
 _INSTANCE_BYTES = 128
 _NAME_LENGTH = 253
@@ -169,13 +171,14 @@ def shared_note(note: str, more: int) -> str:
     """Return the note of an Event that also covers other Runs. more: how many others."""
     if not more:
         return note
-    added = f" (this also blocks {counted(more, 'more run')} of this runtime)"
+    added = _ALSO_BLOCKS.format(counted(more, _MORE_RUN))
     return bounded(note, _NOTE_BYTES - len(added)) + added
 
 
 def split_note(note: str) -> tuple[str, int]:
     """Return the two arguments from which `shared_note` made this note."""
-    added = re.search(r" \(this also blocks ([0-9][0-9,]*) more runs? of this runtime\)$", note)
+    before, after = map(re.escape, _ALSO_BLOCKS.split("{}"))
+    added = re.search(f"{before}([0-9][0-9,]*) {_MORE_RUN}s?{after}$", note)
     return (note[: added.start()], int(added[1].replace(",", ""))) if added else (note, 0)
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from kruntimes_core.framework.profile import ActivePlugin
-from kruntimes_core.model.status_patches import status_message
+from kruntimes_core.model.status_patches import WAITING_PREFIX, status_message
 
 BASE_COMPLETION = 'available runtime pods for runtime "{runtime}"'
 """The usual words after "waiting for". The messages of RuntimePodAvailability begin with them."""
@@ -65,4 +65,4 @@ def waiting_text(completion: str, runtime: str) -> str:
 
     It never mentions a Pod or a Run, so that it stays the same while nothing changes for the Run.
     """
-    return status_message("waiting for " + completion.replace("{runtime}", runtime))
+    return status_message(f"{WAITING_PREFIX} " + completion.replace("{runtime}", runtime))

@@ -9,6 +9,7 @@ from urllib.parse import urlencode
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from kruntimes_core.engine.decisions import HOST
+from kruntimes_core.explanation.advice import job_labels
 from kruntimes_core.explanation.competition import competition_sentences
 from kruntimes_core.explanation.queue_document import TIER_LABELS
 from kruntimes_core.explanation.waiting_words import HAS_HAD, about, counted_ago
@@ -64,6 +65,7 @@ def _environment() -> Environment:
     environment.globals.update(
         asset=asset,
         competition_sentences=competition_sentences,
+        job_labels=job_labels,
         link=link,
         HAS_HAD=HAS_HAD,
         HOST=HOST,

@@ -142,6 +142,7 @@ class WaitingView(View):
             "groups": shown,
             "holds": Rows(competing["holds"], 1),
             "shares": Rows(competing["shares"], 1),
+            "uses": standings.uses(),
             "limits": Rows(competing["limits"], 1),
         }
 
