@@ -1,6 +1,6 @@
 """`scale` and `drain` end no Run, with Kubernetes' own controllers.
 
-The sequences mostly wait, so a fixture runs them all at once, and each test reports one. `Site.run` checks
+The sequences mostly wait, so a fixture runs many at once, and each test reports one. `Site.run` checks
 after every command that no Run was ended, and that it fails and names each Pod that it leaves drained.
 """
 
@@ -18,7 +18,7 @@ import pytest
 import yaml
 from changes.seeds import random_sequence
 from changes.site import EXAMPLES, Command, Site
-from changes.stage import Outcome, Steps, play, running_stage
+from changes.stage import Outcome, Steps, play_all, running_stage, selected
 from changes.standin import LONG, MISSING_IMAGE
 
 from embedded.bodies import run_body
@@ -28,7 +28,7 @@ from realcluster.fixtures import need
 from realcluster.scheduler import COMMAND
 from realcluster.servers import Cluster
 
-pytestmark = [pytest.mark.xdist_group("changes"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.xdist_group("changes"), pytest.mark.timeout(1800)]
 
 ROLE_OF_0_3_0 = [
     {"apiGroups": ["kruntimes.io"], "resources": ["runtimes"], "verbs": ["get", "patch"]},
@@ -44,17 +44,6 @@ SEQUENCES: dict[str, Steps] = {}
 def sequence(steps: Steps) -> Steps:
     SEQUENCES[steps.__name__] = steps
     return steps
-
-
-@sequence
-async def a_rollout_without_a_drain_ends_runs(site: Site) -> None:
-    """The other sequences would prove nothing if the stand-in missed this.
-
-    It comes first and no other ends a Run, because `drain --node` reports such Runs of all namespaces.
-    """
-    await site.create_runtime(2, long_runs=2, stream=False)
-    await site.change(image="second")
-    await site.until(lambda: len(site.platform.lost) == 2, "the end of both Runs")
 
 
 @sequence
@@ -94,6 +83,7 @@ async def drain_waits_for_both_changes_of_a_command_beside_a_slow_controller(sit
 async def a_stuck_rollout_is_explained_and_pauses_no_other_runtime(site: Site) -> None:
     async def repair_after_a_run_of_js(command: Command) -> None:
         await site.until(lambda: "is stuck because its Pod runtime-py-" in command.output, "the explanation")
+        await site.until(lambda: "reopened runtime-js-" in command.output, "the reopening of js")
         await site.api.create(RUNS, run_body("other", spec={"runtime": "js"}))
         await site.until(lambda: "other" in site.platform.succeeded, "the end of a Run of js")
         assert (site.images("js"), site.drained()) == ({"second"}, site.pods())
@@ -320,22 +310,28 @@ def stage(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 def outcomes(
     stage: Cluster, request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> dict[str, Outcome]:
-    """Run the sequences whose tests are selected."""
-    names = [
-        item.callspec.params["name"]
-        for item in request.session.items
-        if "outcomes" in item.fixturenames and item.path == request.path
-    ]
-    found: dict[str, Outcome] = {}
-    selected = {name: SEQUENCES[name] for name in names}
-    asyncio.run(play(stage, tmp_path_factory.mktemp("sites"), selected, len(names), found.__setitem__))
-    return found
+    return play_all(stage, tmp_path_factory.mktemp("sites"), selected(request, SEQUENCES))
 
 
 @pytest.mark.parametrize("name", SEQUENCES)
 def test_sequence(outcomes: dict[str, Outcome], name: str) -> None:
     if outcomes[name].failure:
         pytest.fail(str(outcomes[name]), pytrace=False)
+
+
+def test_a_rollout_without_a_drain_ends_runs(stage: Cluster, tmp_path: Path) -> None:
+    """The sequences would prove nothing if the stand-in missed this.
+
+    It does not run beside them, because `drain --node` fails if a Run of any namespace ends with its Pod.
+    """
+
+    async def rollout(site: Site) -> None:
+        await site.create_runtime(2, long_runs=2, stream=False)
+        await site.change(image="second")
+        await site.until(lambda: len(site.platform.lost) == 2, "the end of both Runs")
+
+    (outcome,) = play_all(stage, tmp_path, {"rollout": rollout}).values()
+    assert not outcome.failure, str(outcome)
 
 
 def test_both_commands_outlast_a_restart_of_the_api_server(stage: Cluster, tmp_path: Path) -> None:
@@ -357,7 +353,6 @@ def test_both_commands_outlast_a_restart_of_the_api_server(stage: Cluster, tmp_p
         command = await site.run("drain", "py", *site.kubectl_patch("second"), meanwhile=restart)
         assert (command.code, site.images()) == (0, {"second"})
 
-    found: dict[str, Outcome] = {}
-    asyncio.run(play(stage, tmp_path, {"scale": scale, "drain": drain}, 2, found.__setitem__))
+    found = play_all(stage, tmp_path, {"scale": scale, "drain": drain})
     assert not any(outcome.failure for outcome in found.values()), "\n".join(map(str, found.values()))
     assert restarted.is_set()

@@ -1,6 +1,6 @@
 """With the guard, plain changes end no Run, with Kubernetes' own controllers.
 
-The sequences mostly wait, so a fixture runs them all at once, and each test reports one. A sequence fails as
+The sequences mostly wait, so a fixture runs many at once, and each test reports one. A sequence fails as
 soon as a deletion ends a Run. `settle` checks that every change has ended and that no Pod is left over.
 """
 
@@ -17,7 +17,7 @@ from changes import guard_site
 from changes.guard import Guard
 from changes.guard_seeds import random_changes
 from changes.guard_site import BUDGETS, GuardedSite
-from changes.stage import Outcome, Steps, play, running_stage
+from changes.stage import Outcome, Steps, play, play_all, running_stage, selected
 
 from kruntimes_core.model.metadata import RETIRED
 from realcluster.assets import ETCD, KUBE_APISERVER, KUBECTL
@@ -25,7 +25,7 @@ from realcluster.client import NAMESPACES, PODS, RUNTIMES, Object
 from realcluster.fixtures import need
 from realcluster.servers import Cluster
 
-pytestmark = [pytest.mark.xdist_group("guard-changes"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.xdist_group("guard-changes"), pytest.mark.timeout(1800)]
 
 SEQUENCES: dict[str, Steps] = {f"seed {number}": random_changes for number in range(3)}
 REFUSED_BY_BUDGET = "disruption budget"
@@ -222,16 +222,7 @@ def stage(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 def outcomes(
     stage: Cluster, request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> dict[str, Outcome]:
-    """Run the sequences whose tests are selected."""
-    names = [
-        item.callspec.params["name"]
-        for item in request.session.items
-        if "outcomes" in item.fixturenames and item.path == request.path
-    ]
-    found: dict[str, Outcome] = {}
-    selected, folder = {name: SEQUENCES[name] for name in names}, tmp_path_factory.mktemp("sites")
-    asyncio.run(guard_site.play(stage, folder, selected, len(names), found.__setitem__))
-    return found
+    return play_all(stage, tmp_path_factory.mktemp("sites"), selected(request, SEQUENCES), guard_site.play)
 
 
 @pytest.mark.parametrize("name", SEQUENCES)
@@ -241,7 +232,6 @@ def test_sequence(outcomes: dict[str, Outcome], name: str) -> None:
 
 
 def test_the_check_fails_without_the_guard(stage: Cluster, tmp_path: Path) -> None:
-    found: dict[str, Outcome] = {}
     rollout = {"rollout": a_rollout_beside_a_long_run_replaces_its_pod_at_once}
-    asyncio.run(play(stage, tmp_path, rollout, 1, found.__setitem__, partial(GuardedSite, Guard())))
+    found = play_all(stage, tmp_path, rollout, partial(play, new_site=partial(GuardedSite, Guard())))
     assert "Runs were ended: {'long-0'" in found["rollout"].failure

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import pytest
 from aiohttp import ClientSession, ClientTimeout, TCPConnector
 
 from changes.site import Site
@@ -29,6 +30,8 @@ CONTROLLERS = "deployment,replicaset,resourcequota"
 _SEQUENCE_SECONDS = 600
 _SECONDS_BETWEEN_STARTS = 1
 """Commands that all start at the same moment would starve the controllers."""
+_AT_ONCE = 10
+"""With more, two cores that also run other tests need seconds for one request."""
 
 
 @dataclass(frozen=True)
@@ -89,6 +92,25 @@ async def play(
             await places.acquire()
             group.create_task(play_one(name))
             await asyncio.sleep(_SECONDS_BETWEEN_STARTS)
+
+
+def play_all(
+    cluster: Cluster, folder: Path, sequences: Mapping[str, Steps], player: Callable[..., Any] = play
+) -> dict[str, Outcome]:
+    """Run the sequences with `player`, which takes the arguments of `play`, and return their outcomes."""
+    found: dict[str, Outcome] = {}
+    asyncio.run(player(cluster, folder, sequences, _AT_ONCE, found.__setitem__))
+    return found
+
+
+def selected(request: pytest.FixtureRequest, sequences: Mapping[str, Steps]) -> dict[str, Steps]:
+    """Return the sequences whose tests will run. Those use the requesting fixture, and have a `name`."""
+    names = [
+        item.callspec.params["name"]
+        for item in request.session.items
+        if request.fixturename in item.fixturenames and item.path == request.path
+    ]
+    return {name: sequences[name] for name in names}
 
 
 async def _outcome(
