@@ -60,7 +60,7 @@ class _Body(aiohttp.BytesPayload):
         await super().write_with_length(writer, content_length)
 
 
-class _Connector(aiohttp.TCPConnector):
+class AbortingConnector(aiohttp.TCPConnector):
     """A connection pool that can abort the TLS shutdowns that it has begun.
 
     If a connection cannot be used again, for example after a cancelled watch, aiohttp begins a TLS shutdown
@@ -68,8 +68,8 @@ class _Connector(aiohttp.TCPConnector):
     ended first. aiohttp's `enable_cleanup_closed` prevents that only on older versions of Python.
     """
 
-    def __init__(self, limit: int) -> None:
-        super().__init__(limit=limit)
+    def __init__(self, **options: Any) -> None:
+        super().__init__(**options)
         self._tls_transports: WeakSet[asyncio.Transport] = WeakSet()
 
     async def connect(
@@ -106,7 +106,7 @@ class HttpTransport:
             "server_hostname": connection.server_name if connection.tls is not None else None,
             "allow_redirects": False,
         }
-        self._connector = _Connector(connections)
+        self._connector = AbortingConnector(limit=connections)
         self._session = aiohttp.ClientSession(
             connector=self._connector,
             headers=[*_HEADERS.items(), ("user-agent", user_agent), *connection.impersonation],

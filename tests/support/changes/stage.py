@@ -12,10 +12,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from aiohttp import ClientSession, ClientTimeout, TCPConnector
+from aiohttp import ClientSession, ClientTimeout
 
 from changes.site import Site
 from changes.standin import DEPLOYMENTS, REPLICA_SETS, Api
+from kruntimes_core.cluster.client.http import AbortingConnector
 from kruntimes_core.crds import crds
 from realcluster.access import RULES, install_crds, make_namespace, make_service_account
 from realcluster.client import PODS, RUNS, RUNTIMES
@@ -79,10 +80,11 @@ async def play(
         finally:
             places.release()
 
+    connector = AbortingConnector(ssl=ssl.create_default_context(cafile=cluster.ca_file), limit=0)
     async with (
         ClientSession(
             cluster.url,
-            connector=TCPConnector(ssl=ssl.create_default_context(cafile=cluster.ca_file), limit=0),
+            connector=connector,
             headers={"Authorization": f"Bearer {cluster.token}"},
             timeout=ClientTimeout(total=None),
         ) as session,
@@ -92,6 +94,9 @@ async def play(
             await places.acquire()
             group.create_task(play_one(name))
             await asyncio.sleep(_SECONDS_BETWEEN_STARTS)
+    # A socket that outlived the loop would fail whichever test runs when it is collected.
+    connector.abort_shutdowns()
+    await asyncio.sleep(0)
 
 
 def play_all(

@@ -11,10 +11,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 import trustme
-from aiohttp import ClientError, ClientResponse, ClientSession, ClientTimeout, TCPConnector, web
+from aiohttp import ClientError, ClientResponse, ClientSession, ClientTimeout, web
 from virtual.calls import target_of
 
 from faultproxy.faults import Disturbance, Fault, Match, Request
+from kruntimes_core.cluster.client.http import AbortingConnector
 from kruntimes_core.testing.api_server import in_thread
 from realcluster.servers import Cluster
 
@@ -247,9 +248,10 @@ def fault_proxy(cluster: Cluster, folder: Path) -> Iterator[FaultProxy]:
 @asynccontextmanager
 async def _serving(cluster: Cluster, ca_file: Path, context: ssl.SSLContext) -> AsyncIterator[FaultProxy]:
     trusted = ssl.create_default_context(cafile=str(cluster.ca_file))
+    connector = AbortingConnector(ssl=trusted, force_close=True, limit=0)
     async with ClientSession(
         cluster.url,
-        connector=TCPConnector(ssl=trusted, force_close=True, limit=0),
+        connector=connector,
         timeout=ClientTimeout(total=None),
         auto_decompress=False,
     ) as upstream:
@@ -263,3 +265,5 @@ async def _serving(cluster: Cluster, ca_file: Path, context: ssl.SSLContext) -> 
             yield proxy
         finally:
             await runner.cleanup()
+            connector.abort_shutdowns()
+            await asyncio.sleep(0)
