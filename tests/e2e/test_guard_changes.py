@@ -64,6 +64,17 @@ async def a_smaller_size_retires_no_more_pods_than_it_must(site: GuardedSite) ->
 
 
 @sequence
+async def a_replica_set_grows_again_after_it_has_lost_an_idle_pod(site: GuardedSite) -> None:
+    """If its deletion were allowed, it would wait for five minutes to see a Pod go that it no longer owns."""
+    await site.create_runtime(2, stream=False)
+    async with site.guard.steady():
+        await site.change(replicas=1)
+        await site.until(lambda: len(site.pods()) == 1, "the deletion")
+    await site.change(replicas=2)
+    await site.until(lambda: len(site.serving()) == 2, "a new Pod")
+
+
+@sequence
 async def kubectl_delete_pod_succeeds_for_an_idle_pod_and_is_deferred_for_a_busy_one(
     site: GuardedSite,
 ) -> None:
