@@ -7,7 +7,7 @@ from collections.abc import AsyncGenerator, Iterable
 from contextlib import aclosing
 from typing import NamedTuple
 
-from kruntimes_core.cluster.client.errors import forbidden, status_of
+from kruntimes_core.cluster.client.errors import forbidden, in_namespace, status_of
 from kruntimes_core.cluster.client.resources import EVENTS, LEASES, PODS, RUNS, WORKSPACES
 from kruntimes_core.cluster.client.resources import LEASE_VERBS as ELECTION
 from kruntimes_core.cluster.client.transport import (
@@ -148,7 +148,7 @@ def _text(permission: Permission, namespace: str) -> str:
 
 
 def _place(permission: Permission, namespace: str) -> str:
-    return f"{permission.title} in {namespace}" if namespace else permission.title
+    return in_namespace(permission.title, namespace)
 
 
 class PermissionTransport:

@@ -40,6 +40,7 @@ _COMPLETIONS_FOR_USER = _COMPLETIONS | {
     NOT_LISTED: "a list of {what}",
     FORBIDDEN: "your permission to list {what} (the scheduler may have it)",
 }
+_FOR_PLUGIN = ", for plugin "
 _OBJECTS_AT_ONCE = 256
 _FIRST_RETRY, _LONGEST_RETRY = 5 * SECOND, 300 * SECOND
 """The delays after a timeout of `keep`. Each try may block the profile for the whole time limit."""
@@ -48,7 +49,7 @@ _FIRST_RETRY, _LONGEST_RETRY = 5 * SECOND, 300 * SECOND
 def missing_objects_in(message: str) -> MissingObjects | None:
     """Return the missing objects that a scheduler's waiting message reports, or None for another message."""
     completion = message.removeprefix(f"{WAITING_PREFIX} ")
-    _, found, plugin = completion.rpartition(", for plugin ")
+    _, found, plugin = completion.rpartition(_FOR_PLUGIN)
     for reason, text in _COMPLETIONS.items():
         if found and completion.startswith(text.partition("{")[0]):
             return MissingObjects(plugin, reason, completion)
@@ -91,7 +92,7 @@ class WatchStore:
             version=f" in version {source.version}" if source.version else "",
         )
         completion += f" ({self.detail})" if self.detail else ""
-        return MissingObjects(self.plugin.name, self.missing, f"{completion}, for plugin {self.plugin.name}")
+        return MissingObjects(self.plugin.name, self.missing, completion + _FOR_PLUGIN + self.plugin.name)
 
 
 class Watches:

@@ -132,6 +132,7 @@ class FailureKind(Enum):
     """Anything else: try again."""
 
 
+_IN = " in "
 _KINDS = {
     401: FailureKind.UNAUTHORIZED,
     403: FailureKind.FORBIDDEN,
@@ -147,13 +148,18 @@ _EXPLANATIONS = {
 }
 
 
+def in_namespace(resource: str, namespace: str | None) -> str:
+    """Refer to a resource in one namespace, or in all, so that `ApiFailure` can leave the namespace out."""
+    return resource + _IN + namespace if namespace else resource
+
+
 class ApiFailure(Exception):  # noqa: N818 - often a legitimate refusal, not an error
     """A list, a watch or a write failed. `str()` is one line, with the namespace if there is one."""
 
     def __init__(
         self, kind: FailureKind, verb: str, resource: str, why: str, retry_after: float | None = None
     ) -> None:
-        """Build the message. resource: the resource's name in a Role, followed by its namespace."""
+        """Build the message. resource: the resource's name in a Role, or a result of `in_namespace`."""
         super().__init__(f"cannot {verb} {resource}: {why}")
         self.kind = kind
         self.retry_after = retry_after
@@ -163,8 +169,7 @@ class ApiFailure(Exception):  # noqa: N818 - often a legitimate refusal, not an 
         """What the discovery shows about a resource that is not served."""
         self.explanation = _EXPLANATIONS.get(kind, "the API server does not respond as it should")
         """The cause, without the names of namespaces and objects."""
-        # Without the namespace that may follow it.
-        self._what = f"{verb} {resource.partition(' in ')[0]}"
+        self._what = f"{verb} {resource.partition(_IN)[0]}"
 
     @property
     def without_names(self) -> str:

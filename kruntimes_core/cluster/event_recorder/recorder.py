@@ -16,6 +16,7 @@ from kruntimes_core.cluster.client.errors import (
     ApiFailure,
     FailureKind,
     Status,
+    in_namespace,
     refused,
     status_of,
     unavailable,
@@ -245,7 +246,7 @@ def _later(status: Status) -> bool:
 
 
 def _title(namespace: str) -> str:
-    return f"{EVENTS.title} in {namespace}"
+    return in_namespace(EVENTS.title, namespace)
 
 
 def _not_sent(status: Status, verb: str, namespace: str) -> SendResult:

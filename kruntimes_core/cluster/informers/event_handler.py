@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+from kruntimes_core.cluster.client.errors import in_namespace
 from kruntimes_core.cluster.client.resources import PODS, RUNS, WORKSPACES, ApiResource
 from kruntimes_core.engine import events
 from kruntimes_core.model.decode import Decoder
@@ -41,8 +42,7 @@ class ResourceCollection:
     @property
     def title(self) -> str:
         """Return the resource and its namespace for messages, as in `pods in team-a`."""
-        where = f" in {self.namespace}" if self.namespace is not None else ""
-        return f"{self.resource.title}{where}"
+        return in_namespace(self.resource.title, self.namespace)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

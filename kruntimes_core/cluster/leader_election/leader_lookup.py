@@ -5,7 +5,14 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind, refused, status_of, unavailable
+from kruntimes_core.cluster.client.errors import (
+    ApiFailure,
+    FailureKind,
+    in_namespace,
+    refused,
+    status_of,
+    unavailable,
+)
 from kruntimes_core.cluster.client.json_body import read_json
 from kruntimes_core.cluster.client.resources import LEASE, LEASES, PODS, ApiResource
 from kruntimes_core.cluster.client.transport import Call, Transport, TransportError
@@ -92,7 +99,7 @@ class LeaderLookup:
 
     async def _read(self, resource: ApiResource, namespace: str | None, name: str) -> Json:
         """Return one object, which is empty if it is missing. Without a namespace, list all of that name."""
-        verb, title = ("get", f"{resource.title} in {namespace}") if namespace else ("list", resource.title)
+        verb, title = "get" if namespace else "list", in_namespace(resource.title, namespace)
         call = Call(
             method="GET",
             path=resource.path(namespace, name if namespace else None),

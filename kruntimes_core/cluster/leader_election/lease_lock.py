@@ -13,7 +13,7 @@ from typing import Any
 from uuid import uuid4
 
 from kruntimes_core.cluster.client.connection import SERVICE_ACCOUNT
-from kruntimes_core.cluster.client.errors import ApiFailure, refused, status_of, unavailable
+from kruntimes_core.cluster.client.errors import ApiFailure, in_namespace, refused, status_of, unavailable
 from kruntimes_core.cluster.client.json_body import read_json
 from kruntimes_core.cluster.client.resources import LEASE, LEASES
 from kruntimes_core.cluster.client.transport import Call, Gate, Response, Transport, TransportError
@@ -154,7 +154,7 @@ class LeaseLock:
 
     @property
     def _title(self) -> str:
-        return f"{LEASES.title} in {self.namespace}"
+        return in_namespace(LEASES.title, self.namespace)
 
     @property
     def _path(self) -> str:

@@ -9,7 +9,14 @@ from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
-from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind, refused, status_of, unavailable
+from kruntimes_core.cluster.client.errors import (
+    ApiFailure,
+    FailureKind,
+    in_namespace,
+    refused,
+    status_of,
+    unavailable,
+)
 from kruntimes_core.cluster.client.json_body import read_json
 from kruntimes_core.cluster.client.resources import DEPLOYMENTS, PODS, RUNS, RUNTIMES, WORKSPACES, ApiResource
 from kruntimes_core.cluster.client.transport import Call, Response, Transport, TransportError
@@ -138,7 +145,7 @@ class RuntimeApi:
             return ()
 
     async def _get_runtime(self, name: str) -> Runtime:
-        title = f"{RUNTIMES.title} in {self.namespace}"
+        title = in_namespace(RUNTIMES.title, self.namespace)
         call = Call(method="GET", path=RUNTIMES.path(self.namespace, name), timeout_seconds=_CALL_SECONDS)
         response = await self._send(call, "get", title)
         if response.status == 200:
@@ -170,7 +177,7 @@ class RuntimeApi:
 
     async def _patch(self, resource: ApiResource, key: Key, body: Object) -> bool:
         (namespace, name), outdated_at = key, now() + _FRESH_SECONDS
-        title = f"{resource.title} in {namespace}"
+        title = in_namespace(resource.title, namespace)
         call = Call(
             method="PATCH",
             path=resource.path(namespace, name),
