@@ -36,7 +36,7 @@ from kruntimes_core.lab.simulation.traces.header import (
 )
 from kruntimes_core.lab.simulation.traces.numbers import CLOCK, SECONDS_EXAMPLES, DecimalMark, NotSecondsError
 from kruntimes_core.lab.simulation.traces.remarks import Remark
-from kruntimes_core.lab.simulation.traces.rows import Rows
+from kruntimes_core.lab.simulation.traces.rows import TraceRows
 from kruntimes_core.lab.simulation.traces.timestamps import CellError, has_date, read_times, read_timestamps
 from kruntimes_core.lab.simulation.traces.trace import NO_DURATION, FirstArrival, Trace, from_zero
 from kruntimes_core.lab.simulation.traces.trace_file import TraceFile
@@ -71,7 +71,7 @@ class _Table:
 
     def __init__(self, file: TraceFile, header: Header) -> None:
         self._file, self._header = file, header
-        self._rows = Rows(file, header)
+        self._rows = TraceRows(file, header)
         places = {**header.places, **self._slurm_counts()}
         self._cells: dict[str, list[str]] = {column: [] for column in places}
         self._last_row: Sequence[str] = ()

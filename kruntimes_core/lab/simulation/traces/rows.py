@@ -16,7 +16,7 @@ from kruntimes_core.lab.simulation.traces.trace_file import TraceFile
 from kruntimes_core.model.messages import InputError, counted
 
 
-class Rows:
+class TraceRows:
     """The rows below a header."""
 
     def __init__(self, file: TraceFile, header: Header) -> None:
