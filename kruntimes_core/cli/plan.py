@@ -27,7 +27,7 @@ from kruntimes_core.cli.options import (
 )
 from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.cli.question_options import find_run, question_options
-from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.messages import InputError, first_names
 from kruntimes_core.model.times import parse_time
 from kruntimes_core.output.screen import (
     follow,
@@ -353,10 +353,8 @@ def _check_namespace(asked: str | None, found: frozenset[str]) -> None:
     """Raises: `InputError` for a namespace that is not in the input, while others are."""
     if asked is None or asked in found or not found:
         return
-    names = sorted(found)
-    more = f" and {len(names) - _SHOWN_NAMESPACES} more" if len(names) > _SHOWN_NAMESPACES else ""
-    listed = ", ".join(names[:_SHOWN_NAMESPACES])
-    raise InputError(f"the input has no namespace {asked}; it has {listed}{more}")
+    listed = first_names(sorted(found), _SHOWN_NAMESPACES)
+    raise InputError(f"the input has no namespace {asked}; it has {listed}")
 
 
 def _pending(world: PlanInput, namespace: str | None) -> int:

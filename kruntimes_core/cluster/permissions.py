@@ -136,7 +136,7 @@ class MissingPermissions:
     def _granted(self, call: Call) -> None:
         permission, namespace = required_permission(call)
         if self._refused_at.pop((permission, namespace), None) is not None and permission in _UNSEEN:
-            self._log.info(f"can {permission.verb} {_place(permission, namespace)} again")
+            self._log.info(f"can {permission.verb} {in_namespace(permission.title, namespace)} again")
 
     def _forget(self) -> None:
         oldest = self._clock.now().ticks - _REFUSED_TICKS
@@ -144,11 +144,7 @@ class MissingPermissions:
 
 
 def _text(permission: Permission, namespace: str) -> str:
-    return str(forbidden(permission.verb, _place(permission, namespace)))
-
-
-def _place(permission: Permission, namespace: str) -> str:
-    return in_namespace(permission.title, namespace)
+    return str(forbidden(permission.verb, in_namespace(permission.title, namespace)))
 
 
 class PermissionTransport:

@@ -27,4 +27,4 @@ def latest(starts: Iterable[float | None]) -> float | None:
     """Return the latest of some expected starts, or None if one is unknown or there are none."""
     given = list(starts)
     known = [start for start in given if start is not None]
-    return max(known, default=None) if known == given else None
+    return None if None in given else max(known, default=None)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 
+from kruntimes_core.model.messages import first_names
 from kruntimes_core.model.times import format_duration
 
 FITS: Mapping[str, str] = {"now": "not now", "never": "never", "error": "error"}
@@ -22,9 +23,7 @@ _MOST_NAMES = 3
 
 def some_names(names: Iterable[str]) -> str:
     """Return the first different names and the number of the others, as in `a, b, c and 2 more`."""
-    distinct = list(dict.fromkeys(names))
-    more = len(distinct) - _MOST_NAMES
-    return ", ".join(distinct[:_MOST_NAMES]) + (f" and {more} more" if more > 0 else "")
+    return first_names(list(dict.fromkeys(names)), _MOST_NAMES)
 
 
 def about(seconds: float) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 _LONGEST_QUOTE = 120  # a message quotes up to four pieces, and no more than 512 characters in all
 _COMPARED_NAMES = 200
@@ -57,6 +57,12 @@ def counted(number: int, noun: str) -> str:
 def plural(number: float, noun: str) -> str:
     """Return the noun in the singular or plural, to match the number."""
     return noun if number == 1 else f"{noun}s"
+
+
+def first_names(names: Sequence[str], most: int) -> str:
+    """List at most so many names, and count the others, as in `a, b, c and 2 more`."""
+    more = len(names) - most
+    return ", ".join(names[:most]) + (f" and {more} more" if more > 0 else "")
 
 
 def did_you_mean(word: str, known: Iterable[str]) -> str:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from kruntimes_core.cluster.scaling.state import Pod
 from kruntimes_core.cluster.scaling.usage import PodRuns
 from kruntimes_core.model.active_runs import never_ends
+from kruntimes_core.model.messages import first_names
 
 _MOST_NAMES = 5
 _ENDLESS = " (a function, which ends when you set its spec.cancelRequested)"
@@ -55,8 +56,7 @@ def all_pods(pods: Iterable[Pod]) -> str:
 
 def some(names: Sequence[str]) -> str:
     """List the first few names, and count the others."""
-    more = len(names) - _MOST_NAMES
-    return ", ".join(names[:_MOST_NAMES]) + (f" and {more} more" if more > 0 else "")
+    return first_names(names, _MOST_NAMES)
 
 
 def the_runs(names: Sequence[str]) -> str:

@@ -11,7 +11,7 @@ from fractions import Fraction
 
 from kruntimes_core.lab.simulation.traces.trace_file import TraceFile
 from kruntimes_core.lab.simulation.workload import TENANT_LABEL
-from kruntimes_core.model.messages import InputError, did_you_mean, quoted
+from kruntimes_core.model.messages import InputError, did_you_mean, first_names, quoted
 
 ARRIVAL, DURATION, TIMEOUT, REAL_WAIT = TIMES = ("arrival", "duration", "timeout", "real_wait")
 NAME, NAMESPACE, RUNTIME, REAL_POD = _TEXTS = ("name", "namespace", "runtime", "real_pod")
@@ -157,8 +157,7 @@ def find_header(file: TraceFile, columns: Mapping[str, str]) -> Header:
 
 def listed(titles: Sequence[str]) -> str:
     """Titles for a message."""
-    more = f" and {len(titles) - _MOST_NAMED} more" if len(titles) > _MOST_NAMED else ""
-    return ", ".join(map(quoted, titles[:_MOST_NAMED])) + more
+    return first_names([*map(quoted, titles)], _MOST_NAMED)
 
 
 def is_declaration(line: str) -> bool:
