@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import AsyncGenerator, Iterable
+from collections.abc import AsyncGenerator, Iterable, Set
 from contextlib import aclosing
 from typing import NamedTuple
 
@@ -104,13 +104,20 @@ class MissingPermissions:
         elif self._refused_at and response.status < 500 and response.status not in _NO_VERDICT:
             self._granted(call)
 
-    def check(self) -> HealthCheck:
-        """Return the readiness check for missing permissions that no list, watch or election reports."""
+    def check(self, namespaces: Set[str] = frozenset()) -> HealthCheck:
+        """Return the readiness check for missing permissions that no list, watch or election reports.
+
+        namespaces: those that are followed one by one and are not paused. The check passes while one of them
+        lacks nothing. After a namespace is deleted, writes are refused for a while before its watches end.
+        """
         self._forget()
         refused = [one for one in self._refused_at if one[0] in _UNSEEN]
         kinds = {_text(permission, "") for permission, _ in refused}
         names = {_text(permission, namespace) for permission, namespace in refused}
-        return HealthCheck("permissions", "; ".join(sorted(names)), without_names="; ".join(sorted(kinds)))
+        text, without_names = "; ".join(sorted(names)), "; ".join(sorted(kinds))
+        if namespaces - {namespace for _, namespace in refused}:
+            return HealthCheck("permissions", note=text, without_names=without_names)
+        return HealthCheck("permissions", text, without_names=without_names)
 
     def samples(self) -> Samples:
         """Return, for each required permission, the number of namespaces in which it is refused."""

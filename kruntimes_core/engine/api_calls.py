@@ -266,6 +266,9 @@ class CallQueue:
     A Run has at most one pending write, and a new one replaces it: for example, a bind replaces an unsent
     message. While a write is in flight, the next one waits and then uses the resulting version. Within a
     priority, reads go first, because they resolve unknown outcomes; writes follow by kind.
+
+    When the turn of a call comes while its namespace is paused, the call leaves the line but stays on record,
+    and `resume` puts it back.
     """
 
     def __init__(self, runs: Runs, timers: Timers) -> None:
@@ -347,6 +350,8 @@ class CallQueue:
         for kind, waiting in self._writes.items():
             while waiting and kind.priority is priority:
                 entry, pending = waiting.popleft()
+                if entry.run.namespace in self._runs.paused:
+                    continue
                 if self._is_pending(entry, pending) and self.in_flight(entry) is None:
                     return entry, pending
         return None
@@ -393,6 +398,8 @@ class CallQueue:
         waiting = self._reads[priority]
         while waiting:
             entry = waiting.popleft()
+            if entry.run.namespace in self._runs.paused:
+                continue
             calls = self._calls.get(entry)
             if calls is not None and calls.reading and not calls.read_sent:
                 calls.read_sent = True
@@ -426,6 +433,16 @@ class CallQueue:
         if calls.reading and not calls.read_sent:
             return any(self._reads.values())
         return pending is not None and calls.in_flight is None and bool(self._writes[pending.kind])
+
+    def resume(self, namespace: str) -> None:
+        """Queue the unsent calls of a namespace again, after its pause."""
+        for entry, calls in self._calls.items():
+            if entry.run.namespace != namespace:
+                continue
+            if calls.reading and not calls.read_sent:
+                self._reads[CallPriority.PLACEMENT if calls.read_urgent else CallPriority.OTHER].append(entry)
+            if (pending := self.pending(entry)) is not None:
+                self.put(entry, pending)
 
     # Inside
 

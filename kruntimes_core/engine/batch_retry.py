@@ -10,12 +10,13 @@ wakes it. It is also tried by itself if the sweep tries it, or if its first Run 
 retry delay.
 
 The cluster may change during a batch. The plan of a Run that changed is then ignored, a chosen Pod that
-changed is filtered again, and the whole batch is discarded if the Lease was lost. A plugin error backs off
-only the Run for which it was raised.
+changed is filtered again, and the whole batch is discarded if the Lease was lost or its namespace was paused.
+A plugin error backs off only the Run for which it was raised.
 """
 
 from __future__ import annotations
 
+from collections.abc import Set
 from dataclasses import dataclass
 
 from kruntimes_core.engine.counters import Counters
@@ -42,6 +43,7 @@ class BatchRetry:
     _cycle: SchedulingCycle
     _failures: FailureHandler
     _counters: Counters
+    _paused: Set[str]
 
     # Take
 
@@ -85,9 +87,11 @@ class BatchRetry:
     def _to_plan(self, entry: RunEntry) -> bool:
         """Return whether the Run can be planned now.
 
-        It cannot if it is to be ignored, cancelled, delayed or failed, if it needs a queue key, or if a
-        plugin failed for its group.
+        It cannot if its namespace is paused, if it is to be ignored, cancelled, delayed or failed, if it
+        needs a queue key, or if a plugin failed for its group.
         """
+        if entry.run.namespace in self._paused:
+            return False
         queue = self._queue
         return queue.eligible(entry) and not queue.needs_key(entry) and queue.groups.error(entry) is None
 

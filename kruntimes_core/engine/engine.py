@@ -143,8 +143,10 @@ class Engine:
             settings.message_delay, clock, current, queue, calls, journal, counters, corrections
         )
         cycle = SchedulingCycle(clock, current, cache, queue, assumed, calls, failures, journal, counters)
-        batch = BatchRetry(current, queue, cycle, failures, counters)
-        self._schedule_one = ScheduleOne(clock, current, cache, queue, cycle, batch, failures, journal)
+        batch = BatchRetry(current, queue, cycle, failures, counters, runs.paused)
+        self._schedule_one = ScheduleOne(
+            clock, current, cache, queue, cycle, batch, failures, journal, runs.paused
+        )
         self.stuck_runs = StuckRuns(
             settings.backoff_max, runs, queue, assumed, calls, cycle, binding, counters
         )
@@ -222,8 +224,8 @@ class Engine:
         if isinstance(work, KeepWork):
             self.watches.finish(work, result if isinstance(result, PluginFailure) else None)
             return
-        if isinstance(work, BatchRetryWork) and not self.deciding:
-            # An engine that no longer leads decides nothing. The Runs are tried again when it next leads.
+        if isinstance(work, BatchRetryWork) and not self.decides_in(work.retries[0].run.namespace):
+            # The Runs are tried again when the engine next decides there.
             result = []
         self._schedule_one.finish(work, result)
 
@@ -298,16 +300,26 @@ class Engine:
         """
         self._clock.advance(now)
         self._leads = False
-        self.stranded.stand_down()
-        for entry in self.runs:
-            # A message in flight can be ignored. For a bind or terminal status, wait for the response.
-            if entry.stage is Stage.BINDING and entry.assumption and not entry.assumption.guard:
-                self._run_handlers.drop_bind(entry)
-            elif entry.stage is Stage.SCHEDULING or (
-                entry.stage is Stage.ENDING and self._calls.in_flight(entry) is None
-            ):
-                self._calls.drop(entry)
-                self.queue.requeue(entry)
+        self.stranded.start_over()
+        self._undo_unsent_decisions(self.runs)
+
+    def pause(self, namespace: str, now: Now) -> None:
+        """Begin no cycle and hand out no API call for a namespace, until `resume`.
+
+        Unsent decisions are undone, as in `stand_down`. Nothing else is forgotten: a bind that was sent may
+        still be applied, so its reservation stays.
+        """
+        self._clock.advance(now)
+        self.runs.paused.add(namespace)
+        self._undo_unsent_decisions(self.runs.in_namespace(namespace))
+
+    def resume(self, namespace: str, now: Now) -> None:
+        """End the pause of a namespace, and queue the work and the calls that were left out meanwhile."""
+        self._clock.advance(now)
+        self.runs.paused.discard(namespace)
+        self.stranded.start_over(namespace)
+        self._calls.resume(namespace)
+        self._schedule_one.resume(namespace, self.runs.in_namespace(namespace))
 
     def unreserve_all(self) -> None:
         """Queue `unreserve` for each reservation that has not ended. A driver calls this when it stops.
@@ -383,6 +395,10 @@ class Engine:
         """Return whether the engine places Runs now: it leads, and all resources are listed."""
         return self._leads and self._kinds_seen >= _LISTS
 
+    def decides_in(self, namespace: str) -> bool:
+        """Return whether the engine is `deciding`, and this namespace is not paused."""
+        return self.deciding and namespace not in self.runs.paused
+
     @property
     def wake_at(self) -> int | None:
         """Return the tick at which the driver must next call `tick`, for a timer or an expiring heartbeat."""
@@ -432,6 +448,18 @@ class Engine:
         """Advance the clock and mark stale heartbeats, so that decisions are right even if `tick` is late."""
         self._clock.advance(now)
         self.cache.pods.expire(now)
+
+    def _undo_unsent_decisions(self, entries: Iterable[RunEntry]) -> None:
+        """Queue the Runs again that are being planned, or whose bind or terminal status is not sent yet."""
+        for entry in entries:
+            # A message in flight can be ignored. For a bind or terminal status, wait for the response.
+            if entry.stage is Stage.BINDING and entry.assumption and not entry.assumption.guard:
+                self._run_handlers.drop_bind(entry)
+            elif entry.stage is Stage.SCHEDULING or (
+                entry.stage is Stage.ENDING and self._calls.in_flight(entry) is None
+            ):
+                self._calls.drop(entry)
+                self.queue.requeue(entry)
 
     def _writes_wait(self) -> bool:
         """Return whether a new message would wait: the engine is not deciding, or `OTHER` calls wait."""

@@ -384,6 +384,8 @@ class Runs:
         self._by_name: dict[str, dict[str, RunEntry]] = {}
         self._pending: Counter[str] = Counter()
         self.passing: Passing = {}
+        self.paused: set[str] = set()
+        """The namespaces whose Runs get no cycle and no API call for now (see `Engine.pause`)."""
 
     @property
     def pending_runtimes(self) -> Iterable[str]:
@@ -398,6 +400,10 @@ class Runs:
     def named(self, namespace: str, name: str) -> RunEntry | None:
         """Return the Run that has this namespace and name now, or None."""
         return self._by_name.get(namespace, {}).get(name)
+
+    def in_namespace(self, namespace: str) -> list[RunEntry]:
+        """Return a new list of the Runs of a namespace."""
+        return list(self._by_uid.get(namespace, {}).values())
 
     def add(self, entry: RunEntry) -> None:
         """Add a Run to the tables."""

@@ -5,7 +5,7 @@ This is kube-scheduler's ScheduleOne, split at each plugin call so that the driv
 
 from __future__ import annotations
 
-from collections.abc import Set
+from collections.abc import Iterable, Set
 from dataclasses import dataclass, field
 
 from kruntimes_core.engine.batch_retry import BatchRetry
@@ -54,6 +54,8 @@ class ScheduleOne:
     _batch_retry: BatchRetry
     _failures: FailureHandler
     _journal: Journal
+    _paused: Set[str]
+    """The namespaces that get no cycle. Their Runs and classes leave the active queue until `resume`."""
     _sweeping: ProfileQueue[EquivalenceClass] = field(default_factory=ProfileQueue)
     _taken: int = 0
     _key_tries: int = 0
@@ -97,6 +99,19 @@ class ScheduleOne:
             if not waiting.awake and not waiting.in_cycle:
                 self._sweeping.add(waiting.key.profile, waiting)
 
+    def resume(self, namespace: str, entries: Iterable[RunEntry]) -> None:
+        """Put the Runs and classes of a namespace back into the active queue, after its pause.
+
+        entries: the Runs of that namespace.
+        """
+        for entry in entries:
+            if entry.stage is Stage.QUEUED:
+                entry.enter(Stage.IDLE)
+                self._queue.active.push(entry)
+        for waiting in self._queue.unschedulable.classes():
+            if waiting.key.namespace == namespace and waiting.awake and not waiting.in_cycle:
+                self._queue.active.push_class(waiting)
+
     def _take_queue_key(self, busy: Set[str], later: Set[str]) -> QueueKeyWork | None:
         plugin, owner = self._profiles.queue_plugin, self._profiles.current.queue_profile
         if plugin is None or owner is None or owner.name in busy:
@@ -130,7 +145,10 @@ class ScheduleOne:
         if self._taken % _SWEEP_SHARE == 0 and (work := self._take_swept(without)):
             return work
         while (target := self._queue.pop(without)) is not None:
-            work = self._start_class(target) if isinstance(target, EquivalenceClass) else self._start(target)
+            if isinstance(target, EquivalenceClass):
+                work = self._start_class(target) if target.key.namespace not in self._paused else None
+            else:
+                work = self._start(target) if target.run.namespace not in self._paused else None
             if work is not None:
                 return work
         return self._take_swept(without) if self._sweeping else None
@@ -138,7 +156,7 @@ class ScheduleOne:
     def _take_swept(self, without: Set[str]) -> PlanWork | BatchRetryWork | None:
         while (waiting := self._sweeping.pop(without)) is not None:
             self._queue.unschedulable.flush_changes()  # a class that a change wakes needs no rescue
-            if waiting.awake or waiting.in_cycle or not waiting.size:
+            if waiting.awake or waiting.in_cycle or not waiting.size or waiting.key.namespace in self._paused:
                 continue
             if self._queue.unschedulable.is_offered_capacity(waiting):
                 continue

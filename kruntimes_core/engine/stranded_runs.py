@@ -182,13 +182,15 @@ class StrandedRuns:
         for key in self._pods:
             self.pod_changed(*key)
 
-    def stand_down(self) -> None:
-        """Drop all unsent take-backs, and make every suspect Run begin again with a lookup after a backoff.
+    def start_over(self, namespace: str | None = None) -> None:
+        """Drop the unsent take-backs, and make each suspect Run begin again with a lookup after a backoff.
 
-        What earlier lookups showed may be outdated by the time this scheduler leads again.
+        What earlier lookups showed is outdated after a time as a standby, or after a namespace's pause.
+
+        namespace: None for all.
         """
         for entry, pod in self._pod_of.items():
-            if (suspect := pod.runs[entry]) is not None:
+            if (suspect := pod.runs[entry]) is not None and namespace in (None, pod.key[0]):
                 self._repeat(pod, entry, suspect)
 
     # The three steps
@@ -201,13 +203,13 @@ class StrandedRuns:
     def next_lookup(self) -> PodLookup | None:
         """Return the next lookup and mark it as sent, or return None.
 
-        One lookup serves all suspects of a Pod.
+        One lookup serves all suspects of a Pod. In a paused namespace, it is left to `start_over`.
         """
         while self._due:
             pod = next(iter(self._due))
             del self._due[pod]
             placements = {entry: _placement(entry.observation) for entry in _awaiting_lookup(pod)}
-            if placements and pod.sent is None:
+            if placements and pod.sent is None and pod.key[0] not in self._runs.paused:
                 pod.lookups += 1
                 pod.sent = PodLookup(namespace=pod.key[0], name=pod.key[1], placements=placements)
                 return pod.sent

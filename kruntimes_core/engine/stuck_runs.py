@@ -57,7 +57,7 @@ class StuckRuns:
         """
         passing, stuck = self._runs.passing, []
         for entry, still in passing.items():
-            if self._waits_for_turn(entry):
+            if entry.run.namespace in self._runs.paused or self._waits_for_turn(entry):
                 passing[entry] = None
             elif still is None:
                 passing[entry] = 0

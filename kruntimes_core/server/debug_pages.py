@@ -15,6 +15,7 @@ from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.clock import Clock, in_short_slices
 from kruntimes_core.cluster.dry_run.comparer import DryRunComparer
 from kruntimes_core.cluster.dry_run.report import report_document
+from kruntimes_core.cluster.informers.informers import why_paused
 from kruntimes_core.cluster.observability.endpoints import Endpoints, Page, PageError
 from kruntimes_core.cluster.observability.http_server import RequestProblems
 from kruntimes_core.cluster.observability.log import Log
@@ -85,15 +86,18 @@ def queue_page(scheduler: Scheduler, clock: Clock) -> Page:
             raise PageError(400, f"runs={quoted(runs)} is not a number of Runs: write one such as 100")
         if namespace and scheduler.namespaces and namespace not in scheduler.namespaces:
             raise PageError(404, f"this scheduler does not watch the namespace {quoted(namespace)}")
+        if namespace in scheduler.paused:
+            raise PageError(503, why_paused(namespace))
         if not scheduler.deciding:
             raise PageError(503, "this scheduler is not deciding: ask the leader")
         await scheduler.missing_pods.refresh(await scheduler.read_pending_groups(namespace) or ())
         groups, listed = await _queue(scheduler, clock, namespace, int(runs))
         missing, now = scheduler.missing_pods.latest(groups), clock.now().wall
         standings = await scheduler.read_standings(namespace)
-        return await asyncio.to_thread(
-            lambda: json_page(queue_document(groups, now, listed, "host", missing, standings))
-        )
+        document = await asyncio.to_thread(queue_document, groups, now, listed, "host", missing, standings)
+        if namespace is None:
+            document["basis"]["notes"] += map(why_paused, sorted(scheduler.paused))
+        return await asyncio.to_thread(json_page, document)
 
     return page
 
@@ -116,6 +120,8 @@ def answer_page(scheduler: Scheduler) -> Page:
         namespace, name = query.get("namespace"), query.get("run")
         if not namespace or not name:
             raise PageError(400, "name a Run: /answer?namespace=NAME&run=NAME")
+        if namespace in scheduler.paused:
+            raise PageError(503, why_paused(namespace))
         if not scheduler.deciding:
             raise PageError(503, "this scheduler is not deciding: it is starting, or it is a standby")
         options = QuestionOptions.of_query(query).parsed()

@@ -14,7 +14,7 @@ import pytest
 
 from kruntimes_core import Hold
 from kruntimes_core.cluster import api_responses
-from kruntimes_core.cluster.informers.reflector import Informers
+from kruntimes_core.cluster.informers.informers import Informers
 from kruntimes_core.engine import run_event_handlers
 from kruntimes_core.engine.api_calls import Applied, OutcomeUnknown, Refused
 from kruntimes_core.engine.binding_cycle import BindingCycle

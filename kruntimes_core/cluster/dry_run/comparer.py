@@ -260,7 +260,7 @@ class DryRunComparer(Observer):
     def _why_not(self, compared: ComparedRun) -> NotCompared | None:
         """Return why the Run cannot be compared, or None if it can."""
         seen = compared.seen
-        if not self._engine.deciding or not (seen.active or seen.phase in _ENDS):
+        if not self._engine.decides_in(seen.run.namespace) or not (seen.active or seen.phase in _ENDS):
             return NotCompared.GAP
         if compared.snapshot.watched.missing is not None:
             return NotCompared.GAP

@@ -150,7 +150,7 @@ class UnsentDecisions:
         entry = self._pending_entry(unsent)
         if entry is None:
             self._drop(unsent, self._why_closed(unsent))
-        elif not self._engine.deciding:
+        elif not self._engine.decides_in(unsent.write.namespace):
             self._drop(unsent, NotCompared.GAP)
         else:
             self._expire(unsent, entry)

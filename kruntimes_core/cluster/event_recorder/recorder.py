@@ -337,6 +337,7 @@ class EventRecorder:
         self._conditions = PendingConditions(settings.after, settings.repeat, causes.waiting)
         self._queue = EventQueue(self._conditions, causes.of)
         self._ending = EndingNamespaces()
+        self._paused_namespaces = engine.runs.paused
         self._bucket = TokenBucket(settings.per_second)
         self._pauses = RetryBackoff(random, _FIRST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS)
         self._woken = asyncio.Event()
@@ -412,11 +413,15 @@ class EventRecorder:
             if self._queue.look(now):
                 continue
             event = self._queue.pop()
-            if event is None or not self._ending.has(event.content.regarding.namespace, now.ticks):
+            if event is None or self._takes_events(event.content.regarding.namespace, now):
                 return event
             self._dropped(event.content.reason)
             self._requeue(event, EventOutcome.DROPPED)
         return None
+
+    def _takes_events(self, namespace: str, now: Now) -> bool:
+        """Return False if an Event would be refused there, which would delay those of other namespaces."""
+        return namespace not in self._paused_namespaces and not self._ending.has(namespace, now.ticks)
 
     async def _send(self, event: QueuedEvent) -> None:
         self._bucket.take(self._clock.now().ticks)

@@ -11,6 +11,7 @@ from typing import NamedTuple
 from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.guard.cache import GuardCache, GuardedPod, decode_pod
 from kruntimes_core.cluster.guard.pod_api import PodApi
+from kruntimes_core.cluster.informers.informers import why_paused
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.scaling.progress import the_runs
 from kruntimes_core.cluster.scaling.state import Object
@@ -81,8 +82,8 @@ class DeletionReviewer:
         namespace, name = text(request.get("namespace")), text(request.get("name") or old.get("name"))
         if not (is_dns_label(namespace) and is_subdomain(name)):
             return None
-        if self._namespaces and namespace not in self._namespaces:
-            return Refusal(f"the kruntimes guard does not watch {namespace}: add it to its --namespaces")
+        if problem := self._why_not_watched(namespace):
+            return Refusal(problem)
         # Only the name is trusted, because the API server's errors show the secret path to its users.
         obj = await self._api.pod((namespace, name))
         user = text(members(request.get("userInfo")).get("username"))
@@ -104,6 +105,14 @@ class DeletionReviewer:
                 return None
             return Refusal(_will_be_deleted(pod, self._cache.runs_on(pod)))
         return None
+
+    def _why_not_watched(self, namespace: str) -> str:
+        """Return why the cache does not know the Runs of a namespace, or an empty string if it does."""
+        if self._namespaces and namespace not in self._namespaces:
+            return f"the kruntimes guard does not watch {namespace}: add it to its --namespaces"
+        if namespace in self._cache.paused:
+            return f"the kruntimes guard deletes no Pod here: {why_paused(namespace)}"
+        return ""
 
     async def _becomes_empty(self, pod: GuardedPod, deadline: float) -> bool:
         """Wait until the deleter has found an idle Pod empty. Return False at once if it has Runs."""

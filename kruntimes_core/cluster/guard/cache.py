@@ -112,6 +112,8 @@ class GuardCache:
         self._log = log
         self.pods: dict[Key, GuardedPod] = {}
         self.retirements: dict[Key, Retirement] = {}
+        self.paused: frozenset[str] = frozenset()
+        """The namespaces whose Pods and Runs may be outdated here, because they may not be read."""
         self._runs: dict[Key, PlacedRun] = {}
         self._runs_by_pod: dict[Key, dict[Key, PlacedRun]] = {}
 

@@ -59,6 +59,8 @@ class Deleter:
     async def _round(self) -> None:
         began, to_confirm, writes = now(), dict[str, list[Retirement]](), list[Awaitable[object]]()
         for one in self._cache.retirements.values():
+            if one.pod.key[0] in self._cache.paused:
+                continue
             if not one.pod.fully_retired:
                 writes.append(self._api.retire(one.pod))
             elif 0 < self._limit_seconds <= self.retired_seconds(one.pod):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from random import Random
 from typing import Any
 
@@ -20,7 +21,8 @@ from kruntimes_core.cluster.guard.deleter import Deleter
 from kruntimes_core.cluster.guard.pod_api import PodApi
 from kruntimes_core.cluster.informers.event_handler import ResourceEventHandler
 from kruntimes_core.cluster.informers.health_checks import followed_checks, watch_checks
-from kruntimes_core.cluster.informers.reflector import Informers, Reflector
+from kruntimes_core.cluster.informers.informers import Informers
+from kruntimes_core.cluster.informers.reflector import Reflector
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.scaling.state import Key
@@ -62,18 +64,18 @@ class Guard(Collector):
                 (RUNS, api.decode_run, cache.put_run, cache.drop_run, cache.replace_runs),
             )
         ]
-        self._reflectors = [
+        reflectors = [
             Reflector(
                 transport=transport,
                 handler=one,
                 clock=clock,
                 random=random,
                 log=log,
-                changed=self._start_over,
+                changed=partial(self._watch_changed, one.namespace),
             )
             for one in handlers
         ]
-        self._informers = Informers(self._reflectors)
+        self._informers = Informers(reflectors, log)
 
     async def run(self) -> None:
         """Watch, and delete retired Pods, until cancelled."""
@@ -81,18 +83,26 @@ class Guard(Collector):
             self._informers.start(group.create_task)
             await self._deleter.run(lambda: self._informers.synced)
 
-    def _start_over(self) -> None:
-        """Begin each wait anew after a watch has failed, because the scheduler's may have failed too."""
-        for retirement in self._cache.retirements.values():
-            retirement.start_over()
+    def _watch_changed(self, namespace: str | None) -> None:
+        """Begin each wait anew after a watch has failed, because the scheduler's may have failed too.
+
+        The watches of a paused namespace fail again and again, so they affect only that namespace.
+        """
+        was_paused = namespace in self._informers.paused
+        self._informers.update_pauses()
+        self._cache.paused = self._informers.paused
+        only_there = was_paused or namespace in self._informers.paused
+        for (where, _), retirement in self._cache.retirements.items():
+            if where == namespace or not only_there:
+                retirement.start_over()
 
     def alive(self) -> list[HealthCheck]:
         """Return the checks for problems that a restart would fix."""
-        return watch_checks(self._reflectors)
+        return watch_checks(self._informers.reflectors)
 
     def ready(self) -> list[HealthCheck]:
         """Return the checks that Pods and Runs are listed and watched."""
-        return list(followed_checks(self._reflectors))
+        return list(followed_checks(self._informers))
 
     def collect(self) -> Iterator[Metric]:
         """Yield the guard's metrics."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from kruntimes_core.cluster.informers.event_handler import WITHOUT_OPTIONAL
+from kruntimes_core.cluster.informers.informers import ADVICE_FOR_PAUSE, Informers
 from kruntimes_core.cluster.informers.reflector import Reflector
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.model.messages import counted
@@ -27,10 +28,19 @@ def watch_checks(reflectors: Sequence[Reflector]) -> list[HealthCheck]:
     ]
 
 
-def followed_checks(everything: Sequence[Reflector]) -> Iterator[HealthCheck]:
-    """Yield a check for each resource, which passes if it is listed and watched in every namespace."""
+def followed_checks(informers: Informers) -> Iterator[HealthCheck]:
+    """Yield a check for each resource, which passes if it is listed and watched wherever it is needed.
+
+    While namespaces are paused, a further check reports them. It passes, because the others go on.
+    """
+    if paused := sorted(informers.paused):
+        yield HealthCheck(
+            "namespaces",
+            note=f"{', '.join(paused)} paused: {ADVICE_FOR_PAUSE}",
+            without_names=f"{counted(len(paused), 'namespace')} paused: {ADVICE_FOR_PAUSE}",
+        )
     by_resource: dict[str, list[Reflector]] = {}
-    for reflector in everything:
+    for reflector in informers.needed:
         by_resource.setdefault(reflector.handler.resource.title, []).append(reflector)
     for title, reflectors in by_resource.items():
         failed = [one for one in reflectors if one.status.problem is not None]

@@ -9,7 +9,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
-from kruntimes_core.cluster.informers.reflector import Reflector, Spawn
+from kruntimes_core.cluster.informers.informers import Spawn
+from kruntimes_core.cluster.informers.reflector import Reflector
 from kruntimes_core.engine.watches import Watches
 from kruntimes_core.model.watch import Source, source_of
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable
 from enum import Enum, auto
 from random import Random
 
@@ -301,48 +301,3 @@ def _list_would_fail_too(failure: ApiFailure, *, opened: bool) -> bool:
     refused = failure.kind in (FailureKind.UNAUTHORIZED, FailureKind.FORBIDDEN)
     unreachable = not opened and isinstance(failure.__cause__, TransportError)
     return refused or unreachable or failure.retry_after is not None
-
-
-Spawn = Callable[[Coroutine[None, None, None]], asyncio.Task[None]]
-
-
-class Informers:
-    """Starts the reflectors, lets them list again, and stops them."""
-
-    def __init__(self, reflectors: Sequence[Reflector]) -> None:
-        self._reflectors = reflectors
-        self._spawn: Spawn = asyncio.create_task
-        self._tasks: list[asyncio.Task[None]] = []
-
-    @property
-    def synced(self) -> bool:
-        """Return whether every resource is followed, and was listed since `relist` was last called."""
-        return all(one.status.following and one.status.relisted for one in self._reflectors)
-
-    @property
-    def problem(self) -> str:
-        """Return why a resource is not followed, in one line, or an empty string if all are."""
-        return next((one.status.problem for one in self._reflectors if one.status.problem is not None), "")
-
-    def start(self, spawn: Spawn) -> None:
-        """Begin to list and watch. spawn: starts a task, and ends the scheduler if the task has a defect."""
-        self._spawn = spawn
-        self._tasks = [spawn(one.run()) for one in self._reflectors]
-
-    def relist(self) -> None:
-        """List everything again, with lists that begin after this moment.
-
-        The watches end first, so nothing newer than the list is known when it is applied.
-        """
-        if not self._tasks:
-            return
-        self.stop()
-        for one in self._reflectors:
-            one.status.expect_relist()
-        self.start(self._spawn)
-
-    def stop(self) -> None:
-        """Stop listing and watching."""
-        for task in self._tasks:
-            task.cancel()
-        self._tasks = []

@@ -89,6 +89,8 @@ class ReflectorStatus:
         """Why the resource is not followed, in one line; None while it is."""
         self.problem_without_names = "not listed yet"
         """The last problem, for readers who may not see the names of namespaces and objects."""
+        self.failure: ApiFailure | None = None
+        """The failure behind `problem`, if there is one."""
         self.forbidden: ApiFailure | None = None
         """The 403 with which the server refuses an optional resource."""
         self.not_served: ApiFailure | None = None
@@ -110,6 +112,11 @@ class ReflectorStatus:
     def following(self) -> bool:
         """Return whether the resource is listed and its changes arrive, or the scheduler does without it."""
         return self.problem is None
+
+    @property
+    def synced(self) -> bool:
+        """Return whether the resource is followed, and was listed after the last `expect_relist`."""
+        return self.following and self.relisted
 
     @property
     def refusal(self) -> ApiFailure | None:
@@ -144,7 +151,7 @@ class ReflectorStatus:
         if self.problem is not None and self.forbidden is None and self.not_served is None:
             self._log.info("following", resource=self._handler.title)
         if self.problem is not None or not self.relisted:
-            self.problem, self.relisted = None, True
+            self.problem, self.failure, self.relisted = None, None, True
             self._changed()
 
     def note_list_only(self, pause_seconds: float) -> None:
@@ -191,6 +198,7 @@ class ReflectorStatus:
         problem = str(failure)
         if problem != self.problem:
             self._log.warning(problem)
+        self.failure = failure
         self.problem, self.problem_without_names = problem, failure.without_names
         self._changed()
 

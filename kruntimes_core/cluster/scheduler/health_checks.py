@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 
 from kruntimes_core.cluster.api_dispatcher import ApiDispatcher
 from kruntimes_core.cluster.informers.event_handler import WITHOUT_WATCHED
 from kruntimes_core.cluster.informers.health_checks import followed_checks, watch_checks
+from kruntimes_core.cluster.informers.informers import Informers
 from kruntimes_core.cluster.informers.reflector import Reflector
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.engine.engine import Engine
@@ -62,12 +63,12 @@ class HealthChecks:
 
     def __init__(
         self,
-        reflectors: Sequence[Reflector],
+        informers: Informers,
         dispatcher: ApiDispatcher,
         plugin_worker: PluginWorker,
         engine: Engine,
     ) -> None:
-        self._reflectors = reflectors
+        self._informers = informers
         self._dispatcher = dispatcher
         self._slow_calls = plugin_worker.slow_calls
         self._blocked = BlockedProfiles(engine, plugin_worker)
@@ -77,7 +78,7 @@ class HealthChecks:
         overdue = self._dispatcher.overdue
         return [
             HealthCheck("plugin-worker", self._blocked.why()),
-            *watch_checks(self._reflectors),
+            *watch_checks(self._informers.reflectors),
             HealthCheck(
                 "api-dispatcher", f"{counted(overdue, 'request')} did not end in time" if overdue else ""
             ),
@@ -90,7 +91,7 @@ class HealthChecks:
             f"{hook} of {plugin} in profile {profile}" for plugin, hook, profile in self._slow_calls.recent()
         )
         return [
-            *followed_checks(self._reflectors),
+            *followed_checks(self._informers),
             HealthCheck(
                 "plugin-worker",
                 f"calls of {names} do not return" if names else "",
@@ -103,7 +104,7 @@ class HealthChecks:
         for check in self.alive():
             if not check.passes:
                 return check.why
-        lost = (one for one in self._reflectors if one.status.liveness.worked_seconds > _LOST_SECONDS)
+        lost = (one for one in self._informers.needed if one.status.liveness.worked_seconds > _LOST_SECONDS)
         return next((one.status.problem or "" for one in lost), "")
 
 

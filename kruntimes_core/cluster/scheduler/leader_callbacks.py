@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from kruntimes_core.cluster.api_dispatcher import ApiDispatcher
 from kruntimes_core.cluster.clock import Clock
-from kruntimes_core.cluster.informers.reflector import Informers
+from kruntimes_core.cluster.informers.informers import Informers
 from kruntimes_core.cluster.leader_election.protocol import Leadership
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.scheduler.health_checks import HealthChecks
@@ -57,6 +57,7 @@ class SchedulerLeadership:
             # A former leader may have bound Runs that no watch has shown yet.
             self._since = self._leadership.since
             self._informers.relist()
+        self._apply_pauses()
         self._decide(leading and self._informers.synced and not self.stopping)
         if self._leading and not leading:
             self._dispatcher.abandon()
@@ -92,6 +93,15 @@ class SchedulerLeadership:
             self._log.warning("outcomes of writes are unknown: the lease is left to expire", writes=unknown)
         else:
             await self._leadership.release()
+
+    def _apply_pauses(self) -> None:
+        """Pass the namespaces that have been paused or resumed on to the engine."""
+        before = self._informers.paused
+        self._informers.update_pauses()
+        for namespace in sorted(before ^ self._informers.paused):
+            change = self._engine.resume if namespace in before else self._engine.pause
+            change(namespace, self._clock.now())
+            self._wake()
 
     def _decide(self, deciding: bool) -> None:
         if deciding == self.deciding:

@@ -14,8 +14,9 @@ from kruntimes_core.cluster.clock import Clock, in_short_slices
 from kruntimes_core.cluster.dry_run.comparer import DryRunComparer, DryRunSettings
 from kruntimes_core.cluster.event_recorder.recorder import EventRecorder, EventSink, register_event_metrics
 from kruntimes_core.cluster.informers.event_handler import resource_event_handlers, watched_object_handler
+from kruntimes_core.cluster.informers.informers import Informers
 from kruntimes_core.cluster.informers.plugin_informers import PluginInformers
-from kruntimes_core.cluster.informers.reflector import Informers, Reflector
+from kruntimes_core.cluster.informers.reflector import Reflector
 from kruntimes_core.cluster.leader_election.protocol import AlwaysLeading, Leadership
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.cluster.observability.log import Level, Log, PluginErrorLog, log_decision, log_stuck_run
@@ -60,8 +61,8 @@ _SETTLE_SECONDS = 10.0
 class Scheduler:
     """Places Runs until it is stopped.
 
-    It decides only while it leads and follows all of its own resources. A defect in any part ends all of
-    them.
+    It decides only while it leads and follows all of its own resources, except in paused namespaces (see
+    `Informers`). A defect in any part ends all of them.
     """
 
     def __init__(
@@ -147,7 +148,7 @@ class Scheduler:
                 decoder, namespaces, self.observed, self._known, observer.reached, observer.behind
             )
         ]
-        self._informers = Informers(self._reflectors)
+        self._informers = Informers(self._reflectors, log)
         watching = PermissionTransport(ReadOnlyTransport(watch_transport or transport), self._permissions)
         self._plugin_informers = PluginInformers(
             self.engine.watches,
@@ -174,7 +175,7 @@ class Scheduler:
             in_flight=in_flight,
             timeout_seconds=leadership.limits.write_seconds,
         )
-        self._health = HealthChecks(self._reflectors, self.dispatcher, plugin_worker, self.engine)
+        self._health = HealthChecks(self._informers, self.dispatcher, plugin_worker, self.engine)
         self.leadership = SchedulerLeadership(
             leadership=leadership,
             informers=self._informers,
@@ -276,6 +277,11 @@ class Scheduler:
     def deciding(self) -> bool:
         """Return whether Runs are placed now."""
         return self.leadership.deciding
+
+    @property
+    def paused(self) -> frozenset[str]:
+        """Return the namespaces in which no Run is placed, because their Runs or Pods may not be read."""
+        return self._informers.paused
 
     def pending_groups(self, namespace: str | None = None) -> list[PendingGroup] | None:
         """Return the rows of `PendingRuns.groups`, or None while this scheduler does not decide.
@@ -383,7 +389,7 @@ class Scheduler:
         return [
             *self._health.ready(),
             *plugin_watch_checks(self._plugin_informers.reflectors.values()),
-            self._permissions.check(),
+            self._permissions.check(set(self.namespaces or ()) - self.paused),
             *self._election.checks(),
             *(self.event_recorder.checks() if self.event_recorder is not None else ()),
             *self._observer.checks(),

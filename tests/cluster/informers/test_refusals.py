@@ -195,7 +195,7 @@ async def test_namespaces_are_followed_one_by_one(site: SchedulerCluster) -> Non
     site.api.faults.append(in_team_b)
     site.start()
     await site.passes(3)
-    assert not site.scheduler.deciding
+    assert [site.pod_of("r1", namespace) for namespace in ("team-a", "team-b")] == ["py-0", None]
     site.api.faults.clear()
     await site.passes(6)
     placed = [site.pod_of("r1", namespace) for namespace in ("team-a", "team-b", "team-c")]

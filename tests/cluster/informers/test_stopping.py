@@ -2,11 +2,11 @@
 
 from unittest.mock import Mock
 
-from kruntimes_core.cluster.informers.reflector import Informers
+from kruntimes_core.cluster.informers.informers import Informers
 
 
 def test_a_request_to_list_again_starts_nothing_after_a_stop():
-    informers, spawn = Informers([Mock()]), Mock()
+    informers, spawn = Informers([Mock()], Mock()), Mock()
     informers.start(spawn)
     informers.relist()
     assert spawn.call_count == 2

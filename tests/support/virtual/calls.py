@@ -105,6 +105,18 @@ def cut() -> MaybeSentError:
     return MaybeSentError("the connection broke")
 
 
+def without_role(namespace: str, *plurals: str) -> Fault:
+    """RBAC's 403 for all new calls in a namespace, or for those about these resources. Open watches go on."""
+
+    async def fault(call: Call) -> Response | None:
+        what = target(call)
+        if what.namespace != namespace or (plurals and what.plural not in plurals):
+            return None
+        return status(403, "Forbidden", f'User "ours" cannot {what.verb} resource "{what.plural}"')
+
+    return fault
+
+
 def always(kind: Kind, answer: Response) -> Fault:
     """One response for all calls of a kind."""
 

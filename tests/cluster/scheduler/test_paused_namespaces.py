@@ -1,0 +1,199 @@
+"""A namespace in which the scheduler loses its permissions stops only itself."""
+
+import pytest
+from virtual.calls import always, cut, status, target, without_role
+from virtual.scheduler_cluster import play
+
+from kruntimes_core.cluster.observability.endpoints import probe_text
+from kruntimes_core.testing.harness import PODS
+from tests.cluster.event_recorder.scene import EventWay
+from tests.cluster.played import election_scene, scheduler_scene
+from tests.cluster.why_and_queue.terminal import Terminal
+
+BOTH = ["a", "c"]
+WATCHES_END_SECONDS = 45
+REFUSED = pytest.mark.parametrize("plurals", [(), ("runs",), ("pods",)], ids=["all", "runs", "pods"])
+
+
+async def started(site, slots=2):
+    for namespace in BOTH:
+        site.pod(uid=f"pod-in-{namespace}", namespace=namespace, runs=slots)
+    site.start()
+    await site.passes(1)
+
+
+async def pause(site, *plurals):
+    site.api.faults.insert(0, without_role("c", *plurals))
+    await site.passes(WATCHES_END_SECONDS)
+    assert site.scheduler.paused == {"c"}
+
+
+async def resume(site):
+    site.api.faults.clear()
+    await site.passes(20)
+    assert not site.scheduler.paused
+
+
+def calls_about_runs(site, since):
+    """The reads and writes of single Runs in `c`, and the lookups of its Pods."""
+    return [
+        what.kind
+        for _, what, call in site.api.calls[since:]
+        if what.namespace == "c" and (what.name or "fieldSelector" in dict(call.query))
+    ]
+
+
+@REFUSED
+@scheduler_scene(namespaces=BOTH)
+async def test_the_others_go_on_and_the_paused_runs_are_placed_afterwards(site, plurals):
+    await started(site)
+    await pause(site, *plurals)
+    calls = len(site.api.calls)
+    for namespace in BOTH:
+        site.run("r", namespace=namespace, uid=f"run-in-{namespace}")
+    await site.passes(600)
+    assert (site.pod_of("r", "a"), site.pod_of("r", "c")) == ("py-0", None)
+    assert (site.why_not_ready(), site.scheduler.leadership.why_not_go_on()) == ([], "")
+    assert calls_about_runs(site, calls) == []
+    assert site.log.count("the namespace c is paused") == 1
+    await resume(site)
+    assert site.pod_of("r", "c") == "py-0"
+
+
+@scheduler_scene(namespaces=BOTH)
+async def test_waiting_runs_get_no_plan_until_the_pause_ends(site):
+    await started(site, slots=1)
+    site.run("first", namespace="c")
+    site.run("waiting", namespace="c")
+    await site.passes(1)
+    await pause(site, "pods")
+    waiting = site.scheduler.engine.find("c", "waiting")
+    attempts = waiting.attempts
+    site.end("first", "c")
+    await site.passes(300)
+    assert (waiting.attempts, site.pod_of("waiting", "c")) == (attempts, None)
+    await resume(site)
+    assert (site.pod_of("waiting", "c"), site.scheduler.engine.counters.rescues) == ("py-0", 0)
+
+
+@scheduler_scene(namespaces=BOTH)
+async def test_a_refused_write_before_the_watches_end_leaves_the_replica_ready(site):
+    await started(site)
+    site.api.faults.append(without_role("c"))
+    site.run("r", namespace="c")
+    await site.passes(5)
+    assert (site.scheduler.paused, site.why_not_ready()) == (set(), [])
+    assert "[+]permissions ok: cannot patch runs/status" in probe_text(site.scheduler.ready(), True)
+    site.api.faults.append(without_role("a"))
+    site.run("other", namespace="a")
+    await site.passes(5)
+    assert len(site.why_not_ready()) == 1
+
+
+@scheduler_scene(namespaces=BOTH)
+async def test_a_bind_in_doubt_keeps_its_reservation(site):
+    await started(site, slots=1)
+    delayed = []
+
+    async def delay_the_first_bind(call):
+        if call.method == "PATCH" and not delayed:
+            delayed.append(call)
+            site.api.faults.insert(0, without_role("c"))
+            raise cut()
+
+    site.api.faults.append(delay_the_first_bind)
+    site.run("first", namespace="c")
+    await site.passes(WATCHES_END_SECONDS)
+    site.run("earlier-by-name", namespace="c")
+    calls = len(site.api.calls)
+    await site.passes(600)
+    assert (site.scheduler.paused, calls_about_runs(site, calls)) == ({"c"}, [])
+    await resume(site)
+    site.api.serve(delayed[0])
+    assert (site.pod_of("first", "c"), site.pod_of("earlier-by-name", "c")) == ("py-0", None)
+
+
+@scheduler_scene(namespaces=BOTH)
+async def test_a_stranded_run_is_taken_back_only_after_the_pause(site):
+    await started(site)
+    site.run("r", namespace="c")
+    await site.passes(1)
+    site.pod("py-1", namespace="c")
+    await pause(site, "runs")
+    calls = len(site.api.calls)
+    site.delete("py-0", "c", kind=PODS)
+    await site.passes(120)
+    assert calls_about_runs(site, calls) == []
+    await resume(site)
+    assert site.pod_of("r", "c") == "py-1"
+
+
+@scheduler_scene(namespaces=BOTH)
+async def test_the_pause_lasts_until_both_are_followed_again(site):
+    await started(site)
+    await pause(site)
+
+    async def pods_fail(call):
+        return status(500) if (target(call).namespace, target(call).plural) == ("c", "pods") else None
+
+    site.api.faults[:] = [pods_fail]
+    await site.passes(60)
+    assert (site.scheduler.paused, site.scheduler.deciding) == ({"c"}, True)
+
+
+@pytest.mark.parametrize("fault", [always(("watch", "pods"), status(code)) for code in (403, 500)])
+@scheduler_scene(namespaces=BOTH)
+async def test_a_replica_that_can_serve_no_namespace_is_not_ready(site, fault):
+    await started(site)
+    site.api.faults.append(fault)
+    await site.passes(120)
+    assert (site.scheduler.deciding, len(site.why_not_ready())) == (False, 1)
+    assert "cannot watch pods" in site.scheduler.leadership.why_not_begin()
+
+
+@election_scene()
+async def test_a_replica_that_starts_during_the_pause_takes_over(site):
+    for namespace in BOTH:
+        site.pod(uid=f"pod-in-{namespace}", namespace=namespace)
+    site.api.faults.append(without_role("c"))
+    first = site.replica("first", namespaces=BOTH)
+    await site.passes(5)
+    second = site.replica("second", namespaces=BOTH)
+    await site.passes(120)
+    assert site.leaders() == ["first"]
+    await first.crash()
+    for namespace in BOTH:
+        site.run("r", namespace=namespace, uid=f"run-in-{namespace}")
+    await site.until(lambda: site.pod_of("r", "a"), 30)
+    assert (second.leading, site.pod_of("r", "c")) == (True, None)
+    site.api.faults.clear()
+    await site.until(lambda: site.pod_of("r", "c"), 10)
+
+
+def test_events_of_a_paused_namespace_delay_no_others(profiles):
+    way = EventWay()
+
+    async def scene(site):
+        await started(site)
+        site.api.faults.append(without_role("c", "pods"))
+        next(one for one in reversed(site.api.streams) if one.plural == "pods").cut()
+        site.run("large", namespace="c", requests={"gpu": "1"})
+        await site.passes(600)
+        assert way.calls == []
+
+    play(profiles, scene, namespaces=BOTH, events=way.sink())
+
+
+def test_the_operator_is_told_what_to_do(profiles, capsys):
+    async def scene(site):
+        await started(site)
+        await pause(site)
+        terminal, advice = Terminal(site, capsys), "run helm upgrade, which restores the Role"
+        for line in ("why r -n c", "queue -n c", "queue -A"):
+            _, _, err = await terminal.kruntimes(line)
+            assert "the namespace c is paused" in " ".join(err.split()), line
+        assert advice in await terminal.page("/")
+        assert advice in site.log
+        assert "[+]namespaces ok: 1 namespace paused: remove" in probe_text(site.scheduler.ready(), True)
+
+    play(profiles, scene, namespaces=BOTH)
