@@ -60,6 +60,7 @@ class ClusterAccess:
         self._runner = asyncio.Runner(loop_factory=asyncio.SelectorEventLoop)
         self._forwarding = ExitStack()
         self._address: str | None = None
+        self._run_namespace: str | None = None
         self.leader: LeaderPod | None = None
         """The Pod to which a port is forwarded now."""
 
@@ -107,6 +108,12 @@ class ClusterAccess:
         except ApiFailure as failure:
             raise InputError(f"{failure} ({self._connection.origin})") from failure
 
+    def ask_about(self, namespace: str | None) -> None:
+        """From now on, reach the leader that serves this namespace. None: there must be only one leader."""
+        if namespace != self._run_namespace:
+            self.disconnect()
+        self._run_namespace = namespace
+
     def get(self, path: str, query: Mapping[str, str] | None = None) -> Any:
         """The JSON document of a debug page of the leader.
 
@@ -137,7 +144,7 @@ class ClusterAccess:
 
     def find_leader(self) -> LeaderPod:
         """The Pod that has the Lease now. Raises `SchedulerUnreachableError`."""
-        namespaces = self._options.lease_namespace, self.namespace
+        namespaces = self._options.lease_namespace, self.namespace, self._run_namespace
         return self._with_api(lambda transport: LeaderLookup(transport, self._clock).find(*namespaces))
 
     def disconnect(self) -> None:

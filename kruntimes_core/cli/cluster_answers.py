@@ -43,6 +43,7 @@ class ClusterAnswers:
 
     def by_scheduler(self, namespace: str, name: str) -> AnswerDocument:
         """The leader's answer; a plan's if the leader cannot be asked, or does not know the Run."""
+        self._access.ask_about(namespace)
         try:
             answer = self._access.get(
                 "/answer", {"namespace": namespace, "run": name, **self._question.query()}
@@ -62,6 +63,7 @@ class ClusterAnswers:
 
     def by_plan(self, namespace: str, name: str) -> AnswerDocument:
         """The answer of a plan on live objects, with the plugins and the configuration that are here."""
+        self._access.ask_about(namespace)
         theirs = self._theirs()
         return self._compared(self._planned(namespace, name), theirs)
 

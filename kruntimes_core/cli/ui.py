@@ -65,6 +65,7 @@ def ui(
     from kruntimes_core.server.web.rendering import link
 
     with ClusterAccess(cluster) as access:
+        access.ask_about(run.partition("/")[0] if run and "/" in run else namespace)
         address = access.address(port or 0)
         access.get(_CHECKED_PAGE)
         url = f"http://{address}{link('/ui/run' if run else '/', namespace=namespace, run=run)}"

@@ -8,7 +8,7 @@ import os
 import shutil
 import signal
 import subprocess
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -24,6 +24,7 @@ from kruntimes_core.cli import port_forward
 from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError
 from kruntimes_core.cli.main import main
 from kruntimes_core.cli.options import ClusterOptions
+from kruntimes_core.cli.scheduler import scheduler as scheduler_command
 from kruntimes_core.cluster.client.http import HttpTransport
 from kruntimes_core.cluster.client.resources import LEASE
 from kruntimes_core.cluster.client.transport import Call, Response
@@ -89,11 +90,18 @@ class Workstation:
         self.api.create(self.api.resources.named(plural), namespace, body)
 
     def scheduler(
-        self, namespace: str = SYSTEM, holder: str = "host-0_1f", debug: str = "127.0.0.1:8082"
+        self,
+        namespace: str = SYSTEM,
+        holder: str = "host-0_1f",
+        debug: str = "127.0.0.1:8082",
+        args: Sequence[str] = (),
     ) -> None:
-        container = {"name": "host", "image": "host", "args": [f"--debug-bind-address={debug}"]}
+        container = {"name": "host", "image": "host", "args": [f"--debug-bind-address={debug}", *args]}
+        sidecar = {"name": "logs", "image": "logs", "args": ["--namespaces=of-the-sidecar"]}
         for name in ("host-0", "host-1"):
-            self.create("pods", namespace, pod_body(name, spec={"containers": [container]}, labels={}))
+            self.create(
+                "pods", namespace, pod_body(name, spec={"containers": [sidecar, container]}, labels={})
+            )
         self.create("leases", namespace, lease_body(LEASE, holderIdentity=holder))
 
     def runtime_pod(self, heartbeat_age: int = 0) -> None:
@@ -118,9 +126,10 @@ def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Workstatio
             yield here
 
 
-def leader(**options: str) -> str:
+def leader(about: str | None = None, **options: str) -> str:
     """The leader that responds, or why none does."""
     with ClusterAccess(ClusterOptions(**options)) as access:
+        access.ask_about(about)
         try:
             assert access.get("/plugins", {"a": "b&c"}) == {"a": "b&c"}
         except SchedulerUnreachableError as error:
@@ -220,6 +229,103 @@ def test_a_page_that_an_older_scheduler_lacks_is_not_a_missing_run(here: Worksta
 )
 def test_the_last_argument_names_the_port(arguments: str, port: int) -> None:
     assert debug_port({"spec": {"containers": [{}, {"args": arguments.split()}]}}) == port
+
+
+# Shards
+
+
+@pytest.fixture
+def shards(here: Workstation) -> Workstation:
+    here.scheduler(args=["--namespaces=team-b,team-ab"])
+    here.scheduler("other", args=["--namespaces=team-a"])
+    return here
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        ["--namespaces=a,b"],
+        ["--namespaces", "a,b", "--v=1"],
+        ["-namespaces=a", "-namespaces", "b"],
+        ["--namespaces", " a , b"],
+        ["--namespaces=namespace/a,ns/b"],
+    ],
+    ids=" ".join,
+)
+def test_namespaces_are_read_as_the_scheduler_reads_them(here: Workstation, arguments: list[str]) -> None:
+    assert scheduler_command.make_context("scheduler", [*arguments]).params["namespaces"] == ("a", "b")
+    here.scheduler(args=arguments)
+    here.scheduler("other", args=["--namespaces=c"])
+    assert [leader(name) for name in "abc"] == [f"{SYSTEM}/host-0", f"{SYSTEM}/host-0", "other/host-0"]
+
+
+@pytest.mark.parametrize(
+    ("command", "asked"),
+    [
+        ("why r", "other"),
+        ("why r -n team-b", SYSTEM),
+        ("why team-b/r --live", SYSTEM),
+        ("queue", "other"),
+        ("queue -n team-b", SYSTEM),
+        ("ui --no-browser -n team-a", "other"),
+        ("ui --no-browser team-b/r", SYSTEM),
+    ],
+)
+def test_a_command_asks_the_shard_of_its_namespace(
+    shards: Workstation, monkeypatch: pytest.MonkeyPatch, command: str, asked: str
+) -> None:
+    monkeypatch.setattr("kruntimes_core.cli.ui.sleep", lambda _: signal.default_int_handler(0, None))
+    main(command.split())
+    assert {call[-3] for call in shards.calls()} == {f"--namespace={asked}"}
+
+
+def test_a_second_namespace_is_asked_of_its_own_shard(shards: Workstation) -> None:
+    shards.scheduler("team-a", args=["--namespaces=runs"])
+    main(["why", "runs/r"])  # first the Run r of the namespace runs, then that of the context's namespace
+    assert [shards.calls()[index][-3] for index in (0, -1)] == ["--namespace=team-a", "--namespace=other"]
+
+
+@pytest.mark.usefixtures("shards")
+def test_no_shard_is_chosen_for_all_namespaces_or_for_one_that_none_serves(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    for command in ("ui", "queue -A"):
+        main(command.split())
+        assert "several schedulers lead" in " ".join("".join(capsys.readouterr()).split())
+    assert leader("of-the-sidecar").startswith("found no leader that has of-the-sidecar in its --namespaces")
+    assert leader("team-b", lease_namespace="other") == "other/host-0"
+
+
+@pytest.mark.parametrize("arguments", [[], ["--namespaces=b,$(MORE)"]], ids=["no list", "a variable"])
+def test_a_leader_without_a_known_list_serves_all(here: Workstation, arguments: list[str]) -> None:
+    here.scheduler(args=arguments)
+    here.scheduler("other", args=["--namespaces=team-a"])
+    assert leader("team-b") == f"{SYSTEM}/host-0"
+    assert leader("team-a").startswith("several schedulers lead")
+
+
+def test_the_pods_of_other_shards_need_not_be_readable(
+    shards: Workstation, capsys: pytest.CaptureFixture[str]
+) -> None:
+    shards.allow("list", "leases runs pods")
+    lists = shards.access.rules["user"]
+    shards.allow("get", "pods", "other")
+    shards.access.rules = {"user": [*lists, *shards.access.rules["user"]]}
+    assert leader("team-a") == "other/host-0"
+    assert leader("team-b").startswith(f"cannot get pods in {SYSTEM}: forbidden")
+
+    shards.access.rules = {"user": lists}
+    shards.runtime_pod()
+    shards.create("runs", "team-a", run_body("r"))
+    assert main(["why", "r"]) == 0
+    assert "the scheduler was not asked: cannot get pods" in " ".join(capsys.readouterr().out.split())
+
+
+def test_a_shard_in_the_users_namespace_is_found_without_a_list_of_leases(here: Workstation) -> None:
+    here.scheduler(args=["--namespaces=team-b"])
+    here.scheduler("team-a", args=["--namespaces=team-a"])
+    here.allow("get", "leases pods")
+    assert (leader("team-a"), leader("team-b")) == ("team-a/host-0", f"{SYSTEM}/host-0")
 
 
 # kruntimes ui

@@ -80,6 +80,7 @@ def queue(
 
     with ClusterAccess(cluster) as access:
         namespace = None if all_namespaces else namespace or access.namespace
+        access.ask_about(namespace)
         source = ClusterQueue(
             access, LivePlanner(config, plugin_files), namespace, 0 if form == "table" else max_runs
         )

@@ -101,6 +101,7 @@ def read_live(
     registry = PluginRegistry(files=plugin_files)
     with ClusterAccess(live.cluster) as access:
         namespace = None if live.all_namespaces else live.namespace or access.namespace
+        access.ask_about(namespace)
         where = "the cluster" if namespace is None else f"the namespace {namespace}"
         runs = _runs(access, namespace, where)
         pods = _pods(access, namespace, where)

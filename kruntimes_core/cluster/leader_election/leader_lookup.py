@@ -1,9 +1,10 @@
-"""Finds the leader from outside: the Lease gives its Pod, and the Pod's arguments give its debug port."""
+"""Finds a leader from outside: a Lease gives its Pod, whose arguments give its debug port and namespaces."""
 
 from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from itertools import pairwise
 
 from kruntimes_core.cluster.client.errors import (
     ApiFailure,
@@ -25,6 +26,7 @@ USUAL_NAMESPACE = "kruntimes-system"
 """Where the manifests and the documentation install the scheduler."""
 _CALL_SECONDS = 10.0
 _DEBUG_PORT = re.compile(r"-debug-bind-address[= ](?:\S*:([0-9]{1,5}))?", re.ASCII)
+_NAMESPACES = re.compile(r"--?namespaces(?:=(.*))?", re.DOTALL)
 
 
 class SchedulerUnreachableError(InputError):
@@ -39,6 +41,12 @@ class LeaderPod:
     name: str
     debug_port: int
     """On the Pod's loopback; 0 if its arguments name none."""
+    namespaces: frozenset[str] = frozenset()
+    """Those whose Runs it places. Empty if it may place those of any namespace."""
+
+    def serves(self, namespace: str) -> bool:
+        """Return whether it may place the Runs of a namespace."""
+        return not self.namespaces or namespace in self.namespaces
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
@@ -51,51 +59,78 @@ class LeaderLookup:
         self._transport = transport
         self._clock = clock
 
-    async def find(self, lease_namespace: str | None, own_namespace: str) -> LeaderPod:
+    async def find(
+        self, lease_namespace: str | None, own_namespace: str, run_namespace: str | None = None
+    ) -> LeaderPod:
         """Return the leader's Pod. Raises `SchedulerUnreachableError` unless there is one, with a debug port.
 
         lease_namespace: None searches all namespaces or, without the permission to do so, `USUAL_NAMESPACE`
         and `own_namespace`.
+        run_namespace: the search leaves out the leaders that do not serve it.
         """
         try:
-            leases = await (
-                self._lease_in(lease_namespace) if lease_namespace else self._search(own_namespace)
-            )
-            # An installation that was removed leaves its Lease behind, but not its Pod.
-            pods = [pod for lease in leases if (pod := await self._holder(lease))]
+            if lease_namespace:
+                leases, run_namespace = await self._leases_in(lease_namespace), None
+            else:
+                leases = await self._search(own_namespace, run_namespace)
+            pods = await self._leaders(leases, run_namespace)
         except ApiFailure as failure:
             raise SchedulerUnreachableError(str(failure)) from failure
         if problem := _problem(leases, pods, lease_namespace):
             raise SchedulerUnreachableError(problem)
         return pods[0]
 
-    async def _search(self, own_namespace: str) -> list[Lease]:
+    async def _search(self, own_namespace: str, run_namespace: str | None) -> list[Lease]:
         try:
             listed = await self._read(LEASES, None, LEASE)
         except ApiFailure as failure:
             if failure.kind is not FailureKind.FORBIDDEN:
                 raise
-            return await self._lease_in(USUAL_NAMESPACE, own_namespace)
+            leases = await self._leases_in(USUAL_NAMESPACE, own_namespace)
+            return leases if run_namespace else leases[:1]
         return [Lease(item) for item in listed.get("items") or ()]
 
-    async def _lease_in(self, *namespaces: str) -> list[Lease]:
-        """Return the first Lease of these namespaces. A failure counts only if no Lease is found."""
-        failures = []
-        for namespace in namespaces:
+    async def _leases_in(self, *namespaces: str) -> list[Lease]:
+        """Return the Leases of these namespaces. A failure counts only if no Lease is found."""
+        leases, failures = [], []
+        for namespace in dict.fromkeys(namespaces):
             try:
                 if found := await self._read(LEASES, namespace, LEASE):
-                    return [Lease(found)]
+                    leases.append(Lease(found))
             except ApiFailure as failure:
                 failures.append(failure)
-        if failures:
+        if failures and not leases:
             raise failures[0]
-        return []
+        return leases
+
+    async def _leaders(self, leases: list[Lease], run_namespace: str | None) -> list[LeaderPod]:
+        """Return the Pods that hold these Leases and, if a namespace is given, serve it."""
+        pods, failures = [], []
+        for lease in leases:
+            try:
+                # An installation that was removed leaves its Lease behind, but not its Pod.
+                if pod := await self._holder(lease):
+                    pods.append(pod)
+            except ApiFailure as failure:
+                # A team may have the permission to read the Pods of its own shard only.
+                if not run_namespace or failure.kind is not FailureKind.FORBIDDEN:
+                    raise
+                failures.append(failure)
+        serving = [pod for pod in pods if not run_namespace or pod.serves(run_namespace)]
+        if failures and not serving:
+            raise failures[0]
+        if pods and not serving:
+            raise SchedulerUnreachableError(
+                f"found no leader that has {run_namespace} in its --namespaces:"
+                " check that a scheduler runs for it, or give --lease-namespace"
+            )
+        return serving
 
     async def _holder(self, lease: Lease) -> LeaderPod | None:
         # An identity begins with the host name, which in a Pod is the Pod's name.
         namespace, name = _namespace(lease), lease.holder.partition("_")[0]
         pod = await self._read(PODS, namespace, name) if is_subdomain(name) else None
-        return LeaderPod(namespace, name, debug_port(pod)) if pod else None
+        return LeaderPod(namespace, name, debug_port(pod), _listed_namespaces(pod)) if pod else None
 
     async def _read(self, resource: ApiResource, namespace: str | None, name: str) -> Json:
         """Return one object, which is empty if it is missing. Without a namespace, list all of that name."""
@@ -119,10 +154,28 @@ class LeaderLookup:
 
 def debug_port(pod: Json) -> int:
     """Return the port of the last `--debug-bind-address` among a Pod's arguments, or 0 if it has none."""
-    containers = pod["spec"]["containers"]
-    words = [word for one in containers for key in ("command", "args") for word in one.get(key) or ()]
+    words = [word for container in pod["spec"]["containers"] for word in _command_line(container)]
     ports = _DEBUG_PORT.findall(" ".join(words))
     return int(ports[-1] or 0) if ports else 0
+
+
+def _listed_namespaces(pod: Json) -> frozenset[str]:
+    """Return the names in every `--namespaces` of a scheduler's Pod, or none if they cannot be told."""
+    # Another container may have an option of the same name.
+    lines = [_command_line(container) for container in pod["spec"]["containers"]]
+    words = max(lines, key=lambda line: [flag in " ".join(line) for flag in ("-debug-bind", "-leader-elect")])
+    values = [
+        following if option[1] is None else option[1]
+        for word, following in pairwise([*words, ""])
+        if (option := _NAMESPACES.fullmatch(word))
+    ]
+    # The scheduler also takes `namespace/NAME`. A `$(VARIABLE)` gets its value only when the Pod starts.
+    names = frozenset(name.strip().rpartition("/")[2] for value in values for name in value.split(","))
+    return names if all(map(is_subdomain, names)) else frozenset()
+
+
+def _command_line(container: Json) -> list[str]:
+    return [word for key in ("command", "args") for word in container.get(key) or ()]
 
 
 def _problem(leases: list[Lease], pods: list[LeaderPod], lease_namespace: str | None) -> str:
