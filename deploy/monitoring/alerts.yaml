@@ -28,6 +28,15 @@ groups:
     for: 2m
     labels:
       severity: critical
+  - alert: KruntimesSchedulerPodOversold
+    annotations:
+      description: Two schedulers may place the Runs of one namespace, for example because the namespaces of two shards overlap.
+      runbook: docs/runbooks.md#podoversold
+      summary: The Runs of a Runtime Pod have gone over the capacity that it advertises.
+    expr: max by (cluster, job, namespace) (increase(kruntimes_scheduler_oversold_pods_total{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[15m]))
+      > 0
+    labels:
+      severity: critical
   - alert: KruntimesSchedulerRunsWaitTooLong
     annotations:
       description: Runtime Pods could take the Run when they have free capacity, or when what it asks for changes. The runbook
@@ -128,7 +137,8 @@ groups:
       severity: warning
   - alert: KruntimesSchedulerWatchStopped
     annotations:
-      description: It decides nothing while it does not know what is in the cluster.
+      description: No Run is placed, in all namespaces or in one that is paused, even if the replicas are ready. The runbook
+        shows which.
       runbook: docs/runbooks.md#watchstopped
       summary: The scheduler cannot list and watch {{ $labels.resource }}.
     expr: min by (cluster, job, namespace, resource) (kruntimes_scheduler_watch_following{job="kruntimes-scheduler-host",namespace="kruntimes-system"})

@@ -72,6 +72,7 @@ HEALTHY: Series = {
     sample("plugin_errors_total", plugin="A", hook="filter"): "7x240",
     sample("plugin_stuck_calls", plugin="A"): "0x240",
     sample("writes_outcome_unknown"): "0x240",
+    sample("oversold_pods_total"): "2x240",
     sample("reservation_conflicts_total", stage="bind"): "3x240",
     sample("reservation_conflicts_total", stage="reserve"): "0x240",
     sample("sync_total", result="scheduled"): "0+100x240",
@@ -100,6 +101,11 @@ BREAKS: dict[str, tuple[str, Series, Mapping[str, str]]] = {
     "another release decides": (
         "TwoDecide",
         {_name("kruntimes_scheduler_deciding", {"job": "other", "namespace": "other"}): "1x240"},
+        {"severity": "critical"},
+    ),
+    "one more Pod is oversold": (
+        "PodOversold",
+        {sample("oversold_pods_total"): "2x100 3x139"},
         {"severity": "critical"},
     ),
     "a Run waits for room for more than an hour": (
@@ -213,6 +219,7 @@ HEALS: dict[str, Series] = {
     "one write for an old Run is refused": {
         sample("oldest_waiting_seconds", tier="error"): "0x200 3000 0x39"
     },
+    "a restart resets the count of oversold Pods": {sample("oversold_pods_total"): "2x100 0x139"},
     "a minute without a leader": {sample("deciding"): "1x230 0x2 1x9"},
     "a dry run decides beside": {
         _name(f"kruntimes_scheduler_{metric}", {"job": "next", "namespace": "x", "instance": "c"}): "1x240"
@@ -372,6 +379,18 @@ def test_another_scheduler_is_no_alert_where_it_may_decide(promtool: Any, scope:
         case("another", another, None),
         case("both", both, {"alertname": PREFIX + alert, **labels}),
         values=scope,
+    )
+
+
+def test_a_shard_reports_an_overlap_and_a_paused_namespace_while_it_decides(promtool: Any) -> None:
+    _, another, _ = BREAKS["another release decides"]
+    _, oversold, _ = BREAKS["one more Pod is oversold"]
+    paused = {sample("watch_following", one, resource="pods"): "1x100 0x139" for one in "ab"}
+    critical = {"severity": "critical"}
+    promtool(
+        case("overlap", another | oversold, {"alertname": f"{PREFIX}PodOversold", **critical}),
+        case("paused", paused, {"alertname": f"{PREFIX}WatchStopped", "resource": "pods", **critical}),
+        values={"namespaces": ["team-a", "team-b"]},
     )
 
 

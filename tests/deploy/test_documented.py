@@ -19,14 +19,16 @@ PAGES = [
     if page.name not in ("docs/runbooks.md", GUIDE.name, MONITOR.name, UPGRADE.name)
     and any(block.role == ROLE for block in page.blocks)
 ]
+LISTED_NAMESPACES = {INSTALL.name: ["team-a"], "docs/operate/sizing.md": ["team-b", "team-c"]}
+"""The namespaces that a page puts into the chart's `namespaces`, and that its reader already has."""
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 def test_the_commands_work_one_after_the_other(
     page: Page, environment: dict[str, str], tmp_path: Path
 ) -> None:
-    if page.name == INSTALL.name:
-        subprocess.run(["/bin/bash", "-c", "kubectl create namespace team-a"], env=environment, check=True)
+    for name in LISTED_NAMESPACES.get(page.name, ()):
+        subprocess.run(["/bin/bash", "-c", f"kubectl create namespace {name}"], env=environment, check=True)
     follow(page.blocks, environment, tmp_path)
 
     # A namespace may also contain the platform and its Runs, so no page deletes one.

@@ -61,7 +61,11 @@ def wrong(site: AdminKubectl) -> Iterator[None]:
     client = site.cluster.client()
     site.apply(render().installed)
     site.apply([lease(NAMESPACE, "scheduler-0_1"), lease("team-b", "elsewhere-0_2")])
-    reasons = {"PluginError": "breaks-a-plugin", "FailedUpdateStatus": "is-refused"}
+    reasons = {
+        "PluginError": "breaks-a-plugin",
+        "FailedUpdateStatus": "is-refused",
+        "RuntimePodOversold": "overfull",
+    }
     site.apply([event("team-a", reason, run, f"note of {run}") for reason, run in reasons.items()])
     with workload_in(client, "team-a") as work:
         spoil(work, client)
@@ -99,6 +103,7 @@ def spoil(work: Workload, client: Client) -> None:
 ANSWERS = {
     "NobodyDecides": ["scheduler-0_1", "scheduler-0 "],
     "TwoDecide": ["scheduler-0_1", "elsewhere-0_2", "--leader-elect"],
+    "PodOversold": ["note of overfull", "--leader-elect"],
     "RunsWaitTooLong": ["PodTooSmall"],
     "RunsNeverFit": ["1 too large for any Pod", "runs=9", "kruntimes.io/capacity.runs:3"],
     "HeartbeatsStale": ["silent-0", "T"],

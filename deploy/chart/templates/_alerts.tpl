@@ -36,6 +36,13 @@ or on () absent({{ $series }})
   annotations:
     summary: '{{ "{{ $value }}" }} schedulers decide at the same time.'
     description: Both place Runs, and neither knows what the other one is about to place, so Runtime Pods may get more than they have capacity for.
+- alert: KruntimesSchedulerPodOversold
+  # Every replica counts the same Pods.
+  expr: max by (cluster, job, namespace) (increase(kruntimes_scheduler_oversold_pods_total{ {{- $s -}} }[15m])) > 0
+  labels: {severity: critical}
+  annotations:
+    summary: The Runs of a Runtime Pod have gone over the capacity that it advertises.
+    description: Two schedulers may place the Runs of one namespace, for example because the namespaces of two shards overlap.
 - alert: KruntimesSchedulerRunsWaitTooLong
   expr: max by (cluster, job, namespace, tier) (kruntimes_scheduler_oldest_waiting_seconds{tier="now", {{- $s -}} }) > {{ int $oldest.now }}
   for: 5m
@@ -111,7 +118,7 @@ or on () absent({{ $series }})
   labels: {severity: critical}
   annotations:
     summary: The scheduler cannot list and watch {{ "{{ $labels.resource }}" }}.
-    description: It decides nothing while it does not know what is in the cluster.
+    description: No Run is placed, in all namespaces or in one that is paused, even if the replicas are ready. The runbook shows which.
 - alert: KruntimesSchedulerWatchStopped
   expr: min by (cluster, job, namespace, plugin) (kruntimes_scheduler_plugin_watch_following{ {{- $s -}} }) == 0
   for: 5m
