@@ -78,7 +78,8 @@ class Metrics(Collector):
         self._profiles = profiles
         self._cycle_seconds = self._histogram(
             "sync_duration_seconds",
-            "Duration of a scheduling cycle's plan. A batched retry counts as one plan.",
+            "Duration of a scheduling cycle's plan. If several waiting Runs are tried again together, that"
+            " counts as one plan.",
             _CYCLE_BUCKETS,
             self._runtime,
         )
