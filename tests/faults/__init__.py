@@ -3,8 +3,9 @@
 The real informers, election, dispatcher, plugin worker and Events run on one thread. Each family of faults in
 `scenario.py` is on for about half of the seeds, and so are Backfill and FairShare, which reloads also switch.
 Three seeds in ten have a plugin that watches Nodes and ConfigMaps, and the faults of watched objects. One in
-ten has a plugin that returns wrong or incomparable values for single Runs (`odd.py`). What
-docs/design/faults.md does not promise is counted apart, and breaks no rule.
+ten has a plugin that returns wrong or incomparable values for single Runs (`odd.py`). From seed
+1,000,000 on, about one in six loses its permissions in one of two namespaces. What docs/design/faults.md does
+not promise is counted apart, and breaks no rule.
 
 A report names one of these rules:
 
@@ -24,6 +25,9 @@ A report names one of these rules:
 - `emptyWrite`, `foreign write`: a write changed nothing, or changed a field that is not the scheduler's.
 - `asleep`, `rescued`, `stuck`: an idle leader left a Run that fits, or only the sweep or the search for stuck
   Runs moved a Run on.
+- `paused`, `polled`: in a paused namespace, a cycle began or a bind or take-back was sent; or a Run was read,
+  written or taken from the queue again and again.
+- `unready`: a replica was unready because one of its two namespaces was refused.
 - `crash`, `liveness`: the process crashed, or `/livez` failed other than after a restore without a revision
   bump.
 - `late`: after the faults, something stayed undone for longer than `recovery.py` allows.

@@ -54,3 +54,5 @@ class Deployment:
             self._record.count("restart by the liveness probe")
             if not self._cluster.rewound_in:
                 self._record.broken("liveness", f"{replica.name}: {why}")
+        elif self._record.refusals:
+            replica.network.pauses.judge_readiness(replica.scheduler.ready())

@@ -8,18 +8,20 @@ from contextvars import Context
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
+from math import inf
 from random import Random
 
 from virtual.calls import line, status
 from virtual.scheduler_cluster import Backup
 from virtual.transport import Stream
 
+from kruntimes_core.cluster.informers.lister_watcher import STREAM_SECONDS
 from kruntimes_core.model.metadata import CAPACITY_PREFIX
 from kruntimes_core.testing.harness import PODS, RUNS
 from tests.faults.cluster import Cluster
 from tests.faults.deployment import Deployment
 from tests.faults.loop import now
-from tests.faults.record import Record, Window
+from tests.faults.record import Record, Refusal, Window
 from tests.faults.replica import STALENESS_SECONDS, Replica
 from tests.faults.scenario import (
     FAMILIES,
@@ -51,6 +53,8 @@ _PERMISSIONS = (
     (("put", "leases"),),
     (("post", "events"), ("patch", "events")),
 )
+_WHOLE_ROLE = ("runs", "pods", "persistentworkspaces", "events")
+_REFUSED = (("runs",), ("pods",), ("runs", "pods"), _WHOLE_ROLE)
 _HOOKS = (
     *(None, ("filter",), ("score",), ("reserve", "unreserve")),
     *(("group_key",), ("admit", "postfilter"), ("prefilter", "queue_key")),
@@ -265,6 +269,26 @@ class Injector:
     def _open(self, kind: str, fault: Fault, subjects: tuple[object, ...] | None) -> None:
         window = Window(fault, now() + fault.seconds, None, subjects, chance=1.0)
         self._record.windows.setdefault(kind, []).append(window)
+
+    # Namespaces
+
+    def _namespace_refused(self, fault: Fault, random: Random) -> None:
+        self._refuse(random, now() + fault.seconds)
+
+    def _namespace_lost(self, fault: Fault, random: Random) -> None:
+        self._refuse(random, inf)
+
+    def _refuse(self, random: Random, until: float) -> None:
+        """New requests are refused at once. An open watch goes on for whatever is left of its time."""
+        first, *others = self._record.scenario.namespaces
+        refusal = Refusal(random.choice((first, first, *others)), random.choice(_REFUSED), until)
+        self._record.refusals.append(refusal)
+        self._record.note(f"{refusal.namespace} refuses {', '.join(refusal.plurals)}")
+        longest = random.choice((0.0, 0.0, 0.3, 3.0, STREAM_SECONDS))
+        for replica in self._deployment.living:
+            for stream, namespace in replica.network.namespace_of.items():
+                if namespace == refusal.namespace and stream.plural in refusal.plurals:
+                    self._loop.call_later(longest * random.random(), stream.end)
 
     # The server
 

@@ -1,8 +1,8 @@
 """Deliberate mistakes, which show that the simulation can fail.
 
 This scheduler once had the first five, the Go scheduler has the next four, and the others each leave out a
-part of holds, shares, limits or watches. Each is a patch that a test applies; `MonkeyPatch.setattr` raises
-if its target does not exist any more.
+part of holds, shares, limits, watches or pauses. Each is a patch that a test applies; `MonkeyPatch.setattr`
+raises if its target does not exist any more.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from kruntimes_core.engine.api_calls import Applied, OutcomeUnknown, Refused
 from kruntimes_core.engine.binding_cycle import BindingCycle
 from kruntimes_core.engine.cache import Cache, cache, pods
 from kruntimes_core.engine.current_profiles import CurrentProfiles, ProfileDependencies
+from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.reserve import AssumedRuns
 from kruntimes_core.engine.runs import Stage
 from kruntimes_core.engine.scheduling_cycle import SchedulingCycle
@@ -201,6 +202,41 @@ def absent_keys_go_unnoted(patch: pytest.MonkeyPatch) -> None:
     )
 
 
+def reservations_forgotten_at_a_pause(patch: pytest.MonkeyPatch) -> None:
+    """The capacity of a bind in flight is given to another Run when the namespace's pause ends."""
+    pause = Engine.pause
+
+    def forgetting(self, namespace, now):
+        pause(self, namespace, now)
+        for entry in self.runs.in_namespace(namespace):
+            if entry.assumption is not None:
+                self._run_handlers.drop_bind(entry)
+
+    patch.setattr(Engine, "pause", forgetting)
+
+
+def engine_ignores_a_pause(patch: pytest.MonkeyPatch) -> None:
+    """Runs are placed by Pods or Runs that the scheduler no longer follows."""
+    patch.setattr(Engine, "pause", lambda self, namespace, now: None)
+
+
+def paused_runs_queued_again(patch: pytest.MonkeyPatch) -> None:
+    """The Runs of a paused namespace are taken from the queue and put back, again and again."""
+    tick = Engine.tick
+
+    def polling(self, now):
+        tick(self, now)
+        for namespace in self.runs.paused:
+            self._schedule_one.resume(namespace, self.runs.in_namespace(namespace))
+
+    patch.setattr(Engine, "tick", polling)
+
+
+def paused_namespace_is_needed(patch: pytest.MonkeyPatch) -> None:
+    """One namespace without permissions makes every replica unready, and stops all placements."""
+    patch.setattr(Informers, "needed", property(lambda self: self.reflectors))
+
+
 MISTAKES: dict[str, Mistake] = {
     mistake.__name__: mistake
     for mistake in (
@@ -225,5 +261,9 @@ MISTAKES: dict[str, Mistake] = {
         nobody_waits_for_a_pod,
         usage_counted_again_at_a_reload,
         absent_keys_go_unnoted,
+        reservations_forgotten_at_a_pause,
+        engine_ignores_a_pause,
+        paused_runs_queued_again,
+        paused_namespace_is_needed,
     )
 }

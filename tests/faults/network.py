@@ -12,10 +12,19 @@ from dataclasses import dataclass, replace
 from virtual.calls import Target, status, target
 from virtual.transport import FaultyTransport, Stream
 
-from kruntimes_core.cluster.client.transport import Call, Gate, MaybeSentError, NotSentError, Response
+from kruntimes_core.cluster.client.transport import (
+    Call,
+    Gate,
+    MaybeSentError,
+    NotSentError,
+    Response,
+    StreamRefusedError,
+)
+from kruntimes_core.cluster.permissions import required_permission
 from kruntimes_core.model.times import parse_duration
 from tests.faults.cluster import Cluster
 from tests.faults.loop import now
+from tests.faults.pauses import PauseWatch
 from tests.faults.record import Record
 
 _LONGEST_DELAY = 0.3
@@ -49,6 +58,9 @@ class Network(FaultyTransport):
         self._under_way: set[asyncio.Task] = set()
         self.listed_in: dict[tuple[str, str | None], int] = {}
         """The epoch in which the last list began, by resource and namespace."""
+        self.namespace_of: dict[Stream, str | None] = {}
+        """Of each open watch."""
+        self.pauses = PauseWatch(name, record)
         self._name = name
         self._record = record
         self._cluster = cluster
@@ -69,6 +81,7 @@ class Network(FaultyTransport):
     async def request(self, call: Call) -> Response:
         what = target(call)
         self.requests += what.plural not in ("leases", "events")
+        self.pauses.judge_request(what, call.body)
         if self.dead or not self._cluster.up:
             await asyncio.sleep(self._delay())
             raise NotSentError("connection refused")
@@ -85,6 +98,8 @@ class Network(FaultyTransport):
             raise MaybeSentError(f"no response within {call.timeout_seconds:g} s") from error
         if answer is None:
             raise MaybeSentError("the connection broke")
+        if answer.status == 403:
+            self.pauses.refused(what)
         return answer
 
     async def _hand_over(self, call: Call, what: Target) -> None:
@@ -106,6 +121,10 @@ class Network(FaultyTransport):
             self.held -= 1
         if self._strikes("write lost", kind) or not self._cluster.up:
             return await self._lost(call)
+        # A request that was let in is served, even if its permission goes meanwhile.
+        if self._record.refuses(what.namespace, what.plural):
+            await asyncio.sleep(self._delay())
+            return _without_role(call)
         if slow := self._strikes("write slow", kind) * self._random.random():
             limit = parse_duration(dict(call.query).get("timeout")) or call.timeout_seconds
             await asyncio.sleep(min(slow, limit))
@@ -164,11 +183,30 @@ class Network(FaultyTransport):
 
     # Watches
 
+    async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+        what, opened = target(call), None
+        try:
+            async with aclosing(super().stream(call)) as chunks:
+                async for chunk in chunks:
+                    if opened is None:
+                        opened = self.streams[-1]
+                        self.namespace_of[opened] = what.namespace
+                        self.pauses.follows(what)
+                    yield chunk
+        except StreamRefusedError as error:
+            if error.response.status == 403:
+                self.pauses.refused(what)
+            raise
+        finally:
+            self.namespace_of.pop(opened, None)
+
     async def _disturbed(self, call: Call) -> Response | None:
         await asyncio.sleep(self._delay())
         if self.dead or not self._cluster.up:
             raise NotSentError("connection refused")
         what = target(call)
+        if self._record.refuses(what.namespace, what.plural):
+            return _without_role(call)
         return _forbidden(what) if self._strikes("permission withdrawn", what.kind) else None
 
     async def _pass_on(self, inner: AsyncGenerator[bytes, None], stream: Stream) -> None:
@@ -185,6 +223,13 @@ class Network(FaultyTransport):
                     return
                 stream.put(chunk)
         stream.end()
+
+
+def _without_role(call: Call) -> Response:
+    """As RBAC words it."""
+    (verb, resource, group), namespace = required_permission(call)
+    why = f'cannot {verb} resource "{resource}" in API group "{group}" in the namespace "{namespace}"'
+    return status(403, "Forbidden", f'{target(call).plural} is forbidden: User "scheduler" {why}')
 
 
 def _forbidden(what: Target) -> Response:

@@ -50,6 +50,15 @@ class Window:
     chance: float
 
 
+@dataclass
+class Refusal:
+    """All schedulers lack their permissions for these resources of a namespace."""
+
+    namespace: str
+    plurals: tuple[str, ...]
+    until: float
+
+
 class Record:
     def __init__(self, scenario: Scenario) -> None:
         self.scenario = scenario
@@ -58,6 +67,7 @@ class Record:
         self.hung_until = 0.0
         """When the last call of a plugin that hangs will return."""
         self.windows: dict[str, list[Window]] = {}
+        self.refusals: list[Refusal] = []
         self.reached: Callable[[str], None] = lambda moment: None
         """Called with each of `MOMENTS`."""
         self._random = self.random("windows")
@@ -75,6 +85,15 @@ class Record:
                 self.count(kind)
                 return window.fault
         return None
+
+    @property
+    def refused(self) -> set[str]:
+        """The namespaces that have ever been refused."""
+        return {one.namespace for one in self.refusals}
+
+    def refuses(self, namespace: str | None, plural: str) -> bool:
+        in_force = (one for one in self.refusals if now() < one.until)
+        return any(one.namespace == namespace and plural in one.plurals for one in in_force)
 
     def count(self, what: str) -> None:
         self.result.counters[what] += 1

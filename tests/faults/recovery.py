@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
+from math import inf
 
 from kruntimes_core.cluster.informers.event_handler import resource_event_handlers
 from kruntimes_core.engine.clock import Now
@@ -25,6 +27,8 @@ RECOVERY_SECONDS = 90.0
 INFORMED_SECONDS = 15.0
 """The longest that anything may be due while a leader knows all: a slow call, a backoff and a write."""
 _LONGEST_SECONDS = 300.0
+_LONG_PAUSE_SECONDS = 100.0
+"""A leader that cannot list or watch gives up after 90 s."""
 _PLUGIN_SECONDS = 0.01
 """Slower plugins could not keep up with the retries of Runs that come first and are always turned down."""
 _WORKS_OF_A_TRY = 20
@@ -34,9 +38,18 @@ _WORKS_OF_A_TRY = 20
 class Recovery:
     def __init__(self, record: Record, cluster: Cluster, deployment: Deployment) -> None:
         self._record, self._cluster, self._deployment = record, cluster, deployment
+        self._lost = next((one for one in record.refusals if one.until == inf), None)
+
+    @property
+    def _namespaces(self) -> list[str]:
+        """Those in which the schedulers have their permissions."""
+        lost = self._lost and self._lost.namespace
+        return [one for one in self._record.scenario.namespaces if one != lost]
 
     async def check(self) -> None:
         self._record.plugin_seconds = min(self._record.plugin_seconds, _PLUGIN_SECONDS)
+        if self._lost:
+            await self._go_on_without_a_namespace()
         for step in (self._catch_up, self._rest, self._list_pending, self._stream, self._shrink):
             if not self._record.result.violations:
                 await step()
@@ -48,6 +61,36 @@ class Recovery:
                 self._record.broken("rescued", f"{replica.name}: only the sweep placed a Run")
             if counters.recoveries:
                 self._record.broken("stuck", f"{replica.name}: {dict(counters.recoveries)}")
+
+    async def _go_on_without_a_namespace(self) -> None:
+        """New Runs are placed in the other namespaces, also by the next leader. Then the Role returns."""
+        random = self._record.random("lost namespace")
+        await self._catch_up()
+        if random.random() < 0.2:
+            await asyncio.sleep(_LONG_PAUSE_SECONDS)
+        self._add_runs("later")
+        await self._catch_up()
+        leader = self._deployment.leader
+        if leader is not None and random.random() < 0.7:
+            self._record.count("change of leader beside a paused namespace")
+            random.choice((leader.kill, leader.stop))()
+            self._add_runs("last")
+            await self._catch_up()
+        self._record.note(f"{self._lost.namespace} has its permissions again")
+        self._lost.until, self._lost = now(), None
+
+    def _add_runs(self, name: str) -> None:
+        """One in each namespace."""
+        for spec in {spec.namespace: spec for spec in self._record.scenario.runs}.values():
+            self._cluster.add_run(replace(spec, name=name, stays=False, near=None))
+
+    def _not_yet_paused(self) -> Iterator[tuple[str, str]]:
+        """Each replica meets the 403 when its watches end, and is ready all the same."""
+        for replica in self._deployment.living if self._lost else ():
+            if not replica.network.pauses.paused(self._lost.namespace):
+                yield "cache", f"{replica.name}: still watches {self._lost.namespace}"
+            failing = (check for check in replica.scheduler.ready() if not check.passes)
+            yield from (("unready", f"{replica.name}: {check.name}") for check in failing)
 
     def _unaware(self, replica: Replica) -> bool:
         return min(replica.epoch, replica.epoch_of_watches) < self._cluster.rewound_in
@@ -71,7 +114,7 @@ class Recovery:
             holds, starts = (leader.holds.by_pod, leader.holds.since) if leader else ({}, {})
             due = [
                 ("late", duty)
-                for namespace in self._record.scenario.namespaces
+                for namespace in self._namespaces
                 for duty in duties(self._cluster, namespace, self._deployment.rules, holds, starts)
             ]
             due += [
@@ -79,6 +122,7 @@ class Recovery:
             ]
             due += [("late", "lead")] * (leader is None or not leader.scheduler.deciding)
             due += [("cache", f"{one.name}: rewind") for one in differences if self._unaware(one)]
+            due += self._not_yet_paused()
             if not due and not self._moving():
                 return
             due_since = {one: due_since.get(one, now()) for one in due}
@@ -97,7 +141,7 @@ class Recovery:
         if any(one.network.held for one in self._deployment.all.values()):
             return True
         pods = {pod["metadata"]["uid"] for pod in self._cluster.objects(PODS)}
-        for run in self._cluster.objects(RUNS):
+        for run in self._runs():
             status, spec = run["status"], self._cluster.specs[run["metadata"]["uid"]]
             stays = spec.stays and "cancelRequested" not in run["spec"]
             rests = stays and status["phase"] == "Running" and status["assignedPodUID"] in pods
@@ -110,7 +154,8 @@ class Recovery:
         """The parts of its cache that differ from those of an engine that has just listed all."""
         moment = replica.clock.now()
         stored = {(run["metadata"]["uid"], run["metadata"]["resourceVersion"]) for run in self._runs()}
-        if stored != {(entry.run.uid, entry.observation.version) for entry in replica.engine.runs}:
+        known = (entry for entry in replica.engine.runs if entry.run.namespace in self._namespaces)
+        if stored != {(entry.run.uid, entry.observation.version) for entry in known}:
             return {"runs"}
         anew = Engine(replica.engine.profiles, replica.settings, moment)
         handlers = resource_event_handlers(Decoder(), None, lambda event: anew.handle(event, moment))
@@ -119,7 +164,7 @@ class Recovery:
             handler.on_replace(tuple(filter(None, map(handler.decode, listing.objects))), listing.version)
         objects = self._cluster.watched.all() if replica.rules.label else {}
         differing = set(replica.kept.differences(objects, replica.rules))
-        for namespace in self._record.scenario.namespaces:
+        for namespace in self._namespaces:
             engines, skewed = (anew, replica.engine), replica.holds.pods_with_own_starts(moment.wall)
             theirs, ours = (dict(_state(engine, namespace, moment, skewed)) for engine in engines)
             differing |= {part for part in ours if ours[part] != theirs[part]}
@@ -129,7 +174,8 @@ class Recovery:
         )
 
     def _runs(self) -> list:
-        return self._cluster.objects(RUNS)
+        namespaces = self._namespaces
+        return [run for run in self._cluster.objects(RUNS) if run["metadata"]["namespace"] in namespaces]
 
     async def _rest(self) -> None:
         """Nothing spins, and the sweep has its turn."""
@@ -223,11 +269,12 @@ def _state(engine: Engine, namespace: str, moment: Now, skewed: set[str]) -> Ite
         {name: engine.cache.pods.without_load(namespace, name) for s in snapshots for name in s.pods},
     )
     yield "workspaces", (dict(snapshots[0].workspaces), snapshots[0].workspaces_forbidden)
-    yield "runs", {entry.run.uid: (entry.run, entry.observation.phase) for entry in engine.runs}
+    entries = [entry for entry in engine.runs if entry.run.namespace == namespace]
+    yield "runs", {entry.run.uid: (entry.run, entry.observation.phase) for entry in entries}
     of_runtimes = [shares for shares in engine.groups if shares.namespace == namespace]
     yield "capacity of groups", {shares.runtime: shares.capacity for shares in of_runtimes if shares.capacity}
-    pending = {entry.run.uid for entry in engine.runs if entry.observation.phase == "Pending"}
-    yield "holds", {hold.run.uid for hold in engine.holds.all()} - pending
+    pending = {entry.run.uid for entry in entries if entry.observation.phase == "Pending"}
+    yield "holds", {hold.run.uid for hold in engine.holds.all() if hold.run.namespace == namespace} - pending
     pods = [pod for one in snapshots for pod in one.pods.values()]
     loads = {pod.uid: (pod.usage, pod.targets, pod.uid in skewed or Counter(pod.latest_ends)) for pod in pods}
     usage = [dict(snapshots[0].usage.of("tenant", tenant)) for tenant in TENANTS]

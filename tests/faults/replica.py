@@ -16,7 +16,7 @@ from kruntimes_core.engine.clock import ticks
 from kruntimes_core.engine.decisions import Decision, Outcome
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.plugin_work import BatchRetryWork, ReserveWork
-from kruntimes_core.engine.runs import Stage
+from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue import SMALLEST_PAUSE
 from tests.faults.cluster import Cluster
 from tests.faults.holds import HoldWatch
@@ -105,6 +105,7 @@ class Replica:
         self.kept = KeptWatch(name, self.engine, record)
         self._watch_engine()
         self._watch_new_holds()
+        self._watch_queue()
         self.running = asyncio.create_task(self.scheduler.run(), context=self.process.context)
 
     @property
@@ -139,6 +140,7 @@ class Replica:
         profiles, self._plugins = build_profiles(rules, self.name, self._record)
         self.all_plugins += self._plugins.values()
         self.kept.reloaded()
+        self.network.pauses.reloaded()
         self.scheduler.reload(profiles)
 
     def stop(self) -> None:
@@ -162,6 +164,7 @@ class Replica:
 
         def taken(now, busy=frozenset(), later=frozenset()):
             work = take(now, busy, later)
+            self.network.pauses.judge_work(work)
             if work is None and self.engine.deciding and not (busy or later):
                 for namespace in self._record.scenario.namespaces:
                     self._idle(namespace)
@@ -201,6 +204,19 @@ class Replica:
 
         self.engine.queue.add_unschedulable = added
 
+    def _watch_queue(self) -> None:
+        pop = self.engine.queue.pop
+
+        def popped(without):
+            first = pop(without)
+            if isinstance(first, RunEntry):
+                self.network.pauses.looked(first.run.namespace, f"pop {first.run.uid}")
+            elif first is not None:
+                self.network.pauses.looked(first.key.namespace, f"pop {first.key}")
+            return first
+
+        self.engine.queue.pop = popped
+
     def _view(self, namespace: str) -> View:
         return shown_to(self.engine, namespace, self.clock.now(), self._cluster.specs, self.holds.since)
 
@@ -218,6 +234,8 @@ class Replica:
 
     def _idle(self, namespace: str) -> None:
         """No wakeup was lost. The sweep alone would seldom tell: the next change of a Pod hides the loss."""
+        if namespace in self.scheduler.paused:  # a pause that lasts too long breaks the rule `late`
+            return
         timed = self.rules.timed
         second = self.clock.now().ticks // ticks(1) if timed else 0
         watched = map(self.engine.watches.of, RUNTIMES)

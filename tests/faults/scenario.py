@@ -50,11 +50,15 @@ FAMILIES = {
         *("object relabelled", "object relabelled", "object replaced", "object replaced"),
         *("keep raises", "keep slow", "keep replaced", "watch forbidden"),
     ),
+    "namespaces": ("namespace refused", "namespace lost"),
 }
 """`restored` is with `--bump-revision --mark-compacted`, `rewound` without. A `held` write is kept by the
 network past its time limit. A `disowned` Pod loses the label of its Runtime. A `slow` plugin can be
 interrupted, and one that `hangs` cannot. While `holder refused` lasts, a webhook denies each bind of a Run
-that had a hold."""
+that had a hold. A `refused` namespace gets its permissions back after some seconds, and a `lost` one only
+when the others have shown that they go on without it (`recovery.py`)."""
+FIRST_WITH_REFUSALS = 1_000_000
+"""Smaller seeds have no faults of the family `namespaces`: tests rely on the histories of many of them."""
 
 
 class Choices:
@@ -219,13 +223,18 @@ def draw(seed: int) -> Scenario:
     stream = Stream(timeouts, choices.chance("large rivals", 0.5))
     watching = choices.chance("Pools", 0.3)
     odd = choices.chance("with odd values", 0.1)
+    refusals = seed >= FIRST_WITH_REFUSALS and len(namespaces) > 1 and choices.chance("any refusal", 0.6)
+    faults = [
+        *_faults(choices.of("faults"), watching),
+        *(_refusals(choices.of("refused")) if refusals else ()),
+    ]
     return Scenario(
         seed=seed,
         replicas=choices.one("replicas", (1, 1, 2, 2, 3)),
         rules=replace(draw_rules(choices.of("rules")), label=LABELS[0] if watching else None),
         events=choices.chance("events", 0.25),
         namespaces=namespaces,
-        namespaced=choices.chance("namespaced", 0.3),
+        namespaced=refusals or choices.chance("namespaced", 0.3),
         in_flight=choices.one("in flight", (1, 2, 32)),
         page_size=choices.one("page size", (None, None, 5)),
         message_delay=choices.one("text delay", (0.0, 1.0, 1.0)),
@@ -246,7 +255,7 @@ def draw(seed: int) -> Scenario:
             for namespace, numbers in zip(namespaces, (range(8, 17), range(3, 6)), strict=False)
             for number in range(choices.one(f"{namespace}/runs", numbers))
         ),
-        faults=tuple(sorted(_faults(choices.of("faults"), watching), key=lambda fault: fault.at)),
+        faults=tuple(sorted(faults, key=lambda fault: fault.at)),
     )
 
 
@@ -333,6 +342,8 @@ def _faults(choices: Choices, watching: bool) -> Iterator[Fault]:
         count = choices.sometimes(family, 0.5, range(1, 3 if family == "server" else 6))
         if family == "watched":
             count = choices.one(family, range(3, 10)) * watching
+        if family == "namespaces":
+            continue
         for number in range(count or 0):
             fault = choices.of(f"{family} {number}")
             yield Fault(
@@ -342,3 +353,16 @@ def _faults(choices: Choices, watching: bool) -> Iterator[Fault]:
                 pick=fault.one("pick", range(10**6)),
                 moment=fault.sometimes("moment", 0.5, MOMENTS) or "",
             )
+
+
+def _refusals(choices: Choices) -> Iterator[Fault]:
+    """Only the first may be for good, so that one namespace is left."""
+    for number in range(choices.one("count", (1, 1, 2, 3))):
+        fault = choices.of(f"refusal {number}")
+        yield Fault(
+            at=round(fault.random("at").uniform(0, FAULTS_END - 4), 2),
+            kind="namespace lost" if number == 0 and fault.chance("lost", 0.4) else "namespace refused",
+            seconds=fault.one("seconds", (0.5, 2.0, 4.0, 8.0, 16.0)),
+            pick=fault.one("pick", range(10**6)),
+            moment=fault.one("moment", ("", "", "bind", "bind", "bind", *MOMENTS)),
+        )

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from tests.faults.scenario import (
     NAMESPACES,
     NODES,
@@ -17,6 +19,8 @@ from tests.faults.scenario import (
 
 _PICKS_THE_HOLDER = 1
 """With this `pick`, the victim of the fault is the Run `holder`."""
+_PICKS_THE_PODS = 22
+"""With this `pick`, only the Pods of the first namespace are refused, and their watch ends at once."""
 
 
 def holder_is_deleted() -> Scenario:
@@ -52,6 +56,23 @@ def holder_is_deleted() -> Scenario:
         pods=(PodSpec(NAMESPACES[0], "pod-0", RUNTIMES[0], slots=3, cpu=4, zone=ZONES[0], node=NODES[0]),),
         runs=(_run("small", at=1.0, cpu=1), _run("holder", at=2.0, cpu=4), _run("next", at=3.0, cpu=4)),
         faults=(Fault(at=4.0, kind="run deleted", seconds=0.5, pick=_PICKS_THE_HOLDER),),
+    )
+
+
+def pause_during_a_bind() -> Scenario:
+    """A namespace is paused and resumed before the lagging watch of Runs has shown a bind.
+
+    Meanwhile a Run has come that is first in the queue, and only the reservation keeps it off the full Pod.
+    """
+    plain = holder_is_deleted()
+    return replace(
+        plain,
+        rules=replace(plain.rules, plugins=frozenset({"Order"}), backfill=None),
+        namespaces=NAMESPACES,
+        namespaced=True,
+        runs_lag_seconds=2.0,
+        runs=(_run("bound", at=6.0, cpu=4), replace(_run("urgent", at=6.2, cpu=4), labels={"app": "a"})),
+        faults=(Fault(at=6.0, kind="namespace refused", seconds=0.5, pick=_PICKS_THE_PODS, moment="bind"),),
     )
 
 

@@ -11,7 +11,7 @@ import pytest
 from tests.faults.mistakes import MISTAKES
 from tests.faults.record import Result
 from tests.faults.scenario import RUNTIMES, Choices, Scenario, draw, draw_rules
-from tests.faults.scripted import holder_is_deleted
+from tests.faults.scripted import holder_is_deleted, pause_during_a_bind
 from tests.faults.simulation import report, run, run_scenario
 
 pytestmark = pytest.mark.slow
@@ -105,9 +105,15 @@ SEARCHES = {
     "nobody_waits_for_a_pod": ("turn", streams, 42174),
     "usage_counted_again_at_a_reload": ("cache", reloads_fair_share, 1),
     "absent_keys_go_unnoted": ("asleep", lambda scenario: scenario.watching, 18),
+    "engine_ignores_a_pause": ("paused", has("namespace refused"), 1000022),
+    "paused_runs_queued_again": ("polled", has("namespace refused"), 1000022),
+    "paused_namespace_is_needed": ("unready", has("namespace refused"), 1000022),
 }
 # The rule and a scenario for each mistake that too few seeds find.
-SCRIPTED = {"end_of_a_hold_wakes_nobody": ("hold", holder_is_deleted)}
+SCRIPTED = {
+    "end_of_a_hold_wakes_nobody": ("hold", holder_is_deleted),
+    "reservations_forgotten_at_a_pause": ("overcommitted", pause_during_a_bind),
+}
 
 
 def first_failure(name: str) -> Result:

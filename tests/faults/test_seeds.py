@@ -13,8 +13,9 @@ import pytest
 from tests.faults.scenario import FAMILIES, ODDITIES, draw
 from tests.faults.simulation import report, run
 
-FIXED = (*range(150), 275, 34347)
-"""In the last two, a Run with a smaller queue key and a tied Run pass a hold, which few seeds reach."""
+FIXED = (*range(150), 275, 34347, 1000018, 1000019)
+"""In 275 and 34347, a Run with a smaller queue key and a tied Run pass a hold, which few seeds reach. In the
+last two, a namespace is refused."""
 FAST = range(8)
 FAILED_ONCE = {
     70: "engine/scheduling_queue/wakeups/test_sweep.py::test_a_change_during_the_sweeps_plan_is_no_rescue",
@@ -61,6 +62,8 @@ COINCIDENCES = (
     "a placement by watched objects",
     "watched objects lost",
     "a large Run starts beside a stream",
+    "a bind beside a paused namespace",
+    "change of leader beside a paused namespace",
 )
 REACHED: dict[int, Counter[str]] = {}
 """The faults and coincidences of each fixed seed that this process has simulated."""

@@ -1,0 +1,89 @@
+"""Judges what one scheduler does while a namespace of its `namespaces` is paused."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Sequence
+
+from virtual.calls import Target
+
+from kruntimes_core.cluster.observability.endpoints import HealthCheck
+from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork
+from tests.faults.loop import now
+from tests.faults.record import Record
+
+_NEEDED = ("runs", "pods")
+_MOST_LOOKS = 2
+"""How often a paused Run may be read, written or taken from the queue, to end what was begun before."""
+
+
+class PauseWatch:
+    """Knows the pauses from the responses that the scheduler got, and not from the scheduler."""
+
+    def __init__(self, name: str, record: Record) -> None:
+        self._name, self._record = name, record
+        self._unfollowed: dict[str, set[str]] = {}
+        """By paused namespace: the resources that were refused, and have had no new watch since."""
+        self._since: dict[str, float] = {}
+        self._looks: dict[str, Counter[str]] = {}
+        """By paused namespace: how often each thing was done to each Run during this pause."""
+
+    def paused(self, namespace: str | None) -> bool:
+        return namespace in self._unfollowed
+
+    def refused(self, what: Target) -> None:
+        """The scheduler gets a 403."""
+        if what.verb not in ("list", "watch") or what.plural not in _NEEDED or what.namespace is None:
+            return
+        if not self.paused(what.namespace):
+            self._record.note(f"{self._name} must pause {what.namespace}")
+            self._since[what.namespace], self._looks[what.namespace] = now(), Counter()
+        self._unfollowed.setdefault(what.namespace, set()).add(what.plural)
+
+    def follows(self, what: Target) -> None:
+        """A watch has opened."""
+        if self.paused(what.namespace):
+            self._unfollowed[what.namespace].discard(what.plural)
+            if not self._unfollowed[what.namespace]:
+                self._record.note(f"{self._name} may resume {what.namespace}")
+                del self._unfollowed[what.namespace]
+
+    def reloaded(self) -> None:
+        """A reload queues all waiting Runs again."""
+        for looks in self._looks.values():
+            looks.clear()
+
+    def judge_request(self, what: Target, body: bytes | None) -> None:
+        if what.plural not in _NEEDED or what.name is None:
+            return
+        written = json.loads(body)["status"] if body else {}
+        binds = bool(written.get("assignedPod"))
+        if not self.paused(what.namespace):
+            if binds and self._unfollowed:
+                self._record.count("a bind beside a paused namespace")
+        elif now() == self._since[what.namespace]:
+            return  # its task may have been created just before the 403 came
+        elif "assignedPod" in written:
+            sent = "a bind" if binds else "a take-back"
+            self._record.broken("paused", f"{self._name} sent {sent} of {what.namespace}/{what.name}")
+        else:
+            self.looked(what.namespace, f"{what.verb} {what.name}")
+
+    def judge_work(self, work: object) -> None:
+        if isinstance(work, PlanWork | BatchRetryWork) and self.paused(work.run.namespace):
+            self._record.broken("paused", f"{self._name} began a cycle for {work.run.uid}")
+
+    def looked(self, namespace: str, what: str) -> None:
+        if self.paused(namespace):
+            self._looks[namespace][what] += 1
+            if self._looks[namespace][what] == _MOST_LOOKS + 1:
+                self._record.broken("polled", f"{self._name} goes on to {what} in {namespace}")
+
+    def judge_readiness(self, checks: Sequence[HealthCheck]) -> None:
+        """Other faults make a replica unready too, so this looks only at the checks that name a 403."""
+        if self._record.result.counters["permission withdrawn"] or len(self._record.refused) != 1:
+            return
+        for check in checks:
+            if not check.passes and "forbidden" in check.why:
+                self._record.broken("unready", f"{self._name}: {check.why}")
