@@ -229,6 +229,8 @@ class Replica:
         if self._cluster.epoch:
             return  # versions may have gone back
         for entry in self.engine.runs:
+            if self.network.pauses.paused(entry.run.namespace):
+                continue  # it may not list them, and the rule `paused` forbids it to place them
             if int(entry.observation.version) < self.inherited.get(entry.run.uid, 0):
                 self._record.broken("outdated", f"{self.name} decides with an old {entry.run.uid}")
 
