@@ -187,6 +187,18 @@ groups:
     for: 5m
     labels:
       severity: warning
+  - alert: KruntimesSchedulerWatchStopped
+    annotations:
+      description: Runtime Pods in that namespace cannot be deleted or evicted, although the guard is ready. Its log names
+        the namespace.
+      runbook: docs/runbooks.md#watchstopped
+      summary: The guard may not list and watch the Runs or Pods of a namespace.
+    expr: max by (cluster, job, namespace) (kruntimes_guard_paused_namespaces{job="kruntimes-scheduler-host-guard",namespace="kruntimes-system"})
+      > 0
+    for: 5m
+    labels:
+      component: guard
+      severity: warning
   - alert: KruntimesSchedulerGuardWaitsTooLong
     annotations:
       description: The Pod stays until its Runs end. Meanwhile it uses room and quota, and its node cannot be drained.

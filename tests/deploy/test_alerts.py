@@ -84,6 +84,7 @@ HEALTHY: Series = {
     sample("missing_permissions", verb="patch", resource="events.events.k8s.io"): "0x240",
     sample("process_start_time_seconds"): "1000x240",
     sample("process_start_time_seconds", "b"): "1000x240",
+    of_guard("paused_namespaces"): "0x240",
     of_guard("retired_pods"): "1x240",
     of_guard("retired_pods", "h"): "1x240",
     of_guard("oldest_retired_pod_seconds"): "3500x240",
@@ -198,6 +199,11 @@ BREAKS: dict[str, tuple[str, Series, Mapping[str, str]]] = {
         "GuardDown",
         {name: "1x200 stale" for name in HEALTHY if "guard" in name},
         {"severity": "warning"},
+    ),
+    "the guard has lost a Role": (
+        "WatchStopped",
+        {of_guard("paused_namespaces"): "0x100 1x139"},
+        {"severity": "warning", "component": "guard"},
     ),
     "a retired Pod stays": (
         "GuardWaitsTooLong",
@@ -463,4 +469,4 @@ def test_the_file_without_the_operator_has_the_same_alerts(name: str, guard: boo
     text = (DEPLOY / "monitoring" / name).read_text()
     assert text == alert_rules(guard=guard), "run `python -m deployment`"
     (group,) = yaml.safe_load(text)["groups"]
-    assert group["rules"] == [one for one in rules() if guard or "Guard" not in one["alert"]]
+    assert group["rules"] == [one for one in rules() if guard or "kruntimes_guard_" not in one["expr"]]

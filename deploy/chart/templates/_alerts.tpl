@@ -152,6 +152,13 @@ or on () absent({{ $series }})
   annotations:
     summary: No replica of the guard is ready, or none is scraped.
     description: Runtime Pods cannot be deleted or evicted, so their rollouts wait and drains of their nodes fail. Runs are not affected.
+- alert: KruntimesSchedulerWatchStopped
+  expr: max by (cluster, job, namespace) (kruntimes_guard_paused_namespaces{ {{- $g -}} }) > 0
+  for: 5m
+  labels: {severity: warning, component: guard}
+  annotations:
+    summary: The guard may not list and watch the Runs or Pods of a namespace.
+    description: Runtime Pods in that namespace cannot be deleted or evicted, although the guard is ready. Its log names the namespace.
 - alert: KruntimesSchedulerGuardWaitsTooLong
   expr: max by (cluster, job, namespace) (kruntimes_guard_oldest_retired_pod_seconds{ {{- $g -}} }) > 3600
   labels: {severity: warning}

@@ -108,6 +108,7 @@ class Guard(Collector):
         """Yield the guard's metrics."""
         retired = [self._deleter.retired_seconds(one.pod) for one in self._cache.retirements.values()]
         unprotected = sum(not pod.has_grace_period for pod in self._cache.pods.values())
+        paused = len(self._cache.paused)
         yield _counter(
             "requests",
             "Requests to delete or evict a Pod: allowed or refused.",
@@ -127,6 +128,7 @@ class Guard(Collector):
                 "How long ago the oldest retired Pod was retired.",
                 max(retired, default=0),
             ),
+            ("paused_namespaces", "Namespaces whose Runs or Pods the guard may not read.", paused),
             ("unprotected_pods", "Pods that are not guarded, because their grace period is 0.", unprotected),
         ):
             yield GaugeMetricFamily(_PREFIX + name, text, value)

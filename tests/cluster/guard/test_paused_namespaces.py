@@ -19,6 +19,7 @@ async def test_pods_of_other_namespaces_are_still_deleted(site, guard):
     guard.transport.faults.append(without_role("other"))
     await passes(1)
     assert all(check.passes for check in guard.guard.ready())
+    assert guard.metric("paused_namespaces") == 1
     await guard.delete("py-1", REPLICA_SET)
     await passes(10)
     assert guard.metric("deleted_pods_total", reason="empty") == 1
