@@ -1,7 +1,7 @@
 # The image of `kruntimes scheduler`. Build it from the root of the checkout, on a base that you name by tag and digest:
 #
 #   docker build --file deploy/Dockerfile --tag <repository>:0.5.0 \
-#     --build-arg BASE_IMAGE=docker.io/library/python:3.11-slim-bookworm@sha256:<digest> .
+#     --build-arg BASE_IMAGE=docker.io/library/python:3.11-slim-trixie@sha256:<digest> .
 #
 # Third-party packages are pinned by hash in the two lock files. Our own packages come only from this checkout.
 
@@ -12,7 +12,7 @@ ARG BASE_IMAGE
 # A tag alone may be another image tomorrow.
 RUN case "${BASE_IMAGE}" in \
       *:*@sha256:*) ;; \
-      *) echo "BASE_IMAGE=${BASE_IMAGE}: name it by tag and digest, as python:3.11-slim-bookworm@sha256:..." >&2; exit 2 ;; \
+      *) echo "BASE_IMAGE=${BASE_IMAGE}: name it by tag and digest, as python:3.11-slim-trixie@sha256:..." >&2; exit 2 ;; \
     esac
 WORKDIR /src
 COPY deploy/requirements.lock deploy/build.lock ./deploy/

@@ -19,7 +19,7 @@ from tests.deploy.scratch import Builder
 
 __all__ = ["cluster", "image", "kubectl", "namespace", "place", "rendered", "site"]
 
-BASE = f"python:3.11-slim-bookworm@sha256:{'0' * 64}"
+BASE = f"python:3.11-slim-trixie@sha256:{'0' * 64}"
 """Stands for a base image, and is none."""
 
 

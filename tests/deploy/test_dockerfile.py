@@ -31,7 +31,7 @@ def test_every_stage_starts_from_an_image_that_the_builder_must_name(path: Path)
     assert set(bases) <= {*(f"${{{value}}}" for value in declared), "scratch"}
 
 
-@pytest.mark.parametrize("base", ["python:3.11-slim-bookworm", "", f"python@sha256:{'0' * 64}"])
+@pytest.mark.parametrize("base", ["python:3.11-slim-trixie", "", f"python@sha256:{'0' * 64}"])
 def test_a_base_without_tag_and_digest_is_refused(base: str, tmp_path: Path) -> None:
     with pytest.raises(BuildError, match="name it by tag and digest"):
         Builder(ROOT, tmp_path / "root", {"BASE_IMAGE": base}, {}).build(HOST)
