@@ -8,6 +8,7 @@ from typing import Any, cast
 
 from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError
 from kruntimes_core.cli.live_planner import LivePlanner
+from kruntimes_core.cluster.informers.informers import is_about_pause
 from kruntimes_core.explanation import ANSWER_API_VERSION, AnswerDocument, BasisSource, NoSuchRunError
 from kruntimes_core.framework.configuration import (
     describe_plugins,
@@ -15,8 +16,9 @@ from kruntimes_core.framework.configuration import (
     plugins_document,
 )
 from kruntimes_core.framework.plugin_registry import PluginFile
-from kruntimes_core.lab.offline_plan.last_word_documents import with_last_word
+from kruntimes_core.lab.offline_plan.last_word_documents import with_last_word, with_pause
 from kruntimes_core.model.messages import InputError, counted, wrong_format
+from kruntimes_core.model.run import Phase
 from kruntimes_core.server.answer_query import QuestionOptions
 
 _Setup = tuple[Mapping[str, Any], Mapping[str, Any]]
@@ -74,6 +76,8 @@ class ClusterAnswers:
             raise
         except InputError as error:
             raise InputError(f"{error}; {problem}") from error
+        if is_about_pause(problem, namespace) and answer["phase"] == Phase.PENDING and not answer["whatIf"]:
+            return with_pause(answer, problem, self._options)
         answer["basis"]["notes"].append(problem)
         return self._compared(answer, None)
 

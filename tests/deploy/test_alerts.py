@@ -197,7 +197,7 @@ BREAKS: dict[str, tuple[str, Series, Mapping[str, str]]] = {
     ),
     "the guard's replicas stop": (
         "GuardDown",
-        {name: "1x200 stale" for name in HEALTHY if "guard" in name},
+        {name: HEALTHY[name].replace("x240", "x200 stale") for name in HEALTHY if "guard" in name},
         {"severity": "warning"},
     ),
     "the guard has lost a Role": (
@@ -243,7 +243,7 @@ HEALS: dict[str, Series] = {
     },
     "one replica of the guard is down": {of_guard("retired_pods", "h"): "stale"},
     "the guard is away for two minutes": {
-        name: "1x200 stale _x3 1x36" for name in HEALTHY if "guard" in name
+        name: HEALTHY[name].replace("x240", "x200 stale _x3 0x36") for name in HEALTHY if "guard" in name
     },
     "a replica of the guard restarts": {
         of_guard("process_start_time_seconds"): " ".join(f"{1000 + 600 * n}x19" for n in range(12))
@@ -269,7 +269,7 @@ def case(name: str, broken: Series, fires: Mapping[str, str] | None, healthy: Se
     series = {**healthy, **broken}
     expected = [] if fires is None else [{"labels": _name("", fires), "value": 1}]
     fired = f'max_over_time(ALERTS{{alertstate="firing"}}[{MINUTES}m])'
-    told_by = "alertname, cluster, severity, tier, plugin, hook, verb, resource"
+    told_by = "alertname, cluster, severity, tier, plugin, hook, verb, resource, component"
     return {
         "name": name,
         "interval": "30s",

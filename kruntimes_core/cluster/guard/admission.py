@@ -111,7 +111,7 @@ class DeletionReviewer:
         if self._namespaces and namespace not in self._namespaces:
             return f"the kruntimes guard does not watch {namespace}: add it to its --namespaces"
         if namespace in self._cache.paused:
-            return f"the kruntimes guard deletes no Pod here: {why_paused(namespace)}"
+            return f"the kruntimes guard deletes no Pod while {why_paused(namespace)}"
         return ""
 
     async def _becomes_empty(self, pod: GuardedPod, deadline: float) -> bool:

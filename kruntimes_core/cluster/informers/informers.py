@@ -11,16 +11,22 @@ from kruntimes_core.cluster.observability.log import Log
 
 Spawn = Callable[[Coroutine[None, None, None]], asyncio.Task[None]]
 
+_PAUSED = "the namespace {} is paused"
 ADVICE_FOR_PAUSE = (
-    "remove the namespace from the chart's value `namespaces`, or create it again if it was deleted,"
-    " and run helm upgrade, which restores the Role"
+    "run helm upgrade, which restores the Role. If the namespace was deleted, first create it again, or"
+    " remove it from the chart's value `namespaces`. Never empty that list, because it then means all"
+    " namespaces: uninstall instead"
 )
 
 
 def why_paused(namespace: str) -> str:
     """Return one line that says why a namespace is paused, and what to do."""
-    cause = "reading its Runs or Pods is forbidden"
-    return f"the namespace {namespace} is paused, because {cause}: {ADVICE_FOR_PAUSE}"
+    return f"{_PAUSED.format(namespace)}, because reading its Runs or Pods is forbidden: {ADVICE_FOR_PAUSE}"
+
+
+def is_about_pause(problem: str, namespace: str) -> bool:
+    """Return whether a scheduler's error is its `why_paused` for this namespace."""
+    return problem.startswith(_PAUSED.format(namespace))
 
 
 class Informers:

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from datetime import datetime
 
-from kruntimes_core.engine.decisions import PLUGIN_ERROR, WRITE_FAILED, Tier
+from kruntimes_core.engine.decisions import HOST, PLUGIN_ERROR, WRITE_FAILED, Tier
 from kruntimes_core.engine.pending_runs import PendingGroup, PendingState
 from kruntimes_core.explanation import AnswerDocument, AnswerOptions
 from kruntimes_core.explanation.advice import advice_for_reason
@@ -17,6 +17,7 @@ from kruntimes_core.model.messages import counted
 from kruntimes_core.model.times import format_duration, format_time
 
 _IN_BACKOFF = (PLUGIN_ERROR, WRITE_FAILED.reason)
+_PAUSED = "NamespacePaused"
 
 
 def with_last_word(
@@ -48,8 +49,35 @@ def with_last_word(
     return answer
 
 
+def with_pause(planned: AnswerDocument, problem: str, options: AnswerOptions) -> AnswerDocument:
+    """Return the answer for a Pending Run whose namespace the scheduler has paused.
+
+    Whatever the plan advises would not help. problem: the scheduler's words, as `CAUSE: ADVICE`.
+    """
+    cause, _, advice = problem.partition(": ")
+    word = LastWord(message=cause, reason=_PAUSED, plugin=HOST, tier=Tier.ERROR)
+    answer = _with_word(planned, word, options)
+    answer["explanation"] = {
+        "sentences": [f"{planned['namespace']}/{planned['run']} is Pending: {cause}."],
+        "actions": [{"text": f"Ask an operator to {advice}.", "command": None}],
+    }
+    answer["summary"] = summary(answer["explanation"])
+    return answer
+
+
 def _overruled(planned: AnswerDocument, reported: ReportedRun, options: AnswerOptions) -> AnswerDocument:
     word = reported.word
+    answer = _with_word(planned, word, options)
+    answer["explanation"] = {
+        "sentences": list(_sentences(planned, reported)),
+        "actions": advice_for_reason(answer, limits_usage=word.limits_usage, fits=not word.overrules),
+    }
+    answer["summary"] = summary(answer["explanation"])
+    return answer
+
+
+def _with_word(planned: AnswerDocument, word: LastWord, options: AnswerOptions) -> AnswerDocument:
+    """Return a copy with the scheduler's cause in place of the plan's. The caller writes the sentences."""
     answer: AnswerDocument = {
         **planned,
         "outcome": "Backoff" if word.reason in _IN_BACKOFF else "Waiting",
@@ -68,11 +96,6 @@ def _overruled(planned: AnswerDocument, reported: ReportedRun, options: AnswerOp
         "help": {**planned["help"], "suggestions": [], "notes": []},
         "basis": {**planned["basis"], "notes": [*planned["basis"]["notes"], *_error_notes([word])]},
     }
-    answer["explanation"] = {
-        "sentences": list(_sentences(planned, reported)),
-        "actions": advice_for_reason(answer, limits_usage=word.limits_usage, fits=not word.overrules),
-    }
-    answer["summary"] = summary(answer["explanation"])
     if not options.pod and not options.all_pods:  # a table in which Pods pass would contradict the cause
         answer["funnel"], answer["groups"], answer["candidates"] = [], [], []
     return answer

@@ -194,6 +194,6 @@ def test_the_operator_is_told_what_to_do(profiles, capsys):
             assert "the namespace c is paused" in " ".join(err.split()), line
         assert advice in await terminal.page("/")
         assert advice in site.log
-        assert "[+]namespaces ok: 1 namespace paused: remove" in probe_text(site.scheduler.ready(), True)
+        assert "[+]namespaces ok: 1 namespace paused: run helm" in probe_text(site.scheduler.ready(), True)
 
     play(profiles, scene, namespaces=BOTH)

@@ -10,6 +10,7 @@ import pytest
 
 from embedded.api import ResourceClient
 from embedded.bodies import run_body
+from kruntimes_core.cli.cluster_access import ClusterAccess, PageError
 from kruntimes_core.cli.main import main
 from kruntimes_core.cluster.event_recorder.event import (
     EventContent,
@@ -17,6 +18,7 @@ from kruntimes_core.cluster.event_recorder.event import (
     reference_to_run,
     shared_note,
 )
+from kruntimes_core.cluster.informers.informers import why_paused
 from kruntimes_core.model.status_patches import condition
 from tests.cli.plugin_folder import PluginFolder
 from tests.cli.test_cluster_access import here
@@ -297,3 +299,15 @@ def test_any_message_overrules_a_plan_that_may_not_list_what_a_plugin_watches(
     developer.run("silent")
     assert developer.queue() == {"told": "InsufficientCapacity", "silent": "WatchForbidden"}
     assert developer.json("why told")["tier"] == "now"
+
+
+def test_a_paused_namespace_is_the_cause_and_the_only_advice(developer, monkeypatch):
+    def refuse(*_):
+        raise PageError(503, why_paused("team-a"))
+
+    monkeypatch.setattr(ClusterAccess, "get", refuse)
+    developer.run("r")
+    code, out = developer.text("why r")
+    assert (code, out.startswith("team-a/r is Pending: the namespace team-a is paused")) == (1, True)
+    (action,) = developer.json("why r")["explanation"]["actions"]
+    assert action["text"].startswith("Ask an operator to run helm upgrade")
