@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import AsyncGenerator, Iterable, Set
 from contextlib import aclosing
 from typing import NamedTuple
@@ -57,8 +56,6 @@ REQUIRED = (
 _VERBS = {"POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
 _UNSEEN = (READ_RUN, WRITE_STATUS)
 """No other health check notices if these permissions are missing: each Run is just retried for ever."""
-_RBAC_MESSAGE = re.compile(r"\bcannot \S+ resource ")
-"""How API servers word a 403 of RBAC. A webhook's denial of one object has other words."""
 _NO_VERDICT = (401, 408, 429)
 """Status codes that, like 5xx, say nothing about permissions."""
 _REFUSED_TICKS = 300 * SECOND
@@ -133,7 +130,7 @@ class MissingPermissions:
     def _refused(self, call: Call, response: Response) -> None:
         now = self._clock.now()
         status = status_of(response, now.wall)
-        if status.namespace_gone or _RBAC_MESSAGE.search(status.message) is None:
+        if not status.by_rbac:
             return
         key = required_permission(call)
         if key not in self._refused_at and key[0] in _UNSEEN:

@@ -197,6 +197,16 @@ def test_a_known_living_pod_keeps_its_run_and_costs_no_request(bound: LookingSch
     assert (bound.pod_of("r"), bound.lookups, bound.reads("r")) == ("py-0", [], 0)
 
 
+def test_a_pod_that_only_the_lookup_sees_keeps_its_run_during_its_grace_period(bound) -> None:
+    bound.pod("py-1")
+    bound.change_pod("py-0", metadata={"labels": {"runtime": None}})
+    terminate(bound, 30)
+    bound.advance(29)
+    assert (bound.pod_of("r"), bound.lookups[:1]) == ("py-0", ["py-0"])
+    bound.advance(90)
+    assert bound.pod_of("r") == "py-1"
+
+
 def test_a_pod_that_lost_its_label_keeps_its_run_until_it_is_gone(bound: LookingScheduler) -> None:
     bound.silence("py-0")
     bound.change_pod("py-0", metadata={"labels": {"runtime": None}})

@@ -11,11 +11,14 @@ from enum import Enum
 
 from kruntimes_core.cluster.client.json_body import read_json
 from kruntimes_core.cluster.client.transport import Response, TransportError
+from kruntimes_core.model.fields import text
 
 _SECONDS = re.compile(r"[0-9]{1,9}", re.ASCII)
 _LONGEST_MESSAGE = 300
 _TERMINATING = "NamespaceTerminating"
 """The cause in a refusal to create an object in a namespace that is being deleted."""
+_RBAC_MESSAGE = re.compile(r'User ".*" cannot \S+ (resource|path) ')
+"""How API servers word a 403 of RBAC. The denial by an admission policy or a webhook has other words."""
 _TERMINATING_MESSAGE = "because it is being terminated"
 
 
@@ -34,6 +37,8 @@ class Status:
     is_api: bool = False
     namespace_gone: bool = False
     """Whether the namespace is being deleted, or is gone: no permission is missing."""
+    by_rbac: bool = False
+    """Whether a permission is missing."""
     about: tuple[str, str] = ("", "")
     """The resource and the name of the object that it is about; empty for a refusal of a path."""
 
@@ -76,6 +81,7 @@ def status_object(body: Mapping[str, object], code: int = 0, header: float | Non
         header,
         is_api=True,
         namespace_gone=_is_namespace_gone(body),
+        by_rbac=_RBAC_MESSAGE.search(text(body.get("message"))) is not None,
         about=(_line(details.get("kind")), _line(details.get("name"))),
     )
 
@@ -98,11 +104,11 @@ def retry_after(value: str | None, wall: datetime) -> float | None:
     """
     if value is None:
         return None
-    text = value.strip()
-    if _SECONDS.fullmatch(text):
-        return float(text)
+    value = value.strip()
+    if _SECONDS.fullmatch(value):
+        return float(value)
     try:
-        moment = parsedate_to_datetime(text)
+        moment = parsedate_to_datetime(value)
     except ValueError:
         return None
     if moment.tzinfo is None:
@@ -111,8 +117,8 @@ def retry_after(value: str | None, wall: datetime) -> float | None:
 
 
 def _line(value: object) -> str:
-    text = " ".join(value.split()) if isinstance(value, str) else ""
-    return text if len(text) <= _LONGEST_MESSAGE else f"{text[: _LONGEST_MESSAGE - 3]}..."
+    line = " ".join(text(value).split())
+    return line if len(line) <= _LONGEST_MESSAGE else f"{line[: _LONGEST_MESSAGE - 3]}..."
 
 
 class FailureKind(Enum):
@@ -123,7 +129,7 @@ class FailureKind(Enum):
     MISSING = "missing"
     """The resource is not served."""
     FORBIDDEN = "forbidden"
-    """A permission is missing; it may be granted at any time."""
+    """A permission is missing, or a policy refuses the request. That may change at any time."""
     UNAUTHORIZED = "unauthorized"
     """The credentials are not accepted."""
     OUTDATED = "outdated"
@@ -133,6 +139,7 @@ class FailureKind(Enum):
 
 
 _IN = " in "
+_GRANT = "forbidden: grant the verb"
 _KINDS = {
     401: FailureKind.UNAUTHORIZED,
     403: FailureKind.FORBIDDEN,
@@ -142,7 +149,7 @@ _KINDS = {
 _EXPLANATIONS = {
     FailureKind.EXPIRED: "the version is too old",
     FailureKind.MISSING: "the API server does not serve them: install the CRDs",
-    FailureKind.FORBIDDEN: "forbidden: grant the verb",
+    FailureKind.FORBIDDEN: "forbidden",
     FailureKind.UNAUTHORIZED: "the credentials are not accepted: renew them",
     FailureKind.OUTDATED: "the API server returns outdated data",
 }
@@ -165,6 +172,8 @@ class ApiFailure(Exception):  # noqa: N818 - often a legitimate refusal, not an 
         self.retry_after = retry_after
         self.code = 0
         """The HTTP status, if the server refused."""
+        self.by_rbac = False
+        """Whether a permission is missing. Only then does granting a verb help."""
         self.detail = ""
         """What the discovery shows about a resource that is not served."""
         self.explanation = _EXPLANATIONS.get(kind, "the API server does not respond as it should")
@@ -182,10 +191,13 @@ class ApiFailure(Exception):  # noqa: N818 - often a legitimate refusal, not an 
 def refused(status: Status, verb: str, resource: str) -> ApiFailure:
     """Return the failure for a refusal. resource: the resource's name in a Role."""
     kind = _KINDS.get(status.code, FailureKind.UNAVAILABLE)
-    why = _EXPLANATIONS.get(kind, f"the API server responded with {status.code}")
     said = f" ({status.message})" if status.message else ""
-    failure = ApiFailure(kind, verb, resource, f"{why}{said}", status.retry_after)
-    failure.code = status.code
+    if kind is FailureKind.FORBIDDEN and status.by_rbac:
+        failure = forbidden(verb, resource, said)
+    else:
+        why = _EXPLANATIONS.get(kind, f"the API server responded with {status.code}")
+        failure = ApiFailure(kind, verb, resource, f"{why}{said}")
+    failure.code, failure.retry_after = status.code, status.retry_after
     return failure
 
 
@@ -201,13 +213,11 @@ def not_served(verb: str, resource: str, version: str = "", detail: str = "") ->
     return failure
 
 
-def forbidden(verb: str, resource: str) -> ApiFailure:
-    """Return the failure of a request without permission.
-
-    It leaves out the server's own message, which would mention one object.
-    """
-    kind = FailureKind.FORBIDDEN
-    return ApiFailure(kind, verb, resource, _EXPLANATIONS[kind])
+def forbidden(verb: str, resource: str, said: str = "") -> ApiFailure:
+    """Return the failure of a request that RBAC refuses. said: appended, for the server's own message."""
+    failure = ApiFailure(FailureKind.FORBIDDEN, verb, resource, _GRANT + said)
+    failure.by_rbac, failure.explanation = True, _GRANT
+    return failure
 
 
 def unavailable(verb: str, resource: str, problem: object) -> ApiFailure:

@@ -450,7 +450,7 @@ class EventRecorder:
         is_new = before is None or before.kind is not failure.kind
         if is_new and now >= self._quiet_until.get(failure.kind, 0):
             self._quiet_until[failure.kind] = now + _QUIET
-            needed = "create,patch" if failure.kind is FailureKind.FORBIDDEN else None
+            needed = "create,patch" if failure.by_rbac else None
             self._log.warning(str(failure), verbs_needed=needed, meanwhile="runs are placed without events")
 
     def _requeue(self, event: QueuedEvent, outcome: EventOutcome) -> None:

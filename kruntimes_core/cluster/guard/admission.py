@@ -10,11 +10,11 @@ from typing import NamedTuple
 
 from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.guard.cache import GuardCache, GuardedPod, decode_pod
-from kruntimes_core.cluster.guard.pod_api import PodApi
+from kruntimes_core.cluster.guard.pod_api import UID_OF_NO_POD, PodApi, how_to_force
 from kruntimes_core.cluster.informers.informers import why_paused
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.scaling.progress import the_runs
-from kruntimes_core.cluster.scaling.state import Object
+from kruntimes_core.cluster.scaling.state import Key, Object
 from kruntimes_core.model.fields import (
     condition,
     is_dns_label,
@@ -57,6 +57,8 @@ class DeletionReviewer:
 
     async def review(self, request: Object) -> Refusal | None:
         """Decide the `request` of an AdmissionReview. Return None to allow it."""
+        if members(_eviction_options(request).get("preconditions")).get("uid") == UID_OF_NO_POD:
+            return None  # it comes from `charge_budget`, and cannot delete anything
         refusal: Refusal | None = Refusal(
             "the kruntimes guard got no response from the API server: try again"
         )
@@ -72,10 +74,8 @@ class DeletionReviewer:
 
     async def _decide(self, request: Object) -> Refusal | None:
         deadline = asyncio.get_running_loop().time() + HOLD_SECONDS
-        evicts = request.get("subResource") == "eviction"
-        options = members(members(request.get("object")).get("deleteOptions"))
         # `kubectl drain --dry-run=server` says so only in the Eviction.
-        if request.get("dryRun") or options.get("dryRun"):
+        if request.get("dryRun") or _eviction_options(request).get("dryRun"):
             return None
         # A request to delete a whole collection has no name, but the API server asks for each of its Pods.
         old = members(members(request.get("oldObject")).get("metadata"))
@@ -85,25 +85,43 @@ class DeletionReviewer:
         if problem := self._why_not_watched(namespace):
             return Refusal(problem)
         # Only the name is trusted, because the API server's errors show the secret path to its users.
-        obj = await self._api.pod((namespace, name))
-        user = text(members(request.get("userInfo")).get("username"))
-        while (pod := decode_pod(obj)) is not None and not _is_disrupted(obj):
+        pod = await self._retire((namespace, name), request)
+        if not isinstance(pod, GuardedPod):
+            return pod
+        # A ReplicaSet that has deleted a Pod does nothing until it sees one of its Pods go, for up to
+        # five minutes. This Pod is no longer its own, so only a refusal lets it go on.
+        if _user(request) not in _REPLICA_SET_CONTROLLER and await self._becomes_empty(pod, deadline):
+            return None
+        return Refusal(_will_be_deleted(pod, self._cache.runs_on(pod)))
+
+    async def _retire(self, key: Key, request: Object) -> GuardedPod | Refusal | None:
+        """Retire a Pod unless it is retired already, and return it.
+
+        Return a refusal if it must stay as it is, and None if the guard has no reason to delay its deletion.
+        """
+        needs_budget = request.get("subResource") == "eviction"
+        while (pod := decode_pod(obj := await self._api.pod(key))) is not None and not _is_disrupted(obj):
             runtime = await self._api.runtime(pod)
             if not runtime or marked_for_deletion(members(runtime.get("metadata"))):
                 return None
-            if not pod.retired:
-                # The API server checks disruption budgets only after it has asked the guard.
-                if evicts and (status := await self._api.refusal_of_eviction(pod, options)):
-                    return Refusal(status.message, status.code)
-                if not await self._api.retire(pod, _owners(obj, runtime)):
-                    obj = await self._api.pod(pod.key)
+            if pod.retired:
+                return pod
+            if not _meets_preconditions(pod, request):
+                return Refusal(f"{key[1]} does not meet the preconditions of the eviction", 409)
+            owners = _owners(obj, runtime)
+            # The API server checks disruption budgets only after it has asked the guard.
+            if needs_budget:
+                # First as a dry run, so that a write which a policy refuses uses up no budget.
+                if not await self._api.retire(pod, owners, dry_run=True):
                     continue
-                self._log.info("retired", pod=pod.title, asked_by=user, runs=len(self._cache.runs_on(pod)))
-            # A ReplicaSet that has deleted a Pod does nothing until it sees one of its Pods go, for up to
-            # five minutes. This Pod is no longer its own, so only a refusal lets it go on.
-            if user not in _REPLICA_SET_CONTROLLER and await self._becomes_empty(pod, deadline):
-                return None
-            return Refusal(_will_be_deleted(pod, self._cache.runs_on(pod)))
+                if status := await self._api.charge_budget(pod):
+                    return Refusal(status.message, status.code)
+                # An unready Pod costs no budget, so it needs one if it becomes ready before it is retired.
+                needs_budget = not pod.ready
+            if await self._api.retire(pod, owners):
+                runs = len(self._cache.runs_on(pod))
+                self._log.info("retired", pod=pod.title, asked_by=_user(request), runs=runs)
+                return pod
         return None
 
     def _why_not_watched(self, namespace: str) -> str:
@@ -131,6 +149,20 @@ class DeletionReviewer:
         return False
 
 
+def _user(request: Object) -> str:
+    return text(members(request.get("userInfo")).get("username"))
+
+
+def _eviction_options(request: Object) -> Object:
+    return members(members(request.get("object")).get("deleteOptions"))
+
+
+def _meets_preconditions(pod: GuardedPod, request: Object) -> bool:
+    """Return False if the eviction would fail anyway. The API server checks a deletion before it asks."""
+    wanted = members(_eviction_options(request).get("preconditions"))
+    return wanted.get("uid", pod.uid) == pod.uid and wanted.get("resourceVersion", pod.version) == pod.version
+
+
 def _is_disrupted(pod: Object) -> bool:
     """Return whether a taint, a preemption or the kubelet is removing the Pod. None of them can wait."""
     found = condition(members(pod.get("status")).get("conditions"), "DisruptionTarget")
@@ -155,10 +187,9 @@ def _owners(pod: Object, runtime: Object) -> list[Object]:
 
 
 def _will_be_deleted(pod: GuardedPod, runs: list[str]) -> str:
-    namespace, name = pod.key
     ended = "has ended" if len(runs) == 1 else "have ended"
     when = f"when {the_runs(runs)} {ended}" if runs else "as soon as it is certain that no Run is on it"
     return (
-        f"{name} gets no new Runs, and the kruntimes guard will delete it {when}."
-        f" To delete it now, which ends its Runs: kubectl delete pod {name} --namespace {namespace} --force"
+        f"{pod.key[1]} is retired, and the kruntimes guard will delete it {when}. Until then it gets only"
+        f" Runs that are tied to it, such as by affinity, and waits for those too. {how_to_force(pod)}"
     )

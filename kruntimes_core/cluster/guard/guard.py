@@ -44,7 +44,7 @@ class Guard(Collector):
     ) -> None:
         """namespaces: empty for all. limit_seconds: see `Deleter`."""
         api, cache = PodApi(transport, clock), GuardCache(log)
-        self._cache = cache
+        self._api, self._cache = api, cache
         self.admission = DeletionReviewer(api, cache, log, namespaces)
         self._deleter = Deleter(api, cache, clock, log, random, limit_seconds)
         handlers = [
@@ -121,8 +121,13 @@ class Guard(Collector):
             "reason",
             self._deleter.deleted,
         )
+        yield CounterMetricFamily(
+            _PREFIX + "refused_writes",
+            "Writes to Pods that an admission policy, a webhook or RBAC has refused.",
+            self._api.refused_writes,
+        )
         for name, text, value in (
-            ("retired_pods", "Pods that get no new Runs, and are deleted when they are empty.", len(retired)),
+            ("retired_pods", "Pods that the guard deletes as soon as they have no Runs.", len(retired)),
             (
                 "oldest_retired_pod_seconds",
                 "How long ago the oldest retired Pod was retired.",

@@ -3,9 +3,17 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from functools import partial
 
-from kruntimes_core.cluster.client.errors import Status, refused, status_of, unavailable
+from kruntimes_core.cluster.client.errors import (
+    ApiFailure,
+    FailureKind,
+    Status,
+    refused,
+    status_of,
+    unavailable,
+)
 from kruntimes_core.cluster.client.json_body import read_json
 from kruntimes_core.cluster.client.resources import PODS, RUNS, RUNTIMES, ApiResource
 from kruntimes_core.cluster.client.transport import Call, Response, Transport, TransportError
@@ -21,6 +29,27 @@ from kruntimes_core.model.times import format_time
 
 _CALL_SECONDS = 10.0
 _VERBS = {"GET": "get", "PATCH": "patch", "DELETE": "delete", "POST": "evict"}
+_LASTING_REFUSALS = (400, 403, 422)
+"""The codes with which RBAC, webhooks and admission policies refuse, unless they are told otherwise."""
+UID_OF_NO_POD = "00000000-0000-0000-0000-000000000000"
+
+
+class PolicyRefusal(ApiFailure):
+    """An admission policy or a webhook refuses a write, for example because of the Pod's old image."""
+
+    def __init__(self, verb: str, pod: GuardedPod, status: Status) -> None:
+        why = (
+            f"an admission policy or webhook refuses that ({status.message})."
+            f" Exempt the guard's ServiceAccount from it. {how_to_force(pod)}"
+        )
+        super().__init__(FailureKind.FORBIDDEN, verb, f"the Pod {pod.title}", why)
+
+
+def how_to_force(pod: GuardedPod) -> str:
+    """Return a sentence with the command that deletes a Pod without asking the guard."""
+    namespace, name = pod.key
+    command = f"kubectl delete pod {name} --namespace {namespace} --force"
+    return f"To delete the Pod now, which ends its Runs: {command}"
 
 
 class PodApi:
@@ -30,6 +59,7 @@ class PodApi:
         self._transport = transport
         self._clock = clock
         self.decode_run = partial(decode_run, Decoder())
+        self.refused_writes = 0
 
     async def pod(self, key: Key) -> Object:
         """Read a Pod. The result is empty if there is none."""
@@ -44,23 +74,34 @@ class PodApi:
         collection = ResourceCollection(resource=RUNS, namespace=namespace, decode=self.decode_run)
         return (await ListerWatcher(self._transport, collection, self._clock).list()).observations
 
-    async def refusal_of_eviction(self, pod: GuardedPod, options: Object) -> Status | None:
-        """Try an eviction as a dry run. Return the refusal, usually that of a disruption budget, or None."""
+    async def charge_budget(self, pod: GuardedPod) -> Status | None:
+        """Use up one disruption of the Pod's budget, if it has one. Return the refusal, or None.
+
+        A dry run would use up nothing, so evictions that arrive together would all pass. This is therefore a
+        real eviction, with a UID that no Pod has. The API server charges the budget first, and only then
+        finds that the UID is wrong, and leaves the Pod as it is.
+        """
+        # Without a version, the API server would retry for 10 s for a Pending or Failed Pod, and would
+        # report a full budget for an unready one.
+        preconditions = {"uid": UID_OF_NO_POD, "resourceVersion": pod.version}
         body = {
             "apiVersion": "policy/v1",
             "kind": "Eviction",
             "metadata": {"namespace": pod.key[0], "name": pod.key[1]},
-            "deleteOptions": {**options, "dryRun": ["All"]},
+            "deleteOptions": {"preconditions": preconditions},
         }
         response = await self._send("POST", PODS, pod.key, body, "eviction")
-        if response.status < 300:
-            return None
         status = status_of(response, self._clock.now().wall)
-        if response.status in (401, 403):  # about the guard, and not about the eviction
+        if status.code == 401 or status.by_rbac:  # about the guard, and not about the eviction
             raise refused(status, "create", "pods/eviction")
-        return status
+        if status.code != 409:
+            return status
+        # A conflict about anything else, such as the budget itself, has charged nothing.
+        return None if status.about[0] in ("Pod", PODS.plural) else replace(status, code=429)
 
-    async def retire(self, pod: GuardedPod, owners: list[Object] | None = None) -> bool:
+    async def retire(
+        self, pod: GuardedPod, owners: list[Object] | None = None, *, dry_run: bool = False
+    ) -> bool:
         """Mark a Pod as retired, and give it these owners. Return False if it has changed or is gone."""
         retired_at = pod.retired_at or self._clock.now().wall
         metadata = {
@@ -75,7 +116,7 @@ class PodApi:
             },
             **({} if owners is None else {"ownerReferences": owners}),
         }
-        return await self._write("PATCH", pod, {"metadata": metadata})
+        return await self._write("PATCH", pod, {"metadata": metadata}, dry_run=dry_run)
 
     async def delete(self, pod: GuardedPod) -> bool:
         """Delete a Pod with its usual grace period. Return False if it has changed or is gone."""
@@ -93,19 +134,32 @@ class PodApi:
         except ValueError as error:
             raise unavailable("get", resource.title, "the response is not JSON") from error
 
-    async def _write(self, method: str, pod: GuardedPod, body: Object) -> bool:
-        response = await self._send(method, PODS, pod.key, body)
-        if response.status >= 300 and response.status not in (404, 409):
-            raise refused(status_of(response, self._clock.now().wall), _VERBS[method], PODS.title)
-        return response.status < 300
+    async def _write(self, method: str, pod: GuardedPod, body: Object, *, dry_run: bool = False) -> bool:
+        response = await self._send(method, PODS, pod.key, body, dry_run=dry_run)
+        if response.status < 300 or response.status in (404, 409):
+            return response.status < 300
+        status = status_of(response, self._clock.now().wall)
+        if status.code in _LASTING_REFUSALS:
+            self.refused_writes += 1
+            if not status.by_rbac:
+                raise PolicyRefusal(_VERBS[method], pod, status)
+        raise refused(status, _VERBS[method], PODS.title)
 
     async def _send(
-        self, method: str, resource: ApiResource, key: Key, body: Object | None = None, subresource: str = ""
+        self,
+        method: str,
+        resource: ApiResource,
+        key: Key,
+        body: Object | None = None,
+        subresource: str = "",
+        *,
+        dry_run: bool = False,
     ) -> Response:
         media_type = "application/merge-patch+json" if method == "PATCH" else "application/json"
         call = Call(
             method=method,
             path=resource.path(*key, subresource),
+            query=(("dryRun", "All"),) if dry_run else (),
             headers={} if body is None else {"content-type": media_type},
             body=None if body is None else json.dumps(body).encode(),
             timeout_seconds=_CALL_SECONDS,

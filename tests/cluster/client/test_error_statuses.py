@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from kruntimes_core.cluster.client.errors import Status, retry_after, status_of
+from kruntimes_core.cluster.client.errors import Status, refused, retry_after, status_object, status_of
 from kruntimes_core.cluster.client.transport import Response
 
 NOW = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
@@ -95,3 +95,17 @@ def test_a_namespace_that_is_deleted_is_told_from_a_missing_permission(
 ) -> None:
     status = status_of(Response(403, json.dumps({"kind": "Status", **body}).encode()), NOW)
     assert status.namespace_gone is gone
+
+
+@pytest.mark.parametrize(
+    ("message", "advised"),
+    [
+        (f'pods "{"x" * 400}" is forbidden: User "me" cannot patch resource "pods" in API group ""', True),
+        ('forbidden: User "me" cannot get path "/apis/x"', True),
+        ('admission webhook "images" denied the request: you cannot use resource limits like these', False),
+        ("", False),
+    ],
+)
+def test_only_a_refusal_by_rbac_gets_the_advice_to_grant_a_verb(message, advised):
+    failure = refused(status_object({"code": 403, "message": message}), "patch", "pods")
+    assert ("grant the verb" in str(failure), "grant the verb" in failure.without_names) == (advised, advised)

@@ -1,6 +1,7 @@
 """The guard on the embedded API server, in virtual time. That server calls no webhook, so the test asks."""
 
 import asyncio
+import json
 from functools import wraps
 from inspect import signature
 from random import Random
@@ -18,22 +19,40 @@ REPLICA_SET = "system:serviceaccount:kube-system:replicaset-controller"
 RUN_SECONDS = 60
 
 
+def conflict(kind):
+    """The response to an eviction whose precondition fails (kind `Pod`), or that met another conflict."""
+    body = {"kind": "Status", "code": 409, "reason": "Conflict", "details": {"kind": kind, "name": "py-0"}}
+    return Response(409, json.dumps(body).encode())
+
+
+def is_dry_run(call):
+    return "dryRun" in dict(call.query)
+
+
 class Replica:
     """One running guard, with its own connection."""
 
     def __init__(self, site, **options):
         self.site, self.transport = site, FaultyTransport(site.api)
-        self.eviction = Response(201, b"{}")
-        self.transport.faults.append(self._evict)
+        self.eviction = conflict("Pod")
+        self.transport.faults.append(self._what_the_server_lacks)
         self.guard = Guard(self.transport, site.clock, site.log, Random(1), **options)
         self.task = asyncio.create_task(self.guard.run())
 
-    async def _evict(self, call):
+    async def _what_the_server_lacks(self, call):
+        if is_dry_run(call):
+            return Response(200, b"{}")
         return self.eviction if call.path.endswith("/eviction") else None
 
     @property
     def writes(self):
-        return [call.method for _, _, call in self.transport.calls if call.method in ("PATCH", "DELETE")]
+        calls = [call for _, _, call in self.transport.calls if not is_dry_run(call)]
+        return [call.method for call in calls if call.method in ("PATCH", "DELETE")]
+
+    @property
+    def charges(self):
+        """The bodies of its evictions."""
+        return [json.loads(call.body) for _, _, call in self.transport.calls if call.method == "POST"]
 
     def metric(self, name, **labels):
         samples = (sample for family in self.guard.collect() for sample in family.samples)

@@ -26,8 +26,10 @@ async def test_a_busy_pod_is_retired_in_one_write_however_often_it_is_asked(site
     refusals = await asyncio.gather(*(getattr(one, verb)("py-0") for one in (guard, other)))
     assert set(refusals) == {
         (
-            "py-0 gets no new Runs, and the kruntimes guard will delete it when the Run long has ended."
-            " To delete it now, which ends its Runs: kubectl delete pod py-0 --namespace default --force",
+            "py-0 is retired, and the kruntimes guard will delete it when the Run long has ended."
+            " Until then it gets only Runs that are tied to it, such as by affinity, and waits for those too."
+            " To delete the Pod now, which ends its Runs:"
+            " kubectl delete pod py-0 --namespace default --force",
             429,
         )
     }
@@ -62,8 +64,9 @@ async def test_a_bind_that_was_under_way_turns_the_answer_into_a_refusal(site, g
 @with_guard
 async def test_a_replica_set_is_refused_at_once_even_for_an_idle_pod(site, guard, user):
     assert ((await guard.delete("py-0", user)).code, guard.answered_after) == (429, 0)
+    assert retired(site) == ["py-0"]
     await passes(7)
-    assert not retired(site) or not is_alive(site, "py-0")
+    assert guard.metric("deleted_pods_total", reason="empty") == 1
 
 
 @with_guard
@@ -74,12 +77,6 @@ async def test_a_slow_list_does_not_delay_the_answer_beyond_the_time_of_the_webh
     guard.transport.faults.append(slow)
     assert "as soon as it is certain" in (await guard.delete("py-0")).message
     assert guard.answered_after == pytest.approx(HOLD_SECONDS, abs=0.2)
-
-
-@with_guard
-async def test_a_budget_that_refuses_leaves_the_pod_alone(site, guard):
-    guard.eviction = status(429, "TooManyRequests", "it would violate the budget")
-    assert (await guard.evict("py-0"), guard.writes) == (("it would violate the budget", 429), [])
 
 
 @with_guard
@@ -120,7 +117,25 @@ async def test_it_retires_no_pod_that_it_would_never_delete(site, guard):
 @pytest.mark.parametrize("kind", [("get", "runtimes"), ("patch", "pods")])
 @with_guard
 async def test_a_call_that_fails_is_a_refusal_that_tools_repeat(site, guard, kind):
-    guard.transport.faults.append(always(kind, status(403, "Forbidden")))
+    guard.transport.faults.append(
+        always(kind, status(403, "Forbidden", 'User "guard" cannot do resource "it"'))
+    )
     refusal = await guard.delete("py-0")
     assert (refusal.code, retired(site)) == (429, [])
     assert refusal.message.startswith(f"the kruntimes guard cannot {' '.join(kind)}")
+    assert "grant the verb" in refusal.message
+
+
+@pytest.mark.parametrize("code", [400, 403, 422])
+@pytest.mark.parametrize("verb", ["delete", "evict"])
+@with_guard
+async def test_a_policy_that_refuses_the_write_is_explained_and_counted(site, guard, verb, code):
+    guard.transport.faults.insert(0, always(("patch", "pods"), status(code, "", "the image is too old")))
+    refusal = await getattr(guard, verb)("py-0")
+    assert refusal == (
+        "the kruntimes guard cannot patch the Pod default/py-0: an admission policy or webhook refuses that"
+        " (the image is too old). Exempt the guard's ServiceAccount from it."
+        " To delete the Pod now, which ends its Runs: kubectl delete pod py-0 --namespace default --force",
+        429,
+    )
+    assert (guard.metric("refused_writes_total"), guard.charges) == (1, [])

@@ -1,10 +1,13 @@
 """When the guard deletes a retired Pod."""
 
+import asyncio
+
 import pytest
-from virtual.calls import always, status
+from virtual.calls import always, status, target
 
 from embedded.bodies import pod_body
 from kruntimes_core.cluster.guard.cache import GuardedPod, PlacedRun
+from kruntimes_core.cluster.scaling.emptying import QUIET_SECONDS
 from kruntimes_core.model.metadata import RETIRED, UNSCHEDULABLE
 from tests.cluster.guard.scene import REPLICA_SET, RUN_SECONDS, Replica, retired, with_guard
 from tests.cluster.scaling.scene import ALL, annotate, annotations, place
@@ -46,6 +49,45 @@ async def test_a_run_that_comes_and_goes_starts_the_wait_again(site, guard):
         place(site, f"call-{number}", "py-0")
         site.delete("runs", f"call-{number}")
     assert deletions(guard) == 0
+
+
+@with_guard
+async def test_a_run_that_the_watch_shows_during_the_list_starts_the_wait_again(site, guard):
+    async def bind_behind_the_list(call):
+        if target(call).kind != ("list", "runs"):
+            return None
+        guard.transport.faults.pop()
+        listed = guard.transport.serve(call)
+        place(site, "late", "py-0")
+        await passes(0.1)
+        site.delete("runs", "late")
+        await passes(0.1)
+        return listed
+
+    guard.transport.faults.append(bind_behind_the_list)
+    await guard.delete("py-0", REPLICA_SET)
+    await passes(2 * QUIET_SECONDS + 1.5)
+    assert deletions(guard) == 0
+    await passes(5)
+    assert deletions(guard) == 1
+
+
+@with_guard
+async def test_a_broken_watch_starts_the_wait_again(site, guard):
+    asking = asyncio.create_task(guard.delete("py-0"))
+    await passes(QUIET_SECONDS - 0.5)
+    guard.transport.stream_of("runs").cut()
+    assert await asking is None
+    assert guard.answered_after > 2 * QUIET_SECONDS - 0.5
+
+
+@with_guard
+async def test_a_policy_that_refuses_the_deletion_is_counted(site, guard):
+    guard.transport.faults.append(always(("delete", "pods"), status(422, "Invalid", "no deletions today")))
+    await guard.delete("py-0", REPLICA_SET)
+    await passes(10)
+    assert (deletions(guard), guard.metric("refused_writes_total") > 0) == (0, True)
+    assert "Exempt the guard's ServiceAccount" in site.lines.getvalue()
 
 
 @with_guard

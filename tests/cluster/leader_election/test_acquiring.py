@@ -219,7 +219,8 @@ async def test_a_missing_right_is_named_and_mended_without_a_restart(
     ours = site.replica("ours")
 
     async def forbidden(call: Call) -> Response | None:
-        return status(403, "Forbidden", "not yours") if target(call).verb == verb else None
+        said = 'User "ours" cannot do resource "leases"'
+        return status(403, "Forbidden", said) if target(call).verb == verb else None
 
     ours.lease_wire.after.append(forbidden)
     await site.passes(10)

@@ -1,0 +1,77 @@
+"""How the guard charges a disruption budget. `tests/e2e` shows what real API servers make of that."""
+
+import pytest
+from virtual.calls import status
+
+from tests.cluster.guard.scene import conflict, is_dry_run, retired, with_guard
+from tests.cluster.scaling.scene import annotate
+
+
+def before_the_first_real_patch(guard, act):
+    async def fault(call):
+        if call.method == "PATCH" and not is_dry_run(call):
+            guard.transport.faults.remove(fault)
+            act()
+
+    guard.transport.faults.append(fault)
+
+
+def set_ready(site, ready):
+    site.change("pods", "py-0", "status", status={"conditions": [{"type": "Ready", "status": str(ready)}]})
+
+
+@with_guard
+async def test_an_eviction_is_charged_by_a_real_one_that_cannot_delete_the_pod(site, guard):
+    metadata = site.get("pods", "py-0")["metadata"]
+    assert await guard.evict("py-0") is None
+    (options,) = [charge["deleteOptions"] for charge in guard.charges]
+    assert list(options) == ["preconditions"]
+    assert options["preconditions"]["uid"] != metadata["uid"]
+    assert options["preconditions"]["resourceVersion"] == metadata["resourceVersion"]
+    # The API server asks the guard about that eviction too.
+    calls = len(guard.transport.calls)
+    assert (await guard.evict("py-1", **options), len(guard.transport.calls)) == (None, calls)
+
+
+@with_guard
+async def test_a_deletion_is_not_charged(site, guard):
+    assert (await guard.delete("py-0"), guard.charges) == (None, [])
+
+
+@pytest.mark.parametrize(
+    ("response", "code"),
+    [
+        (status(429, "TooManyRequests", "it would violate the budget"), 429),
+        (conflict("poddisruptionbudgets"), 429),
+        (status(403, "Forbidden", "a policy allows no evictions"), 403),
+    ],
+)
+@with_guard
+async def test_a_pod_that_could_not_be_charged_is_left_alone(site, guard, response, code):
+    guard.eviction = response
+    refusal = await guard.evict("py-0")
+    assert (refusal.code, "grant" in refusal.message, guard.writes) == (code, False, [])
+
+
+@with_guard
+async def test_a_write_that_is_repeated_is_charged_once(site, guard):
+    before_the_first_real_patch(guard, lambda: annotate(site, "py-0", {"a": "heartbeat"}))
+    await guard.evict("py-0")
+    assert (guard.writes, len(guard.charges), retired(site)) == (["PATCH", "PATCH"], 1, ["py-0"])
+
+
+@with_guard
+async def test_a_pod_that_becomes_ready_meanwhile_is_charged_again(site, guard):
+    set_ready(site, False)
+    before_the_first_real_patch(guard, lambda: set_ready(site, True))
+    await guard.evict("py-0")
+    assert len(guard.charges) == 2
+
+
+@pytest.mark.parametrize("field", ["uid", "resourceVersion"])
+@with_guard
+async def test_the_preconditions_of_the_eviction_count(site, guard, field):
+    refusal = await guard.evict("py-0", preconditions={field: "1"})
+    assert (refusal.code, guard.charges, retired(site)) == (409, [], [])
+    await guard.evict("py-0", preconditions={field: site.get("pods", "py-0")["metadata"][field]})
+    assert retired(site) == ["py-0"]
