@@ -98,7 +98,8 @@ class Network(FaultyTransport):
             raise MaybeSentError(f"no response within {call.timeout_seconds:g} s") from error
         if answer is None:
             raise MaybeSentError("the connection broke")
-        if answer.status == 403:
+        # A lookup of one Pod can be refused while the watches are still open, and so pauses nothing.
+        if answer.status == 403 and "fieldSelector" not in dict(call.query):
             self.pauses.refused(what)
         return answer
 
