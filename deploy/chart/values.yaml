@@ -75,6 +75,7 @@ guard:
   # How long the guard waits for a Pod's Runs, such as `12h`. It then deletes the Pod, which ends them. Empty: no limit.
   timeLimit: ""
   # The port of the webhook in the Pod. The firewalls of managed clusters usually let the control plane reach 10250, the kubelet's port.
+  # On EKS Fargate, choose another.
   port: 10250
   # The secret in the webhook's path: 16 to 63 lower-case letters and digits. Empty: the chart makes one, and upgrades keep it.
   pathSecret: ""

@@ -208,3 +208,13 @@ groups:
       > 3600
     labels:
       severity: warning
+  - alert: KruntimesSchedulerGuardWritesRefused
+    annotations:
+      description: These Pods cannot be deleted or evicted, even if they are idle, so their rollouts and the drains of their
+        nodes wait.
+      runbook: docs/runbooks.md#guardwritesrefused
+      summary: The API server refuses the guard's writes to Runtime Pods, usually because of an admission policy.
+    expr: sum by (cluster, job, namespace) (increase(kruntimes_guard_refused_writes_total{job="kruntimes-scheduler-host-guard",namespace="kruntimes-system"}[30m]))
+      > 0
+    labels:
+      severity: warning

@@ -85,6 +85,7 @@ HEALTHY: Series = {
     sample("process_start_time_seconds"): "1000x240",
     sample("process_start_time_seconds", "b"): "1000x240",
     of_guard("paused_namespaces"): "0x240",
+    of_guard("refused_writes_total"): "4x240",
     of_guard("retired_pods"): "1x240",
     of_guard("retired_pods", "h"): "1x240",
     of_guard("oldest_retired_pod_seconds"): "3500x240",
@@ -210,6 +211,11 @@ BREAKS: dict[str, tuple[str, Series, Mapping[str, str]]] = {
         {of_guard("oldest_retired_pod_seconds"): "0+30x240"},
         {"severity": "warning"},
     ),
+    "a policy refuses one write of the guard": (
+        "GuardWritesRefused",
+        {of_guard("refused_writes_total"): "4x100 5x139"},
+        {"severity": "warning"},
+    ),
 }
 """The alert, the series that differ from healthy ones, and what labels the alert has beside its name."""
 
@@ -245,6 +251,7 @@ HEALS: dict[str, Series] = {
     "the guard is away for two minutes": {
         name: HEALTHY[name].replace("x240", "x200 stale _x3 0x36") for name in HEALTHY if "guard" in name
     },
+    "a restart resets the count of refused writes": {of_guard("refused_writes_total"): "4x100 0x139"},
     "a replica of the guard restarts": {
         of_guard("process_start_time_seconds"): " ".join(f"{1000 + 600 * n}x19" for n in range(12))
     },
@@ -422,6 +429,29 @@ def test_an_alert_says_what_is_wrong_in_words(promtool: Any) -> None:
     expected = {"exp_labels": {**TARGET, **labels}, "exp_annotations": said}
     words = {"alertname": rule["alert"], "eval_time": f"{MINUTES}m", "exp_alerts": [expected]}
     promtool({**case("words", broken, {"alertname": rule["alert"], **labels}), "alert_rule_test": [words]})
+
+
+def test_the_alert_for_refused_writes_lasts_between_the_attempts_of_a_replica_set(promtool: Any) -> None:
+    # The longest backoff is 1,000 seconds. The attempts reach the two replicas in turn, and then stop.
+    attempts = {"g": (300, 2300), "h": (1300, 3300)}
+    refused = {
+        of_guard("refused_writes_total", replica): " ".join(
+            str(sum(at <= 30 * scrape for at in seconds)) for scrape in range(241)
+        )
+        for replica, seconds in attempts.items()
+    }
+    fires = {"alertname": f"{PREFIX}GuardWritesRefused", "severity": "warning"}
+    test = case("backoff", refused, fires)
+    firing = [{"labels": "{}", "value": 1}]
+    test["promql_expr_test"] += [
+        {
+            "expr": 'count(ALERTS{alertstate="firing"})',
+            "eval_time": f"{minute}m",
+            "exp_samples": firing if minute < 85 else [],
+        }
+        for minute in (*range(5, 85), 86)
+    ]
+    promtool(test)
 
 
 def test_every_alert_has_a_series_that_it_fires_on() -> None:

@@ -195,6 +195,20 @@ def test_upgrades_keep_the_secrets_and_an_uninstall_frees_the_pods(guarded: Site
     guarded.install()
 
 
+def test_an_upgrade_works_on_aks(guarded: Site) -> None:
+    """AKS adds to the selectors of each configuration that does not opt out, and Helm 4 sees a conflict."""
+    name = f"{GUARD}.{HOME}"
+    configuration = guarded.client.get(WEBHOOKS, name).body
+    if configuration["metadata"]["annotations"].get("admissions.enforcer/disabled") != "true":
+        for webhook in configuration["webhooks"]:
+            added = {"key": "control-plane", "operator": "NotIn", "values": ["true"]}
+            webhook["namespaceSelector"]["matchExpressions"].append(added)
+        path = f"{WEBHOOKS.path(None, name)}?fieldManager=admissionsenforcer"
+        assert guarded.client.request("PUT", path, configuration).status == 200
+    guarded.release.upgrade(VALUES)
+    assert guarded.client.delete(SERVICES, GUARD, HOME).status == 200
+
+
 def test_the_runbooks_show_what_waits_and_remove_the_webhook(
     untouched: Cluster, kubectl: str, environment: dict[str, str]
 ) -> None:

@@ -145,7 +145,8 @@ def test_cert_manager_provides_the_certificate_and_the_bundle() -> None:
     assert served["spec"]["dnsNames"] == [HOST]
     assert (authority["isCA"], issuers[authority["issuerRef"]["name"]]) == (True, {"selfSigned": {}})
     assert ours.one("ValidatingWebhookConfiguration")["metadata"]["annotations"] == {
-        "cert-manager.io/inject-ca-from": f"{NAMESPACE}/{served['metadata']['name']}"
+        "admissions.enforcer/disabled": "true",
+        "cert-manager.io/inject-ca-from": f"{NAMESPACE}/{served['metadata']['name']}",
     }
     assert not any("caBundle" in one for one in clients(ours))
     assert list(ours.one("Secret")["data"]) == ["path-secret"]
@@ -156,6 +157,12 @@ def test_the_notes_have_the_commands_that_the_manual_gives_before_an_uninstall()
     text = notes({"guard": ALL["guard"]})
     assert [line for line in before.text.splitlines() if line not in text] == []
     assert "guard" not in notes({})
+
+
+def test_the_quota_of_the_manual_has_room_for_both_rolling_updates() -> None:
+    specs = [one["spec"] for one in render({"guard": FIXED, "replicas": 3}).of("Deployment")]
+    assert sum(one["replicas"] + one["strategy"]["rollingUpdate"]["maxSurge"] for one in specs) == 3 + 4
+    assert "four Pods more than `replicas`" in page("docs/operate/install.md").prose
 
 
 def test_the_command_understands_the_arguments_and_finds_its_files() -> None:

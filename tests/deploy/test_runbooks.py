@@ -24,8 +24,8 @@ ROLE = "on a cluster"
 RUNBOOKS = page("docs/runbooks.md")
 NEEDS_NODES = {"PluginStuck"}
 """What only the log of a Pod tells."""
-OF_THE_GUARD = {"GuardDown", "GuardWaitsTooLong"}
-"""These need a cluster with the guard's webhook, which `test_guard_installed.py` has."""
+OF_THE_GUARD = {"GuardDown", "GuardWaitsTooLong", "GuardWritesRefused"}
+"""These need the guard's webhook, as in `test_guard_installed.py` and `test_guard_advice.py`."""
 
 LEASE = "kruntimes-scheduler.kruntimes.com"
 TOO_LARGE = 'waiting for available runtime pods for runtime "py": larger than any of them'

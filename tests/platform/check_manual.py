@@ -104,10 +104,12 @@ def test_restart_a_runtime_with_the_guard(platform, runtime, type_in, tmp_path):
         busy = start_run(runtime, "busy", f"until [ -e {tmp_path / 'end'} ]; do sleep 0.5; done")
         before = runtime.pods().keys()
 
-        printed = type_in(block(DRAIN, "Restart a Runtime").strip() + " 2>&1 || echo exit code $?")
+        (example,) = blocks_of(DRAIN.section("Restart a Runtime"))
+        manifest = json.loads(type_in("kubectl get runtime py --output json"))
+        manifest["spec"]["template"]["spec"]["containers"][0] |= yaml.safe_load(example.text)
 
-        assert re.search(f"^Error .*{busy}", printed, re.MULTILINE)
-        assert "exit code 1" in printed
+        type_in(f"kubectl replace --filename - <<'END'\n{json.dumps(manifest)}\nEND")
+
         platform.wait_until(lambda: before & runtime.pods().keys() == {busy}, "deletion of the idle Pods")
         (tmp_path / "end").touch()
         assert runtime.outcomes() == {"Succeeded": 1}

@@ -165,5 +165,12 @@ or on () absent({{ $series }})
   annotations:
     summary: The guard has delayed the deletion of a Runtime Pod for {{ "{{ $value | humanizeDuration }}" }}.
     description: The Pod stays until its Runs end. Meanwhile it uses room and quota, and its node cannot be drained.
+- alert: KruntimesSchedulerGuardWritesRefused
+  # A ReplicaSet waits up to 17 minutes before it asks again. With a shorter window, the alert would end between two attempts.
+  expr: sum by (cluster, job, namespace) (increase(kruntimes_guard_refused_writes_total{ {{- $g -}} }[30m])) > 0
+  labels: {severity: warning}
+  annotations:
+    summary: The API server refuses the guard's writes to Runtime Pods, usually because of an admission policy.
+    description: These Pods cannot be deleted or evicted, even if they are idle, so their rollouts and the drains of their nodes wait.
 {{- end }}
 {{- end -}}

@@ -23,7 +23,7 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch, patch, delete]
-  # The guard evicts only as a dry run, to learn whether a disruption budget would refuse.
+  # Before it retires a Pod, the guard charges its disruption budget, with an eviction whose preconditions cannot be met.
   - apiGroups: [""]
     resources: [pods/eviction]
     verbs: [create]

@@ -29,10 +29,12 @@ metadata:
   name: {{ include "kruntimes-scheduler.guardWebhookName" . | quote }}
   labels:
     {{- include "kruntimes-scheduler.guardLabels" . | nindent 4 }}
-  {{- if .Values.guard.certManager }}
   annotations:
+    # AKS otherwise rewrites each namespaceSelector, and the next `helm upgrade` fails with a conflict.
+    admissions.enforcer/disabled: "true"
+    {{- if .Values.guard.certManager }}
     cert-manager.io/inject-ca-from: {{ .Release.Namespace }}/{{ $name }}-tls
-  {{- end }}
+    {{- end }}
 webhooks:
   - name: delete.guard.kruntimes.io
     rules:

@@ -1,0 +1,124 @@
+"""What the manual and the chart's notes advise about the guard is carried out, with a running guard."""
+
+from __future__ import annotations
+
+import asyncio
+import subprocess
+from pathlib import Path
+
+import pytest
+import yaml
+from changes.guard import running_guard
+
+from deployment.chart import NAMESPACE, Object, notes
+from embedded.bodies import pod_body
+from realcluster.client import PODS
+from realcluster.servers import Cluster
+from tests.deploy.admin_kubectl import AdminKubectl
+from tests.docs.pages import blocks_of, page
+
+pytestmark = pytest.mark.xdist_group("guard-advice")
+
+RUNBOOKS = page("docs/runbooks.md")
+TEAM = "team-a"
+WORKS = 'pods "runtime-probe" not found'
+
+
+def check_in(section: str) -> str:
+    """Return the commands that check whether the API server reaches the guard."""
+    (check,) = (block.text for block in blocks_of(section) if "runtime-probe" in block.text)
+    return check
+
+
+CHECK = check_in(page("docs/operate/install.md").section("Turn on the guard"))
+
+
+@pytest.mark.parametrize(("namespaces", "covered"), [([TEAM, "team-b"], TEAM), ([], NAMESPACE)])
+def test_the_notes_and_the_runbook_have_the_same_check(namespaces: list[str], covered: str) -> None:
+    printed = notes({"guard": {"enabled": True}, "namespaces": namespaces})
+    assert " ".join(CHECK.replace(TEAM, covered).split()) in " ".join(printed.split())
+    assert WORKS in printed
+    assert check_in(RUNBOOKS.section("GuardDown")) == CHECK
+
+
+class Operator:
+    """Types commands in a thread, because the event loop has to serve as the guard's Service."""
+
+    def __init__(self, admin: AdminKubectl, environment: dict[str, str]) -> None:
+        self.admin, self._environment = admin, environment
+        admin.have_namespace(TEAM, restricted=False)
+
+    def _type(self, commands: str) -> str:
+        script = ["/bin/bash", "-uc", f"exec 2>&1\n{commands}\necho exit code $?"]
+        return subprocess.check_output(script, env=self._environment, text=True)
+
+    async def types(self, commands: str) -> str:
+        return await asyncio.to_thread(self._type, commands)
+
+    async def types_until(self, commands: str, words: str) -> None:
+        """Repeat the commands, because the API server takes a moment to notice a policy or a webhook."""
+        wait_until = self.admin.cluster.server.wait_until
+        await asyncio.to_thread(wait_until, lambda: words in self._type(commands), 90, words)
+
+
+def policy_against_the_image(conditions: list[Object]) -> list[Object]:
+    common = {"apiVersion": "admissionregistration.k8s.io/v1", "metadata": {"name": "no-old-image"}}
+    operations = ["CREATE", "UPDATE"]
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"], "operations": operations}
+    policy = {
+        "matchConstraints": {"resourceRules": [rule]},
+        "matchConditions": conditions,
+        "validations": [{"expression": "object.spec.containers.all(one, one.image != 'old')"}],
+    }
+    binding = {"policyName": "no-old-image", "validationActions": ["Deny"]}
+    return [
+        {**common, "kind": "ValidatingAdmissionPolicy", "spec": policy},
+        {**common, "kind": "ValidatingAdmissionPolicyBinding", "spec": binding},
+    ]
+
+
+async def cure_a_policy_that_refuses_the_guard(operator: Operator) -> None:
+    admin, spec = operator.admin, {"containers": [{"name": "runtime", "image": "old"}]}
+    runtime = {"apiVersion": "kruntimes.io/v1alpha1", "kind": "Runtime", "spec": {"template": {"spec": spec}}}
+    admin.apply([{**runtime, "metadata": {"name": "py", "namespace": TEAM}}])
+    for name in ("forced", "exempted"):
+        pod = pod_body(
+            name, spec={**spec, "nodeName": "node"}, labels={"runtime": "py", "app": "kruntimes-py"}
+        )
+        assert admin.cluster.client().create(PODS, pod, TEAM).status == 201
+    kubectl = f"kubectl --namespace {TEAM}"
+    somebody_writes = f"{kubectl} label pod exempted a=b --dry-run=server"
+    delete = f"{kubectl} delete pod exempted --wait=false"
+    admin.apply(policy_against_the_image([]))
+    await operator.types_until(somebody_writes, "no-old-image")
+    assert "no-old-image" in await operator.types(delete)
+
+    runbook = RUNBOOKS.section("GuardWritesRefused")
+    first_commands, exemption = blocks_of(runbook)
+    assert "exit code 0" in await operator.types(f"set -e\n{first_commands.text}")
+    assert "`kubectl delete pod POD --force`" in runbook
+    assert "exit code 0" in await operator.types(f"{kubectl} delete pod forced --force")
+
+    admin.apply(policy_against_the_image(yaml.safe_load(exemption.text)))
+    await operator.types_until(f"{delete}; {kubectl} get pod exempted", "Terminating")
+    assert "no-old-image" in await operator.types(somebody_writes)
+
+
+def test_the_check_finds_an_unreachable_guard_and_the_runbook_cures_a_policy(
+    untouched: Cluster, kubectl: str, environment: dict[str, str], tmp_path: Path
+) -> None:
+    operator = Operator(AdminKubectl(untouched, kubectl), environment)
+
+    async def story() -> None:
+        without_webhook = await operator.types(CHECK)
+        assert "validatingwebhookconfigurations" in without_webhook
+        assert WORKS not in without_webhook
+        async with running_guard(untouched, tmp_path) as guard:
+            assert WORKS in await operator.types(CHECK)
+            await cure_a_policy_that_refuses_the_guard(operator)
+            async with guard.killed(0, 1):
+                unreachable = await operator.types(CHECK)
+        assert "failed calling webhook" in unreachable
+        assert WORKS not in unreachable
+
+    asyncio.run(story())
