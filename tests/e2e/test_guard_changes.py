@@ -13,13 +13,12 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from changes import guard_site
+from changes import guard_budgets, guard_site
 from changes.guard import Guard
 from changes.guard_seeds import random_changes
-from changes.guard_site import BUDGETS, GuardedSite
+from changes.guard_site import REFUSED_BY_BUDGET, GuardedSite, example_budget
 from changes.stage import Outcome, Steps, play, play_all, running_stage, selected
 
-from kruntimes_core.model.metadata import RETIRED
 from realcluster.assets import ETCD, KUBE_APISERVER, KUBECTL
 from realcluster.client import NAMESPACES, PODS, RUNTIMES, Object
 from realcluster.fixtures import need
@@ -28,18 +27,12 @@ from realcluster.servers import Cluster
 pytestmark = [pytest.mark.xdist_group("guard-changes"), pytest.mark.timeout(1800)]
 
 SEQUENCES: dict[str, Steps] = {f"seed {number}": random_changes for number in range(3)}
-REFUSED_BY_BUDGET = "disruption budget"
+SEQUENCES |= guard_budgets.SEQUENCES
 
 
 def sequence(steps: Steps) -> Steps:
     SEQUENCES[steps.__name__] = steps
     return steps
-
-
-async def end_long_runs_and_settle(site: GuardedSite) -> None:
-    for run in [*site.platform.running]:
-        await site.platform.end(run)
-    await site.settle()
 
 
 @sequence
@@ -50,7 +43,7 @@ async def a_rollout_beside_a_long_run_replaces_its_pod_at_once(site: GuardedSite
     await site.until(lambda: len(site.serving("second")) == 2 and len(site.pods()) == 3, "the rollout")
     await site.until(lambda: site.retired() == [busy], "the retired Pod")
     assert site.platform.running == {"long-0": busy}
-    await end_long_runs_and_settle(site)
+    await site.end_long_runs_and_settle()
 
 
 @sequence
@@ -59,7 +52,7 @@ async def a_smaller_size_retires_no_more_pods_than_it_must(site: GuardedSite) ->
     before = site.pods()
     await site.change(replicas=2)
     await site.until(lambda: len(site.retired()) >= 2, "two retired Pods")
-    await end_long_runs_and_settle(site)
+    await site.end_long_runs_and_settle()
     assert {*site.pods()} < {*before}
 
 
@@ -84,7 +77,7 @@ async def kubectl_delete_pod_succeeds_for_an_idle_pod_and_is_deferred_for_a_busy
     async with site.guard.steady():
         assert (await site.delete_pod(idle), await site.delete_pod(busy)) == (True, False)
     await site.until(lambda: len(site.serving()) == 2 and site.retired() == [busy], "the replacements")
-    await end_long_runs_and_settle(site)
+    await site.end_long_runs_and_settle()
 
 
 @sequence
@@ -95,7 +88,7 @@ async def kubectl_drain_waits_for_the_busy_pod_of_a_node(site: GuardedSite) -> N
     draining = site.spawn(site.drain_node(busy))
     await site.until(lambda: idle not in site.pods() and len(site.serving()) == 2, "the replacements")
     assert (site.retired(), draining.done()) == ([busy], False)
-    await end_long_runs_and_settle(site)
+    await site.end_long_runs_and_settle()
     await draining
 
 
@@ -121,56 +114,51 @@ async def a_budget_that_allows_nothing_leaves_the_pod_untouched(site: GuardedSit
     assert all(after[key] == before[key] for key in ("labels", "annotations", "ownerReferences"))
 
 
-async def evict_the_first_of_two_busy_pods(site: GuardedSite, budget: Object) -> str:
-    """Return the other Pod. The cluster is full, so the first one gets no replacement."""
+async def retire_the_first_of_two_busy_pods(site: GuardedSite, budget: Object, *, evict: bool = False) -> str:
+    """Return the other Pod. The cluster is full, so the first one gets no replacement.
+
+    A budget counts an evicted Pod as unavailable for two minutes, whatever its selector is. A deletion shows
+    at once how it counts a retired Pod after that time.
+    """
     await site.create_runtime(2, long_runs=2, stream=False)
     site.platform.most_started = 2
     first, second = site.pods()
     await site.set_budget(budget)
-    await until_budget_allows(site, 1)
+    await site.until_budget_allows(1)
     async with site.guard.steady():
-        await site.evict_once(first)
+        await (site.evict_once(first) if evict else site.delete_pod(first))
     await site.until(lambda: site.retired() == [first] and len(site.pods()) == 3, "a Pending replacement")
     return second
 
 
-async def until_budget_allows(site: GuardedSite, disruptions: int) -> None:
-    while (status := (await site.api.get(BUDGETS, "py"))["status"])["disruptionsAllowed"] != disruptions:
-        site.note(str(status))
-        await asyncio.sleep(1)
-    site.note(str(status))
-
-
 @sequence
 async def min_available_counts_a_retired_pod_as_available(site: GuardedSite) -> None:
-    second = await evict_the_first_of_two_busy_pods(site, {"minAvailable": 1})
+    second = await retire_the_first_of_two_busy_pods(site, {"minAvailable": 1})
     async with site.guard.steady():
         assert REFUSED_BY_BUDGET not in await site.evict_once(second)
     await site.until(lambda: not site.serving(), "the retirement of both Pods")
-    await end_long_runs_and_settle(site)
+    await site.end_long_runs_and_settle()
 
 
 @sequence
 async def max_unavailable_allows_no_eviction_beside_a_retired_pod(site: GuardedSite) -> None:
-    second = await evict_the_first_of_two_busy_pods(site, {"maxUnavailable": 1})
+    second = await retire_the_first_of_two_busy_pods(site, {"maxUnavailable": 1})
     site.platform.most_started = 3
     await site.until(lambda: len(site.serving()) == 2, "the replacement")
-    await until_budget_allows(site, 0)
+    await site.until_budget_allows(0)
     async with site.guard.steady():
         assert REFUSED_BY_BUDGET in await site.evict_once(second)
-    await end_long_runs_and_settle(site)
-    await until_budget_allows(site, 1)
+    await site.end_long_runs_and_settle()
+    await site.until_budget_allows(1)
 
 
 async def a_budget_without_retired_pods_waits_for_the_replacement(site: GuardedSite, limit: str) -> None:
-    not_retired = {"key": RETIRED, "operator": "DoesNotExist"}
-    selector = {"matchLabels": {"app": "kruntimes-py"}, "matchExpressions": [not_retired]}
-    second = await evict_the_first_of_two_busy_pods(site, {limit: 1, "selector": selector})
-    await until_budget_allows(site, 0)
+    second = await retire_the_first_of_two_busy_pods(site, example_budget({limit: 1}), evict=True)
+    await site.until_budget_allows(0)
     async with site.guard.steady():
         assert REFUSED_BY_BUDGET in await site.evict_once(second)
     site.platform.most_started = 3
-    await until_budget_allows(site, 1)
+    await site.until_budget_allows(1)
     assert (len(site.retired()), len(site.serving())) == (1, 2)
 
 
@@ -219,7 +207,7 @@ async def scale_works_beside_a_retired_pod(site: GuardedSite) -> None:
     await site.until(lambda: site.retired() and len(site.serving()) == 3, "the replacement")
     assert ((await site.run("scale", "py", "--replicas=1")).code, await site.replicas()) == (0, 1)
     assert busy in site.retired()
-    await end_long_runs_and_settle(site)
+    await site.end_long_runs_and_settle()
 
 
 @pytest.fixture(scope="module")
@@ -242,7 +230,18 @@ def test_sequence(outcomes: dict[str, Outcome], name: str) -> None:
         pytest.fail(str(outcomes[name]), pytrace=False)
 
 
-def test_the_check_fails_without_the_guard(stage: Cluster, tmp_path: Path) -> None:
-    rollout = {"rollout": a_rollout_beside_a_long_run_replaces_its_pod_at_once}
-    found = play_all(stage, tmp_path, rollout, partial(play, new_site=partial(GuardedSite, Guard())))
+async def a_deletion_leaves_too_few_pods(site: GuardedSite) -> None:
+    await site.create_runtime(2, stream=False)
+    async with site.available(2):
+        await site.delete_pod(site.pods()[0])
+        await site.settle()
+
+
+def test_the_checks_fail_without_the_guard(stage: Cluster, tmp_path: Path) -> None:
+    harmful = {
+        "rollout": a_rollout_beside_a_long_run_replaces_its_pod_at_once,
+        "deletion": a_deletion_leaves_too_few_pods,
+    }
+    found = play_all(stage, tmp_path, harmful, partial(play, new_site=partial(GuardedSite, Guard())))
     assert "Runs were ended: {'long-0'" in found["rollout"].failure
+    assert "only 1 of 2 Pods take Runs" in found["deletion"].failure

@@ -1,4 +1,4 @@
-"""The oldest Kubernetes that the chart admits takes the CRDs and the manifests, and runs the scheduler."""
+"""The oldest Kubernetes that the chart admits takes our manifests, and runs the scheduler and the guard."""
 
 import subprocess
 from collections.abc import Iterator
@@ -7,11 +7,13 @@ from pathlib import Path
 
 import pytest
 import yaml
+from changes import guard_budgets, guard_site
+from changes.stage import Outcome, play_all, running_stage, selected
 
 from kruntimes_core.crds import crds
-from programs import OLDEST_SERVER
+from programs import CONTROLLER_MANAGER, OLDEST_CONTROLLER_MANAGER, OLDEST_SERVER
 from realcluster.access import install_crds
-from realcluster.assets import ETCD, KUBE_APISERVER
+from realcluster.assets import ETCD, KUBE_APISERVER, KUBECTL
 from realcluster.fixtures import need
 from realcluster.servers import Cluster, running_cluster
 from realcluster.workload import Workload
@@ -46,3 +48,21 @@ def test_it_is_the_oldest_of_the_chart_and_takes_the_manifests(cluster: Cluster,
 
 def test_a_thousand_runs_on_twenty_pods(work: Workload, start: Start) -> None:
     test_scheduler.test_a_thousand_runs_on_twenty_pods(work, start)
+
+
+@pytest.fixture(scope="module")
+def outcomes(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> dict[str, Outcome]:
+    need(ETCD, KUBECTL)
+    folder, sequences = tmp_path_factory.mktemp("oldest-guard"), selected(request, guard_budgets.SEQUENCES)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv(KUBE_APISERVER.variable, OLDEST_SERVER.need())
+        patch.setenv(CONTROLLER_MANAGER.variable, OLDEST_CONTROLLER_MANAGER.need())
+        with running_stage(folder, guard_site.CONTROLLERS) as stage:
+            return play_all(stage, folder, sequences, guard_site.play)
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("name", guard_budgets.SEQUENCES)
+def test_sequence_with_the_guard(outcomes: dict[str, Outcome], name: str) -> None:
+    if outcomes[name].failure:
+        pytest.fail(str(outcomes[name]), pytrace=False)

@@ -37,6 +37,12 @@ OLDEST_SERVER = Program(
     file="kube-apiserver",
     tests="the tests on the oldest Kubernetes",
 )
+OLDEST_CONTROLLER_MANAGER = Program(
+    "oldest-kube-controller-manager",
+    OLDEST_SERVER.package,
+    file="kube-controller-manager",
+    tests="the tests with the oldest controllers",
+)
 ZSH = Program("zsh", Package("zsh", "5.9", with_dependencies=True), tests="the test of completion in zsh")
 FISH = Program(
     "fish", Package("fish", "4.6.0", with_dependencies=True), tests="the test of completion in fish"
@@ -44,4 +50,4 @@ FISH = Program(
 CONTROLLER_MANAGER = Program(
     "kube-controller-manager", KUBE_APISERVER.package, tests="the tests with Kubernetes' own controllers"
 )
-PROGRAMS = (HELM, HELM_3, OLDEST_SERVER, ZSH, FISH, CONTROLLER_MANAGER)
+PROGRAMS = (HELM, HELM_3, OLDEST_SERVER, OLDEST_CONTROLLER_MANAGER, ZSH, FISH, CONTROLLER_MANAGER)

@@ -1,18 +1,22 @@
 """A random sequence with the guard: plain changes, each of which begins without waiting for the last one.
 
-A seed fixes the choices, but not the timing of the real programs.
+Most sequences begin with evictions alone, during which the Pods that take Runs must satisfy a disruption
+budget. A seed fixes the choices, but not the timing of the real programs.
 """
 
 from __future__ import annotations
 
 import asyncio
+import math
+from collections.abc import Awaitable, Callable
 from random import Random
 
-from changes.guard_site import GuardedSite
+from changes.guard_site import GuardedSite, example_budget
 from changes.standin import MISSING_IMAGE
 
 _CHANGES = ("image", "image", "bad image", "revert", "size", "size", "both", "evict", "drain", "delete")
-_CIRCUMSTANCES = ("quota", "full cluster", "budget", "long run", "sandbox", "restart", "outage")
+_BESIDE_A_BUDGET = ("quota", "full cluster", "long run", "sandbox", "restart", "outage")
+_CIRCUMSTANCES = (*_BESIDE_A_BUDGET, "budget")
 _BUDGETS = ({"minAvailable": 1}, {"minAvailable": "50%"}, {"maxUnavailable": 1}, {"maxUnavailable": 0})
 _MOST_LASTING_RUNS = 3
 """A fourth one could take the last slot of a Pod, and leave none for the calls of a sandbox."""
@@ -35,18 +39,10 @@ class _Sequence:
         site, random = self._site, self._random
         await site.create_runtime(self._replicas)
         await self._arrange(random.choice(("long run", "sandbox")))
+        if self._replicas > 1 and random.random() < 0.75:
+            await self._evict_under_a_budget()
         for _ in range(random.randint(2, 6)):
-            circumstance = random.choice(_CIRCUMSTANCES) if random.random() < 0.7 else ""
-            if circumstance in ("restart", "outage"):
-                async with site.guard.killed(
-                    *((0, 1) if circumstance == "outage" else [random.randrange(2)])
-                ):
-                    await self._change()
-                    await asyncio.sleep(random.uniform(0, 8))
-            else:
-                await self._arrange(circumstance)
-                await self._change()
-            await asyncio.sleep(random.choice((0, 1, 4, 10)) * random.random())
+            await self._step(self._change, _CIRCUMSTANCES)
         if self._images[-1] == MISSING_IMAGE:
             await self._set_image(next(one for one in reversed(self._images) if one != MISSING_IMAGE))
         await site.remove_budget()
@@ -54,6 +50,47 @@ class _Sequence:
         for limit in sorted(self._limits):
             await self._limit(limit, self._replicas + (self._replicas < 4))
         await site.settle()
+
+    async def _step(self, change: Callable[[], Awaitable[None]], circumstances: tuple[str, ...]) -> None:
+        site, random = self._site, self._random
+        circumstance = random.choice(circumstances) if random.random() < 0.7 else ""
+        if circumstance in ("restart", "outage"):
+            async with site.guard.killed(*((0, 1) if circumstance == "outage" else [random.randrange(2)])):
+                await change()
+                await asyncio.sleep(random.uniform(0, 8))
+        else:
+            await self._arrange(circumstance)
+            await change()
+        await asyncio.sleep(random.choice((0, 1, 4, 10)) * random.random())
+
+    async def _evict_under_a_budget(self) -> None:
+        """Check availability. Evictions that the budget still refuses go on beside the later changes."""
+        site, random = self._site, self._random
+        at_least = random.randint(1, self._replicas - 1)
+        limit, at_least = random.choice(
+            (
+                ({"minAvailable": at_least}, at_least),
+                ({"maxUnavailable": self._replicas - at_least}, at_least),
+                ({"minAvailable": "50%"}, math.ceil(self._replicas / 2)),
+            )
+        )
+        await site.set_budget(example_budget(limit))
+        await site.until_budget_allows(self._replicas - at_least)
+        async with site.available(at_least):
+            before = {*site.serving()}
+            for _ in range(random.randint(1, 2)):
+                await self._step(self._evict_all_at_once, _BESIDE_A_BUDGET)
+            await site.until(lambda: before - {*site.serving()}, "an eviction")
+            await asyncio.sleep(random.uniform(2, 8))
+
+    async def _evict_all_at_once(self) -> None:
+        site = self._site
+        if self._random.random() < 0.7:
+            for pod in site.serving():
+                site.begin(site.evict(pod), f"somebody evicts {pod}")
+        else:
+            for pod in {site.platform.pods[one]["spec"]["nodeName"]: one for one in site.serving()}.values():
+                site.begin(site.drain_node(pod), f"somebody drains the node of {pod}")
 
     async def _arrange(self, circumstance: str) -> None:
         site, random = self._site, self._random

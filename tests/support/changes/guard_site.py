@@ -5,22 +5,26 @@ from __future__ import annotations
 import asyncio
 import time
 from asyncio.subprocess import DEVNULL, PIPE, STDOUT
-from collections.abc import Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
 from typing import Any
 
+import yaml
+
 from changes import stage
 from changes.guard import Guard, running_guard
-from changes.site import Site
+from changes.site import EXAMPLES, Site
 from changes.standin import DEPLOYMENTS, LONG
 from embedded.bodies import run_body
-from kruntimes_core.model.metadata import RETIRED
+from kruntimes_core.model.metadata import RETIRED, UNSCHEDULABLE
 from realcluster.client import PODS, RUNS, RUNTIMES, Object, Resource
 from realcluster.servers import Cluster
 
 CONTROLLERS = f"{stage.CONTROLLERS},disruption,garbagecollector,namespace"
 BUDGETS = Resource("policy", "v1", "poddisruptionbudgets")
+REFUSED_BY_BUDGET = "disruption budget"
 _SETTLING_SECONDS = 200
 _UNREACHABLE = "failed calling webhook"
 _PROMISE = "guard will delete it"
@@ -38,6 +42,14 @@ async def play(
         await stage.play(cluster, folder, sequences, at_once, report, partial(GuardedSite, guard))
 
 
+def example_budget(limit: Object | None = None) -> Object:
+    """Return the spec of the supplied disruption budget for the Runtime `py`, with its own limit or this."""
+    spec = yaml.safe_load((EXAMPLES / "disruption-budget.yaml").read_text())["spec"]
+    if limit:
+        del spec["maxUnavailable"]
+    return {**spec, **(limit or {})}
+
+
 class GuardedSite(Site):
     """Fails its sequence as soon as a deletion ends a Run, unless `may_lose_runs` is set."""
 
@@ -45,6 +57,8 @@ class GuardedSite(Site):
         super().__init__(*arguments)
         self.guard = guard
         self.may_lose_runs = False
+        self.kubectl_lines: list[str] = []
+        """What kubectl has printed so far, also if it is still running."""
         self._doomed: set[str] = set()
         """The Pods that somebody has deleted or evicted, as far as that person can tell."""
         self._unfinished: dict[asyncio.Task[None], str] = {}
@@ -131,18 +145,23 @@ class GuardedSite(Site):
             await asyncio.sleep(0.2)
         return dict(status)
 
+    async def until_budget_allows(self, disruptions: int) -> None:
+        while (status := (await self.api.get(BUDGETS, "py"))["status"])["disruptionsAllowed"] != disruptions:
+            self.note(str(status))
+            await asyncio.sleep(1)
+        self.note(str(status))
+
     async def remove_budget(self) -> None:
         await self.api.send("DELETE", BUDGETS.path(self.api.namespace, "py"))
 
     async def evict_once(self, pod: str) -> str:
         """Ask for an eviction, and return the message of the refusal, or "" if the Pod is deleted."""
         eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}
-        client = self.cluster.client()
-        answer = await asyncio.to_thread(client.create, PODS, eviction, self.api.namespace, "eviction")
-        refusal = "" if answer.status in (201, 404) else answer.message
-        self.note(f"  eviction of {pod}: {answer.status} {refusal}")
+        code, message = await self.api.post_once(PODS.path(self.api.namespace, pod, "eviction"), eviction)
+        refusal = "" if code in (201, 404) else message
+        self.note(f"  eviction of {pod}: {code} {refusal}")
         # Tools that drain nodes give up after any other code.
-        assert not refusal or answer.status == 429 or _UNREACHABLE in refusal, refusal
+        assert not refusal or code == 429 or _UNREACHABLE in refusal, refusal
         return refusal
 
     async def evict(self, pod: str) -> None:
@@ -151,9 +170,9 @@ class GuardedSite(Site):
             await asyncio.sleep(3)
         self._doomed.add(pod)
 
-    async def delete_pod(self, pod: str) -> bool:
+    async def delete_pod(self, pod: str, *flags: str) -> bool:
         """Run `kubectl delete pod` until it reaches the guard, and return whether it succeeded."""
-        code, output = await self._kubectl_despite_outages("delete", "pod", pod, "--ignore-not-found")
+        code, output = await self._kubectl_despite_outages("delete", "pod", pod, "--ignore-not-found", *flags)
         assert code == 0 or _PROMISE in output, output
         self._doomed.add(pod)
         return code == 0
@@ -170,8 +189,13 @@ class GuardedSite(Site):
             process = await asyncio.create_subprocess_exec(
                 *self.kubectl(*words)[1:], stdin=DEVNULL, stdout=PIPE, stderr=STDOUT
             )
+            assert process.stdout is not None
+            output = ""
             try:
-                output = (await process.communicate())[0].decode()
+                async for line in process.stdout:
+                    output += line.decode()
+                    self.kubectl_lines.append(line.decode())
+                await process.wait()
             finally:
                 if process.returncode is None:
                     process.kill()
@@ -182,7 +206,35 @@ class GuardedSite(Site):
                 return code, output
             await asyncio.sleep(5)
 
-    # The check
+    # The checks
+
+    @asynccontextmanager
+    async def available(self, at_least: int) -> AsyncIterator[None]:
+        """Fail the sequence if, within the block, a Pod stops taking Runs and fewer than `at_least` remain.
+
+        It follows every version of every Pod, so it also finds a shortage that lasts only for a moment.
+        """
+        taking: set[str] = set()
+
+        async def follow() -> None:
+            async for kind, pod in self.api.events(PODS):
+                name = pod["metadata"]["name"]
+                if kind != "DELETED" and _takes_runs(pod):
+                    taking.add(name)
+                elif name in taking:
+                    taking.remove(name)
+                    assert len(taking) >= at_least, f"only {len(taking)} of {at_least} Pods take Runs"
+
+        self.note(f"at least {at_least} Pods must take Runs")
+        following = self.spawn(follow())
+        await self.until(lambda: len(taking) >= max(at_least, 1), "enough Pods that take Runs")
+        yield
+        following.cancel()
+
+    async def end_long_runs_and_settle(self) -> None:
+        for run in [*self.platform.running]:
+            await self.platform.end(run)
+        await self.settle()
 
     async def settle(self) -> None:
         """Wait until the Runtime has exactly the Pods that it asks for, and then until all Runs succeed."""
@@ -222,6 +274,12 @@ class GuardedSite(Site):
         return {
             run["metadata"]["name"] for run in (await self.api.get(RUNS))["items"]
         } - self.platform.succeeded
+
+
+def _takes_runs(pod: Object) -> bool:
+    metadata, conditions = pod["metadata"], pod["status"].get("conditions", [])
+    ready = any((one["type"], one["status"]) == ("Ready", "True") for one in conditions)
+    return ready and "deletionTimestamp" not in metadata and UNSCHEDULABLE not in metadata["annotations"]
 
 
 def _image_and_size(spec: Object) -> tuple[str, int]:

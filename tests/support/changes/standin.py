@@ -49,6 +49,11 @@ class Api:
                         return await response.json()
             await asyncio.sleep(_RETRY_SECONDS)
 
+    async def post_once(self, path: str, body: Object) -> tuple[int, str]:
+        """Return the code and the message of the response, whatever they are."""
+        async with self._session.post(path, json=body) as response:
+            return response.status, (await response.json()).get("message", "")
+
     async def get(self, resource: Resource, name: str = "") -> Any:
         return await self.send("GET", resource.path(self.namespace, name))
 
@@ -100,6 +105,8 @@ class StandIn:
         self.succeeded: set[str] = set()
         self.most_started = 100
         """While so many Pods are on nodes, further ones cannot be scheduled."""
+        self.pods_per_node = 2
+        """The Pods fill one node after the other. No other namespace uses these nodes."""
         self.write_seconds = 0.0
         """How long the controller takes from reading a Runtime to writing its Deployment."""
         self.deleted: set[str] = set()
@@ -108,8 +115,8 @@ class StandIn:
         for part in (self._controller, self._kubelet, self._runtimed):
             spawn(part())
 
-    async def set_ready(self, pod: str, *, ready: bool) -> None:
-        await self._set_condition(pod, "Ready", str(ready))
+    async def set_ready(self, pod: str, *, ready: bool, phase: str = "Running") -> None:
+        await self._set_condition(pod, "Ready", str(ready), phase=phase)
 
     async def _controller(self) -> None:
         one_at_a_time = asyncio.Lock()
@@ -170,8 +177,7 @@ class StandIn:
             await self._api.patch(PODS, name, {"status": status}, "status", "strategic")
         while self._is_full():
             await asyncio.sleep(_RETRY_SECONDS)
-        # Two Pods share a node, and no other namespace uses it.
-        node = f"{self._api.namespace}-{len(self._started) // 2}"
+        node = f"{self._api.namespace}-{len(self._started) // self.pods_per_node}"
         self._started.append(name)
         await self._bind(name, node)
         await asyncio.sleep(self._random.uniform(1, 3))
@@ -180,11 +186,11 @@ class StandIn:
             await self._set_condition(name, "kruntimes.io/RuntimedReady", "True")
             await asyncio.sleep(_HEARTBEAT_SECONDS)
 
-    async def _set_condition(self, pod: str, kind: str, status: str) -> None:
+    async def _set_condition(self, pod: str, kind: str, status: str, **other_fields: str) -> None:
         condition = {"type": kind, "status": status, "lastProbeTime": now_text()}
         if kind == "Ready":
             condition["lastTransitionTime"] = now_text()
-        patch = {"status": {"phase": "Running", "conditions": [condition]}}
+        patch = {"status": {**other_fields, "conditions": [condition]}}
         await self._api.patch(PODS, pod, patch, "status", "strategic")
 
     async def _stop_pod(self, name: str) -> None:
