@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from changes import guard_budgets, guard_site
+from changes import guard_budgets, guard_policies, guard_site
 from changes.guard import Guard
 from changes.guard_seeds import random_changes
 from changes.guard_site import REFUSED_BY_BUDGET, GuardedSite, example_budget
@@ -27,7 +27,7 @@ from realcluster.servers import Cluster
 pytestmark = [pytest.mark.xdist_group("guard-changes"), pytest.mark.timeout(1800)]
 
 SEQUENCES: dict[str, Steps] = {f"seed {number}": random_changes for number in range(3)}
-SEQUENCES |= guard_budgets.SEQUENCES
+SEQUENCES |= guard_budgets.SEQUENCES | guard_policies.SEQUENCES
 
 
 def sequence(steps: Steps) -> Steps:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from changes import guard_budgets, guard_site
+from changes import guard_budgets, guard_policies, guard_site
 from changes.stage import Outcome, play_all, running_stage, selected
 
 from kruntimes_core.crds import crds
@@ -22,6 +22,7 @@ from tests.e2e.schedulers import Start
 
 pytestmark = pytest.mark.xdist_group("oldest")
 DEPLOY = Path(__file__).parents[2] / "deploy"
+SEQUENCES = guard_budgets.SEQUENCES | guard_policies.SEQUENCES
 
 
 @pytest.fixture(scope="module")
@@ -53,7 +54,7 @@ def test_a_thousand_runs_on_twenty_pods(work: Workload, start: Start) -> None:
 @pytest.fixture(scope="module")
 def outcomes(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> dict[str, Outcome]:
     need(ETCD, KUBECTL)
-    folder, sequences = tmp_path_factory.mktemp("oldest-guard"), selected(request, guard_budgets.SEQUENCES)
+    folder, sequences = tmp_path_factory.mktemp("oldest-guard"), selected(request, SEQUENCES)
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv(KUBE_APISERVER.variable, OLDEST_SERVER.need())
         patch.setenv(CONTROLLER_MANAGER.variable, OLDEST_CONTROLLER_MANAGER.need())
@@ -62,7 +63,7 @@ def outcomes(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("name", guard_budgets.SEQUENCES)
+@pytest.mark.parametrize("name", SEQUENCES)
 def test_sequence_with_the_guard(outcomes: dict[str, Outcome], name: str) -> None:
     if outcomes[name].failure:
         pytest.fail(str(outcomes[name]), pytrace=False)

@@ -37,15 +37,20 @@ class _Replica:
     """One process of the guard."""
 
     def __init__(self, arguments: list[str], log: Path) -> None:
-        self.port, self._probes = free_ports(2)
+        self.port, self._probes, self._metrics = free_ports(3)
         self.ready = False
-        addresses = {"webhook": self.port, "health-probe": self._probes, "metrics": 0}
+        addresses = {"webhook": self.port, "health-probe": self._probes, "metrics": self._metrics}
         flags = [f"--{name}-bind-address={_HOST}:{port}" for name, port in addresses.items()]
         self.process = ServerProcess("guard", [COMMAND, "guard", *arguments, *flags], log)
 
     async def until_ready(self) -> None:
         await asyncio.to_thread(self.process.wait_until, self._is_ready, _START_SECONDS, "answer of /readyz")
         self.ready = True
+
+    def metric(self, name: str) -> float:
+        page = Client(f"http://{_HOST}:{self._metrics}").request("GET", "/metrics").body
+        (line,) = (line for line in page.splitlines() if line.startswith(f"{name} "))
+        return float(line.split()[1])
 
     def _is_ready(self) -> bool:
         try:
@@ -61,8 +66,14 @@ class Guard:
         self.replicas: list[_Replica] = []
         self.listeners: list[Callable[[str], None]] = []
         """Each is told when a replica is killed or ready again."""
+        self.user = ""
+        """The name under which the API server knows the guard's ServiceAccount."""
         self._steady = self._disturbing = 0
         self._killed_at = self._healed_at = time.monotonic() - _REST_SECONDS
+
+    async def metric(self, name: str) -> float:
+        """Return the sum over both replicas of a metric without labels. They must be steady."""
+        return sum([await asyncio.to_thread(replica.metric, name) for replica in self.replicas])
 
     @asynccontextmanager
     async def steady(self) -> AsyncIterator[None]:
@@ -133,6 +144,7 @@ async def running_guard(cluster: Cluster, folder: Path) -> AsyncIterator[Guard]:
     chart = Rendered({name: text for name, text in texts.items() if name.startswith("guard-")})
     (folder := folder / "guard").mkdir()
     configuration, authority, guard = chart.one(_WEBHOOKS), trustme.CA(), Guard()
+    guard.user = f"system:serviceaccount:{NAMESPACE}:{chart.one('ServiceAccount')['metadata']['name']}"
     path = configuration["webhooks"][0]["clientConfig"]["service"]["path"]
     certificate = authority.issue_cert(_HOST)
     certificate.cert_chain_pems[0].write_to_path(folder / "tls.crt")

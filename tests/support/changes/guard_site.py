@@ -170,9 +170,9 @@ class GuardedSite(Site):
             await asyncio.sleep(3)
         self._doomed.add(pod)
 
-    async def delete_pod(self, pod: str, *flags: str) -> bool:
+    async def delete_pod(self, pod: str) -> bool:
         """Run `kubectl delete pod` until it reaches the guard, and return whether it succeeded."""
-        code, output = await self._kubectl_despite_outages("delete", "pod", pod, "--ignore-not-found", *flags)
+        code, output = await self.kubectl_despite_outages("delete", "pod", pod, "--ignore-not-found")
         assert code == 0 or _PROMISE in output, output
         self._doomed.add(pod)
         return code == 0
@@ -180,11 +180,11 @@ class GuardedSite(Site):
     async def drain_node(self, pod: str) -> None:
         """Run `kubectl drain` for the node of a Pod, until it reaches the guard."""
         if pod in self.platform.pods:
-            code, output = await self._kubectl_despite_outages("drain", await self.node_of(pod))
+            code, output = await self.kubectl_despite_outages("drain", await self.node_of(pod))
             assert code == 0, output
             self._doomed.add(pod)
 
-    async def _kubectl_despite_outages(self, *words: str) -> tuple[int, str]:
+    async def kubectl_despite_outages(self, *words: str) -> tuple[int, str]:
         while True:
             process = await asyncio.create_subprocess_exec(
                 *self.kubectl(*words)[1:], stdin=DEVNULL, stdout=PIPE, stderr=STDOUT
