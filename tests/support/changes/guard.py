@@ -66,8 +66,6 @@ class Guard:
         self.replicas: list[_Replica] = []
         self.listeners: list[Callable[[str], None]] = []
         """Each is told when a replica is killed or ready again."""
-        self.user = ""
-        """The name under which the API server knows the guard's ServiceAccount."""
         self._steady = self._disturbing = 0
         self._killed_at = self._healed_at = time.monotonic() - _REST_SECONDS
 
@@ -144,7 +142,6 @@ async def running_guard(cluster: Cluster, folder: Path) -> AsyncIterator[Guard]:
     chart = Rendered({name: text for name, text in texts.items() if name.startswith("guard-")})
     (folder := folder / "guard").mkdir()
     configuration, authority, guard = chart.one(_WEBHOOKS), trustme.CA(), Guard()
-    guard.user = f"system:serviceaccount:{NAMESPACE}:{chart.one('ServiceAccount')['metadata']['name']}"
     path = configuration["webhooks"][0]["clientConfig"]["service"]["path"]
     certificate = authority.issue_cert(_HOST)
     certificate.cert_chain_pems[0].write_to_path(folder / "tls.crt")

@@ -1,19 +1,23 @@
 """Scripted sequences: a new admission policy forbids the image of the running Pods.
 
 The policy then also refuses the write with which the guard retires such a Pod. Each sequence follows one of
-the remedies that the guard's refusal names.
+the remedies that the guard's refusal and the runbook name.
 """
 
 from __future__ import annotations
 
 import asyncio
 import shlex
+from pathlib import Path
+
+import yaml
 
 from changes.guard_site import BUDGETS, GuardedSite, example_budget
 from changes.stage import Steps
 from changes.standin import REPLICA_SETS
 from realcluster.client import PATCHES, PODS, Object, Resource
 
+_RUNBOOKS = Path(__file__).parents[3] / "docs" / "runbooks.md"
 _GROUP = "admissionregistration.k8s.io"
 _VIOLATION = "the image first is no longer allowed"
 _REFUSED_WRITES = "kruntimes_guard_refused_writes_total"
@@ -24,9 +28,8 @@ async def exempt_the_guard(site: GuardedSite) -> None:
     busy = site.platform.running["long-0"]
     for refusal in await _block_a_rollout(site):
         assert "Exempt the guard's ServiceAccount" in refusal
-    await _apply_policy(
-        site, {"name": "not-the-guard", "expression": f'request.userInfo.username != "{site.guard.user}"'}
-    )
+    blocks = _RUNBOOKS.read_text().partition("## GuardWritesRefused")[2].split("```yaml")
+    await _apply_policy(site, *yaml.safe_load(blocks[1].partition("```")[0]))
     await site.until(lambda: len(site.serving("second")) == 2 and site.retired() == [busy], "the rollout")
     await site.end_long_runs_and_settle()
 
