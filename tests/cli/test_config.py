@@ -239,6 +239,7 @@ def test_one_that_names_its_kind_alone_sets_nothing_and_one_that_repeats_a_defau
         ("plugins: {enabled: [Backfill, FairQueue, FairShare]}", None),
         ("plugins: {enabled: [Backfill]}", None),
         ("plugins: {enabled: [FairQueue]}", None),
+        ("plugins: {enabled: [Backfill, PrioritySort]}", None),
         (
             "plugins: {enabled: [Backfill, FairQueue], disabled: [FairShare]}",
             "add a plugin with the hook group_cost to plugins.enabled",
@@ -257,3 +258,11 @@ def test_validate_warns_if_other_tenants_can_pass_holds(
     shown = capsys.readouterr()
     assert "is valid" in shown.out
     assert [line.rpartition(": ")[2] for line in shown.err.splitlines()] == ([advice] if advice else [])
+
+
+def test_validate_refuses_two_orders_of_the_queue(written: Written, capsys: Capture) -> None:
+    assert main(["config", "validate", written("plugins: {enabled: [FairQueue, PrioritySort]}")]) == 2
+    (line,) = capsys.readouterr().err.splitlines()
+    assert "FairQueue (kruntimes-fair-queue" in line
+    assert "PrioritySort (kruntimes-priority-sort" in line
+    assert line.endswith("each order the queue, but only one may: keep one enabled")

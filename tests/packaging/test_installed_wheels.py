@@ -25,6 +25,7 @@ PLUGINS = {
     "FairShare": "kruntimes-fair-share",
     "LabelFilter": "kruntimes-label-filter",
     "MostLoaded": "kruntimes-most-loaded",
+    "PrioritySort": "kruntimes-priority-sort",
     "ZoneSpread": "kruntimes-example-zone-spread",
 }
 PACKAGES = ["kruntimes_core", *(name.replace("-", "_") for name in PLUGINS.values())]

@@ -36,6 +36,7 @@ OPTIONAL = (
     "kruntimes-fair-share",
     "kruntimes-label-filter",
     "kruntimes-most-loaded",
+    "kruntimes-priority-sort",
 )
 EXAMPLE = "kruntimes-example-zone-spread"
 

@@ -7,7 +7,9 @@ from tests.engine.scheduling_queue.holds_and_shares.schedulers import backfill, 
 from tests.engine.scheduling_queue.holds_and_shares.streams import Competition, runs
 
 
-@pytest.mark.parametrize("others", [(), ("FairShare",), ("FairShare", "FairQueue")], ids=str)
+@pytest.mark.parametrize(
+    "others", [(), ("FairShare",), ("FairShare", "FairQueue"), ("PrioritySort",)], ids=str
+)
 def test_a_large_run_starts_beside_a_stream_of_small_ones(others):
     # Small Runs use half of two Pods.
     arrivals = runs("a", range(90), 8, cpu=1) + runs("large", [20], 5, cpu=8)

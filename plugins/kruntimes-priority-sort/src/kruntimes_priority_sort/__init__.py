@@ -1,0 +1,53 @@
+"""PrioritySort: a Run of higher priority goes first, and equal priorities go in order of arrival."""
+
+import logging
+from decimal import Decimal
+from time import perf_counter
+
+from pydantic import BaseModel, ConfigDict, Field
+from pydantic.alias_generators import to_camel
+
+from kruntimes_core import LabelSelector, Operator, Requirement, Run, hookimpl
+
+_LABEL = r"^([a-z0-9.-]+/)?[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$"
+_log = logging.getLogger(__name__)
+
+
+class PrioritySort:
+    """Orders the queue by the number in a label."""
+
+    class Arguments(BaseModel):
+        """Which label counts."""
+
+        model_config = ConfigDict(alias_generator=to_camel, use_attribute_docstrings=True)
+
+        priority_label: str = Field(default="priority", pattern=_LABEL)
+        """The label of a Run whose value is its priority. Anything but a whole number counts as 0."""
+
+    host_api = ">=1.2,<2"
+    on_by_default = False
+
+    def __init__(self, arguments: Arguments) -> None:
+        self._label = arguments.priority_label
+        self._quiet_until = float("-inf")
+        # A simulation then warns if you chose a label that no Run has.
+        labelled = {"runs": LabelSelector([Requirement(self._label, Operator.EXISTS)])}
+        self.applies_to = {"priorityLabel": labelled} if self._label != "priority" else {}
+
+    @hookimpl
+    def queue_key(self, run: Run) -> Decimal:
+        """Return the negated priority, because the smallest key goes first."""
+        text = run.labels.get(self._label, "0")
+        if text.isascii() and text.isdigit():
+            return Decimal(f"-{text}")  # unlike int, it reads any number of digits
+        # Real time limits the warnings, because a simulation passes a year in seconds.
+        if perf_counter() >= self._quiet_until:
+            self._quiet_until = perf_counter() + 60
+            _log.warning(
+                "the label %s of the Run %s/%s is no whole number, and counts as priority 0;"
+                " other such Runs are not reported for a minute",
+                self._label,
+                run.namespace,
+                run.name,
+            )
+        return Decimal(0)
