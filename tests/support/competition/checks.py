@@ -5,7 +5,9 @@
 2. **Broken promises.** The time by which timeouts let a holder start never gets later, unless a Run that may
    pass the hold is placed on its Pod.
 3. **Unused plugins.** Without the plugins that have nothing to act on, every placement is the same.
-4. **Growing waits.** No wait grows with the length of the workload, except as the manual states. A long wait
+4. **Priorities.** With PrioritySort, no Run takes the place of a Run of its group that has a higher priority,
+   or the same priority and an earlier arrival, unless a hold or a limit keeps that Run out.
+5. **Growing waits.** No wait grows with the length of the workload, except as the manual states. A long wait
    can be bad luck, so the seed is then played again at greater lengths, and fails only if the wait grows
    in proportion each time.
 
@@ -119,7 +121,7 @@ class Watch:
     def long_waits(self, long: float, suspects: set[str] | None) -> set[str]:
         """Play the workload, and return the kinds of waits that took more than `long` seconds.
 
-        Idle capacity or a broken promise is noted in the verdict, and ends the play.
+        Idle capacity, a broken promise or a wrong order is noted in the verdict, and ends the play.
 
         suspects: the only kinds that matter, or None for all. The play ends as soon as each has been seen.
         """
@@ -127,7 +129,7 @@ class Watch:
         for now in player.moments():
             firsts = {line[0]: rules.allowed_pods(player, line[0]) for line in player.waiting.values()}
             holds = {hold.pod.name: hold for hold in player.engine.holds.all()}
-            if fault := self._follow_holds(holds) or self._idle_capacity(firsts, holds):
+            if fault := self._fault(firsts, holds):
                 self._verdict.faults.append(f"at {now:.3f} s, {fault}")
                 return set()
             if now - sampled >= _SAMPLE_SECONDS:
@@ -145,10 +147,22 @@ class Watch:
         found = {what for what, wait in self._longest.items() if wait > long}
         return found & (suspects or found)
 
-    def _follow_holds(self, holds) -> str | None:
+    def _fault(self, firsts, holds) -> str | None:
+        """Describe what is wrong with the placements and holds of this moment, if anything is."""
+        player, former = self._player, self._holdings
+        started, self._seen_starts = player.started[self._seen_starts :], len(player.started)
+        holders = defaultdict(set, {held.pod: {run} for run, held in former.items()})
+        fault = self._follow_holds(holds, started) or self._idle_capacity(firsts, holds)
+        if fault or "PrioritySort" not in self._workload.plugins:
+            return fault
+        # A hold may have begun or ended between two placements, so the former and the present ones count.
+        for run, held in self._holdings.items():
+            holders[held.pod].add(run)
+        return self._wrong_order(firsts, started, holders)
+
+    def _follow_holds(self, holds, started: list[PlayedRun]) -> str | None:
         """Bring the record of each holder up to date, and describe a promise that was broken."""
         player, former, self._holdings = self._player, self._holdings, {}
-        started, self._seen_starts = player.started[self._seen_starts :], len(player.started)
         for pod, hold in holds.items():
             run = player.runs[hold.run.name]
             holding = self._holdings[run] = former.get(run) or Holding(player.seconds, pod)
@@ -184,6 +198,24 @@ class Watch:
                     return f"{run.arrival.name} waits although it fits on {pod}{held}"
         return None
 
+    def _wrong_order(
+        self, firsts, started: list[PlayedRun], holders: dict[str, set[PlayedRun]]
+    ) -> str | None:
+        """Describe a Run that PrioritySort puts first, but whose place a `started` Run has taken."""
+        player = self._player
+        for run, pods in firsts.items():
+            # These Runs may have become ready only after the others were placed.
+            if run.arrival.needs or run.arrival.at + 0.001 > player.seconds:
+                continue
+            behind = [other for other in started if rules.sorted_before(player, run, other)]
+            for other in (other for other in behind if other.pod in pods):
+                rest = [one for one in player.running[other.pod] if one not in behind]
+                free = all(one is run or rules.must_pass(player, run, one) for one in holders[other.pod])
+                fits = rules.fits(run, self._workload.pods[other.pod], rest)
+                if free and fits and rules.within_limits(player, run):
+                    return f"{other.arrival.name} starts on {other.pod}, but {run.arrival.name} goes first"
+        return None
+
     def _sample(self, firsts, seconds: float) -> None:
         player, delayed = self._player, self._delayed_by_urgent_runs()
         excused: dict[Stream, float] = {}
@@ -196,10 +228,12 @@ class Watch:
             # With all its Pods, a stream is served at least 1 / MOST_LOAD times as fast as it arrives.
             served = (1 - self._lost_to_bursts(run, firsts[run])) / MOST_LOAD
             backlog[stream] = max(self._backlog.get(stream, 0) + (1 - served) * seconds, 0)
-            protected = stream.name == "large" and "Backfill" in self._workload.plugins
-            self.waited[excuse or "urgent Runs delay a hold", protected] += part * seconds * len(line)
-            self.waited[NOT_EXCUSED, protected] += (1 - part) * seconds * len(line)
-            if not excuse and self._is_overtaken(run, firsts):
+            # With PrioritySort, higher priorities may pass a hold for ever, and so starve the holder.
+            starved = "PrioritySort" in self._workload.plugins and run in self._holdings and part == 1
+            overtaken, allowed = (False, None) if excuse or starved else self._overtaking(run, firsts)
+            parts = {excuse or "urgent Runs delay a hold": part} | ({allowed: 1.0} if allowed else {})
+            self._count(run, parts, seconds * len(line))
+            if overtaken:
                 self._overtaken[run] += seconds
                 what = f"Runs of {stream.name} are overtaken"
                 self._longest[what] = max(self._longest[what], self._overtaken[run])
@@ -208,6 +242,22 @@ class Watch:
         for stream, part in excused.items():
             self._excused[stream] += part * seconds
         self._backlog = backlog
+
+    def _count(self, run: PlayedRun, parts: dict[str, float], seconds: float) -> None:
+        """Divide the waiting time of a line among its excuses. parts: the fraction that each one covers.
+
+        The excuses from the past cover the fraction of the first Run's age that they would take off now.
+        """
+        stream, left = run.arrival.stream, 1.0
+        age = max(self._player.seconds - run.arrival.at, _SAMPLE_SECONDS)
+        earlier = {
+            "it piled up behind another stream's burst": self._backlog.get(stream, 0) / age,
+            "its stream was excused earlier": self._excused[stream] / age,
+        }
+        protected = stream.name == "large" and "Backfill" in self._workload.plugins
+        for why, part in {**parts, **earlier, NOT_EXCUSED: 1.0}.items():
+            self.waited[why, protected] += min(part, left) * seconds
+            left -= min(part, left)
 
     def _excuse(self, run: PlayedRun, pods: list[str]) -> str | None:
         """Return why the manual promises this Run nothing at present, if that is so."""
@@ -267,15 +317,28 @@ class Watch:
         stream = run.arrival.stream
         return stream.name == "resident" or (stream.function and not stream.timeout) or stream.together
 
-    def _is_overtaken(self, run: PlayedRun, firsts) -> bool:
+    def _overtaking(self, run: PlayedRun, firsts) -> tuple[bool, str | None]:
+        """Return whether the Run counts as overtaken, and the excuse if only an excuse prevents that."""
+        plugins, ahead = self._workload.plugins, self._ahead_of(run)
+        if self._is_overtaken(run, firsts, ahead):
+            if len(self._taken(ahead)) == plugins.get("Backfill", {}).get("maxHolds"):
+                return False, "Runs that are ahead of it have all the holds"
+            return True, None
+        if "FairQueue" in plugins and self._is_overtaken(
+            run, firsts, self._ahead_of(run, missed_turns=False)
+        ):
+            return False, "with FairQueue, other Runs keep the turns that they missed"
+        return False, None
+
+    def _taken(self, ahead) -> list[str]:
+        """A Run that is ahead and needs its hold rightly takes its Pod, and one of the Runtime's holds."""
+        return [held.pod for other, held in self._holdings.items() if held.needed and ahead(other)]
+
+    def _is_overtaken(self, run: PlayedRun, firsts, ahead) -> bool:
         """Return whether the Run would be next on some Pod if the Runs behind it did not exist."""
-        player, ahead = self._player, self._ahead_of(run)
-        # A Run that is ahead and needs its hold rightly takes its Pod, and one of the Runtime's holds.
-        taken = [held.pod for other, held in self._holdings.items() if held.needed and ahead(other)]
+        player, taken = self._player, self._taken(ahead)
         if holding := self._holdings.get(run):
             ahead = partial(self._ahead_of_holder, run, holding, ahead)
-        if len(taken) == self._workload.plugins.get("Backfill", {}).get("maxHolds"):
-            return False
         for pod in [pod for pod in firsts[run] if pod not in taken]:
             capacity = self._workload.pods[pod]
             beside = [other for other in player.running[pod] if ahead(other) or self._beyond_holds(other)]
@@ -289,7 +352,7 @@ class Watch:
         started = other.start is not None and other.start <= holding.since
         return ahead(other) and (started or rules.may_pass(self._player, other, run))
 
-    def _ahead_of(self, run: PlayedRun) -> Callable[[PlayedRun], bool]:
+    def _ahead_of(self, run: PlayedRun, missed_turns: bool = True) -> Callable[[PlayedRun], bool]:
         """Return a test of whether the manual lets another Run go first, however often that happens."""
         plugins, own = self._workload.plugins, run.arrival.stream
         # With FairQueue, a Run's key is behind those of all earlier Runs of its flow.
@@ -302,10 +365,14 @@ class Watch:
             stream = other.arrival.stream
             if "FairShare" in plugins and stream.tenant != own.tenant:
                 return self._cost(stream.tenant) <= self._cost(own.tenant)
+            if "PrioritySort" in plugins:
+                return rules.sorted_before(self._player, other, run)
             if "FairQueue" in plugins and stream.flow != own.flow:
                 # Tenants take turns only if their Runs fit the same capacity. If not, arrival may decide.
                 before = (stream.priority, -other.number) > (own.priority, -run.number)
-                return behind_in_flow or before or rules.missed_turn(self._player, other, run)
+                return (
+                    behind_in_flow or before or (missed_turns and rules.missed_turn(self._player, other, run))
+                )
             return other.number < run.number
 
         return ahead

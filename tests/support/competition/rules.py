@@ -93,16 +93,32 @@ def latest_start(player: Player, run: PlayedRun, pod: str) -> float:
     return next(at for at in times if fits(run, capacity, [one for one, end in ends.items() if end > at]))
 
 
+def same_group(player: Player, tenant: str, other: str) -> bool:
+    """Return whether the order of the queue decides between the Runs of two tenants."""
+    return tenant == other or "FairShare" not in player.workload.plugins
+
+
+def sorted_before(player: Player, run: PlayedRun, other: PlayedRun) -> bool:
+    """Return whether PrioritySort puts the Run first: in a group, by higher priority and then by arrival."""
+    one, two = run.arrival.stream, other.arrival.stream
+    first = (one.priority, -run.number) > (two.priority, -other.number)
+    return first and same_group(player, one.tenant, two.tenant)
+
+
 def may_pass(player: Player, run: PlayedRun, holder: PlayedRun) -> bool:
-    """Return whether FairQueue can put the Run before the holder: it is of another flow in the same group."""
+    """Return whether the Run can have a smaller key than the holder, in the same group and another flow."""
     plugins, one, other = player.workload.plugins, run.arrival.stream, holder.arrival.stream
-    if one.tenant != other.tenant:
-        return "FairQueue" in plugins and "FairShare" not in plugins
-    return "FairQueue" in plugins and one.priority != other.priority
+    if not same_group(player, one.tenant, other.tenant):
+        return False
+    if "PrioritySort" in plugins:
+        return one.priority > other.priority
+    return "FairQueue" in plugins and one.flow != other.flow
 
 
 def must_pass(player: Player, run: PlayedRun, holder: PlayedRun) -> bool:
     """Return whether the Run is urgent, and no turns that the holder has missed can outweigh that."""
+    if "PrioritySort" in player.workload.plugins:
+        return may_pass(player, run, holder)
     if run.arrival.stream.name != "urgent" or not may_pass(player, run, holder) or holder.found_queue:
         return False
     # Only Runs of a third flow can use up the holder's turn.
@@ -114,20 +130,18 @@ def must_pass(player: Player, run: PlayedRun, holder: PlayedRun) -> bool:
 
 
 def missed_turn(player: Player, run: PlayedRun, later: PlayedRun) -> bool:
-    """Return whether another tenant was served past the Run's turn before `later` arrived, without FairShare.
+    """Return whether FairQueue served another flow of the Run's group past its turn before `later` arrived.
 
-    The Run keeps that turn, and the manual's remedy is FairShare. A flow of the Run's own tenant has the same
-    effect, but FairShare does not help there, so that is not excused.
+    The Run keeps that turn. That causes both limits for urgent Runs in FairQueue's README: the flow that was
+    served is either a third one, or that of `later` itself.
     """
-    if "FairShare" in player.workload.plugins:
-        return False
     stream = run.arrival.stream
     rounds = run.place_in_flow / _PRIORITY_FACTOR**stream.priority
     return any(
         bisect_left(starts, later.arrival.at) - bisect_left(starts, run.arrival.at)
         >= rounds * _PRIORITY_FACTOR**priority
         for (tenant, priority), starts in player.starts.items()
-        if tenant != stream.tenant
+        if (tenant, priority) != stream.flow and same_group(player, tenant, stream.tenant)
     )
 
 

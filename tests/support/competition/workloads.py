@@ -23,6 +23,7 @@ _LONG_SECONDS = 200
 """How long the few long Runs of a large cluster last."""
 _CALLS = 6
 """The number of calls that each sandbox gets."""
+_QUEUE_ORDERS = ("FairQueue", "PrioritySort")
 _TENANTS = ("", "b", "c")
 """The Runs of the first tenant have no label."""
 
@@ -100,6 +101,7 @@ class Workload:
         groups = len(tenants) if "FairShare" in self.plugins else 1
         unused = {
             "FairQueue": len({(one.tenant, one.priority) for one in streams}) == groups,
+            "PrioritySort": len({one.priority for one in streams}) == 1,
             "FairShare": len(tenants) == 1 and not any(map(self.limits, tenants)),
             "Backfill": all(one.request == {"runs": 1} for one in streams),
         }
@@ -107,6 +109,11 @@ class Workload:
 
     def without(self, names: Sequence[str]) -> Workload:
         return replace(self, plugins={name: one for name, one in self.plugins.items() if name not in names})
+
+    def ordered_by(self, plugin: str) -> Workload:
+        """Return the workload with this plugin in place of the one that orders the queue, if it has one."""
+        plugins = {plugin if name in _QUEUE_ORDERS else name: one for name, one in self.plugins.items()}
+        return replace(self, plugins=plugins)
 
     def __str__(self) -> str:
         return "\n".join(map(str, [self.pods, self.plugins, *self.streams]))
@@ -128,7 +135,9 @@ def draw(seed: int, length: int = 1) -> Workload:
         streams = _with_fewer_short_runs(streams, len(pods))
     seconds = length * RUNS * (1 + large) / sum(one.rate * (1 + _CALLS * bool(one.calls)) for one in streams)
     arrivals = [run for one in streams for run in _arrivals(Random(f"{seed} {one.name}"), one, seconds)]
-    return Workload(pods, streams, plugins, seconds, sorted(arrivals, key=attrgetter("at")))
+    workload = Workload(pods, streams, plugins, seconds, sorted(arrivals, key=attrgetter("at")))
+    # This choice uses no random number, so both plugins get the same kinds of workloads.
+    return workload.ordered_by("PrioritySort" if seed % 3 == 0 else "FairQueue")
 
 
 def _pods(random: Random) -> dict[str, Amounts]:
