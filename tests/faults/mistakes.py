@@ -27,6 +27,7 @@ from kruntimes_core.engine.scheduling_cycle import SchedulingCycle
 from kruntimes_core.engine.scheduling_queue import SchedulingQueue
 from kruntimes_core.engine.scheduling_queue.groups import Groups
 from kruntimes_core.engine.scheduling_queue.holds import Holds
+from kruntimes_core.engine.scheduling_queue.shares import Group
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
 from kruntimes_core.engine.stranded_runs import StrandedRuns
 from kruntimes_core.framework.runtime import ScheduleResult, postfilter, prefilter, watch_reads
@@ -189,6 +190,11 @@ def nobody_waits_for_a_pod(patch: pytest.MonkeyPatch) -> None:
     )
 
 
+def largest_charge_goes_first(patch: pytest.MonkeyPatch) -> None:
+    """The tenant that has used the most goes first, and keeps the other one's large Run off its Pod."""
+    patch.setattr(Group, "rank", property(lambda self: (self.key, -self.charge, self.since)))
+
+
 def usage_counted_again_at_a_reload(patch: pytest.MonkeyPatch) -> None:
     """The groups keep what they have counted, and are told of each active Run once more."""
     patch.setattr(Groups, "clear", lambda self: None)
@@ -259,6 +265,7 @@ MISTAKES: dict[str, Mistake] = {
         refused_holder_holds_for_ever,
         search_stops_at_the_first_run,
         nobody_waits_for_a_pod,
+        largest_charge_goes_first,
         usage_counted_again_at_a_reload,
         absent_keys_go_unnoted,
         reservations_forgotten_at_a_pause,

@@ -9,6 +9,7 @@ from itertools import count
 from kruntimes_core.lab.invariants import PodVersion, pod_version
 from kruntimes_core.testing.harness import PODS, RUNS
 from tests.faults.cluster import Cluster
+from tests.faults.loop import now
 from tests.faults.oracle import ACTIVE
 from tests.faults.record import Record
 from tests.faults.scenario import NAMESPACES, RUNTIMES, Rules
@@ -19,6 +20,10 @@ _STEP_SECONDS = (0.02, 0.3)
 _BACKLOG = 4
 _ABOVE_SHARE = 1.1
 """A tenant that has used so many times as much as its rival, for its weight, is clearly above its share."""
+_AHEAD_SECONDS = 30
+"""The order of the tenants counts so many seconds of their current cost in advance."""
+_LAST_STEP = 5 * MOST_STEPS
+"""The stream ends here, because a tenant that uses about as much as its rival may never go first."""
 
 
 def _rivals(rules: Rules) -> tuple[str, str]:
@@ -57,16 +62,23 @@ async def large_run_starts(record: Record, cluster: Cluster, rules: Rules) -> No
         add(f"stream-{next(numbers)}", random.choice(tenants), 1)
     add("large", tenants[0], largest)
     record.plugin_seconds, steps = record.scenario.plugin_seconds, 0
-    costs = dict.fromkeys(tenants, 0.0)
+    charges, charged_at, second_in_line = dict.fromkeys(tenants, 0.0), now(), 0
     while cluster.server.get(RUNS, namespace, "large")["status"]["phase"] == "Pending":
-        for tenant in tenants if rules.fair_share else ():
-            costs[tenant] += _cost(cluster, tenant, rules, pods)
-        if steps == MOST_STEPS and costs[tenants[0]] > _ABOVE_SHARE * costs[tenants[1]]:
+        costs = {one: _cost(cluster, one, rules, pods) if rules.fair_share else 0.0 for one in tenants}
+        charges = {one: charges[one] + costs[one] * (now() - charged_at) for one in tenants}
+        (own, rival), charged_at = charges.values(), now()
+        if steps == MOST_STEPS and own > _ABOVE_SHARE * rival:
             record.count("apart: tenant above its share")
             return
-        if steps == MOST_STEPS:
+        if steps - second_in_line == MOST_STEPS:
             record.broken("starved", f"a Run of {largest} cpu still waits after {steps} steps")
             return
+        if steps == _LAST_STEP:
+            record.count("apart: tenant too close to its share")
+            return
+        # No hold is needed behind a Run that is as large, so only the order decides when that Run ends. Its
+        # tenant has no cost then. The steps in which that puts the rival first do not count.
+        second_in_line += large_rivals and own + _AHEAD_SECONDS * costs[tenants[0]] > rival
         # Each tenant has Runs waiting, and the other tenant wants holds too.
         waiting = [run["metadata"]["labels"].get("tenant", "") for run in cluster.pending()]
         for tenant, sizes in zip(tenants, ((1,), rivals_sizes), strict=True):

@@ -51,6 +51,10 @@ def streams(scenario: Scenario) -> bool:
     )
 
 
+def streams_large_rivals(scenario: Scenario) -> bool:
+    return streams(scenario) and scenario.stream.large_rivals and scenario.rules.fair_share is not None
+
+
 def limits_two_slow_profiles(scenario: Scenario) -> bool:
     rules = scenario.rules
     shares = rules.two_profiles and rules.of(RUNTIMES[1]).fair_share
@@ -103,6 +107,7 @@ SEARCHES = {
     "refused_holder_holds_for_ever": ("hold", refuses_holders_for_long, 17510),
     "search_stops_at_the_first_run": ("hold", holds_come_late, 37452),
     "nobody_waits_for_a_pod": ("turn", streams, 42174),
+    "largest_charge_goes_first": ("starved", streams_large_rivals, 1000547),
     "usage_counted_again_at_a_reload": ("cache", reloads_fair_share, 1),
     "absent_keys_go_unnoted": ("asleep", lambda scenario: scenario.watching, 18),
     "engine_ignores_a_pause": ("paused", has("namespace refused"), 1000022),

@@ -33,6 +33,8 @@ FAILED_ONCE = {
     "test_a_hanging_reserve_is_owed_an_unreserve_even_if_the_stack_does_not_show_its_plugin",
     205025: "engine/scheduling_queue/holds_and_shares/test_holds.py::"
     "test_a_hold_begins_when_the_rejection_of_a_full_pod_expires",
+    1000547: "engine/scheduling_queue/holds_and_shares/test_share_workloads.py::"
+    "test_a_tenant_with_a_cost_goes_first_once_it_is_behind_by_half_a_minute_of_that_cost",
     3801023: "engine/scheduling_queue/holds_and_shares/test_hold_ends.py::"
     "test_a_run_whose_hold_ends_for_a_resumed_one_keeps_its_turn",
 }

@@ -63,6 +63,14 @@ def test_tenants_that_come_only_once_do_not_starve_a_steady_one():
     assert played(280, [fair_share()], steady("a", 1, 4, 0, 280), *passing, runs=2).slots(since=80)["a"] > 0
 
 
+@pytest.mark.parametrize(("cpu", "start"), [(2, 10), (4, 30)])
+def test_a_tenant_with_a_cost_goes_first_once_it_is_behind_by_half_a_minute_of_that_cost(cpu, start):
+    """Whenever the GPU is free, `rival` uses nothing. `a` falls behind by 1 - cpu / 8 each second."""
+    streams = runs("rival", [0] * 50, 1, gpu=1), runs("a", [0], 9_000, cpu=cpu), runs("a", [0.5], 1, gpu=1)
+    result = played(40, [backfill(), fair_share()], *streams, cpu=8, gpu=1)
+    assert result.waits("a")[-1] == pytest.approx(start, abs=1.5)
+
+
 def test_an_urgent_run_gets_the_next_slot_of_its_tenant():
     urgent = Arrival(40, 1, "urgent", RunTemplate(labels=LabelSet({"tenant": "a", "priority": "2"})))
     streams = steady("a", 2, 15, 0, 150), steady("b", 2, 2, 0, 100), [urgent]
