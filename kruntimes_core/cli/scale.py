@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
 _EXAMPLES = examples(
     "kruntimes scale py --replicas 8",
+    "kruntimes scale py --add 2",
     "kruntimes scale py --replicas 2 --dry-run",
     "kruntimes scale py --replicas 2 --partial --timeout 30m",
     "kruntimes scale py --replicas 3 --pod py-1 --timeout 1h",
@@ -35,9 +36,15 @@ _EXAMPLES = examples(
 @click.option(
     "--replicas",
     type=Count(1),
-    required=True,
     metavar="N",
     help="How many Pods the Runtime should have. The platform needs at least 1.",
+)
+@click.option(
+    "--add",
+    type=Count(1),
+    metavar="N",
+    help="How many Pods to add to the Runtime's replicas, instead of --replicas. It never removes a Pod. If"
+    " Pods are already missing, for example under a quota, it adds nothing and says why.",
 )
 @click.option(
     "-n", "--namespace", type=NAMESPACE, metavar="NAME", help="Its namespace. Default: the context's."
@@ -62,7 +69,8 @@ _EXAMPLES = examples(
 def scale(
     *,
     runtime: str,
-    replicas: int,
+    replicas: int | None,
+    add: int | None,
     namespace: str | None,
     pods: tuple[str, ...],
     timeout_seconds: float,
@@ -73,13 +81,17 @@ def scale(
     """Change the number of a Runtime's Pods without ending a Run.
 
     To scale down, the command drains Pods, waits until their Runs have ended, and has Kubernetes delete just
-    these Pods. After Ctrl-C or the timeout it reopens them. After a crash, run it again. It writes to the
-    Runtime and its Pods with your credentials.
+    these Pods. After Ctrl-C or the timeout it reopens them. It writes to the Runtime and its Pods with your
+    credentials.
 
-    Exit codes: 0 the Runtime has the size, or with --partial has come closer to it, 1 the command timed out
-    or stopped to protect Runs, 2 bad input, a missing permission, or the cluster cannot be reached, 130
-    interrupted.
+    With --replicas, a second call finishes what a crash has interrupted. With --add, each call adds more
+    Pods, so look at the Runtime's replicas if you do not know whether a call has succeeded.
+
+    Exit codes: 0 the Runtime has the size, or with --partial has come closer to it, 1 the command timed out,
+    stopped to protect Runs, or with --add found that Pods are missing, 2 bad input, a missing permission, or
+    the cluster cannot be reached, 130 interrupted.
     """
+    _check_options(replicas, add, pods, partial=partial)
     # Imported late: help needs no API client.
     from kruntimes_core.cli.cluster_access import ClusterAccess
     from kruntimes_core.cli.interruptible import run_interruptibly
@@ -89,8 +101,18 @@ def scale(
 
     async def work(api: RuntimeApi, progress: Progress) -> None:
         undo = undo_of_drain([runtime], api.namespace, cluster)
-        scaler = Scaler(api, Goal(runtime, replicas, pods, partial, undo), progress)
+        scaler = Scaler(api, Goal(runtime, replicas or 0, pods, partial, undo, add or 0), progress)
         await (scaler.describe() if dry_run else scaler.scale(timeout_seconds))
 
     with ClusterAccess(cluster) as access:
         return run_interruptibly(access, namespace or access.namespace, work, may_write=not dry_run)
+
+
+def _check_options(replicas: int | None, add: int | None, pods: tuple[str, ...], *, partial: bool) -> None:
+    if replicas is None and add is None:
+        raise click.UsageError("say how many Pods: give --replicas for the size, or --add for more Pods")
+    if replicas is not None and add is not None:
+        raise click.UsageError("--replicas and --add both set the size: give only one of them")
+    if add is not None and (pods or partial):
+        option = "--pod" if pods else "--partial"
+        raise click.UsageError(f"{option} is for removing Pods, which --add never does: leave it out")

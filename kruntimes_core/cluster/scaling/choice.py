@@ -18,12 +18,19 @@ class Goal:
 
     runtime: str
     replicas: int
+    """The size to reach. With `add`, it is 0 until the command has read the current size."""
     named: Collection[str] = ()
     """Pods that must be among those that go."""
     partial: bool = False
     """Whether removing fewer Pods is better than removing none."""
     undo_drain: str = "kruntimes drain --undo"
     """What the user can type to end a drain of this Runtime."""
+    add: int = 0
+    """How many Pods to add to the current size; 0 if the user has given the size itself."""
+
+    def size_from(self, current: int) -> int:
+        """Return the size to set. `add` never lowers `replicas`, even if somebody has raised it further."""
+        return max(self.replicas, current) if self.add else self.replicas
 
 
 def check_named(state: State, goal: Goal) -> None:
@@ -53,8 +60,10 @@ def check_resizable(state: State, goal: Goal) -> None:
             f" finished, and otherwise reopen the Pods with: {goal.undo_drain}"
         )
     if state.rolling:
+        problem = state.deployment.problem if state.deployment else ""
         raise StoppedError(
             "a rollout is in progress, in which Kubernetes chooses the Pods to delete: wait until it is over"
+            + (f"; it is held up because {problem}" if problem else "")
         )
 
 

@@ -71,10 +71,15 @@ class RuntimeApi:
     async def state(self, name: str) -> State:
         """Read a Runtime after its Pods: `State.abandoned` needs this order. Raises `InputError`."""
         selected = replace(PODS, selector=(("labelSelector", f"{RUNTIME_LABEL}={name}"),))
-        pods = tuple(pod for pod in await self.pods(selected) if pod.is_replica)
+        pods = await self.pods(selected)
         deployments = await self.deployments()
         runtime = await self._read(partial(self._get_runtime, name))
-        return State(runtime=runtime, pods=pods, deployments=deployments)
+        return State(
+            runtime=runtime,
+            pods=tuple(pod for pod in pods if pod.is_replica),
+            deployments=deployments,
+            retired=tuple(pod for pod in pods if pod.retired),
+        )
 
     async def pods(self, selected: ApiResource = PODS) -> tuple[Pod, ...]:
         """List the Runtime Pods."""

@@ -29,6 +29,9 @@ These cases follow from the rules:
   `removing`, it is too late to undo, and the Pods stay drained until Kubernetes deletes them.
 - **A Pod that an operator had drained.** Reopening restores the earlier annotations, so it stays drained.
 
+To scale up takes one write. `--add` computes its goal from the first state without a claim `removing`, and
+keeps it: a write whose response was lost may have been applied, so counting again could add the Pods twice.
+
 The rules cannot cover others who write `replicas` or the annotations, a Pod that turns unready between the
 last list and the deletion, or a scheduler or ReplicaSet controller that lags by more than the waits.
 """
@@ -38,6 +41,7 @@ from __future__ import annotations
 import asyncio
 import secrets
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from math import inf
 
 from kruntimes_core.cluster.scaling import emptying
@@ -45,6 +49,7 @@ from kruntimes_core.cluster.scaling.choice import Goal, check_named, check_resiz
 from kruntimes_core.cluster.scaling.emptying import Emptying, check_ties, pause_after, undo_until
 from kruntimes_core.cluster.scaling.progress import Progress, StoppedError, active_runs, all_pods, now, some
 from kruntimes_core.cluster.scaling.runtime_api import RuntimeApi
+from kruntimes_core.cluster.scaling.shortage import pods_may_be_coming, shortage
 from kruntimes_core.cluster.scaling.state import DRAINING, REMOVING, Pod, Runtime, State
 from kruntimes_core.cluster.scaling.usage import PodRuns
 from kruntimes_core.model.metadata import UNSCHEDULABLE
@@ -83,7 +88,7 @@ class Scaler:
         if state.runtime.stage == REMOVING and state.claimed:
             self._say(f"would first wait for Kubernetes to delete {all_pods(state.claimed)}")
             return
-        self._check(state)
+        self._begin(state)
         replicas = self._goal.replicas
         if replicas < state.runtime.replicas:
             usage = await self._api.usage()
@@ -116,7 +121,7 @@ class Scaler:
     async def _first_state(self) -> State:
         """Read the state, once the controllers have had time to react to a change that was just made."""
         patient_until = now() + SETTLE_SECONDS
-        while (state := await self._state()).lags and now() < patient_until:
+        while self._is_unsettled(state := await self._state()) and now() < patient_until:
             self._progress.wait_for("the Runtime's Deployment to catch up")
             await asyncio.sleep(emptying.POLL_SECONDS)
         if self._api.deployments_forbidden is not None:
@@ -126,18 +131,35 @@ class Scaler:
             )
         return state
 
+    def _is_unsettled(self, state: State) -> bool:
+        return state.lags or (bool(self._goal.add) and pods_may_be_coming(state))
+
     async def _state(self) -> State:
         return await self._api.state(self._goal.runtime)
 
+    def _begin(self, state: State) -> None:
+        """Fix the goal, and check it against the first state. Raises `StoppedError`, `InputError`."""
+        if self._goal.add:
+            self._goal = replace(self._goal, replicas=state.runtime.replicas + self._goal.add)
+        self._check(state)
+        if self._goal.replicas <= state.runtime.replicas:
+            return
+        if missing := shortage(state):
+            if self._goal.add:
+                raise StoppedError(f"added nothing, since more replicas would not help: {missing}")
+            self._say(f"warning: more replicas may not help: {missing}")
+        elif self._goal.add and (unready := [pod.name for pod in state.pods if not pod.ready]):
+            self._say(f"warning: the current size includes Pods that are not ready: {some(unready)}")
+
     def _check(self, state: State) -> None:
         check_named(state, self._goal)
-        if self._goal.replicas != state.runtime.replicas:
+        if self._goal.size_from(state.runtime.replicas) != state.runtime.replicas:
             check_resizable(state, self._goal)
 
     async def _scale(self) -> None:
         state = await self._after_removal(await self._first_state())
         before = state.runtime.replicas
-        self._check(state)
+        self._begin(state)
         while not await self._attempt(state):
             state = await self._after_removal(await self._state())
             self._check(state)
@@ -146,10 +168,11 @@ class Scaler:
 
     async def _attempt(self, state: State) -> bool:
         """Try to reach the goal from this state. Returns False if the state has to be read again."""
-        runtime, replicas = state.runtime, self._goal.replicas
+        runtime, replicas = state.runtime, self._goal.size_from(state.runtime.replicas)
         self._id = secrets.token_hex(8)
         self._may_release |= {self._id, runtime.claimed_by}
         if replicas >= runtime.replicas:
+            self._size = replicas
             done = (runtime.replicas, runtime.stage) == (replicas, "")
             return done or await self._api.update(runtime, None, replicas)
         self._chosen = self._choose(state, await self._api.usage())
@@ -277,9 +300,13 @@ class Scaler:
             state = await self._state()
         if state.runtime.stage == REMOVING and state.claimed:
             self._say(f"replicas is already lowered, so Kubernetes will delete {all_pods(state.claimed)}")
+        if self._goal.add and state.runtime.replicas >= self._goal.replicas:
+            self._say(f"replicas is already raised to {state.runtime.replicas}, so do not add the Pods again")
         await self._reopen_abandoned()
 
     def _give_up(self, why: str) -> None:
+        if self._goal.add:
+            self._say(f"replicas may already be {self._goal.replicas}: check that before you add Pods again")
         if self._drained:
             self._say(
                 f"{all_pods(self._drained.values())} may stay drained until you run the command again: {why}"
@@ -301,6 +328,8 @@ class Scaler:
         name = self._goal.runtime
         if before == after:
             return f"Runtime {name} already has replicas: {before}"
+        if self._goal.add and after > self._goal.replicas:
+            return f"Runtime {name} has replicas: {after}, because something else has raised it meanwhile"
         short = f", not to {self._goal.replicas}, because of {self._kept_for or 'functions or workspaces'}"
         return (
             f"Runtime {name} {scaled} from {before} to {after}{short if after > self._goal.replicas else ''}"

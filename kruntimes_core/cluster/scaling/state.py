@@ -28,6 +28,7 @@ GIVEN_UP = "given-up"
 
 READY_RANK = (True, 3)
 """The `Pod.rank` of a ready Pod, which is the highest."""
+_PENDING_RANK = 0
 _PHASE_RANKS = {"Unknown": 1, "Running": 2}
 
 
@@ -105,6 +106,11 @@ class Pod:
     def ready(self) -> bool:
         """Whether it is ready as a ReplicaSet judges it, which knows nothing of heartbeats."""
         return self.rank == READY_RANK
+
+    @property
+    def cannot_start(self) -> bool:
+        """Whether it is Pending because of a problem, such as a lack of nodes or a missing image."""
+        return bool(self.problem) and self.rank[1] == _PENDING_RANK
 
     @property
     def drained(self) -> bool:
@@ -189,6 +195,8 @@ class State:
     pods: tuple[Pod, ...]
     deployments: Mapping[Key, Deployment]
     """By their Runtime. Empty if they cannot be read."""
+    retired: tuple[Pod, ...] = ()
+    """The Runtime's retired Pods, which are no longer replicas."""
 
     @property
     def deployment(self) -> Deployment | None:
@@ -281,7 +289,7 @@ def decode_pod(obj: Object, *, with_namespace: bool) -> Pod | None:
         node=node,
         template_hash=labels.get("pod-template-hash", ""),
         # The order of `ActivePodsWithRanks` in Kubernetes' package `controller`.
-        rank=READY_RANK if ready else (bool(node), _PHASE_RANKS.get(phase, 0)),
+        rank=READY_RANK if ready else (bool(node), _PHASE_RANKS.get(phase, _PENDING_RANK)),
         annotations=texts(metadata.get("annotations")),
         problem="" if ready else _problem(status),
     )

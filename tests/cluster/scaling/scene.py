@@ -106,9 +106,9 @@ class Client:
 class Command(Client):
     """One call of `scale`."""
 
-    def __init__(self, site, replicas, *pods, runtime="py", partial=False):
+    def __init__(self, site, replicas=0, *pods, runtime="py", partial=False, add=0):
         super().__init__(site)
-        self.scaler = Scaler(self.api, Goal(runtime, replicas, pods, partial), self.progress)
+        self.scaler = Scaler(self.api, Goal(runtime, replicas, pods, partial, add=add), self.progress)
 
     def start(self, timeout=600):
         return asyncio.create_task(self.scaler.scale(timeout))

@@ -1,0 +1,39 @@
+"""Whether a Runtime has fewer Pods than `replicas` asks for, and why. More replicas then do not help."""
+
+from __future__ import annotations
+
+from kruntimes_core.cluster.scaling.progress import some
+from kruntimes_core.cluster.scaling.state import State
+
+
+def pods_may_be_coming(state: State) -> bool:
+    """Return whether Pods are missing although nothing is known to keep the controllers from adding them."""
+    refused = state.deployment is not None and state.deployment.refused
+    return len(state.pods) < state.runtime.replicas and not refused and not state.rolling
+
+
+def shortage(state: State) -> str:
+    """Say how many Pods the Runtime has, and why it has no more; empty if none is missing.
+
+    A Pod that cannot start counts as missing, because further Pods would have the same template.
+    """
+    (_, name), replicas = state.runtime.key, state.runtime.replicas
+    count = sum(not pod.cannot_start for pod in state.pods)
+    if count >= replicas:
+        return ""
+    return f"Runtime {name} has {count} of {replicas} Pods, {_reason(state, f'runtime-{name}')}"
+
+
+def _reason(state: State, deployment: str) -> str:
+    if state.deployment is not None and state.deployment.refused:
+        retired = some([pod.name for pod in state.retired])
+        return f"because {state.deployment.problem}" + (
+            f", and retired Pods use quota until their Runs have ended ({retired})" if retired else ""
+        )
+    if pod := next((pod for pod in state.pods if pod.cannot_start), None):
+        return f"because its Pod {pod.name} {pod.problem}"
+    if state.deployment is None:
+        return f"and its Deployment {deployment}, which would say why, is missing or cannot be listed"
+    if state.lags:
+        return f"because the controllers have not yet updated its Deployment {deployment}"
+    return f"and its Deployment {deployment} gives no reason, but the Events of its ReplicaSet may"
