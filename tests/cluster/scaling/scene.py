@@ -169,6 +169,21 @@ def call_of(site, name, sandbox):
     site.run(name, affinity={"runAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}})
 
 
+def with_quota(site, pods):
+    async def refuse(call):
+        full = call.method == "POST" and call.path.endswith("/pods") and len(site.names("pods")) >= pods
+        return Response(403) if full else None
+
+    site.transport.faults.append(refuse)
+
+
+def keep_pending(site, names):
+    async def refuse(call):
+        return Response(500) if call.path.split("/")[-2:] in ([name, "status"] for name in names) else None
+
+    site.transport.faults.append(refuse)
+
+
 def stranger(site):
     """Create a Pod of another application, which also has the label `runtime`."""
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web-1", "uid": "web-1"}

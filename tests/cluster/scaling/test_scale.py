@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from kruntimes_core.cluster.client.errors import ApiFailure
-from kruntimes_core.cluster.client.transport import Call, MaybeSentError, Response
+from kruntimes_core.cluster.client.transport import Call, MaybeSentError
 from kruntimes_core.cluster.scaling.progress import StoppedError
 from kruntimes_core.cluster.scaling.state import DELETION_COST, LOWEST_COST, SCALE_MARK
 from kruntimes_core.lab.dev import workload
@@ -25,10 +25,12 @@ from tests.cluster.scaling.scene import (
     annotations,
     assert_clean,
     call_of,
+    keep_pending,
     on_four_pods,
     place,
     stranger,
     under_load,
+    with_quota,
 )
 from tests.lab.runtimes.scene import RuntimeCluster, passes, phases
 
@@ -493,14 +495,6 @@ def test_with_the_role_of_an_earlier_release_it_works_and_warns_once():
     under_load(scene, 2)
 
 
-def with_quota(site, pods):
-    async def refuse(call):
-        full = call.method == "POST" and call.path.endswith("/pods") and len(site.names("pods")) >= pods
-        return Response(403) if full else None
-
-    site.transport.faults.append(refuse)
-
-
 @pytest.mark.parametrize(("replicas", "left"), [(6, 4), (4, 4), (3, 3)])
 def test_it_lowers_replicas_after_a_quota_blocked_the_growth(replicas, left):
     async def scene(site):
@@ -514,13 +508,6 @@ def test_it_lowers_replicas_after_a_quota_blocked_the_growth(replicas, left):
         assert site.names("pods") == [f"py-{number}" for number in range(left)]
 
     on_four_pods(scene, run_seconds=100)
-
-
-def keep_pending(site, names):
-    async def refuse(call):
-        return Response(500) if call.path.split("/")[-2:] in ([name, "status"] for name in names) else None
-
-    site.transport.faults.append(refuse)
 
 
 def test_it_removes_pending_pods_although_others_stay_pending():

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import signal
+from copy import copy
 from functools import partial
 from random import Random
 
@@ -76,7 +77,9 @@ async def _command(site: Site, image: str, *, calm: bool) -> bool:
     calm = calm and disturbance not in ("unready", "stuck rollout")
     grows = kind == "grow" or (kind in ("size", "both") and (random.random() < 0.5 or replicas == 1))
     size = replicas + random.randint(1, 2) if grows else random.randint(1, max(replicas - 1, 1))
-    name, *words = await _words(site, kind, image, size)
+    # The copy leaves the later choices of each seed as they are.
+    adds = kind == "grow" and copy(random).random() < 0.5
+    name, *words = await _words(site, "add" if adds else kind, image, size - replicas if adds else size)
     # Beside a Run that never ends, a longer wait would show nothing more.
     timeout_seconds = 120 if calm else 15 if f"{LONG}0" in site.platform.running else 45
     command = await site.run(
@@ -89,6 +92,8 @@ async def _command(site: Site, image: str, *, calm: bool) -> bool:
     )
     if command.code == 0 and kind in ("lower", "grow", "size", "both"):
         assert await site.replicas() == size, "replicas was not set"
+    elif adds:
+        assert await site.replicas() == replicas, "--add failed, but changed replicas"
     if not calm or disturbance == "two signals":
         return False
     codes = {int(kind == "failure")}
@@ -107,6 +112,8 @@ async def _words(site: Site, kind: str, image: str, size: int) -> list[str]:
     match kind:
         case "lower" | "partial" | "grow":
             return ["scale", "py", f"--replicas={size}", *["--partial"] * (kind == "partial")]
+        case "add":
+            return ["scale", "py", f"--add={size}"]
         case "image" | "size" | "both":
             return ["drain", "py", *site.kubectl_patch(image * (kind != "size"), size * (kind != "image"))]
         case "pod":

@@ -1,0 +1,245 @@
+"""`scale --add`, and what both ways to scale up say about missing Pods."""
+
+import asyncio
+
+import pytest
+
+from kruntimes_core.cluster.client.transport import MaybeSentError
+from kruntimes_core.cluster.scaling.progress import StoppedError, now
+from kruntimes_core.model.metadata import RETIRED
+from tests.cluster.scaling.scene import (
+    Command,
+    Deployment,
+    assert_clean,
+    keep_pending,
+    on_four_pods,
+    under_load,
+    with_quota,
+)
+from tests.lab.runtimes.scene import passes
+
+NO_NODE = {"conditions": [{"type": "PodScheduled", "status": "False", "message": "no node"}]}
+
+
+def waiting(reason):
+    return {"containerStatuses": [{"name": "runtime", "state": {"waiting": {"reason": reason}}}]}
+
+
+def size(site):
+    return site.get("runtimes", "py")["spec"]["replicas"]
+
+
+def resize(site, replicas):
+    site.change("runtimes", "py", spec={"replicas": replicas})
+
+
+async def refusal(command, *, dry_run=False):
+    with pytest.raises(StoppedError) as stopped:
+        await (command.scaler.describe() if dry_run else command.start())
+    assert command.writes == 0
+    return str(stopped.value)
+
+
+def test_each_call_adds_with_one_write_even_right_after_another():
+    async def scene(site):
+        for add, line in ((2, "from 4 to 6"), (1, "from 6 to 7")):
+            command = Command(site, add=add).seeing(Deployment(site))
+            await command.start()
+            assert (command.writes, command.lines[-1]) == (1, f"Runtime py scaled {line}")
+
+    under_load(scene, 7)
+
+
+@pytest.mark.parametrize(
+    ("other", "writes", "line"),
+    [
+        (3, 2, "scaled from 4 to 6"),
+        (5, 2, "scaled from 4 to 6"),
+        (6, 1, "scaled from 4 to 6"),
+        (9, 1, "has replicas: 9, because something else has raised it meanwhile"),
+    ],
+)
+def test_after_a_conflict_it_keeps_its_goal_and_lowers_nothing(other, writes, line):
+    async def scene(site):
+        async def meanwhile(_):
+            resize(site, other)
+
+        command = Command(site, add=2)
+        command.before_write(1, meanwhile)
+        await command.start()
+        assert (size(site), command.writes, command.lines) == (max(other, 6), writes, [f"Runtime py {line}"])
+
+    on_four_pods(scene)
+
+
+def lose_the_first_write(command, seconds, *, applied):
+    async def fail(call):
+        if applied:
+            command.transport.serve(call)
+        command.outage(seconds)
+        raise MaybeSentError("no response")
+
+    command.before_write(1, fail)
+
+
+@pytest.mark.parametrize("applied", [False, True], ids=["the write is lost", "its response is lost"])
+def test_it_adds_once_whatever_became_of_its_write(applied):
+    async def scene(site):
+        with_quota(site, 4)  # so that its own write makes Pods go missing
+        command = Command(site, add=2)
+        lose_the_first_write(command, 3, applied=applied)
+        await command.start()
+        assert (size(site), command.lines[-1]) == (6, "Runtime py scaled from 4 to 6")
+
+    on_four_pods(scene)
+
+
+@pytest.mark.parametrize(
+    ("seconds", "applied", "line"),
+    [
+        (10, True, "replicas is already raised to 6, so do not add the Pods again"),
+        (10, False, "trying again"),
+        (100, True, "replicas may already be 6: check that before you add Pods again"),
+    ],
+)
+def test_at_the_timeout_it_says_whether_the_pods_were_added(seconds, applied, line):
+    async def scene(site):
+        command = Command(site, add=2)
+        lose_the_first_write(command, seconds, applied=applied)
+        with pytest.raises(StoppedError, match="timed out"):
+            await command.start(timeout=5)
+        assert command.lines[-1].startswith(line)
+        assert size(site) == (6 if applied else 4)
+
+    on_four_pods(scene)
+
+
+@pytest.mark.parametrize(("write", "then"), [(2, 5), (3, 5), (6, 5), (7, 3)])
+def test_after_a_crashed_scale_it_adds_to_what_replicas_is(write, then):
+    """The sixth write of the crashed command lowers `replicas` to 2."""
+
+    async def scene(site):
+        await Command(site, 2).crash_before_write(write)
+        await Command(site, add=1).start()
+
+    under_load(scene, then)
+
+
+def test_it_stops_a_scale_that_is_still_draining():
+    async def scene(site):
+        earlier = Command(site, 2).start()
+        await passes(1.5)
+        await Command(site, add=1).start()
+        with pytest.raises(StoppedError, match="another command has taken over"):
+            await asyncio.wait_for(earlier, 60)
+
+    under_load(scene, 5)
+
+
+# Missing Pods
+
+
+def test_under_a_full_quota_it_adds_nothing_and_replicas_warns():
+    async def scene(site):
+        with_quota(site, 4)
+        resize(site, 8)
+        deployment, began = Deployment(site, refused=True), now()
+        reason = "Runtime py has 4 of 8 Pods, because its new Pods are refused (no quota)"
+        for dry_run in (True, False):
+            said = await refusal(Command(site, add=1).seeing(deployment), dry_run=dry_run)
+            assert said == f"added nothing, since more replicas would not help: {reason}"
+        assert now() == began
+        for replicas, warnings in ((9, [f"warning: more replicas may not help: {reason}"]), (9, []), (7, [])):
+            command = Command(site, replicas).seeing(deployment)
+            await command.start()
+            assert (size(site), command.lines[:-1]) == (replicas, warnings)
+
+    on_four_pods(scene)
+
+
+def test_an_outdated_refusal_does_not_stop_it():
+    async def scene(site):
+        await Command(site, add=1).seeing(Deployment(site, refused=True)).start()
+        await passes(2)
+        assert_clean(site, 5)
+
+    on_four_pods(scene)
+
+
+def test_a_retired_pod_does_not_count_and_is_named_as_a_user_of_the_quota():
+    async def scene(site):
+        with_quota(site, 4)
+        site.change("pods", "py-0", metadata={"labels": {RETIRED: "true"}})
+        said = await refusal(Command(site, add=1).seeing(Deployment(site, refused=True)))
+        assert "has 3 of 4 Pods" in said
+        assert said.endswith("retired Pods use quota until their Runs have ended (py-0)")
+
+    on_four_pods(scene)
+
+
+@pytest.mark.parametrize(
+    ("seen", "reason"),
+    [
+        ("forbidden", "runtime-py, which would say why, is missing or cannot be listed"),
+        ("lagging", "the controllers have not yet updated its Deployment runtime-py"),
+        ("silent", "its Deployment runtime-py gives no reason"),
+    ],
+)
+def test_without_a_reason_it_first_gives_the_controllers_15_seconds(seen, reason):
+    async def scene(site):
+        with_quota(site, 4)
+        resize(site, 5)
+        deployment, began = Deployment(site), now()
+        deployment.observed = seen != "lagging"
+        command = Command(site, add=1).seeing(deployment)
+        if seen == "forbidden":
+            command.forbidding("GET", "deployments")
+        assert reason in await refusal(command)
+        assert now() - began == pytest.approx(15)
+
+    on_four_pods(scene)
+
+
+def test_it_needs_no_permission_to_list_deployments():
+    async def scene(site):
+        resize(site, 5)
+        await Command(site, add=1).forbidding("GET", "deployments").start()
+
+    under_load(scene, 6)
+
+
+def test_in_a_rollout_it_adds_nothing_and_says_what_holds_that_up():
+    async def scene(site):
+        said = await refusal(Command(site, add=1).seeing(Deployment(site, rolling=True, refused=True)))
+        assert said.startswith("a rollout is in progress")
+        assert said.endswith("because its new Pods are refused (no quota)")
+
+    on_four_pods(scene)
+
+
+@pytest.mark.parametrize(
+    ("status", "reason"),
+    [
+        (NO_NODE, "cannot be scheduled (no node)"),
+        (waiting("ErrImagePull"), "does not start (ErrImagePull)"),
+        (waiting("ContainerCreating"), ""),
+        ({"phase": "Running", **waiting("CrashLoopBackOff")}, ""),
+    ],
+)
+def test_a_pod_that_is_not_ready_is_missing_only_if_a_problem_keeps_it_pending(status, reason):
+    async def scene(site):
+        keep_pending(site, ["py-4"])
+        resize(site, 5)
+        await passes(2)
+        site.change("pods", "py-4", "status", status=status)
+        command = Command(site, add=1).seeing(Deployment(site))
+        if reason:
+            assert (await refusal(command)).endswith(f"has 4 of 5 Pods, because its Pod py-4 {reason}")
+        else:
+            await command.start()
+            assert command.lines == [
+                "warning: the current size includes Pods that are not ready: py-4",
+                "Runtime py scaled from 5 to 6",
+            ]
+
+    on_four_pods(scene)
