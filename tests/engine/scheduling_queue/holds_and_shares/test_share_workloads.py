@@ -71,6 +71,16 @@ def test_a_tenant_with_a_cost_goes_first_once_it_is_behind_by_half_a_minute_of_t
     assert result.waits("a")[-1] == pytest.approx(start, abs=1.5)
 
 
+def test_a_tenant_of_its_own_gets_a_run_past_a_queue_for_the_only_gpu():
+    """This is the manual's remedy. As a Run of `red`, it would wait for as long as `red` starts others."""
+    others = runs("grey", [0] * 50, 1, gpu=1), runs("red", [0.3 + 5 * n for n in range(9)], 5, cpu=4)
+    waits = [
+        played(45, [fair_share()], *others, runs(tenant, [0.5], 1, gpu=1), cpu=8, gpu=1).waits(tenant)
+        for tenant in ("red", "own")
+    ]
+    assert (max(waits[0]) > 40, max(waits[1]) < 2) == (True, True)
+
+
 def test_an_urgent_run_gets_the_next_slot_of_its_tenant():
     urgent = Arrival(40, 1, "urgent", RunTemplate(labels=LabelSet({"tenant": "a", "priority": "2"})))
     streams = steady("a", 2, 15, 0, 150), steady("b", 2, 2, 0, 100), [urgent]
