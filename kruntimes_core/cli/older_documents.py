@@ -1,9 +1,33 @@
-"""Adds the keys that the documents of an older scheduler lack, so that the output can rely on every key."""
+"""Updates the documents of an older scheduler: adds the keys that they lack, and replaces harmful advice."""
 
 from __future__ import annotations
 
-from kruntimes_core.explanation.answer_format import AnswerDocument
+import re
+
+from kruntimes_core.explanation.answer_format import ActionDocument, AnswerDocument
 from kruntimes_core.explanation.queue_format import QueueDocument, ShareDocument
+
+# How the releases 0.3.0 to 0.5.0 advise more Pods.
+_SCALE_TO_SIZE = re.compile(r"(kruntimes scale .+) --replicas ([0-9]+)( -n \S+)")
+_ADD_PODS = re.compile(r"\b[Aa]dd ([0-9]+) Pods?, ")
+_DOUBLE_PODS = "double the number of pods"
+
+
+def without_size(action: ActionDocument) -> ActionDocument:
+    """Return the action with `scale --add` in place of `scale --replicas`.
+
+    Up to release 0.5.0, a scheduler computes a size from the Pods that it sees. Under a quota, that size can
+    be below `spec.replicas`. If the text does not say how many Pods to add, the command is left out.
+    """
+    text, scale = action["text"], _SCALE_TO_SIZE.fullmatch(action["command"] or "")
+    if scale is None:
+        return action
+    start, size, namespace = scale.groups()
+    if added := _ADD_PODS.search(text):
+        return {**action, "command": f"{start} --add {added[1]}{namespace}"}
+    if _DOUBLE_PODS in text.lower():
+        return {**action, "command": f"{start} --add {int(size) // 2}{namespace}"}
+    return {**action, "text": f"{text.removesuffix(':')}.", "command": None}
 
 
 def completed_answer(given: AnswerDocument) -> AnswerDocument:

@@ -7,12 +7,15 @@ from __future__ import annotations
 
 import shlex
 
+from kruntimes_core.cli.older_documents import without_size
 from kruntimes_core.cli.options import ClusterOptions
 from kruntimes_core.explanation.answer_format import AnswerDocument
+from kruntimes_core.explanation.question import BasisSource
 from kruntimes_core.explanation.summary import summary
 
 _ASK_THE_SCHEDULER = ("why", "queue", "ui")
 _READ_NO_CLUSTER = ("config", "plugins")
+_CURRENT_CONTEXT = "the suggested commands act on your current context, which may be another cluster"
 
 
 def on_cluster(command: str, cluster: ClusterOptions) -> str:
@@ -33,15 +36,27 @@ def undo_of_drain(selection: list[str], namespace: str | None, cluster: ClusterO
 
 
 def answer_on_cluster(answer: AnswerDocument, cluster: ClusterOptions) -> AnswerDocument:
-    """Return a copy of an answer whose commands have the options that lead to the cluster."""
+    """Return a copy of an answer whose commands have the options that lead to the cluster.
+
+    If the cluster is unknown, a note says that they act on the current context.
+    """
     if "explanation" not in {*answer}:  # a scheduler of release 0.2.0 suggests no commands
         return answer
     explained = answer["explanation"].copy()
     explained["actions"] = [
         {**one, "command": one["command"] and on_cluster(one["command"], cluster)}
-        for one in explained["actions"]
+        for one in map(without_size, explained["actions"])
     ]
-    return {**answer, "summary": summary(explained), "explanation": explained}
+    basis = answer["basis"].copy()
+    if any(one["command"] for one in explained["actions"]) and _cluster_is_unknown(basis["source"], cluster):
+        basis["notes"] = [*basis["notes"], _CURRENT_CONTEXT]
+    return {**answer, "summary": summary(explained), "explanation": explained, "basis": basis}
+
+
+def _cluster_is_unknown(source: str, cluster: ClusterOptions) -> bool:
+    """Return whether an answer comes from a file or an address, and the user has named no cluster."""
+    by_address = source == BasisSource.HOST and cluster.debug_address is not None
+    return (source == BasisSource.FILE or by_address) and not cluster.flags
 
 
 def _options(words: list[str], cluster: ClusterOptions) -> list[str]:

@@ -69,10 +69,17 @@ class _Action(NamedTuple):
     text: str
     """An instruction in lower case, without a full stop."""
     command: str | None = None
+    remark: str | None = None
+    """Sentences about the command, which follow the instruction. The last one has no full stop."""
 
 
 _CHECK_SCHEDULER = _Action("if it stays Pending, check that a scheduler is running")
 _DISABLE = "have the plugin {plugin} disabled, which affects all Runs"
+# Nothing tells us whether a guard runs, so the command keeps its drain.
+_ABOUT_PATCH = (
+    "With the guard, the part after `--` is enough."
+    " If the Runtime has a manifest, change that too, because its next apply undoes the patch"
+)
 
 # What this package knows about the supplied plugins and their reasons stands here, and nowhere else.
 FOR_OPERATOR: Mapping[str, _Action] = {
@@ -123,9 +130,10 @@ def advice_for_reason(answer: AnswerDocument, *, limits_usage: bool, fits: bool)
 
 def _documents(actions: Iterable[_Action]) -> list[ActionDocument]:
     documents: list[ActionDocument] = []
-    for place, (text, command) in enumerate(list(dict.fromkeys(actions))[:_MOST_ACTIONS]):
+    for place, (text, command, remark) in enumerate(list(dict.fromkeys(actions))[:_MOST_ACTIONS]):
         start = f"Or {text}" if place else text[0].upper() + text[1:]
-        documents.append({"text": start + (":" if command else "."), "command": command})
+        whole = f"{start}. {remark}" if remark else start
+        documents.append({"text": whole + (":" if command else "."), "command": command})
     return documents
 
 
@@ -205,8 +213,8 @@ def _for_error(answer: AnswerDocument) -> Iterator[_Action]:
 
 
 def _for_operator(reason: str, plugin: str | None) -> _Action:
-    text, command = FOR_OPERATOR[reason]
-    return _Action(text.format(plugin=plugin), command)
+    action = FOR_OPERATOR[reason]
+    return action._replace(text=action.text.format(plugin=plugin))
 
 
 def _for_limit(answer: AnswerDocument, limit: LimitDocument | None, facts: Facts) -> Iterator[_Action]:
@@ -230,7 +238,7 @@ def _for_no_pods(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
         yield _Action(f"if you meant the Runtime {similar}, create the Run again with that name")
     # Scaling is not offered: a Runtime that exists asks for a Pod already, so something keeps it from one.
     text = "check the name, that the Runtime exists, and why it has no Pods"
-    yield _Action(text, _describe(answer, "runtime", answer["runtime"]))
+    yield _Action(text, _describe_deployment(answer))
 
 
 def _for_waiting(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
@@ -290,7 +298,7 @@ def _for_blocked(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
         yield _Action(f"change the Run or the cluster to meet the rule of the plugin {answer['plugin']}")
     if facts.obstacles.drains:  # as in `_instead_of_waiting`, this is no time to add Pods
         mild = [one for one in mild if Job.FLEET not in one["jobs"]] or mild
-    # Each kind of change is offered once, so that there is only one size to scale to.
+    # Each kind of change is offered once, so that there is only one number of Pods to add.
     seen: set[str] = set()
     # Larger Pods come last, because that change stops the whole Runtime for a while.
     for one in sorted(mild, key=lambda one: bool(raised_capacity(one))) or suggestions[:1]:
@@ -326,8 +334,8 @@ def _carry_out(answer: AnswerDocument, changes: Sequence[ChangeDocument], facts:
     steps = [_step(answer, change, facts) for change in changes if change["job"] != Job.RUN]
     if edits := " and ".join(change["text"] for change in changes if change["job"] == Job.RUN):
         steps.insert(0, _Action(f"create the Run again so that {edits}"))
-    command = next((step.command for step in steps if step.command), None)
-    return _Action(", and ".join(step.text for step in steps), command)
+    with_command = next((step for step in steps if step.command), _Action(""))
+    return with_command._replace(text=", and ".join(step.text for step in steps))
 
 
 def _step(answer: AnswerDocument, change: ChangeDocument, facts: Facts) -> _Action:
@@ -363,7 +371,7 @@ def _new_pods(answer: AnswerDocument, change: AddPodDocument, facts: Facts) -> _
     # Nobody has to replace a Pod that has ended: its ReplicaSet does, and the ended Pod stays listed.
     if change["kind"] == "ReplacePod" and not facts.replicas:
         text = f"find out why no new Pod has replaced {change['like']}, which has ended"
-        return _Action(text, _describe(answer, "deployment", f"runtime-{answer['runtime']}"))
+        return _Action(text, _describe_deployment(answer))
     return _more_pods(answer, facts, change["count"], "so that it need not wait")
 
 
@@ -376,10 +384,12 @@ def _raise_capacity(answer: AnswerDocument, amounts: Mapping[str, int]) -> _Acti
     # The field only says what a Pod advertises. It gives the containers no more memory or devices.
     condition = ", if its containers can get that much" if amounts.keys() - {"runs"} else ""
     text = f"raise spec.capacity of Runtime {runtime} to {amounts_text(amounts)}{condition}."
+    text += " That replaces all its Pods, so do it under a drain"
+    if answer["whatIf"]:
+        return _Action(text)
     patch = json.dumps({"spec": {"capacity": {"resources": resources}}}, separators=(",", ":"))
     change = _command(answer, "kubectl", "patch", "runtime", runtime, "--type=merge", "-p", patch)
-    command = None if answer["whatIf"] else f"{_command(answer, 'kruntimes', 'drain', runtime)} -- {change}"
-    return _Action(f"{text} That replaces all its Pods, so do it under a drain", command)
+    return _Action(text, f"{_command(answer, 'kruntimes', 'drain', runtime)} -- {change}", _ABOUT_PATCH)
 
 
 def _more_pods(answer: AnswerDocument, facts: Facts, needed: int, effect: str) -> _Action:
@@ -387,9 +397,12 @@ def _more_pods(answer: AnswerDocument, facts: Facts, needed: int, effect: str) -
 
     It can take dozens of Pods to start a long queue at once, and they would be idle soon afterwards.
     """
-    if waiting_helps(answer) and needed > facts.replicas > 0:
-        return _Action("double the number of Pods, to shorten the wait", _scale(answer, 2 * facts.replicas))
-    return _Action(f"add {counted(needed, 'Pod')}, {effect}", _scale(answer, facts.replicas + needed))
+    if not facts.replicas:  # the Deployment asks for a Pod already, so asking for more would not help
+        text = f"if no new Pod appears soon, find out why Runtime {answer['runtime']} gets none"
+        return _Action(text, _describe_deployment(answer))
+    if waiting_helps(answer) and needed > facts.replicas:
+        return _Action("double the number of Pods, to shorten the wait", _scale(answer, facts.replicas))
+    return _Action(f"add {counted(needed, 'Pod')}, {effect}", _scale(answer, needed))
 
 
 def _mild(answer: AnswerDocument) -> list[SuggestionDocument]:
@@ -405,10 +418,19 @@ def _drops_request(change: ChangeDocument) -> bool:
     return change["kind"] == "SetRequest" and not change["amount"]
 
 
-def _scale(answer: AnswerDocument, replicas: int) -> str | None:
-    """Return the command that scales the Runtime, or None in a what-if, whose Pods may not be real."""
-    words = ("kruntimes", "scale", answer["runtime"], "--replicas", str(replicas))
+def _scale(answer: AnswerDocument, added: int) -> str | None:
+    """Return the command that adds Pods, or None in a what-if, whose Pods may not be real.
+
+    It names no size, because we do not know `spec.replicas`. Under a quota, that field can be higher than the
+    number of Pods, and a size computed from the Pods would lower it.
+    """
+    words = ("kruntimes", "scale", answer["runtime"], "--add", str(added))
     return None if answer["whatIf"] else _command(answer, *words)
+
+
+def _describe_deployment(answer: AnswerDocument) -> str:
+    """Return the command that shows whether Pods cannot be created. The Runtime itself does not show that."""
+    return _describe(answer, "deployment", f"runtime-{answer['runtime']}")
 
 
 def _describe(answer: AnswerDocument, kind: str, name: str) -> str:

@@ -82,13 +82,17 @@ def test_a_demo_of_some_runs_ends_too(tmp_path: Path) -> None:
 def test_the_command_that_the_demo_prints_works_in_a_bare_shell(tmp_path: Path) -> None:
     with running(tmp_path, "--demo", "--capacity", "runs=4,gpu=2") as dev:
         shown = dev.out.wait(lambda text: "Running" in text)
-        (command,) = (line for line in shown.splitlines() if "--debug-address" in line)
+        (command,) = (line for line in shown.splitlines() if " why default/" in line)
+        (kubeconfig,) = files(tmp_path)
         bare = {"HOME": str(tmp_path), "PATH": os.defpath}
         done = subprocess.run(
             ["/bin/sh", "-c", command], env=bare, capture_output=True, text=True, check=False
         )
         assert (done.returncode, dev.end()) == (1, 0), done.stderr
     assert "it requests gpu=3, which is more than a Pod of Runtime py has" in done.stdout
+    assert "Note:" not in done.stdout
+    (advice,) = (line for line in done.stdout.splitlines() if "kruntimes drain" in line)
+    assert [part.endswith(f" --kubeconfig={kubeconfig}") for part in advice.split(" -- ")] == [True, True]
 
 
 @pytest.mark.slow

@@ -25,7 +25,7 @@ FLAGS = "'--kubeconfig=my config' --context=prod"
     ("command", "printed"),
     [
         ("kubectl describe pod py-0 -n a", f"kubectl describe pod py-0 -n a {FLAGS}"),
-        ("kruntimes scale py --replicas 2", f"kruntimes scale py --replicas 2 {FLAGS}"),
+        ("kruntimes scale py --add 1", f"kruntimes scale py --add 1 {FLAGS}"),
         (
             "kruntimes drain py -- kubectl patch -p '{\"a\": 1}'",
             f"kruntimes drain py {FLAGS} -- kubectl patch -p '{{\"a\": 1}}' {FLAGS}",
@@ -44,6 +44,38 @@ def test_a_command_gets_the_options_that_it_takes(command, printed):
 
 def test_the_answer_of_release_0_2_0_has_no_commands():
     assert answer_on_cluster({"summary": "It waits."}, ASKED) == {"summary": "It waits."}
+
+
+def advised(text, command, source="host"):
+    """Return as much of an answer as `answer_on_cluster` reads."""
+    explained = {"sentences": ["It waits."], "actions": [{"text": text, "command": command}]}
+    return {"explanation": explained, "basis": {"source": source, "notes": []}}
+
+
+@pytest.mark.parametrize(
+    ("text", "size", "added"),
+    [
+        ("Add 1 Pod, so that it need not wait:", 4, 1),
+        ("Or add 12 Pods, which would start 40 waiting Runs:", 15, 12),
+        (
+            "Create the Run again so that it names no workspace, and add 2 Pods, so that it need not wait:",
+            3,
+            2,
+        ),
+        ("Double the number of Pods, to shorten the wait:", 2, 1),
+        ("Or double the number of Pods, to shorten the wait:", 6, 3),
+    ],
+)
+def test_the_size_that_release_0_5_0_advises_becomes_a_number_to_add(text, size, added):
+    answer = answer_on_cluster(advised(text, f"kruntimes scale py --replicas {size} -n a"), ASKED)
+    command = f"kruntimes scale py --add {added} -n a {FLAGS}"
+    assert answer["explanation"]["actions"] == [{"text": text, "command": command}]
+    assert answer["summary"].endswith(command)
+
+
+def test_a_size_without_a_number_to_add_is_not_printed():
+    answer = answer_on_cluster(advised("Grow:", "kruntimes scale py --replicas 2 -n a"), ASKED)
+    assert answer["summary"] == "It waits. What to do: Grow."
 
 
 @pytest.fixture
@@ -93,7 +125,7 @@ def test_the_suggested_command_scales_the_cluster_that_was_asked(clusters, capsy
 def test_the_document_has_the_same_commands(capsys):
     main(["why", "r", "--context", "prod", "-o", "json"])
     answer = json.loads(capsys.readouterr().out)
-    command = "kruntimes scale py --replicas 2 -n default --context=prod"
+    command = "kruntimes scale py --add 1 -n default --context=prod"
     assert answer["explanation"]["actions"][0]["command"] == command
     assert answer["summary"].endswith(f": {command}")
 

@@ -98,6 +98,26 @@ def test_the_basis_says_who_answered_and_why(command: Command) -> None:
     assert "connection refused" in planned["notes"][0]
 
 
+@pytest.mark.parametrize(
+    ("line", "warns"),
+    [
+        ("why large --debug-address {address}", True),
+        (f"{PLAN} --explain train", True),
+        ("why large", False),
+        ("why large --debug-address {address} --context kruntimes-dev", False),
+        ("why large --debug-address {address} --live", False),
+        (f"why large {NO_SCHEDULER}", False),
+        ("plan --live --explain large", False),
+        ("why small --debug-address {address}", False),
+    ],
+)
+def test_one_line_warns_of_commands_for_a_cluster_that_is_not_known(command, kubeconfig, line, warns):
+    (context,) = yaml.safe_load(kubeconfig.read_text())["contexts"]
+    line = line.format(**context["context"]["extensions"][0]["extension"])
+    for form in ("table", "wide", "json"):
+        assert command(f"{line} -o {form}")[1].count("act on your current context") == warns
+
+
 def test_one_line_says_what_differs_from_the_scheduler(command: Command, tmp_path: Path) -> None:
     (config := tmp_path / "config.yaml").write_text(
         "heartbeatStalenessSeconds: 60\nplugins: {disabled: [RunAffinity]}"

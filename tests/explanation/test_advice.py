@@ -14,6 +14,7 @@ from kruntimes_core import Reject
 from kruntimes_core.cli.answer_output import answer_lines
 from kruntimes_core.explanation import Answer, AnswerDocument, AnswerOptions, BasisSource, Questions, WhatIf
 from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.model.metadata import RETIRED
 from kruntimes_core.output.screen import Screen
 from kruntimes_core.server.answer_query import QuestionOptions
 from kruntimes_core.testing import affinity_object, term_object
@@ -82,7 +83,7 @@ CAUSES: dict[str, tuple[Callable[[Profiles], SteppedScheduler], list[str]]] = {
     "full": (full, ["both Pods of Runtime py are full.", "About 8 Runs are ahead of it.", "Wait, because"]),
     "no Pods": (
         one_pod({"runtime": "sql"}),
-        ["Runtime sql has no Pods", "why it has no Pods", "kubectl describe runtime sql -n team-a"],
+        ["Runtime sql has no Pods", "why it has no Pods", "kubectl describe deployment runtime-sql -n"],
     ),
     "typo": (one_pod({"runtime": "pyy"}), ["If you meant the Runtime py, create the Run again"]),
     "too large": (
@@ -113,7 +114,7 @@ CAUSES: dict[str, tuple[Callable[[Profiles], SteppedScheduler], list[str]]] = {
     "workspace": (one_pod({"workspace": "ws"}), ["kubectl describe persistentworkspace ws -n team-a"]),
     "drained": (
         one_pod(annotations={"kruntimes.io/unschedulable": "true"}),
-        ["drained", "kubectl annotate pod py-0 kruntimes.io/unschedulable- -n team-a", "--replicas 2"],
+        ["drained", "kubectl annotate pod py-0 kruntimes.io/unschedulable- -n team-a", "--add 1"],
     ),
     "not ready": (one_pod(ready=False), ["Pod of Runtime py is not ready.", "kubectl describe pod py-0 -n"]),
     "stale": (stale, ["is not sending heartbeats.", "kubectl describe pod py-0 -n team-a"]),
@@ -139,7 +140,8 @@ def test_each_cause_is_told_with_its_remedy(profiles: Profiles, cause: str) -> N
     scene, expected = CAUSES[cause]
     text = shown(asked(scene(profiles)))
     assert [words for words in expected if words not in text] == [], text
-    assert text.count("--replicas") <= 1
+    assert text.count("kruntimes scale") <= 1
+    assert "--replicas" not in text
 
 
 def test_wide_adds_what_the_sentences_rest_on(profiles: Profiles) -> None:
@@ -148,7 +150,7 @@ def test_wide_adds_what_the_sentences_rest_on(profiles: Profiles) -> None:
         assert (heading in shown(answer), heading in shown(answer, wide=True)) == (False, True)
 
 
-def test_a_long_wait_gets_one_size_which_at_most_doubles_the_pods(profiles: Profiles) -> None:
+def test_a_long_wait_gets_one_number_which_at_most_doubles_the_pods(profiles: Profiles) -> None:
     scheduler = full(profiles)
     for number in range(6):  # these come later, and need no Pods for `r` to start
         scheduler.run(f"z{number}", requests={"cpu": 1})
@@ -158,7 +160,7 @@ def test_a_long_wait_gets_one_size_which_at_most_doubles_the_pods(profiles: Prof
         (4, 7, "Or add 3 Pods, so that it need not wait:"),
     ):
         answer = asked(scheduler, after=90)
-        command = f"kruntimes scale py --replicas {wanted} -n team-a"
+        command = f"kruntimes scale py --add {wanted - size} -n team-a"
         assert answer["explanation"]["actions"][1:] == [{"text": text, "command": command}]
         assert "more Pods" not in shown(answer)
         for number in range(size, wanted):
@@ -166,6 +168,29 @@ def test_a_long_wait_gets_one_size_which_at_most_doubles_the_pods(profiles: Prof
             scheduler.pod(f"py-{number}", runs=2, capacity={"cpu": 2})
             scheduler.settle()
     assert scheduler.pod_of("r") == "py-6"
+
+
+@pytest.mark.parametrize(
+    "pod",
+    [
+        {"labels": {RETIRED: "true"}},
+        {"metadata": {"deletionTimestamp": "2036-01-01T00:00:00Z"}},
+        {"phase": "Failed"},
+    ],
+)
+def test_pods_without_a_successor_lead_to_the_deployment_and_not_to_more_replicas(profiles, pod):
+    actions = asked(one_pod(**pod)(profiles), after=90)["explanation"]["actions"]
+    assert [one["command"] for one in actions] == ["kubectl describe deployment runtime-py -n team-a"]
+
+
+def test_a_patch_keeps_its_drain_and_tells_of_the_guard_and_of_manifests(profiles):
+    scheduler = CAUSES["too large"][0](profiles)
+    action = asked(scheduler)["explanation"]["actions"][-1]
+    assert action["command"].startswith("kruntimes drain py -n team-a -- kubectl patch runtime py ")
+    assert "under a drain. With the guard, the part after `--` is enough. " in action["text"]
+    assert action["text"].endswith("its next apply undoes the patch:")
+    without_command = estimated(scheduler, 50, pods=["like=py-0"])["explanation"]["actions"][-1]
+    assert without_command["text"].endswith("under a drain.")
 
 
 def test_a_run_at_its_limit_is_told_to_wait_or_to_have_the_limit_raised(profiles: Profiles) -> None:
@@ -239,7 +264,7 @@ def test_a_what_if_has_no_estimate(profiles: Profiles) -> None:
 def test_a_name_in_a_command_stays_one_word(scheduler: SteppedScheduler) -> None:
     scheduler.run("r", runtime="a; b")
     command = asked(scheduler)["explanation"]["actions"][-1]["command"]
-    assert shlex.split(command)[:4] == ["kubectl", "describe", "runtime", "a; b"]
+    assert shlex.split(command)[:4] == ["kubectl", "describe", "deployment", "runtime-a; b"]
 
 
 def test_the_document_of_release_0_2_0_is_printed_in_full(profiles: Profiles) -> None:

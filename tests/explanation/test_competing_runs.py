@@ -229,7 +229,7 @@ def test_a_queue_too_long_to_follow_gives_no_false_advice(
     assert "About 150 Runs are ahead of it" in answer["summary"]
     assert answer["explanation"]["actions"][1] == {
         "text": "Or double the number of Pods, to shorten the wait:",
-        "command": "kruntimes scale py --replicas 2 -n team-a",
+        "command": "kruntimes scale py --add 1 -n team-a",
     }
     assert (answer["missingPods"]["pods"], answer["missingPods"]["complete"]) == (25, False)
     assert ask(scheduler, pods=["like=py-0,runs=140,cpu=140"])["reason"] == "Queued"

@@ -117,8 +117,8 @@ class Reader:
     def execute(self, words):  # noqa: C901 - one case for each command
         assert words[-2:] == ["-n", NAMESPACE]
         match words[:-2]:
-            case ["kruntimes", "scale", runtime, "--replicas", replicas]:
-                for _ in range(int(replicas) - len(self.pods[runtime])):
+            case ["kruntimes", "scale", runtime, "--add", added]:
+                for _ in range(int(added)):
                     self.add_pod(runtime)
             case ["kruntimes", "drain", "--pod=py-0", "--undo"]:
                 self.annotate("py-0", **{UNSCHEDULABLE: None, DRAIN_MARK: None})
@@ -135,7 +135,7 @@ class Reader:
             # For the next three, the user removes the fault of the object that the command shows.
             case ["kubectl", "describe", "pod", pod]:
                 self.scheduler.ready(pod, True)
-            case ["kubectl", "describe", "runtime" | "deployment", name]:
+            case ["kubectl", "describe", "deployment", name]:
                 runtime = name.removeprefix("runtime-")
                 self.capacity.setdefault(runtime, {"runs": 1})
                 self.pods.setdefault(runtime, [])

@@ -129,7 +129,7 @@ def test_the_pod_that_is_advised_behind_a_function_starts_the_run():
     scheduler = with_plugins()
     create(scheduler, "api", 8, spec=FUNCTION)
     create(scheduler, "r")
-    assert "kruntimes scale py --replicas 2" in ask(scheduler)["explanation"]["actions"][0]["command"]
+    assert "kruntimes scale py --add 1" in ask(scheduler)["explanation"]["actions"][0]["command"]
     scheduler.pod("py-1", runs=9, capacity={"cpu": 8})
     scheduler.settle()
     assert (scheduler.pod_of("r"), scheduler.status("api")["phase"]) == ("py-1", "Scheduled")

@@ -76,7 +76,7 @@ def test_a_tied_run_learns_of_the_functions_that_fill_the_retired_pod(scheduler)
     assert "behind the functions f and g" in asked(scheduler, **near(SANDBOX))["summary"]
 
 
-def test_the_size_to_scale_to_leaves_out_retired_pods_because_they_are_no_replicas(scheduler):
+def test_a_pod_is_added_if_the_successor_of_a_retired_pod_is_full(scheduler):
     scheduler.pod("py-0", runs=1, **BY_THE_GUARD)
     scheduler.pod("py-1", runs=1)
     for pod in ("py-0", "py-1"):
@@ -85,5 +85,5 @@ def test_the_size_to_scale_to_leaves_out_retired_pods_because_they_are_no_replic
     scheduler.advance(90)
     assert ask(scheduler)["explanation"]["actions"][1] == {
         "text": "Or add 1 Pod, so that it need not wait:",
-        "command": "kruntimes scale py --replicas 2 -n team-a",
+        "command": "kruntimes scale py --add 1 -n team-a",
     }

@@ -154,7 +154,7 @@ async def _serve(
         with kubeconfig(path, cluster.server.url, debug):
             lines = list(_introduction(cluster, path, debug, profiles))
             if options.demo:
-                lines += _demo_guide(options, settings, debug)
+                lines += _demo_guide(options, settings, path)
             for line in lines:
                 click.echo(line, file=own_errors() if options.document else own_output())
             observer = ClusterObserver(cluster.scheduler.engine, cluster.counts, clock)
@@ -282,7 +282,7 @@ def _introduction(cluster: DevCluster, path: Path, debug: str, profiles: Profile
     yield ""
 
 
-def _demo_guide(options: DevOptions, settings: DevSettings, debug: str) -> Iterator[str]:
+def _demo_guide(options: DevOptions, settings: DevSettings, path: Path) -> Iterator[str]:
     """Say what the demo shows. The command comes last, where a small terminal still shows it."""
     runtimes = ", ".join("node (for Node.js)" if name == "node" else name for name in settings.runtimes)
     yield "The scheduler places Runs (short tasks) on the warm Pods of their Runtime."
@@ -292,7 +292,8 @@ def _demo_guide(options: DevOptions, settings: DevSettings, debug: str) -> Itera
     yield from (f"  {scene.runs:{longest}}  {scene.shows}" for scene in SCENES)
     if options.runs is None:
         yield "One Run waits for ever. To ask why, paste this into another terminal:"
-        yield f"  {_program()} why {NAMESPACE}/{TOO_LARGE} --debug-address {debug}"
+        # `why` repeats the kubeconfig in its advice, which would otherwise act on the reader's own cluster.
+        yield f"  {_program()} why {NAMESPACE}/{TOO_LARGE} --kubeconfig {quote(str(path))}"
     yield ""
 
 
