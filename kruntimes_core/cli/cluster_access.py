@@ -38,11 +38,12 @@ from kruntimes_core.lab.offline_plan.planner import PlanInput
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.watch import Source
 
-__all__ = ["ClusterAccess", "PageError", "SchedulerUnreachableError"]
+__all__ = ["ClusterAccess", "PageError", "SchedulerUnreachableError", "both_failed"]
 
 T = TypeVar("T")
 _PAGE_SECONDS = 60.0
 _LONGEST_PROBLEM = 500
+_MAY_NOT_READ = "forbidden: ask for the permission to list Runs, Pods and PersistentWorkspaces"
 _NOT_FOUND_IN_GO = "404 page not found\n"
 """What an API server or the Go scheduler responds if the user gave its port by mistake."""
 
@@ -80,7 +81,12 @@ class ClusterAccess:
 
     def read(self, namespace: str | None) -> Reading:
         """The live objects of a namespace (None: of all), as input of a plan. Raises `InputError`."""
-        return self.call(lambda transport: read_live(transport, namespace, self._clock))
+        try:
+            return self._with_api(lambda transport: read_live(transport, namespace, self._clock))
+        except ApiFailure as failure:
+            # The API server's own words for a missing permission are long, and say the same again.
+            problem = f"cannot {failure.request}: {_MAY_NOT_READ}" if failure.by_rbac else failure
+            raise InputError(f"{problem} ({self._connection.origin})") from failure
 
     def read_events(self, namespace: str | None) -> list[RunEvent]:
         """The scheduler's Events about Pending Runs in a namespace (None: in all). Raises `InputError`."""
@@ -185,6 +191,17 @@ class ClusterAccess:
                 return await use(transport if may_write else ReadOnlyTransport(transport))
 
         return self._runner.run(connected(self._connection))
+
+
+def both_failed(planning: InputError, problem: str, asking: Exception | None) -> InputError:
+    """Return the error for a plan that failed after the scheduler gave no response that could be used.
+
+    problem: why the scheduler gave none. asking: the error behind that, if there was one. If the API server
+    failed both in the same way, as it does for a user without permissions, the cause is told only once.
+    """
+    first, second = asking and asking.__cause__, planning.__cause__
+    same = isinstance(first, ApiFailure) and isinstance(second, ApiFailure) and first.kind is second.kind
+    return InputError(str(planning) if same else f"{planning}; {problem}")
 
 
 def _document(address: str, path: str, query: Mapping[str, str]) -> Any:

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from http import HTTPStatus
 from typing import Any, cast
 
-from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError
+from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError, both_failed
 from kruntimes_core.cli.live_planner import LivePlanner
 from kruntimes_core.cluster.informers.informers import is_about_pause
 from kruntimes_core.explanation import ANSWER_API_VERSION, AnswerDocument, BasisSource, NoSuchRunError
@@ -51,7 +51,7 @@ class ClusterAnswers:
                 "/answer", {"namespace": namespace, "run": name, **self._question.query()}
             )
         except SchedulerUnreachableError as error:
-            return self._instead(namespace, name, f"the scheduler was not asked: {error}")
+            return self._instead(namespace, name, f"the scheduler was not asked: {error}", error)
         except PageError as error:
             if error.status == HTTPStatus.BAD_REQUEST:
                 raise
@@ -69,13 +69,15 @@ class ClusterAnswers:
         theirs = self._theirs()
         return self._compared(self._planned(namespace, name), theirs)
 
-    def _instead(self, namespace: str, name: str, problem: str) -> AnswerDocument:
+    def _instead(
+        self, namespace: str, name: str, problem: str, asking: Exception | None = None
+    ) -> AnswerDocument:
         try:
             answer = self._planned(namespace, name)
         except NoSuchRunError:
             raise
         except InputError as error:
-            raise InputError(f"{error}; {problem}") from error
+            raise both_failed(error, problem, asking) from error
         if is_about_pause(problem, namespace) and answer["phase"] == Phase.PENDING and not answer["whatIf"]:
             return with_pause(answer, problem, self._options)
         answer["basis"]["notes"].append(problem)

@@ -371,5 +371,5 @@ def _observed_time(world: PlanInput, pending: int, limit: int) -> datetime | Non
     """
     moment = world.time.at(limit)
     if pending and moment is None:
-        raise InputError("the input has no time (no lastProbeTime, no creationTimestamp): give --now TIME")
+        raise world.no_time_error()
     return moment

@@ -321,6 +321,30 @@ def test_the_pods_of_other_shards_need_not_be_readable(
     assert "the scheduler was not asked: cannot get pods" in " ".join(capsys.readouterr().out.split())
 
 
+@pytest.mark.parametrize("command", ["why r", "why r --live", "queue"])
+def test_a_user_without_permissions_is_told_once_which_to_ask_for(here, capsys, command):
+    here.runtime_pod()
+    here.create("runs", "team-a", run_body("r"))
+    here.access.rules = {"user": []}
+    assert main(command.split()) == 2
+    said, _, origin = capsys.readouterr().err.partition(" (")
+    assert said == (
+        "error: cannot list runs.kruntimes.io in team-a: forbidden:"
+        " ask for the permission to list Runs, Pods and PersistentWorkspaces"
+    )
+    assert (str(here.folder / "config") in origin, "cannot" in origin) == (True, False)
+    here.allow("list", "runs pods persistentworkspaces", "team-a")
+    assert main(command.split()) == 0
+
+
+@pytest.mark.parametrize("command", ["why r", "queue"])
+def test_another_cause_for_not_asking_the_scheduler_is_told_too(here, capsys, command):
+    here.allow("get list", "leases")
+    assert main(command.split()) == 2
+    said = capsys.readouterr().err
+    assert ("cannot list runs" in said, "found no Lease" in said) == (True, True)
+
+
 def test_a_shard_in_the_users_namespace_is_found_without_a_list_of_leases(here: Workstation) -> None:
     here.scheduler(args=["--namespaces=team-b"])
     here.scheduler("team-a", args=["--namespaces=team-a"])

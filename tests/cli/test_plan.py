@@ -162,11 +162,21 @@ def test_invented_uids_are_not_shown(plan: Plan) -> None:
     assert (code, made["uid"], made["pod"], made["podUID"]) == (0, None, "py-0", None)
 
 
+@pytest.mark.parametrize("explain", [(), ("--explain", "r")])
+def test_a_manifest_of_a_run_alone_is_told_that_the_pods_are_missing(plan, explain):
+    run = run_object("r", metadata={"creationTimestamp": None})
+    error = f"error: the input has no Runtime Pods: add a file with what {DUMP_COMMAND} prints\n"
+    assert plan(run, *explain) == (2, "", error)
+    assert plan(run, POD, *explain)[0] == 0
+
+
 def test_objects_that_tell_no_time_need_one(plan: Plan) -> None:
     run = run_object("r", metadata={"creationTimestamp": None})
-    code, shown, notes = plan(run)
+    pod = pod_object("py-0", metadata={"creationTimestamp": None}) | {"status": {}}
+    code, shown, notes = plan(pod, run)
     assert (code, shown) == (2, "")
     assert notes.startswith("error: the input has no time")
+    assert plan(pod, run, "--now", "2026-01-02T03:04:05Z")[0] == 1
     assert plan(run, "--now", "2026-01-02T03:04:05Z")[0] == 1
 
 

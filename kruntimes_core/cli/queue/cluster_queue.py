@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from time import sleep
 from typing import cast
 
-from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError
+from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError, both_failed
 from kruntimes_core.cli.live_planner import LivePlanner
 from kruntimes_core.cli.older_documents import completed_queue
 from kruntimes_core.engine.pending_runs import PendingState
@@ -38,7 +38,7 @@ class ClusterQueue:
             document = self.access.get("/queue", {"namespace": self.namespace or "", "runs": str(self.runs)})
         except (SchedulerUnreachableError, PageError) as error:
             self.access.disconnect()  # another scheduler may lead by the next time
-            return self._instead(f"the scheduler gave no queue: {error}")
+            return self._instead(f"the scheduler gave no queue: {error}", error)
         if problem := wrong_format(document, QUEUE_API_VERSION):
             return self._instead(problem)
         return cast("QueueDocument", document)
@@ -59,11 +59,11 @@ class ClusterQueue:
         notes.extend(error.with_place for error in planner.plugin_errors)
         return document
 
-    def _instead(self, problem: str) -> QueueDocument:
+    def _instead(self, problem: str, asking: Exception | None = None) -> QueueDocument:
         try:
             document = self.by_plan()
         except InputError as error:
-            raise InputError(f"{error}; {problem}") from error
+            raise both_failed(error, problem, asking) from error
         document["basis"]["notes"].insert(0, problem)
         return document
 

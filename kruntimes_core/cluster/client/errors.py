@@ -169,6 +169,8 @@ class ApiFailure(Exception):  # noqa: N818 - often a legitimate refusal, not an 
         """Build the message. resource: the resource's name in a Role, or a result of `in_namespace`."""
         super().__init__(f"cannot {verb} {resource}: {why}")
         self.kind = kind
+        self.request = f"{verb} {resource}"
+        """What failed, as in `list pods in team-a`."""
         self.retry_after = retry_after
         self.code = 0
         """The HTTP status, if the server refused."""

@@ -46,6 +46,7 @@ from kruntimes_core.lab.apiserver.patches import merge_patched
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, PodStates, pod_states
 from kruntimes_core.lab.offline_plan.dumped_history import DumpedHistory
 from kruntimes_core.lab.offline_plan.plan_format import PLAN_API_VERSION, ExplainedDecision, PlanHead
+from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND
 from kruntimes_core.lab.offline_plan.watched_input import WatchedInput
 from kruntimes_core.lab.virtual_time import VirtualTimeDriver
 from kruntimes_core.lab.watch_feed import RUNS, WatchFeed
@@ -88,6 +89,12 @@ class PlanInput:
                 f"there is no Run {quoted(name)}{where}{object_hint(name, {run.name for run in inside})}"
             )
         return found[0]
+
+    def no_time_error(self) -> InputError:
+        """Return the error for an input that tells no time. The usual cause is that the Pods are missing."""
+        if not self.pods:
+            return InputError(f"the input has no Runtime Pods: add a file with what {DUMP_COMMAND} prints")
+        return InputError("the input has no time (no lastProbeTime, no creationTimestamp): give --now TIME")
 
 
 class Planner:
@@ -228,9 +235,7 @@ class Planner:
         engine, now = self._driver.engine if self._driver else None, self._now
         question = Questions(engine).about(run.namespace, run.name, now, source) if engine and now else None
         if question is None:
-            raise InputError(
-                "the input has no time (no lastProbeTime, no creationTimestamp): give --now TIME"
-            )
+            raise self._world.no_time_error()
         if assumed and assumed.changes and question.seen.phase is not Phase.PENDING:
             raise InputError(
                 f"the Run {run.name} is not Pending, so a plan's what-if options do not apply to it"
