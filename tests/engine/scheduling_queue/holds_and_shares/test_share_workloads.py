@@ -72,7 +72,7 @@ def test_a_tenant_with_a_cost_goes_first_once_it_is_behind_by_half_a_minute_of_t
 
 
 def test_a_tenant_of_its_own_gets_a_run_past_a_queue_for_the_only_gpu():
-    """This is the manual's remedy. As a Run of `red`, it would wait for as long as `red` starts others."""
+    """The manual advises this. As a Run of `red`, it would wait for as long as `red` starts others."""
     others = runs("grey", [0] * 50, 1, gpu=1), runs("red", [0.3 + 5 * n for n in range(9)], 5, cpu=4)
     waits = [
         played(45, [fair_share()], *others, runs(tenant, [0.5], 1, gpu=1), cpu=8, gpu=1).waits(tenant)
