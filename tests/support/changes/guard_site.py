@@ -243,7 +243,7 @@ class GuardedSite(Site):
         while problem := await self._what_is_left():
             assert time.monotonic() < deadline, f"the changes did not end: {problem}"
             began = time.monotonic()
-            await self._retry_creations()
+            await self._wake_replica_sets()
             await asyncio.sleep(1)
             # Deletions wait while the guard is down. On a busy machine, its restarts take most of the time.
             if not any(replica.ready for replica in self.guard.replicas):

@@ -307,18 +307,19 @@ class Site:
 
     async def _await_consequences(self) -> None:
         await asyncio.sleep(_AFTERMATH_SECONDS)
-        if await self._retry_creations():
+        if await self._wake_replica_sets():
             await asyncio.sleep(_AFTERMATH_SECONDS)
 
-    async def _retry_creations(self) -> bool:
-        """Wake each ReplicaSet that a quota has refused, and return whether there was one.
+    async def _wake_replica_sets(self) -> bool:
+        """Wake each ReplicaSet that a quota or the guard's outage has stopped. Return whether there was one.
 
         It tries again only after a long pause, or when it is changed.
         """
         refused = [
             one["metadata"]["name"]
             for one in (await self.api.get(REPLICA_SETS))["items"]
-            if any(condition["reason"] == "FailedCreate" for condition in one["status"].get("conditions", []))
+            for condition in one["status"].get("conditions", [])
+            if condition["reason"] == "FailedCreate" or "failed calling webhook" in condition["message"]
         ]
         retry = {"metadata": {"annotations": {"retry": str(time.monotonic())}}}
         for name in refused:
