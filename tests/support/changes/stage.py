@@ -21,7 +21,7 @@ from kruntimes_core.crds import crds
 from realcluster.access import RULES, install_crds, make_namespace, make_service_account
 from realcluster.client import PODS, RUNS, RUNTIMES
 from realcluster.controllers import controller_manager
-from realcluster.scheduler import running_scheduler
+from realcluster.scheduler import Scheduler, running_scheduler
 from realcluster.servers import Cluster, running_cluster
 
 Steps = Callable[[Any], Awaitable[None]]
@@ -51,15 +51,31 @@ class Outcome:
 
 
 @contextmanager
-def running_stage(folder: Path, controllers: str = CONTROLLERS) -> Iterator[Cluster]:
+def running_controllers(folder: Path, controllers: str = CONTROLLERS) -> Iterator[Cluster]:
     """Start a cluster of its own, because controllers would disturb the objects of other tests."""
     with ExitStack() as running:
         cluster = running.enter_context(running_cluster(folder))
         install_crds(cluster, crds())
         running.callback(controller_manager(cluster, folder, controllers).stop)
-        account = make_service_account(cluster, make_namespace(cluster.client()), RULES, cluster_wide=True)
-        scheduler = running_scheduler(cluster, account.token, folder, configuration="{}")
-        running.enter_context(scheduler).says("deciding")
+        yield cluster
+
+
+@contextmanager
+def deciding_scheduler(cluster: Cluster, folder: Path, **options: Any) -> Iterator[Scheduler]:
+    """Start a scheduler of all namespaces. options: those of `running_scheduler`."""
+    account = make_service_account(cluster, make_namespace(cluster.client()), RULES, cluster_wide=True)
+    with running_scheduler(cluster, account.token, folder, **options) as scheduler:
+        scheduler.says("deciding")
+        yield scheduler
+
+
+@contextmanager
+def running_stage(folder: Path, controllers: str = CONTROLLERS) -> Iterator[Cluster]:
+    """Start a cluster with controllers, and a scheduler with the default configuration."""
+    with (
+        running_controllers(folder, controllers) as cluster,
+        deciding_scheduler(cluster, folder, configuration="{}"),
+    ):
         yield cluster
 
 
