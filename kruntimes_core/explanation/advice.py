@@ -78,8 +78,12 @@ _DISABLE = "have the plugin {plugin} disabled, which affects all Runs"
 # Nothing tells us whether a guard runs, so the command keeps its drain.
 _ABOUT_PATCH = (
     "With the guard, the part after `--` is enough."
+    " Under a drain, new Runs wait until the rollout has ended, so check first that the quota and the nodes"
+    " allow one more Pod."
     " If the Runtime has a manifest, change that too, because its next apply undoes the patch"
 )
+# `kubectl describe` shows the reason of the Deployment's condition, but not its message.
+_ABOUT_DEPLOYMENT = "The reason FailedCreate means that a quota or a policy refuses its Pods"
 
 # What this package knows about the supplied plugins and their reasons stands here, and nowhere else.
 FOR_OPERATOR: Mapping[str, _Action] = {
@@ -88,7 +92,7 @@ FOR_OPERATOR: Mapping[str, _Action] = {
         "ask an operator to let the API server accept the scheduler's writes of runs/status"
     ),
     FORBIDDEN: _Action(
-        "ask an operator to grant the rules that this prints if it is given the scheduler's --config",
+        "ask an operator to grant the rules that this prints with the scheduler's plugins and --config",
         RBAC_COMMAND,
     ),
     NOT_SERVED: _Action("ask an operator to install the resource, or to correct the plugin's watch"),
@@ -238,7 +242,7 @@ def _for_no_pods(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
         yield _Action(f"if you meant the Runtime {similar}, create the Run again with that name")
     # Scaling is not offered: a Runtime that exists asks for a Pod already, so something keeps it from one.
     text = "check the name, that the Runtime exists, and why it has no Pods"
-    yield _Action(text, _describe_deployment(answer))
+    yield _Action(text, _describe_deployment(answer), _ABOUT_DEPLOYMENT)
 
 
 def _for_waiting(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
@@ -371,7 +375,7 @@ def _new_pods(answer: AnswerDocument, change: AddPodDocument, facts: Facts) -> _
     # Nobody has to replace a Pod that has ended: its ReplicaSet does, and the ended Pod stays listed.
     if change["kind"] == "ReplacePod" and not facts.replicas:
         text = f"find out why no new Pod has replaced {change['like']}, which has ended"
-        return _Action(text, _describe_deployment(answer))
+        return _Action(text, _describe_deployment(answer), _ABOUT_DEPLOYMENT)
     return _more_pods(answer, facts, change["count"], "so that it need not wait")
 
 
@@ -399,7 +403,7 @@ def _more_pods(answer: AnswerDocument, facts: Facts, needed: int, effect: str) -
     """
     if not facts.replicas:  # the Deployment asks for a Pod already, so asking for more would not help
         text = f"if no new Pod appears soon, find out why Runtime {answer['runtime']} gets none"
-        return _Action(text, _describe_deployment(answer))
+        return _Action(text, _describe_deployment(answer), _ABOUT_DEPLOYMENT)
     if waiting_helps(answer) and needed > facts.replicas:
         return _Action("double the number of Pods, to shorten the wait", _scale(answer, facts.replicas))
     return _Action(f"add {counted(needed, 'Pod')}, {effect}", _scale(answer, needed))

@@ -34,7 +34,7 @@ def test_missing_objects_are_the_cause_and_not_what_a_filter_would_make_of_none(
     assert answer["summary"].endswith(
         "watch nodes (see `kruntimes config rbac`), for plugin Gpu."
         " What to do: Ask an operator to grant the rules that this prints"
-        " if it is given the scheduler's --config: kruntimes config rbac"
+        " with the scheduler's plugins and --config: kruntimes config rbac"
     )
     assert answer["missingPods"] is None
     assert "NoGpu" not in str(answer["candidates"])
