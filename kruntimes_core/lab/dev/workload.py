@@ -183,8 +183,8 @@ def _function(stage: _Stage) -> list[Object]:
     """The caller of a function prefers the same Pod."""
     app = {"app": f"api-{stage.number}"}
     affinity = {"runAffinity": build_terms(preferred=[(100, build_term(app))])}
-    caller = stage.run("caller", share=8, affinity=affinity)
-    return [stage.run("api", app, **_FUNCTION), caller]
+    # Both request the same, so a hold on the Pod that lets the function pass does not keep its caller away.
+    return [stage.run("api", app, **_FUNCTION), stage.run("caller", affinity=affinity)]
 
 
 def _large(stage: _Stage) -> list[Object]:

@@ -8,7 +8,6 @@ from itertools import islice
 import pytest
 from virtual.time import run_virtual
 
-from harness import installed_profiles
 from kruntimes_core.explanation import Competition
 from kruntimes_core.framework.configuration import Configuration, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
@@ -33,7 +32,10 @@ class Witness:
         self.run: dict[str, Object] = {}
         self.waited: set[str] = set()
         self.active: dict[str, tuple[str, int]] = {}
-        self.most = Counter[str]()
+        self.loads: dict[str, dict[str, float]] = {}
+        """For each Run, the load that each Pod of its Runtime would have had with it, when it was placed."""
+        self.holders: set[str] = set()
+        self.tenants: set[str] = set()
 
     def note(self, write: AcceptedWrite) -> None:
         if write.plural != "runs" or write.after is None:
@@ -44,6 +46,9 @@ class Witness:
             self.waited.add(name)
         if status.get("phase") in ACTIVE_PHASES:
             cpu = write.after["spec"].get("resources", {}).get("requests", {}).get("cpu", "0")
+            if name not in self.pod_of:
+                pods = [f"{write.after['spec']['runtime']}-{number}" for number in range(3)]
+                self.loads[name] = {pod: self._load_with(pod, int(cpu)) for pod in pods}
             self.pod_of[name] = status["assignedPod"]
             self.active[name] = (status["assignedPod"], int(cpu))
         else:
@@ -53,6 +58,18 @@ class Witness:
             cpus = sum(cpu for on, cpu in self.active.values() if on == pod)
             assert held[pod] <= CAPACITY["runs"], f"{pod} holds {held[pod]} Runs"
             assert cpus <= CAPACITY["cpu"], f"{pod} holds {cpus} cpu"
+
+    def _load_with(self, pod: str, cpu: int) -> float:
+        cpus = [cpu, *(used for on, used in self.active.values() if on == pod)]
+        return max(len(cpus) / CAPACITY["runs"], sum(cpus) / CAPACITY["cpu"])
+
+    async def watch_competition(self, site: RuntimeCluster, competition: Competition) -> None:
+        """Note the holds and tenants that the live page shows."""
+        while True:
+            await passes(2)
+            shown = competition.standings().document(site.clock.now().wall)
+            self.holders |= {hold["run"] for hold in shown["holds"]}
+            self.tenants |= {share["tenant"] for share in shown["shares"]}
 
     def pods(self, scene: str) -> dict[str, list[str]]:
         """The Pods of each performance of a scene, by its number."""
@@ -66,14 +83,17 @@ class Witness:
 
 @pytest.fixture(scope="module")
 def seen() -> tuple[Witness, PhaseCounts]:
-    """A demo of 150 Runs, played to its end."""
+    """A demo of 150 Runs with the plugins that `dev --demo` enables, played to its end."""
 
     async def main() -> tuple[Witness, PhaseCounts]:
         site, witness = RuntimeCluster(BEHAVIOUR), Witness()
         counts = PhaseCounts(site.clock)
         site.api.observers += [witness.note, counts.note]
-        scheduler = site.scheduler(installed_profiles())
-        async with site.alive(scheduler.run()):
+        both = Configuration.model_validate({"plugins": {"enabled": ["Backfill", "FairShare"]}})
+        scheduler = site.scheduler(build_profiles(both, PluginRegistry()))
+        async with site.alive(
+            scheduler.run(), witness.watch_competition(site, Competition(scheduler.engine))
+        ):
             for name in DEMO_RUNTIMES:
                 site.runtime(name, 3, **{resource: str(amount) for resource, amount in CAPACITY.items()})
             await feed(site.api, first_runs(demo(3, DEMO_RUNTIMES, 3, CAPACITY), 150))
@@ -116,15 +136,37 @@ def test_cells_of_a_notebook_go_where_its_files_are(seen: tuple[Witness, PhaseCo
     assert all(len(pods) == 1 for pods in where.values())
 
 
-def test_a_rush_has_to_wait_and_a_caller_joins_its_function(seen: tuple[Witness, PhaseCounts]) -> None:
+def test_runs_without_constraints_go_to_a_least_loaded_pod(seen: tuple[Witness, PhaseCounts]) -> None:
     witness, _ = seen
-    assert any(name.startswith("train-") for name in witness.waited)
-    pairs = [
-        (witness.pod_of[f"api-{number}"], witness.pod_of[f"caller-{number}"])
-        for number in witness.pods("api")
-        if f"caller-{number}" in witness.pod_of
-    ]
-    assert any(api == caller for api, caller in pairs)
+    choices = [(witness.pod_of[name], loads) for name, loads in witness.loads.items() if "batch" in name]
+    assert sum(len(set(loads.values())) > 1 for _, loads in choices) > 5
+    assert all(loads[pod] == min(loads.values()) for pod, loads in choices)
+
+
+def test_in_each_rush_of_two_tenants_some_runs_wait(seen: tuple[Witness, PhaseCounts]) -> None:
+    witness, _ = seen
+    scenes = [number for number, pods in witness.pods("train").items() if len(pods) == 8]
+    assert len(scenes) > 3
+    for number in scenes:
+        names = {f"train-{place}-{number}" for place in range(1, 9)}
+        assert {witness.run[name]["metadata"]["labels"]["tenant"] for name in names} == {"blue", "green"}
+        assert 2 <= len(names & witness.waited) < 8
+
+
+def test_callers_go_to_the_pod_of_their_function(seen: tuple[Witness, PhaseCounts]) -> None:
+    witness, _ = seen
+    callers, functions = witness.pods("caller"), witness.pods("api")
+    assert len(callers) > 3
+    assert callers == {number: functions[number] for number in callers}
+
+
+def test_each_render_needs_a_whole_pod_and_gets_a_hold(seen: tuple[Witness, PhaseCounts]) -> None:
+    witness, _ = seen
+    renders = {name for name in witness.pod_of if name.startswith("render")}
+    assert len(renders) > 3
+    for name in renders:
+        assert witness.run[name]["spec"]["resources"]["requests"] == {"cpu": str(CAPACITY["cpu"])}
+    assert renders <= witness.holders
 
 
 def test_runs_are_in_the_namespace_that_they_say(seen: tuple[Witness, PhaseCounts]) -> None:
@@ -132,29 +174,9 @@ def test_runs_are_in_the_namespace_that_they_say(seen: tuple[Witness, PhaseCount
     assert {run["metadata"]["namespace"] for run in witness.run.values()} == {NAMESPACE}
 
 
-@pytest.mark.slow
-def test_with_both_plugins_the_demo_shows_a_hold_and_two_tenants() -> None:
-    async def main() -> tuple[set[str], set[str], PhaseCounts]:
-        site, held, tenants = RuntimeCluster(BEHAVIOUR), set(), set()
-        counts = PhaseCounts(site.clock)
-        site.api.observers.append(counts.note)
-        both = Configuration.model_validate({"plugins": {"enabled": ["Backfill", "FairShare"]}})
-        scheduler = site.scheduler(build_profiles(both, PluginRegistry()))
-        async with site.alive(scheduler.run()):
-            for name in DEMO_RUNTIMES:
-                site.runtime(name, 3, **{resource: str(amount) for resource, amount in CAPACITY.items()})
-            await feed(site.api, islice(demo(0, DEMO_RUNTIMES, 3, CAPACITY), 7))
-            for _ in range(20):
-                await passes(3)
-                shown = Competition(scheduler.engine).standings().document(site.clock.now().wall)
-                held |= {hold["run"] for hold in shown["holds"]}
-                tenants |= {share["tenant"] for share in shown["shares"]}
-        return held, tenants, counts
-
-    held, tenants, counts = run_virtual(main())
-    assert "render-7" in held
-    assert tenants == {"", "blue", "green"}
-    assert counts.unfinished == 0
+def test_fair_share_shows_the_two_tenants(seen: tuple[Witness, PhaseCounts]) -> None:
+    witness, _ = seen
+    assert witness.tenants == {"", "blue", "green"}
 
 
 def test_the_demo_is_the_same_for_the_same_seed() -> None:
