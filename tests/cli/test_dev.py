@@ -93,6 +93,16 @@ def test_no_line_is_wider_and_there_are_no_more_lines_than_there_is_space(width:
             assert len(lines) < height
 
 
+@pytest.mark.parametrize("width", [80, 120])
+@pytest.mark.parametrize("number", [0, 9, 100])
+def test_the_address_of_the_live_page_is_in_a_picture_that_fits_a_small_terminal(width, number):
+    seen = replace(overview(number, 20), live_page="http://127.0.0.1:8082/")
+    lines = drawn(seen, width, 24, notices=("a warning",) * 3)
+    assert lines[0] == "live page: http://127.0.0.1:8082/"
+    # Above the picture, there is space for the demo's command, which may wrap, and for an empty line.
+    assert len(lines) <= 24 - 3
+
+
 def test_the_height_does_not_change_with_what_is_decided() -> None:
     assert len({len(drawn(overview(3, decisions))) for decisions in range(12)}) == 1
     assert len({len(drawn(overview(3, decisions), 200)) for decisions in range(12)}) == 1

@@ -152,7 +152,8 @@ async def _serve(
             lambda: dump_chunks(cluster.scheduler, clock, *watcher.in_force[:2]), environment, dump_log
         ).on_signal()
         with kubeconfig(path, cluster.server.url, debug):
-            lines = list(_introduction(cluster, path, debug, profiles))
+            live_page = f"http://{debug}/"
+            lines = list(_introduction(cluster, path, None if display.redraws else live_page, profiles))
             if options.demo:
                 lines += _demo_guide(options, settings, path)
             for line in lines:
@@ -160,7 +161,7 @@ async def _serve(
             observer = ClusterObserver(cluster.scheduler.engine, cluster.counts, clock)
             watch = partial(watcher.run, cluster.scheduler.reload)
             work = cluster.run(_arrivals(options, settings), watch, exit_when_done=options.exit_when_done)
-            await _show_until_done(work, cluster, observer, display)
+            await _show_until_done(work, cluster, observer, display, live_page)
         if display.redraws:
             write_output("")
         if options.document:
@@ -185,14 +186,19 @@ async def _debug_address(endpoints: Endpoints, options: DevOptions) -> AsyncIter
 
 
 async def _show_until_done(
-    work: Coroutine[None, None, None], cluster: DevCluster, observer: ClusterObserver, display: Display
+    work: Coroutine[None, None, None],
+    cluster: DevCluster,
+    observer: ClusterObserver,
+    display: Display,
+    live_page: str,
 ) -> None:
     """Let the cluster work and show it. Where the display loses its reader, the cluster stops, too."""
     running = asyncio.create_task(work, name="cluster")
     terminal = own_terminal()
 
     def draw() -> None:
-        display.show(replace(observer.overview(), arriving=not cluster.all_arrived, caption=cluster.caption))
+        overview, arriving = observer.overview(), not cluster.all_arrived
+        display.show(replace(overview, arriving=arriving, caption=cluster.caption, live_page=live_page))
 
     def show() -> None:
         terminal.draw(draw, display.erase)
@@ -270,10 +276,14 @@ def _kubeconfig_path(options: DevOptions, environment: Mapping[str, str], cluste
 # Messages at the start and the end
 
 
-def _introduction(cluster: DevCluster, path: Path, debug: str, profiles: Profiles) -> Iterator[str]:
+def _introduction(
+    cluster: DevCluster, path: Path, live_page: str | None, profiles: Profiles
+) -> Iterator[str]:
+    """Say how to reach the cluster. live_page: its URL, or None if the picture shows it."""
     yield f"serving the Kubernetes API on {cluster.server.url}, until Ctrl-C"
     yield f"  export KUBECONFIG={quote(str(path))}"
-    yield f"  live page: http://{debug}/"
+    if live_page is not None:
+        yield f"  live page: {live_page}"
     columns = standard_output().columns
     for profile in profiles.all:
         whose = f" of profile {profile.name}" if len(profiles.all) > 1 else ""

@@ -147,6 +147,8 @@ class Overview:
     """Whether the workload has more objects to create."""
     caption: str = ""
     """What the latest scene of the demo shows."""
+    live_page: str = ""
+    """The URL of the live page."""
 
 
 class ClusterObserver:

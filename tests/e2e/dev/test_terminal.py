@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
+from urllib.request import urlopen
 
 import pytest
 
@@ -28,6 +29,17 @@ def test_the_demo_says_what_it_shows(tmp_path: Path) -> None:
         assert dev.end() == 0
     assert "node (for Node.js)" in screen
     assert "create some with kubectl" not in screen
+
+
+def test_a_small_terminal_keeps_the_address_of_the_live_page(tmp_path: Path) -> None:
+    with on_terminal(tmp_path, "--demo", columns=80, rows=24) as dev:
+        dev.out.wait(lambda text: "scene 2 (web)" in text)
+        written = plain(dev.out.wait(lambda text: "LATEST" in text.partition("scene 2 (web)")[2]))
+        lines = written[: written.rindex("LATEST")].splitlines()
+        addresses = re.findall(r"live page: http://(\S+)", "\n".join(lines[-15:]))
+        with urlopen(f"http://{addresses[-1]}", timeout=60) as page:
+            assert page.headers.get_content_type() == "text/html"
+        assert dev.end() == 0
 
 
 def test_there_are_no_colours_where_they_are_not_wanted(tmp_path: Path) -> None:
