@@ -254,13 +254,14 @@ def test_switch_monitor_add_a_plugin_upgrade_and_go_back(walk: Walk, image: Imag
         assert not any(derived.path("/mnt").iterdir())
         values = yaml.safe_load((walk.checkout / "values.yaml").read_text())
         values["config"]["plugins"]["enabled"].append({"name": "ZoneSpread"})
+        values.setdefault("rbac", {})["pluginWatches"] = [{"apiGroup": "", "resource": "nodes"}]
         (walk.checkout / "values.yaml").write_text(yaml.safe_dump(values | {"plugins": {}}))
         walk.change_the_values("An image of your own")
         walk.follow("Roll out, and roll back", UPGRADE)
 
         # There is still one scheduler, and no step has lost the values of an earlier one.
         assert walk.names("deployments") == walk.names("servicemonitors") == [HOST, GUARD]
-        assert walk.names("clusterrolebindings") == []
+        assert walk.names("clusterrolebindings") == [f"{NAMESPACE}:{HOST}-plugins"]
         (container,) = walk.installed(HOST).pod["spec"]["containers"]
         assert container["image"] == tag
         assert {"--debug-bind-address=127.0.0.1:8082", "--namespaces=team-a"} <= set(container["args"])

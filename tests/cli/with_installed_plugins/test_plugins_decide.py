@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
@@ -51,11 +52,15 @@ class TestZoneSpread:
     @pytest.fixture
     def zones(self, manifests: Write) -> Path:
         pods = [
-            pod_object(name, labels={ZONE: zone}, capacity={"runs": runs})
+            pod_object(name, node=zone, capacity={"runs": runs})
             for name, zone, runs in (("py-a1", "a", "8"), ("py-a2", "a", "8"), ("py-b1", "b", "2"))
         ]
+        nodes = [
+            {"apiVersion": "v1", "kind": "Node", "metadata": {"name": zone, "labels": {ZONE: zone}}}
+            for zone in "ab"
+        ]
         there = run_object("x", pod="py-a1", labels={"app": "shop"})
-        return manifests(*pods, there, run_object("r", labels={"app": "shop"}), run_object("s"))
+        return manifests(*nodes, *pods, there, run_object("r", labels={"app": "shop"}), run_object("s"))
 
     def test_it_moves_a_run_to_the_emptier_zone(
         self, zones: Path, kruntimes: Command, configured: Configure
@@ -69,7 +74,7 @@ class TestZoneSpread:
         assert json.loads(spread.stdout)["plugins"][-1] == {
             "name": "ZoneSpread",
             "distribution": EXAMPLE,
-            "version": "0.1.0",
+            "version": version(EXAMPLE),
             "weight": 3,
         }
 

@@ -1,8 +1,10 @@
 """ZoneSpread, an example: prefer the zones that hold the fewest Runs of the same application."""
 
+import logging
 from collections import Counter
-from collections.abc import Sequence
-from typing import ClassVar
+from collections.abc import Mapping, Sequence
+from functools import cache
+from typing import Any, ClassVar
 
 from pydantic import BaseModel, ConfigDict, Field
 
@@ -14,25 +16,50 @@ from kruntimes_core import (
     Requirement,
     RuntimePod,
     Snapshot,
+    Watch,
     hookimpl,
 )
 
 ZONE = "topology.kubernetes.io/zone"
 
+Watched = Mapping[str, Mapping[str, Any]]
 
-def runs_by_zone(snapshot: Snapshot, selector: LabelSelector) -> FrozenMap[str, int]:
-    """How many targets that match `selector` each zone holds, by the zone label of their Pods."""
+
+def zone_of_node(node: Mapping[str, Any]) -> Any:
+    """Return the little that the plugin keeps of a Node: its zone, or None."""
+    return node["metadata"].get("labels", {}).get(ZONE)
+
+
+def zone_of(pod: RuntimePod, watched: Watched) -> str:
+    """Return the zone of the Pod's Node, or else the Pod's own label, or else an empty string."""
+    return watched["zones"].get(pod.node or "") or pod.labels.get(ZONE, "")
+
+
+@cache
+def warn_of_missing_zones(namespace: str, runtime: str) -> None:
+    """Log that Pods have no zone. The cache makes this happen only once for each Runtime."""
+    message = (
+        "Pods of the Runtime %s/%s have no zone, so they count as one zone: give their Nodes the label %s"
+    )
+    logging.getLogger(__name__).warning(message, namespace, runtime, ZONE)
+
+
+def runs_by_zone(snapshot: Snapshot, selector: LabelSelector, watched: Watched) -> FrozenMap[str, int]:
+    """Count the targets that match `selector` in each zone."""
     counts: Counter[str] = Counter()
     for pod in snapshot.pods.values():
-        counts[pod.labels.get(ZONE, "")] += pod.targets.count(selector)
+        zone = zone_of(pod, watched)
+        if not zone and pod.available:  # a Pod that is still starting may have no Node yet
+            warn_of_missing_zones(pod.namespace, pod.runtime)
+        counts[zone] += pod.targets.count(selector)
     return FrozenMap(counts)
 
 
 class ZoneSpread:
-    """A scorer. It has to be named in a configuration to be active."""
+    """A scorer. It has to be named in a configuration, and needs the permission to list and watch Nodes."""
 
     class Arguments(BaseModel):
-        """What a configuration may say under `args`."""
+        """What a configuration may say under `arguments`."""
 
         model_config = ConfigDict(extra="forbid", frozen=True)
 
@@ -41,24 +68,25 @@ class ZoneSpread:
 
     on_by_default: ClassVar[bool] = False
     normalize_keeps_best: ClassVar[bool] = True
-    host_api: ClassVar[str] = ">=1,<2"
+    host_api: ClassVar[str] = ">=1.1,<2"
+    watches: ClassVar[Mapping[str, Watch]] = {"zones": Watch("nodes", keep=zone_of_node)}
 
     def __init__(self, arguments: Arguments) -> None:
         self.label = arguments.label
 
     @hookimpl
-    def prefilter(self, labels: LabelSet, snapshot: Snapshot) -> FrozenMap[str, int] | None:
+    def prefilter(self, labels: LabelSet, snapshot: Snapshot, watched: Watched) -> FrozenMap[str, int] | None:
         """The Runs of the same application in each zone; None for a Run without the label."""
         application = labels.get(self.label)
         if application is None:
             return None
         same = Requirement(self.label, Operator.IN, frozenset({application}))
-        return runs_by_zone(snapshot, LabelSelector(frozenset({same})))
+        return runs_by_zone(snapshot, LabelSelector(frozenset({same})), watched)
 
     @hookimpl
-    def score(self, pod: RuntimePod, state: FrozenMap[str, int] | None) -> int:
+    def score(self, pod: RuntimePod, state: FrozenMap[str, int] | None, watched: Watched) -> int:
         """Fewer is better, and more must be better: hence the minus."""
-        return -state.get(pod.labels.get(ZONE, ""), 0) if state else 0
+        return -state.get(zone_of(pod, watched), 0) if state else 0
 
     @hookimpl
     def normalize(self, scores: Sequence[int]) -> list[int]:
