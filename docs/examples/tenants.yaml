@@ -3,7 +3,7 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: py-0
-  labels: {runtime: py, pool: standard}
+  labels: {runtime: py}
   annotations: {kruntimes.io/capacity.runs: "3"}
 status:
   phase: Running
@@ -15,7 +15,7 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: py-1
-  labels: {runtime: py, pool: fast}
+  labels: {runtime: py}
   annotations: {kruntimes.io/capacity.runs: "3"}
 status:
   phase: Running

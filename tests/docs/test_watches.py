@@ -8,6 +8,7 @@ from unittest.mock import Mock
 from urllib.error import HTTPError
 
 import pytest
+import yaml
 
 from kruntimes_core.cli.main import main
 from kruntimes_core.model.bounded import KIB
@@ -101,3 +102,22 @@ def test_the_program_writes_only_what_changed_and_keeps_the_data_in_an_outage(bi
         failure.value.close()
         assert stored() == ["blue", "red"]
         assert copied([]) is None
+
+
+def test_the_first_example_of_label_filter_needs_no_label_that_a_runtime_would_have_to_set() -> None:
+    readme = (ROOT / "plugins/kruntimes-label-filter/README.md").read_text()
+    (entry,) = yaml.safe_load(readme.partition("```yaml")[2].partition("```")[0])["plugins"]["enabled"]
+    cluster = Cluster()
+    cluster.enable(entry["name"], arguments=entry["arguments"])
+    nodes = {
+        "gpu": {"nvidia.com/gpu.product": "NVIDIA-A100-SXM4-40GB"},
+        "cheap": {"karpenter.sh/capacity-type": "spot"},
+        "plain": {},
+    }
+    for name, labels in nodes.items():
+        cluster.node(name, labels)
+        cluster.pods(name, node=name)
+    assert cluster.place("a", labels={"gpu": ""}).pod == "gpu"
+    assert cluster.place("b", labels={"tier": "gold"}).pod == "plain"
+    cluster.label_pod("cheap", {"maintenance": "true"})
+    assert cluster.place("c").rejections == {"gpu": "PodReserved", "cheap": "PodLabelsMismatch"}

@@ -27,6 +27,7 @@ def _plugin_name(folder: Path) -> str:
 def _section(name: str, folder: Path) -> str:
     # The first line is the title, and the last one leads to this page.
     text = "\n".join((folder / "README.md").read_text().splitlines()[1:-1])
+    text = text.replace("](../../docs/", "](../")
     lowered = re.sub(r"^##", "####", text.strip(), flags=re.MULTILINE)
     host_api = PluginRegistry().load(name).value.host_api
     return paragraphs(f"### {name}", f"Distribution: `{folder.name}`. Host API: `{host_api}`.", lowered)
