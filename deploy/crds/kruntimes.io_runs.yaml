@@ -418,7 +418,7 @@ spec:
                       maxItems: 32
                       items: {type: string, maxLength: 128}
                 ttlSecondsAfterFinished:
-                  description: When a finished Run is deleted.
+                  description: When a finished Run is deleted. With 0, it is kept.
                   type: integer
                   format: int32
                   minimum: 0

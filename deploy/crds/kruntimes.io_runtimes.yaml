@@ -123,8 +123,8 @@ spec:
                       fieldPath: .spec.containers
                   properties:
                     metadata:
+                      description: As on the platform, it can have no fields, not even labels or annotations.
                       type: object
-                      x-kubernetes-preserve-unknown-fields: true
                     spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from datetime import datetime
 from typing import Any
 
@@ -84,7 +84,7 @@ def encode_pod(seen: PodObservation, now: datetime) -> Object:
         pod,
         seen.version,
         labels=dict(pod.labels),
-        annotations={**_advertised(pod), **pod.annotations},
+        annotations={**advertised(pod), **pod.annotations},
         deletionTimestamp=why is Unavailability.TERMINATING and encode_time(seen.grace_ends_at or now),
     )
     runtimed = str(why is not Unavailability.RUNTIMED_NOT_READY)
@@ -136,7 +136,7 @@ def _metadata(value: Run | RuntimePod | Workspace, version: str, **more: object)
     )
 
 
-def _advertised(pod: RuntimePod) -> Mapping[str, str]:
+def advertised(pod: RuntimePod) -> dict[str, str]:
     """Return the capacity as annotations. The Pod's own may lack it, because only 4 KiB of them are kept."""
     return {
         CAPACITY_PREFIX + resource: str(amount) if isinstance(amount, int) else f"{amount * _NANO}n"

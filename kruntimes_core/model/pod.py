@@ -67,6 +67,9 @@ class RuntimePod:
     node: str | None = None
     """`spec.nodeName`, or None."""
     labels: LabelSet = field(default_factory=LabelSet)
+    """The platform sets `runtime`, `app` and `pod-template-hash`. A retired Pod keeps them, and also has
+    `kruntimes.io/retired: "true"`.
+    """
     annotations: FrozenMap[str, str] = field(default_factory=FrozenMap)
     """Limited like those of a Run, but `kruntimes.io/unschedulable: "true"` is never left out, and the
     annotations of its capacity are left out last.
@@ -122,7 +125,7 @@ class RuntimePod:
 
     @property
     def drained(self) -> bool:
-        """Return whether an operator has closed the Pod to new Runs. It can still be `available`."""
+        """Return whether an operator or the guard has closed the Pod to new Runs. It can be `available`."""
         return is_drained(self.annotations)
 
     def free(self, resource: str) -> int | Fraction:

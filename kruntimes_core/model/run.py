@@ -109,7 +109,9 @@ class Run:
     Pod, because the platform retries other failures without the scheduler. The number includes those retries.
     """
     timeout: timedelta | None = None
-    """`spec.timeout`, which limits each attempt; None unless it is positive."""
+    """`spec.timeout`; None unless it is positive. It counts from the Run's start on its Pod, so all attempts
+    on that Pod share it. It begins anew only on another Pod.
+    """
     max_attempts: int = 1
     """`spec.retryPolicy.maxAttempts`."""
     function: bool = False

@@ -94,7 +94,7 @@ class Snapshot:
     namespace: str
     runtime: str
     pods: Pods = field(default_factory=Pods)
-    """The Pods of this Runtime in this namespace."""
+    """The Pods of this Runtime in this namespace, including unavailable, drained and retired ones."""
     targets: Targets = field(default_factory=Targets)
     """The active and assumed Runs of the whole namespace, by label set."""
     workspaces: Mapping[str, Workspace] = field(default_factory=Map)

@@ -21,11 +21,12 @@ from kruntimes_core.framework.hookspecs import SINGLE_HOOKS
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import Runner
 from kruntimes_core.lab.offline_plan.as_stored import DEFINITION, has_namespaces
-from kruntimes_core.lab.runtimes import run_life
+from kruntimes_core.lab.runtimes import pod_life, run_life
 from kruntimes_core.lab.watch_feed import WatchFeed
 from kruntimes_core.model.encode import API_VERSION, omit_empty
-from kruntimes_core.model.fields import members
+from kruntimes_core.model.fields import members, texts
 from kruntimes_core.model.messages import did_you_mean
+from kruntimes_core.model.metadata import is_retired
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import TERMINAL_PHASES
 from kruntimes_core.model.selectors import Affinity, AffinityTerm
@@ -42,7 +43,7 @@ from kruntimes_core.testing.objects import (
     term_object,
     time_text,
 )
-from kruntimes_core.testing.platform_objects import after_steps, bind_to, node_status, run_spec, started_pod
+from kruntimes_core.testing.platform_objects import after_steps, bind_to, node_status, run_spec
 from kruntimes_core.testing.platform_steps import PlatformSteps
 from kruntimes_core.testing.plugins import active_plugin, profiles_of, supplied_plugins
 
@@ -194,7 +195,10 @@ class Cluster:
         runtime: str = RUNTIME,
         namespace: str = NAMESPACE,
     ) -> None:
-        """Add Runtime Pods with `runs` slots each. `capacity` adds other resources, as in `{"gpu": 1}`."""
+        """Add Runtime Pods with `runs` slots each. `capacity` adds other resources, as in `{"gpu": 1}`.
+
+        The Pods have the labels that the platform sets, and `labels` adds to those or replaces them.
+        """
         if runs < 1:
             # The scheduler would ignore such a capacity, and give the Pod the default capacity.
             raise ValueError(f"a Pod has capacity for 1 Run or more, not {runs}: fill it with `running`")
@@ -205,18 +209,23 @@ class Cluster:
                 capacity={"runs": str(runs), **(capacity or {})},
                 labels=labels,
                 annotations=annotations,
-                ready=ready,
-                probed_at=self.now,
                 node=node,
                 runtime=runtime,
                 namespace=namespace,
             )
-            self._scheduler.create_pod(started_pod(pod, self.now))
+            self._scheduler.create_pod(pod_life.started(pod, self.now, ready=ready))
         self.settle()
 
     def label_pod(self, name: str, labels: Mapping[str, str | None]) -> None:
-        """Set labels of a Pod; None removes a label."""
-        self._label(PODS, name, labels)
+        """Set labels of a Pod; None removes a label.
+
+        Here and in `pods`, the label `kruntimes.io/retired: "true"` retires the Pod as the guard does.
+        """
+        server, place = self._scheduler.server, (PODS, self._namespace(PODS, name), name)
+        pod = server.get(*place)
+        marks = pod_life.retire(pod, self.now)["metadata"] if is_retired(texts(labels)) else {}
+        server.change(*place, {"metadata": {**marks, "labels": dict(labels)}})
+        self.settle()
 
     def set_ready(self, name: str, ready: bool) -> None:
         """Set the condition Ready of a Pod."""
@@ -311,7 +320,9 @@ class Cluster:
 
     def label_run(self, name: str, labels: Mapping[str, str | None]) -> None:
         """Set labels of a Run; None removes a label."""
-        self._label(RUNS, name, labels)
+        patch = {"metadata": {"labels": dict(labels)}}
+        self._scheduler.server.change(RUNS, self._namespace(RUNS, name), name, patch)
+        self.settle()
 
     def end(self, *names: str, phase: str = "Succeeded") -> None:
         """End Runs as `Succeeded` (the default), `Failed`, `Timeout` or `Cancelled`.
@@ -455,11 +466,6 @@ class Cluster:
         steps = () if on is None else (bind_to(on.name, on.uid), run_life.start)
         self._scheduler.server.create(after_steps(run, self.now, *steps))
 
-    def _label(self, kind: str, name: str, labels: Mapping[str, str | None]) -> None:
-        patch = {"metadata": {"labels": dict(labels)}}
-        self._scheduler.server.change(kind, self._namespace(kind, name), name, patch)
-        self.settle()
-
     def _new_uid(self, kind: str, name: object, namespace: str) -> str:
         if not isinstance(name, str):
             raise TypeError(f"{name!r} is not the name of a {kind}: give each name as a separate string")
@@ -475,10 +481,10 @@ class Cluster:
         return known[name]
 
 
-def _texts(name: str, texts: Mapping[str, str] | None) -> Object:
+def _texts(name: str, given: Mapping[str, str] | None) -> Object:
     """The field of an object; an API server leaves an empty one out."""
-    check_texts(name, mapping(name, texts))
-    return {name: dict(texts)} if texts else {}
+    check_texts(name, mapping(name, given))
+    return {name: dict(given)} if given else {}
 
 
 def _is_bind(write: Write) -> bool:

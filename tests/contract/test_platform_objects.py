@@ -96,11 +96,7 @@ RUNTIME_SPEC: Object = {
     },
     "artifactStore": S3_STORE,
     "template": {
-        "metadata": {
-            "creationTimestamp": None,
-            "labels": {"tier": "warm"},
-            "annotations": {"example.com/a": "b"},
-        },
+        "metadata": {},
         "spec": {
             "containers": [
                 {

@@ -23,6 +23,8 @@ def rule(keep=GPU, hook=READS, watch='"nodes"', more=""):
 SWITCH = '"configmaps", namespace="ops"'
 RUNS, ANY = '"runs.kruntimes.io"', 'return NO if any(watched["it"].values()) else None'
 STATUS = '(status := obj.get("status", {}))'
+REPLICA_SET = '[one["name"] for one in obj["metadata"]["ownerReferences"] if one["kind"] == "ReplicaSet"][0]'
+RUNTIME_PODS = '"pods", selector="runtime"'
 
 
 def of_runs(when, value):
@@ -65,6 +67,10 @@ BAD = {
     "a Pod without a node": (
         "warning (objects): keep raises KeyError: 'nodeName'",
         rule('return obj["spec"]["nodeName"]  # here', ANY, '"pods"'),
+    ),
+    "a ReplicaSet as the owner of each Pod": (
+        "keep raises IndexError: list index out of range\n  with: a Runtime Pod that is retired",
+        rule(f"return {REPLICA_SET}  # here", ANY, RUNTIME_PODS),
     ),
     "the conditions of Pods with their heartbeats": (
         "warning (reuse): what keep returns changes with each heartbeat",
@@ -160,6 +166,17 @@ HONEST = {
     "the images of Pods": rule('return [one["image"] for one in obj["spec"]["containers"]]', ANY, '"pods"'),
     "the limits of Runtime Pods": rule(
         'return obj["spec"]["containers"][1]["resources"]["limits"]', ANY, '"pods", selector="runtime"'
+    ),
+    "the ReplicaSet of Pods that are not retired": rule(
+        f'return None if {LABELS}.get("kruntimes.io/retired") == "true" else {REPLICA_SET}', ANY, RUNTIME_PODS
+    ),
+    "the ReplicaSet, with a selector that omits retired Pods": rule(
+        f"return {REPLICA_SET}", ANY, '"pods", selector="runtime,!kruntimes.io/retired"'
+    ),
+    "the time at which Pods were retired": rule(
+        'return datetime.fromisoformat(obj["metadata"]["annotations"]["kruntimes.io/retired-at"]).hour',
+        ANY,
+        '"pods", selector="kruntimes.io/retired=true"',
     ),
     "the conditions of Runs": rule(f'return {STATUS}.get("conditions")', ANY, RUNS),
     "the end of failed Runs": of_runs('status["phase"] == "Failed"', 'status["completionTime"]'),

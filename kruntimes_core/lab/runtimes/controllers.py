@@ -15,6 +15,7 @@ from typing import Any
 from kruntimes_core.cluster.client.resources import PODS, RUNTIMES, WORKSPACES
 from kruntimes_core.cluster.scaling.state import DELETION_COST
 from kruntimes_core.engine.clock import SECOND, ticks
+from kruntimes_core.lab.runtimes import pod_life
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.lab.runtimes.objects import (
     KnownObject,
@@ -25,13 +26,13 @@ from kruntimes_core.lab.runtimes.objects import (
     delete,
     patch_status,
 )
-from kruntimes_core.model.metadata import CAPACITY_PREFIX
+from kruntimes_core.lab.runtimes.pod_life import TEMPLATE_HASH
+from kruntimes_core.model.metadata import CAPACITY_PREFIX, is_retired
 from kruntimes_core.model.pod import RUNTIME_LABEL
 from kruntimes_core.model.times import format_time
 
 HEARTBEAT = "kruntimes.io/RuntimedReady"
 _ENDED = frozenset({"Succeeded", "Failed"})
-_OURS = ("PodScheduled", "Ready", HEARTBEAT)
 
 
 def condition(obj: Object, kind: str) -> Object:
@@ -54,7 +55,8 @@ def is_ready(pod: Object) -> bool:
 def pod_stage(pod: Object) -> Hashable:
     """Each heartbeat is a stage, from which the time to the next one counts."""
     metadata, probed = pod["metadata"], condition(pod, HEARTBEAT).get("lastProbeTime")
-    return metadata["uid"], is_ready(pod), "deletionTimestamp" in metadata, probed
+    retired = is_retired(metadata.get("labels", {}))
+    return metadata["uid"], is_ready(pod), "deletionTimestamp" in metadata, retired, probed
 
 
 def pod_step(behaviour: Behaviour, seen: KnownObject, world: ObjectIndex) -> NextRequest | None:
@@ -74,57 +76,18 @@ def pod_step(behaviour: Behaviour, seen: KnownObject, world: ObjectIndex) -> Nex
 
 def _orphaned(pod: Object, world: ObjectIndex) -> bool:
     """Whether the Runtime that the Pod belongs to is gone."""
-    owners = [own for own in pod["metadata"].get("ownerReferences", ()) if own["kind"] == "Runtime"]
-    found = [world.object(RUNTIMES, pod["metadata"]["namespace"], own["name"]) for own in owners]
-    return any(
-        one is None or one["metadata"]["uid"] != own["uid"] for own, one in zip(owners, found, strict=True)
-    )
+    uid, runtimes = pod_life.owning_runtime_uid(pod), world.objects(RUNTIMES, pod["metadata"]["namespace"])
+    return uid is not None and all(one["metadata"]["uid"] != uid for _, one in runtimes)
 
 
 def _alive(pod: Object, now: datetime) -> WriteRequest:
     """The Pod runs, is ready, and was heard just now."""
-    moment = format_time(now)
-    conditions: list[dict[str, Any]] = [
-        dict(standing)
-        for standing in pod.get("status", {}).get("conditions", ())
-        if standing["type"] not in _OURS
-    ]
-    for kind in _OURS:
-        standing = condition(pod, kind)
-        since = standing["lastTransitionTime"] if standing.get("status") == "True" else moment
-        conditions.append({**standing, "type": kind, "status": "True", "lastTransitionTime": since})
-    conditions[-1]["lastProbeTime"] = moment
-    status = pod.get("status", {})
-    containers = status.get("containerStatuses") or [
-        _running(container, moment) for container in pod["spec"]["containers"]
-    ]
-    return patch_status(
-        PODS,
-        pod,
-        {
-            "phase": "Running",
-            "startTime": status.get("startTime", moment),
-            "conditions": conditions,
-            "containerStatuses": containers,
-        },
-    )
-
-
-def _running(container: Object, moment: str) -> Object:
-    return {
-        "name": container["name"],
-        "image": container["image"],
-        "imageID": "",
-        "ready": True,
-        "restartCount": 0,
-        "state": {"running": {"startedAt": moment}},
-    }
+    return patch_status(PODS, pod, pod_life.run(pod, now)["status"])
 
 
 NODES = ("worker-0", "worker-1", "worker-2")
 """The Pods of each Runtime go to them in turn."""
 
-_TEMPLATE_HASH = "pod-template-hash"
 _ROLLOUT_SHARE = 0.25
 """The share of extra Pods and of unavailable Pods that a Deployment allows by default during a rollout."""
 
@@ -150,7 +113,7 @@ def _next_request(runtime: Object, world: ObjectIndex) -> WriteRequest | None:
     replicas = runtime["spec"].get("replicas", 1)
     staying = [pod for pod in owned.values() if "deletionTimestamp" not in pod["metadata"]]
     wanted = _template_hash(runtime)
-    outdated = [pod for pod in staying if pod["metadata"]["labels"].get(_TEMPLATE_HASH) != wanted]
+    outdated = [pod for pod in staying if pod["metadata"]["labels"].get(TEMPLATE_HASH) != wanted]
     current = len(staying) - len(outdated)
     surge = ceil(replicas * _ROLLOUT_SHARE) if outdated else 0
     # A Pod that is being deleted still counts here, so that its successor gets its name.
@@ -172,7 +135,9 @@ def _next_request(runtime: Object, world: ObjectIndex) -> WriteRequest | None:
 
 def _template_hash(runtime: Object) -> str:
     """Return a label value that changes with everything that the Pods of a Runtime are made from."""
-    made_from = json.dumps([runtime["spec"]["template"], _capacity_annotations(runtime)], sort_keys=True)
+    made_from = json.dumps(
+        [runtime["spec"]["template"]["spec"], _capacity_annotations(runtime)], sort_keys=True
+    )
     return f"{zlib.crc32(made_from.encode()):08x}"
 
 
@@ -184,38 +149,22 @@ def _deletion_priority(pod: Object) -> tuple[bool, int, int, str]:
 
 
 def _owns(runtime: Object, pod: Object) -> bool:
-    owners = pod["metadata"].get("ownerReferences", ())
-    return any(owner["uid"] == runtime["metadata"]["uid"] for owner in owners)
+    """Return whether the Pod counts as a replica. A retired Pod has left its ReplicaSet, and does not."""
+    is_own: bool = pod_life.owning_runtime_uid(pod) == runtime["metadata"]["uid"]
+    return is_own and not is_retired(pod["metadata"]["labels"])
 
 
 def _creation(runtime: Object, name: str, node: str) -> WriteRequest:
-    template = runtime["spec"]["template"]
-    metadata = template.get("metadata", {})
-    owner = {
-        "apiVersion": f"{RUNTIMES.group}/{RUNTIMES.version}",
-        "kind": "Runtime",
-        "name": runtime["metadata"]["name"],
-        "uid": runtime["metadata"]["uid"],
-        "controller": True,
-    }
-    body = {
+    owner, spec = runtime["metadata"], runtime["spec"]
+    labels = {RUNTIME_LABEL: owner["name"], TEMPLATE_HASH: _template_hash(runtime)}
+    pod = {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": {
-            "name": name,
-            "labels": {**metadata.get("labels", {}), **_selector_labels(runtime)},
-            "annotations": {**metadata.get("annotations", {}), **_capacity_annotations(runtime)},
-            "ownerReferences": [owner],
-        },
-        "spec": {"nodeName": node, **_with_images(template["spec"])},
+        "metadata": {"name": name, "labels": labels, "annotations": _capacity_annotations(runtime)},
+        "spec": {"nodeName": node, **_with_images(spec["template"]["spec"])},
     }
-    return WriteRequest(method="POST", resource=PODS, namespace=runtime["metadata"]["namespace"], body=body)
-
-
-def _selector_labels(runtime: Object) -> dict[str, str]:
-    """Return the labels by which the platform's ReplicaSet selects the Pods of a Runtime."""
-    name = runtime["metadata"]["name"]
-    return {RUNTIME_LABEL: name, "app": f"kruntimes-{name}", _TEMPLATE_HASH: _template_hash(runtime)}
+    body = pod_life.create(pod, owner["uid"], spec["port"])
+    return WriteRequest(method="POST", resource=PODS, namespace=owner["namespace"], body=body)
 
 
 def _capacity_annotations(runtime: Object) -> dict[str, str]:

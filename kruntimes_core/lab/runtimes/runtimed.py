@@ -92,9 +92,9 @@ def _write(step: _Step, run: Object, now: datetime) -> WriteRequest:
 
 
 def _removal(seen: KnownObject) -> NextRequest | None:
-    """`ttlSecondsAfterFinished`, as the Run controller keeps it."""
+    """Delete an ended Run after `ttlSecondsAfterFinished`. For the platform, 0 means never."""
     seconds = seen.object["spec"].get("ttlSecondsAfterFinished")
-    if seconds is None:
+    if not seconds:
         return None
     return NextRequest(seen.since + ticks(seconds), lambda _: delete(RUNS, seen.object))
 

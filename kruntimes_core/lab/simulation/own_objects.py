@@ -3,21 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
+from datetime import datetime
 from functools import partial
 from typing import Any
 
 from kruntimes_core.engine.api_calls import Write
 from kruntimes_core.engine.events import ObjectChanged
 from kruntimes_core.lab.apiserver.patches import merge_patched
-from kruntimes_core.lab.runtimes import run_life
+from kruntimes_core.lab.runtimes import pod_life, run_life
 from kruntimes_core.lab.simulation.workload import Arrival, Workload
 from kruntimes_core.lab.virtual_time import VirtualTimeDriver
 from kruntimes_core.lab.watch_feed import PODS, RUNS, WatchFeed
-from kruntimes_core.model.encode import Object, encode_pod, encode_run
-from kruntimes_core.model.pod import PodObservation
+from kruntimes_core.model.encode import Object, advertised, encode_pod, encode_run
+from kruntimes_core.model.frozen import FrozenMap
+from kruntimes_core.model.metadata import CAPACITY_PREFIX
+from kruntimes_core.model.pod import DEFAULT_RUNS, PodObservation, RuntimePod, Unavailability
 from kruntimes_core.model.run import RunObservation
+from kruntimes_core.model.selectors import LabelSet
 from kruntimes_core.model.times import format_time
-from kruntimes_core.model.watch import Watch, selects, source_of
+from kruntimes_core.model.watch import Watch, object_key, selects, source_of
 
 
 class OwnRuns:
@@ -62,35 +67,62 @@ class OwnRuns:
         self._feed.changed(before, after)
 
 
+def as_hooks_get_it(pod: RuntimePod, workload: Workload) -> RuntimePod:
+    """Return a Pod with the labels and annotations that the platform sets. One of the input stays as given.
+
+    The workload has its Pods without them, because stored results have a digest of those Pods' labels.
+    """
+    if _is_given(pod, workload):
+        return pod
+    labels = LabelSet({**pod_life.platform_labels(pod.runtime), **pod.labels})
+    # A copy of a Pod of the input has the annotations of that Pod.
+    usual = {f"{CAPACITY_PREFIX}runs": str(DEFAULT_RUNS)}
+    return replace(pod, labels=labels, annotations=pod.annotations or FrozenMap(usual | advertised(pod)))
+
+
+def _is_given(pod: RuntimePod, workload: Workload) -> bool:
+    return workload.watched.simulated_pods.get(f"{pod.namespace}/{pod.name}") == pod.uid
+
+
 class OwnPods:
     """Shows the Pods that the simulation makes. Those of the input never change, so they stay as given."""
 
     def __init__(self, driver: VirtualTimeDriver, feed: WatchFeed, workload: Workload) -> None:
         self._driver = driver
         self._feed = feed
-        self._input = workload.watched
-        self._lacking = [one.watch for one in self._input.lacking(driver.engine.profiles)]
+        self._workload = workload
+        self._lacking = [one.watch for one in workload.watched.lacking(driver.engine.profiles)]
+        self._joined: dict[str, datetime] = {}
+        """When each Pod joined, by UID. That is its creation time."""
 
     def observed(self, seen: PodObservation) -> None:
         """Show a Pod that is new or has changed."""
-        pod, key = encode_pod(seen, self._driver.now.wall), f"{seen.pod.namespace}/{seen.pod.name}"
-        if self._input.simulated_pods.get(key) != seen.pod.uid:
-            self._feed.changed(None, pod)
+        if not _is_given(seen.pod, self._workload):
+            self._feed.changed(None, self._object(seen))
             return
         # A state dump has its Pods only for the watches that its scheduler had.
         for watch in self._lacking:
-            if selects(watch, pod):
-                own = encode_pod(seen, self._driver.now.wall)
-                self._driver.tell(ObjectChanged(source_of(watch), key, own))
+            if selects(watch, pod := self._object(seen)):
+                self._driver.tell(ObjectChanged(source_of(watch), object_key(pod), pod))
 
     def gone(self, seen: PodObservation) -> None:
         """Show that a Pod has left."""
         self._feed.changed(encode_pod(seen, self._driver.now.wall), None)
 
+    def _object(self, seen: PodObservation) -> Object:
+        now, why = self._driver.now.wall, seen.pod.unavailable
+        plain, joined = encode_pod(seen, now), self._joined.setdefault(seen.pod.uid, now)
+        pod = pod_life.started(plain, joined)
+        if why is Unavailability.TERMINATING:
+            return pod_life.delete(pod, now)
+        # Only a Pod of a state dump can be unavailable for another reason.
+        return pod if why is None else pod | {"status": pod["status"] | plain["status"]}
+
 
 def supplies(workload: Workload, watch: Watch) -> bool:
     """Whether a simulation has objects of its own for a watch."""
-    pods = (encode_pod(PodObservation(pod=one.pod), workload.began) for one in workload.pods)
+    shown = (PodObservation(pod=as_hooks_get_it(one.pod, workload)) for one in workload.pods)
+    pods = (encode_pod(seen, workload.began) for seen in shown)
     return watch.resource == RUNS or (watch.resource == PODS and any(selects(watch, pod) for pod in pods))
 
 

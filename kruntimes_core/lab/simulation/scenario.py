@@ -194,7 +194,7 @@ class PodsSection(Section):
     """What each offers. `runs` is 2 if it is left out, as on a real Pod."""
 
     labels: Labels = Field(default_factory=dict)
-    """Their labels, besides `runtime`."""
+    """Their labels, besides `runtime`, `app` and `pod-template-hash`, which the platform sets."""
 
     nodes: Annotated[tuple[Annotated[str, AfterValidator(_node_name)], ...], Listed] = ()
     """A list of the Nodes that they are on, in turn. The Pods of `--pods` and `--pods-for` take the same

@@ -25,7 +25,7 @@ from kruntimes_core.engine.plugin_work import Work, WorkResult
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import CurrentCall, PluginError
 from kruntimes_core.framework.runtime import PluginFailure
-from kruntimes_core.lab.simulation.own_objects import OwnPods, OwnRuns, remove_unsimulated
+from kruntimes_core.lab.simulation.own_objects import OwnPods, OwnRuns, as_hooks_get_it, remove_unsimulated
 from kruntimes_core.lab.simulation.workload import Arrival, Workload, WorkloadPod
 from kruntimes_core.lab.virtual_time import VirtualTimeDriver
 from kruntimes_core.lab.watch_feed import PODS, RUNS, WatchFeed
@@ -287,11 +287,12 @@ class Simulator(VirtualTimeDriver):
     # Pods
 
     def _join(self, one: WorkloadPod) -> None:
-        self._show(one.pod)
-        if offers_capacity(one.pod):
-            self.capacity_changes.append(CapacityChange(self.seconds, one.pod, 1))
+        pod = as_hooks_get_it(one.pod, self.workload)
+        self._show(pod)
+        if offers_capacity(pod):
+            self.capacity_changes.append(CapacityChange(self.seconds, pod, 1))
         if one.leaves is not None:
-            self.at(ticks(one.leaves), partial(self._drain, one.pod))
+            self.at(ticks(one.leaves), partial(self._drain, pod))
 
     def _drain(self, pod: RuntimePod) -> None:
         self._draining[pod.uid] = pod

@@ -1,7 +1,7 @@
 """The Runs and Pods with which a plugin is checked: ordinary ones, and odd ones that the API allows.
 
-Pods are idle, full, overcommitted, unavailable or without a Node, or have a capacity of 2.5 or 2^63-1. Runs
-lack labels, a creation time, their workspace or any Pods, or have a name of 253 characters.
+Pods are idle, full, overcommitted, unavailable, retired or without a Node, or have a capacity of 2.5 or
+2^63-1. Runs lack labels, a creation time, their workspace or any Pods, or have a name of 253 characters.
 
 A hook that reads the label `priority` shows its mistakes only if that label is there. So the objects carry
 the keys that the hooks were seen to look up or to search by a prefix, with odd values and with the texts of
@@ -40,6 +40,7 @@ from kruntimes_core.testing.builders import (
     make_workspace,
     matching,
 )
+from kruntimes_core.testing.conformance.platform_samples import pod_samples
 from kruntimes_core.testing.conformance.watched_objects import Texts
 
 _LARGEST = 2**63 - 1
@@ -281,6 +282,10 @@ def _pods(vocabulary: Vocabulary) -> Iterator[_Variant]:
     yield "named 'py-7d9f8b-x2k4q'", {"name": "py-7d9f8b-x2k4q"}
     yield from ((f"that is unavailable ({why})", {"unavailable": why}) for why in Unavailability)
     yield "that has no node yet", {"node": None, "unavailable": Unavailability.NOT_RUNNING}
+    samples = pod_samples()
+    for about, runs in (("that is ready", 0), ("that is retired", 0), ("that is retired", 1)):
+        metadata, (load, fields) = samples[f"a Runtime Pod {about}"]["metadata"], _busy(runs, 4)
+        yield f"{about}, {load}", fields | {name: metadata[name] for name in ("labels", "annotations")}
 
 
 def _busy(runs: int, slots: int) -> _Variant:

@@ -7,17 +7,14 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Any
 
+from kruntimes_core.lab.runtimes import pod_life
 from kruntimes_core.lab.runtimes.run_life import begin_retry, cancel, fail, lose_pod, start, succeed, time_out
 from kruntimes_core.model.decode import Decoder
-from kruntimes_core.model.pod import RUNTIME_LABEL
 from kruntimes_core.model.run import Phase
 from kruntimes_core.model.status_patches import terminal_patch
-from kruntimes_core.testing.builders import NOW, RUNTIME
+from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.objects import Object, pod_object, run_object, time_text
-from kruntimes_core.testing.platform_objects import Step, after_steps, bind_to, run_spec, started_pod
-
-POD_LABELS = {RUNTIME_LABEL: RUNTIME, "app": f"kruntimes-{RUNTIME}"}
-"""The labels that the platform gives each Pod of a Runtime."""
+from kruntimes_core.testing.platform_objects import Step, after_steps, bind_to, run_spec
 
 _CREATED = NOW - timedelta(minutes=5)
 _STEP_SECONDS = 30
@@ -69,15 +66,12 @@ def _run(spec: Object, steps: tuple[Step, ...]) -> Object:
 
 def pod_samples() -> dict[str, Object]:
     """Return Pods of a Runtime by their description."""
-    ready, unready = (
-        started_pod(pod_object(labels=POD_LABELS, capacity={"runs": 2}, ready=is_ready), _CREATED)
-        for is_ready in (True, False)
-    )
-    spec = {key: value for key, value in ready["spec"].items() if key != "nodeName"}
-    deleted = {"deletionTimestamp": time_text(NOW), "deletionGracePeriodSeconds": 30}
+    pod = pod_object(capacity={"runs": 4})
+    ready = pod_life.started(pod, _CREATED)
     return {
         "a Runtime Pod that is ready": ready,
-        "a Runtime Pod that is not ready": unready,
-        "a Runtime Pod that has no node yet": ready | {"spec": spec, "status": {"phase": "Pending"}},
-        "a Runtime Pod that is being deleted": ready | {"metadata": ready["metadata"] | deleted},
+        "a Runtime Pod that is not ready": pod_life.started(pod, _CREATED, ready=False),
+        "a Runtime Pod that has no node yet": pod_life.store(pod_life.create(pod | {"spec": {}}), _CREATED),
+        "a Runtime Pod that is being deleted": pod_life.delete(ready, NOW),
+        "a Runtime Pod that is retired": pod_life.retire(ready, NOW),
     }

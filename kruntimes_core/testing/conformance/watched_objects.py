@@ -8,10 +8,12 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from kruntimes_core.model.encode import omit_empty
+from kruntimes_core.model.metadata import RETIRED, RETIRED_AT, UNSCHEDULABLE, is_retired
+from kruntimes_core.model.pod import RUNTIME_LABEL
 from kruntimes_core.model.selectors import LabelSelector, LabelSet
 from kruntimes_core.model.watch import CORE_WITH_NAMESPACE, Watch, source_of
 from kruntimes_core.testing.builders import NAMESPACE, NOW
-from kruntimes_core.testing.conformance.platform_samples import POD_LABELS, pod_samples, run_samples
+from kruntimes_core.testing.conformance.platform_samples import pod_samples, run_samples
 from kruntimes_core.testing.objects import Object, time_text
 from kruntimes_core.testing.platform_objects import node_status
 
@@ -123,6 +125,10 @@ def samples(watch: Watch, keys: Sequence[str], values: Sequence[str]) -> Iterato
 def _marked(obj: Object, texts: dict[str, str]) -> Object:
     """The object with these further labels and annotations."""
     metadata = obj.get("metadata", {})
+    if obj["kind"] == "Pod":
+        # The guard writes its marks together with the owner, and a `keep` may rely on that.
+        of_guard = {RETIRED, RETIRED_AT, *([UNSCHEDULABLE] if is_retired(metadata["labels"]) else [])}
+        texts = {key: value for key, value in texts.items() if key not in of_guard}
     marked = {name: metadata.get(name, {}) | texts for name in ("labels", "annotations")}
     return obj | {"metadata": metadata | marked}
 
@@ -135,8 +141,15 @@ def _objects(watch: Watch, selector: LabelSelector) -> tuple[dict[str, Object], 
         labelled = {f"{about}, with a label": _marked(run, _USUAL_LABELS) for about, run in runs.items()}
         return runs | labelled, {f"{about},": run for about, run in runs.items()}
     if watch.resource == _PODS:
-        pods = pod_samples()
-        only_runtimes = any(one.key in POD_LABELS for one in selector.requirements)
+        # Only the label tells a retired Pod from the others, so `_selected` must not add or remove it.
+        by_retirement = LabelSelector([one for one in selector.requirements if one.key == RETIRED])
+        pods = {
+            about: pod
+            for about, pod in pod_samples().items()
+            if LabelSet(pod["metadata"]["labels"]).satisfies(by_retirement)
+        }
+        only_runtimes = any(one.key in (RUNTIME_LABEL, "app") for one in selector.requirements)
+        only_runtimes |= not LabelSet().satisfies(by_retirement)
         others = {} if only_runtimes else {"a Pod of no Runtime, without optional fields": _OTHER_POD}
         return pods | others, {f"{about},": pod for about, pod in pods.items()}
     empty: Object = {"spec": {}, "status": {}}

@@ -76,7 +76,7 @@ def test_pods_come_back_and_a_runtime_grows(kubectl: Client) -> None:
     kubectl("wait", "runtime/py", "--for=jsonpath={.status.readyReplicas}=4", "--timeout=20s")
     names = kubectl("get", "pods", "-o", "name").split()
     assert names == [f"pod/py-{number}" for number in range(4)]
-    assert kubectl("get", "pod", "py-3", "--no-headers").split()[1:3] == ["1/1", "Running"]
+    assert kubectl("get", "pod", "py-3", "--no-headers").split()[1:3] == ["2/2", "Running"]
 
 
 def test_the_advice_to_raise_the_capacity_starts_the_run(

@@ -7,6 +7,7 @@ from unittest.mock import ANY
 import pytest
 import yaml
 
+from kruntimes_core.lab.runtimes import pod_life
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.lab.runtimes.controllers import is_ready
 from kruntimes_core.model.times import parse_time
@@ -51,6 +52,36 @@ def test_the_manifest_of_the_manual_gets_one_pod_with_the_capacity_of_its_spec()
     play(scene)
 
 
+def test_labels_in_the_template_reach_no_pod_and_replace_none() -> None:
+    async def scene(site: RuntimeCluster) -> None:
+        site.runtime()
+        await passes(2)
+        before = site.get("pods", "py-0")["metadata"]
+        given = {"labels": {"pool": "fast"}, "annotations": {"a": "b"}}
+        site.change("runtimes", "py", spec={"template": {"metadata": given}, "replicas": 2})
+        await passes(3)
+        assert site.get("runtimes", "py")["spec"]["template"]["metadata"] == {}
+        assert site.get("pods", "py-0")["metadata"]["uid"] == before["uid"]
+        added = site.get("pods", "py-1")["metadata"]
+        assert (added["labels"], added["annotations"]) == (before["labels"], before["annotations"])
+
+    play(scene)
+
+
+def test_a_retired_pod_is_replaced_and_goes_with_its_runtime() -> None:
+    async def scene(site: RuntimeCluster) -> None:
+        site.runtime()
+        await passes(2)
+        site.change("pods", "py-0", **pod_life.retire(site.get("pods", "py-0"), site.clock.now().wall))
+        await passes(7)
+        assert site.names("pods") == ["py-0", "py-1"]
+        site.delete("runtimes", "py")
+        await passes(2)
+        assert site.names("pods") == []
+
+    play(scene)
+
+
 def test_a_pod_is_ready_after_its_start_delay_and_not_before() -> None:
     async def scene(site: RuntimeCluster) -> None:
         site.runtime()
@@ -59,6 +90,9 @@ def test_a_pod_is_ready_after_its_start_delay_and_not_before() -> None:
         await passes(0.3)
         assert {kind: one["status"] for kind, one in site.conditions("pods", "py-0").items()} == {
             "PodScheduled": "True",
+            "PodReadyToStartContainers": "True",
+            "Initialized": "True",
+            "ContainersReady": "True",
             "Ready": "True",
             "kruntimes.io/RuntimedReady": "True",
         }

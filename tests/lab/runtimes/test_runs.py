@@ -189,6 +189,15 @@ def test_an_ended_run_is_removed_after_its_time() -> None:
     play(scene)
 
 
+def test_an_ended_run_with_a_time_to_live_of_zero_stays() -> None:
+    async def scene(site: RuntimeCluster) -> None:
+        await bound(site, ttlSecondsAfterFinished=0)
+        await passes(TASK_SECONDS + 60)
+        assert site.status("r")["phase"] == "Succeeded"
+
+    play(scene)
+
+
 def test_what_others_wrote_into_the_status_survives() -> None:
     async def scene(site: RuntimeCluster) -> None:
         await bound(site)

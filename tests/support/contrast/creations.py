@@ -121,7 +121,7 @@ LIFE = [
     accepted("no retry policy", {"retryPolicy": REMOVED}),
     accepted("100 attempts", {"retryPolicy": {"maxAttempts": 100}}, retryPolicy={"maxAttempts": 100}),
     accepted("32 reasons to retry", retryPolicy={"retryableReasons": ["r" * 128] * 32}),
-    accepted("deleted as soon as finished", ttlSecondsAfterFinished=0),
+    accepted("kept when it is finished", ttlSecondsAfterFinished=0),
     accepted("deleted after the longest time", ttlSecondsAfterFinished=2**31 - 1),
     accepted("field that nobody knows", nice=19),
     accepted("object that nobody knows", network={"egress": ["10.0.0.0/8", {"port": 443, "tls": None}]}),

@@ -23,7 +23,7 @@ def _runtime(title: str, at: str | None = None, filled: Object | None = None, **
 
 def template(*containers: Object, **fields: Any) -> Object:
     """A Pod template with these containers, and more fields of the Pod's spec."""
-    return {"metadata": {"labels": {"tier": "warm"}}, "spec": {"containers": list(containers), **fields}}
+    return {"metadata": {}, "spec": {"containers": list(containers), **fields}}
 
 
 def _with_image(image: object) -> Object:
@@ -98,8 +98,13 @@ OF_TEMPLATES = [
         },
     ),
     _runtime("template without metadata", template={"spec": {"containers": [_CONTAINER]}}),
-    _runtime(
-        "template as Go writes it", template={**template(_CONTAINER), "metadata": {"creationTimestamp": None}}
+    *(
+        _runtime(
+            f"template with {name}, which is dropped",
+            filled={"template": template(_CONTAINER)},
+            template={**template(_CONTAINER), "metadata": {name: value}},
+        )
+        for name, value in (("labels", {"a": "b"}), ("annotations", {"a": "b"}), ("creationTimestamp", None))
     ),
     _runtime("Pods that restart", template=template(_CONTAINER, restartPolicy="Always")),
     _runtime("empty list of ephemeral containers", template=template(_CONTAINER, ephemeralContainers=[])),
