@@ -70,7 +70,9 @@ def test_what_is_not_run_says_why_and_needs_what_a_test_does_not_have(page: Page
     for block in page.blocks:
         if block.role == "not run":
             assert block.target, block.text
-            assert re.search(r"\b(pip (install|wheel)|kubectl|tox|git|docker|realcluster|soak)\b", block.text)
+            assert re.search(
+                r"\b(pip (install|wheel)|kubectl|tox|git|docker|realcluster|soak|jq|sacct)\b", block.text
+            )
 
 
 def test_the_first_line_of_the_readme_ends_with_a_command_that_is_run() -> None:

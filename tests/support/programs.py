@@ -47,7 +47,8 @@ ZSH = Program("zsh", Package("zsh", "5.9", with_dependencies=True), tests="the t
 FISH = Program(
     "fish", Package("fish", "4.6.0", with_dependencies=True), tests="the test of completion in fish"
 )
+JQ = Program("jq", Package("jq", "1.8.1", with_dependencies=True), tests="the recipes for traces")
 CONTROLLER_MANAGER = Program(
     "kube-controller-manager", KUBE_APISERVER.package, tests="the tests with Kubernetes' own controllers"
 )
-PROGRAMS = (HELM, HELM_3, OLDEST_SERVER, OLDEST_CONTROLLER_MANAGER, ZSH, FISH, CONTROLLER_MANAGER)
+PROGRAMS = (HELM, HELM_3, OLDEST_SERVER, OLDEST_CONTROLLER_MANAGER, ZSH, FISH, JQ, CONTROLLER_MANAGER)

@@ -46,7 +46,6 @@ def test_a_start_and_an_end_give_the_duration_and_the_real_wait(read):
         "read 1 line without a real wait, because the start is before the arrival (first on line 6)",
         "left out 1 line with a job that has not ended (first on line 7)",
         "left out 1 line with a job that has not started (first on line 8)",
-        "ignored the column 'conclusion'",
     }
 
 
@@ -57,6 +56,12 @@ def test_a_start_and_an_end_give_the_duration_and_the_real_wait(read):
         ("Created At,Started At,Finished At\n1,2,4.5\n", [(0, 2.5, 1)]),
         ("startedAt,completedAt\n12/02/2026 23:59,13/02/2026 00:01\n", [(0, 120, None)]),
         ("created_at,runnable_at,started_at,finished_at\n0,50,51,60\n0,,,\n", [(0, 9, 1)]),
+        (
+            "created_at,queued_duration,started_at,finished_at\n0,1,51,60\n0,2,62,70\n",
+            [(0, 9, 1), (10, 8, 2)],
+        ),
+        ("created_at,queued_duration,started_at,duration\n0,1,51,9\n0,2,62,8\n", [(0, 9, 1), (10, 8, 2)]),
+        ("Submit,Eligible,Start,End\n0,50,51,60\n", [(0, 9, 1)]),
     ],
 )
 def test_the_options_that_the_error_suggests_read_the_export(read, content, expected):
@@ -64,6 +69,76 @@ def test_the_options_that_the_error_suggests_read_the_export(read, content, expe
         read(content)
     words = shlex.split(re.search(r"did you mean (.*)\?", str(error.value))[1])
     assert times(read(content, **dict(word.split("=") for word in words[1::2]))) == expected
+
+
+@pytest.mark.parametrize(
+    ("titles", "cells", "ran"),
+    [
+        ("conclusion", "100,100,900,cancelled", False),
+        ("conclusion", "100,101,900,cancelled", True),
+        ("conclusion", "100,100,900,failure", True),
+        ("Conclusion,Runner Name", "100,100,900,CANCELLED,", False),
+        ("conclusion,runner_name", "100,100,900,failure,null", False),
+        ("conclusion,runner_id", "100,100,900,cancelled,0", False),
+        ("conclusion,runner_id", "100,100,900,cancelled,10", True),
+        ("conclusion,runner_name", "100,100,900,cancelled,idle-1", True),
+        ("conclusion,runner_name", "100,100,900,success,", True),
+        ("state", "100,100,900,CANCELLED", True),
+        ("conclusion", "100,20,90,success", False),
+        ("id", "100,20,100,7", False),
+        ("conclusion", "100,99,99,success", True),
+        ("conclusion", "100,97,101,success", True),
+    ],
+)
+def test_only_a_job_of_github_that_did_not_run_is_left_out(read, titles, cells, ran):
+    other = "200,203,210" + ",x" * len(titles.split(","))
+    trace = read(f"created_at,started_at,completed_at,{titles}\n{cells}\n{other}\n", **TIMES)
+    assert times(trace)[ran:] == [(100 * ran, 7, 3)]
+    note = "t.csv: left out 1 line with a job that was skipped, or cancelled before it ran (first on line 2)"
+    assert (note in trace.notes) != ran
+    guessed = (titles, cells) == ("conclusion", "100,100,900,cancelled")
+    assert any("add the column runner_name" in note for note in trace.notes) == guessed
+
+
+def test_a_cancelled_job_is_kept_if_its_start_is_also_read_as_its_arrival(read):
+    assert times(read("a,b,conclusion\n1,9,cancelled\n", arrival="a", start="a", end="b")) == [(0, 8, None)]
+
+
+def test_an_end_before_the_arrival_leaves_out_no_row_of_other_traces(read):
+    assert times(read("arrival,a,b\n1000,1,9\n", start="a", end="b")) == [(0, 8, None)]
+
+
+def test_without_an_arrival_a_run_arrives_its_real_wait_before_its_start(read):
+    rows = "2026-01-31T11:00:10+01:00,,1\n2026-01-31T10:00:30Z,25.5,2\n"
+    trace = read("start,real_wait,duration\n" + rows, start="start")
+    assert times(trace) == [(0, 2, 25.5), (5.5, 1, None)]
+    assert trace.first_arrival.since_epoch.total_seconds() % 86_400 == 10 * 3600 + 4.5
+
+
+def test_a_slurm_job_that_never_became_eligible_is_left_out(read):
+    content = "Eligible|Elapsed\nUnknown|00:00:00\n2026-01-31T10:00:00|00:00:09\n"
+    assert times(read(content, arrival="Eligible", duration="Elapsed")) == [(0, 9, None)]
+
+
+@pytest.mark.parametrize(
+    ("title", "cells", "mapped"),
+    [
+        ("runnable_at", (0, 10), {}),
+        ("Eligible", (0, 10), {}),
+        ("queued_duration", (1, 1), {}),
+        ("queued_duration", (1, 1), {"start": "started_at", "real_wait": "queued_duration"}),
+    ],
+)
+def test_the_advice_about_earlier_stages_gives_the_time_from_which_a_job_could_run(
+    read, title, cells, mapped
+):
+    content = f"created_at,started_at,duration,{title}\n0,1,9,{cells[0]}\n0,11,9,{cells[1]}\n"
+    trace = read(content, arrival="created_at", **mapped)
+    assert [at for at, _, _ in times(trace)] == [0, 0]
+    (advice,) = (note for note in trace.notes if "the wait for earlier stages" in note)
+    trace = read(content, **mapped, **dict(re.findall(r"--column (\w+)=(\w+)", advice)))
+    assert [at for at, _, _ in times(trace)] == [0, 10]
+    assert "earlier stages" not in "".join(trace.notes)
 
 
 def test_a_start_and_an_end_are_read_only_when_they_are_mapped(read):

@@ -10,6 +10,7 @@ from math import fsum, inf, isclose
 from typing import TypeVar
 
 from kruntimes_core.lab.simulation.traces import slurm
+from kruntimes_core.lab.simulation.traces.ci_jobs import is_repeated
 from kruntimes_core.lab.simulation.traces.formulas import unescaped
 from kruntimes_core.lab.simulation.traces.header import (
     ARRIVAL,
@@ -125,8 +126,10 @@ class _Table:
             )
 
     def _note_what_is_ignored(self) -> None:
-        header, used = self._header, set(self._header.places.values())
+        header, used = self._header, {*self._header.places.values(), *self._rows.ci_jobs.places}
         self._rows.note_odd_lines()
+        if advice := header.note_on_early_arrivals():
+            self._file.note(advice)
         if any(slurm.needs_count(cell) for column in self._memory_columns() for cell in self._cells[column]):
             used.update(self._slurm_counts().values())
         if header.recorded:
@@ -137,21 +140,30 @@ class _Table:
             )
 
     def _measure(self) -> dict[str, Sequence[float | None]]:
-        """Return the spans between arrival, start and end. Leave out the rows that end before they start."""
+        """Return the spans between arrival, start and end. Leave out the rows that did not run then."""
         places, spans = self._header.places, dict[str, Sequence[float | None]]()
+        durations: list[float] = []
         if END in places:
             durations = self._between(START, END)
             ran = [duration >= 0 for duration in durations]
-            self._rows.remark(Remark.ENDED_BEFORE_START, ran)
-            self._cells = {column: list(compress(cells, ran)) for column, cells in self._cells.items()}
-            self._rows.refuse_none()
+            self._keep(ran, Remark.ENDED_BEFORE_START)
             spans[DURATION] = durations = list(compress(durations, ran))
             self._check_range(END, durations, 0)
         if REAL_WAIT not in places and places[START] != places[ARRIVAL]:
             waits = self._between(ARRIVAL, START)
+            if durations and self._rows.ci_jobs.may_repeat_jobs:
+                ran = [not repeated for repeated in map(is_repeated, waits, durations)]
+                self._keep(ran, Remark.NEVER_RAN)
+                spans[DURATION], waits = list(compress(durations, ran)), list(compress(waits, ran))
             self._rows.remark(Remark.STARTED_BEFORE_ARRIVAL, [wait >= 0 for wait in waits])
             spans[REAL_WAIT] = [wait if wait >= 0 else None for wait in waits]
         return spans
+
+    def _keep(self, rows: Sequence[bool], remark: Remark) -> None:
+        """Keep the rows that are marked as true, and leave out the others with this remark."""
+        self._rows.remark(remark, rows)
+        self._cells = {column: list(compress(cells, rows)) for column, cells in self._cells.items()}
+        self._rows.refuse_none()
 
     def _between(self, earlier: str, later: str) -> list[float]:
         """Return the seconds from one column to another. They are read as one, to agree on zone and order."""
@@ -183,7 +195,7 @@ class _Table:
 
     def _arrivals(self) -> tuple[FirstArrival | None, Sequence[float]]:
         """Return when the first Run arrived, if the file says so, and the seconds from then to each Run."""
-        first, times = self._times(ARRIVAL)
+        first, times = self._queued() if self._header.arrival_from_start else self._times(ARRIVAL)
         since_first = from_zero(times)
         self._check_range(ARRIVAL, since_first, 0)
         if has_date(cell := self._cells[ARRIVAL][0]):
@@ -193,6 +205,15 @@ class _Table:
         elif _SERIAL_DATES[0] < min(times) <= max(times) < _SERIAL_DATES[1]:
             self._file.note("arrivals are read as seconds: if they are dates, save them as dates")
         return self._first_by_timestamps(since_first) or first, since_first
+
+    def _queued(self) -> tuple[FirstArrival | None, list[float]]:
+        """Return what `_times` does, for arrivals that are the start minus the real wait."""
+        first, starts = self._times(START)
+        times = [start - wait for start, wait in zip(starts, self._spans(REAL_WAIT, 0.0), strict=True)]
+        if first is not None:
+            earlier = timedelta(seconds=min(starts) - min(times))
+            first = first._replace(since_epoch=first.since_epoch - earlier)
+        return first, times
 
     def _first_by_timestamps(self, since_first: Sequence[float]) -> FirstArrival | None:
         """Return the first arrival according to the column `arrival_timestamp`, which may have gaps."""

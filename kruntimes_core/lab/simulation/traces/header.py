@@ -38,8 +38,11 @@ _RECORDED = [NAME, ARRIVAL, ESTIMATED, DURATION, TIMEOUT, NAMESPACE, RUNTIME]
 _DELIMITERS = "\t,;|"
 _DECLARED = re.compile(r'"?sep=(.)"?[,;\t]*\s*', re.IGNORECASE)
 _LOWER_CASE_KEYS = frozenset({"runs", "cpu", "memory", TENANT_LABEL})
+_CREATED, _COULD_RUN = ("createdat", "submit"), ("runnableat", "eligible")
+"""What Buildkite and Slurm call the creation of a job, and the end of its wait for earlier stages."""
 _USUAL_TITLES = {
-    ARRIVAL: ("runnableat", "createdat", "submit", "startedat", "start"),
+    ARRIVAL: (*_COULD_RUN, *_CREATED, "startedat", "start"),
+    REAL_WAIT: ("queuedduration",),
     START: ("startedat", "start"),
     END: ("completedat", "finishedat", "end"),
     REQUEST + "cpu": ("cpu",),
@@ -85,6 +88,8 @@ class Header:
     """By our name of a column, where it is."""
     spellings: Mapping[str, str]
     """By our name of a mapped column, how `--column` spelled it. That may give a unit, as a title does."""
+    arrival_from_start: bool
+    """Whether each arrival is the start minus the real wait. The arrival then has the place of the start."""
 
     def title(self, column: str) -> str:
         """What the file calls a column."""
@@ -115,6 +120,23 @@ class Header:
         """The end of a note on ignored titles: how to read those that look like one of our columns."""
         return _hint(ignored, self.places)
 
+    def note_on_early_arrivals(self) -> str | None:
+        """Return advice if the arrival is a job's creation, although the file says when the job could run."""
+        if letters_of(self.title(ARRIVAL)) not in _CREATED:
+            return None
+        meant = _meant(self.titles, ())
+        if ARRIVAL not in meant:
+            better = [name for name in (START, REAL_WAIT) if name not in self.places]
+        elif letters_of(meant[ARRIVAL]) in _COULD_RUN:
+            better = [ARRIVAL]
+        else:
+            return None
+        options = _options({name: meant[name] for name in better})
+        return (
+            f"arrivals in the column {quoted(self.title(ARRIVAL))} include the wait for earlier stages: "
+            + (f"replace its --column with {options}" if options else "remove its --column")
+        )
+
 
 def find_header(file: TraceFile, columns: Mapping[str, str]) -> Header:
     """Of the first lines, the one that has the most known column names. Raises `InputError`.
@@ -138,13 +160,10 @@ def find_header(file: TraceFile, columns: Mapping[str, str]) -> Header:
             raise InputError(
                 f"{where}: no column {quoted(title)} for {name}: the header has {listed(titles)}"
             )
+    if from_start := ARRIVAL not in found and START in found and REAL_WAIT in found:
+        found[ARRIVAL] = found[START]
     if ARRIVAL not in found:
-        if file.head[0].lstrip().startswith(("{", "[", "apiVersion:")):
-            raise InputError(f"{file.name} is JSON or YAML: kruntimes trace -f makes a trace of Runs")
-        raise InputError(
-            f"{where}: no column {ARRIVAL} among {listed(titles)}:"
-            f" add a header row, or name the column with --column {ARRIVAL}=HEADER{_hint(titles, found)}"
-        )
+        raise _no_arrival(file, where, titles, found)
     if END in found:
         _check_end(found, mapped, where)
         found.pop(DURATION, None)
@@ -152,7 +171,8 @@ def find_header(file: TraceFile, columns: Mapping[str, str]) -> Header:
         if others:
             raise InputError(f"{where}: columns {first + 1} and {others[0] + 1} are both {name}: rename one")
     spellings = {_our_name(name): name.strip() for name in columns}
-    return Header(line, delimiter, titles, {name: places[0] for name, places in found.items()}, spellings)
+    places = {name: first for name, (first,) in found.items()}
+    return Header(line, delimiter, titles, places, spellings, from_start)
 
 
 def listed(titles: Sequence[str]) -> str:
@@ -170,6 +190,20 @@ def title_in(cell: str) -> str:
     return " ".join(cell.strip().strip(INVISIBLE).split())
 
 
+def letters_of(title: str) -> str:
+    """Return a title in lower case and without gaps, so that `Created At` equals `created_at`."""
+    return re.sub("[ _-]", "", title.lower())
+
+
+def _no_arrival(file: TraceFile, where: str, titles: Sequence[str], found: Collection[str]) -> InputError:
+    if file.head[0].lstrip().startswith(("{", "[", "apiVersion:")):
+        return InputError(f"{file.name} is JSON or YAML: kruntimes trace -f makes a trace of Runs")
+    return InputError(
+        f"{where}: no column {ARRIVAL} among {listed(titles)}:"
+        f" add a header row, or name the column with --column {ARRIVAL}=HEADER{_hint(titles, found)}"
+    )
+
+
 def _check_end(found: Collection[str], mapped: Collection[str], where: str) -> None:
     if START not in found:
         raise InputError(f"{where}: an end needs a start: name its column with --column {START}=HEADER")
@@ -178,16 +212,28 @@ def _check_end(found: Collection[str], mapped: Collection[str], where: str) -> N
 
 
 def _hint(titles: Sequence[str], known: Collection[str]) -> str:
-    by_letters = {re.sub("[ _-]", "", title.lower()): title for title in titles}
+    return f": did you mean {options}?" if (options := _options(_meant(titles, known))) else ""
+
+
+def _meant(titles: Sequence[str], known: Collection[str]) -> dict[str, str]:
+    """Return the titles that look like our columns, by our name. known: the columns that need no title."""
+    by_letters = {letters_of(title): title for title in titles}
     meant = {
         name: title
         for name, usual in _USUAL_TITLES.items()
         if name not in known and (title := next(filter(None, map(by_letters.get, usual)), None))
     }
-    if DURATION in known or END not in meant or not (START in meant or START in known):
-        meant = {name: title for name, title in meant.items() if name not in MOMENTS}
-    options = [f"--column {shlex.quote(f'{name}={title}')}" for name, title in meant.items()]
-    return f": did you mean {' '.join(options)}?" if options else ""
+    has_start = START in meant or START in known
+    # GitLab has no column for the time from which a job could run, but its start and wait give that time.
+    from_start = ARRIVAL not in known and has_start and (REAL_WAIT in meant or REAL_WAIT in known)
+    needless = [ARRIVAL if from_start else REAL_WAIT]
+    if DURATION in known or END not in meant or not has_start:
+        needless += [END] if from_start else MOMENTS
+    return {name: title for name, title in meant.items() if name not in needless}
+
+
+def _options(titles: Mapping[str, str]) -> str:
+    return " ".join(f"--column {shlex.quote(f'{name}={title}')}" for name, title in titles.items())
 
 
 def _candidates(head: Sequence[str]) -> Iterator[tuple[int, str, list[str]]]:

@@ -21,6 +21,7 @@ class TraceRows:
 
     def __init__(self, file: TraceFile, header: Header) -> None:
         self._file, self._header = file, header
+        self.ci_jobs = CiRows(header)
         self.lines = array("I")
         """The line of each row that has been read and is a Run."""
         self._odd: defaultdict[str, list[int]] = defaultdict(list)
@@ -58,7 +59,12 @@ class TraceRows:
             if line.replace(header.delimiter, "").strip() and not is_declaration(line):
                 self._odd["skipped {} above the header"].append(number)
         for note, lines in self._odd.items():
-            self._file.note_lines(note, lines)
+            self._file.note_lines(note, sorted(lines))
+        if self.ci_jobs.guessed:
+            self._file.note(
+                "a cancelled job whose start equals its creation counts as never run:"
+                " add the column runner_name to keep those that a runner took at once"
+            )
 
     def _rows(self) -> Iterator[list[str]]:
         header = self._header
@@ -81,9 +87,7 @@ class TraceRows:
 
     def _without_rows_that_are_no_runs(self, rows: Iterator[list[str]]) -> Iterator[list[str]]:
         """Leave out the rows of Slurm or a CI system that are no Runs, and note all that are special."""
-        judges = [
-            one for one in (slurm.SlurmRows(self._header.titles), CiRows(self._header)) if one.recognized
-        ]
+        judges = [one for one in (slurm.SlurmRows(self._header.titles), self.ci_jobs) if one.recognized]
         if not judges:
             yield from rows
             return

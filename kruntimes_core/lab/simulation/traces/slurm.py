@@ -41,7 +41,8 @@ class SlurmRows:
         start, state, elapsed = self._cell(row, "start"), self._cell(row, "state"), self._cell(row, *_ELAPSED)
         took_no_time = bool(elapsed) and not elapsed.strip("0:")
         # A cancelled job's state also says who cancelled it.
-        if start in _NO_TIMESTAMP or state == "pending" or (took_no_time and state.startswith("cancelled")):
+        stayed_in_queue = state.startswith("cancelled") or self._cell(row, "eligible") in _NO_TIMESTAMP
+        if start in _NO_TIMESTAMP or state == "pending" or (took_no_time and stayed_in_queue):
             return Remark.NOT_STARTED
         if self._cell(row, "end") in _NO_TIMESTAMP or state in ("running", "suspended"):
             return Remark.NOT_ENDED
