@@ -191,7 +191,8 @@ class Picture:
         notices += [shortened(printable(notice), 2 * width) for notice in self._notices[-1:]]
         whole += [line for notice in notices for line in Text(notice, "yellow").wrap(console, width)]
         # The address is a part of the picture, because the picture pushes earlier lines off a small terminal.
-        address = Text(f"live page: {overview.live_page}").wrap(console, width) if overview.live_page else []
+        said = Text(f"live page: {overview.live_page}")
+        address = list(said.wrap(console, width)) if overview.live_page else []
         height = max(console.height - _OTHER_LINES - len(address) - len(whole), 2 * _FEWEST_LINES)
         yield from address
         yield _counts(overview)

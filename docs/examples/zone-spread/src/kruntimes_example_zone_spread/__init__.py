@@ -32,7 +32,7 @@ def zone_of_node(node: Mapping[str, Any]) -> Any:
 
 def zone_of(pod: RuntimePod, watched: Watched) -> str:
     """Return the zone of the Pod's Node, or else the Pod's own label, or else an empty string."""
-    return watched["zones"].get(pod.node or "") or pod.labels.get(ZONE, "")
+    return watched["zones"].get(pod.node or "") or pod.labels.get(ZONE) or ""
 
 
 @cache
