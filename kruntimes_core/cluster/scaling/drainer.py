@@ -233,7 +233,7 @@ class Drainer:
             raise StoppedError(
                 f"{some(lasting)}, which will not end by itself: to go on all the same, add --pod for each"
                 " such Pod. You must then cancel its functions, and a workspace is lost with its Pod."
-                " With the guard, a change needs no drain and waits for functions, but a workspace is lost too"
+                " With the guard, a change needs no drain, but it loses a workspace too"
             )
         # The scheduler lets tied Runs onto a retired Pod.
         check_ties(usage, [pod for pod in selected if not pod.retired], self._pods)
