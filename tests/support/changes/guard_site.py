@@ -16,7 +16,7 @@ import yaml
 from changes import stage
 from changes.guard import Guard, running_guard
 from changes.site import EXAMPLES, Site
-from changes.standin import DEPLOYMENTS, LONG
+from changes.standin import DEPLOYMENTS, LONG, REPLICA_SETS
 from embedded.bodies import run_body
 from kruntimes_core.model.metadata import RETIRED, UNSCHEDULABLE
 from realcluster.client import PODS, RUNS, RUNTIMES, Object, Resource
@@ -260,9 +260,12 @@ class GuardedSite(Site):
         spec = (await self.api.get(RUNTIMES, "py"))["spec"]
         deployed = (await self.api.get(DEPLOYMENTS, "runtime-py"))["spec"]
         image, replicas = _image_and_size(spec)
+        replica_sets = [one["spec"] for one in (await self.api.get(REPLICA_SETS))["items"]]
         problems = {
             "unfinished": [*self._unfinished.values()],
             "not deployed": _image_and_size(deployed) != (image, replicas),
+            # Under a quota, an old ReplicaSet can still want a Pod that it does not have.
+            "wanted by old ReplicaSets": sum(one["replicas"] for one in replica_sets) - replicas,
             "not deleted": self._doomed & {*self.pods()},
             "left over": {*self.pods()} - {*self.serving(image)},
             "drained": self.drained(),

@@ -318,8 +318,8 @@ class Site:
         refused = [
             one["metadata"]["name"]
             for one in (await self.api.get(REPLICA_SETS))["items"]
-            for condition in one["status"].get("conditions", [])
-            if condition["reason"] == "FailedCreate" or "failed calling webhook" in condition["message"]
+            # Its only condition is ReplicaFailure, which keeps the reason of the first failure in a row.
+            if one["status"].get("conditions")
         ]
         retry = {"metadata": {"annotations": {"retry": str(time.monotonic())}}}
         for name in refused:
