@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-import os
 import re
 from typing import Literal
 
 import pytest
-from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, expect
 
 from kruntimes_core.cli.bench import report
 from kruntimes_core.explanation import AnswerOptions
+from tests.browser.accessibility import check_accessible
 from tests.browser.conftest import Served, until
-from tests.cli.bench.test_live import RESULTS
+from tests.cli.bench.sample_results import RESULTS
 
 VIEWS = {
     "waiting": "/",
@@ -154,14 +153,6 @@ def test_another_site_gets_nothing(browser: Browser, served: Served) -> None:
                 "src => document.body.append(Object.assign(document.createElement('iframe'), {src}))", own
             )
         assert framed.value.status == 403
-
-
-def check_accessible(page: Page, name: str) -> None:
-    if folder := os.environ.get("SCREENSHOTS"):
-        page.screenshot(path=f"{folder}/{name}.png", full_page=True, caret="initial")
-    found = Axe().run(page, options={"resultTypes": ["violations"], "preload": False})
-    assert found.violations_count == 0, f"{name}: {found.generate_report()}"
-    assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), f"{name} scrolls sideways"
 
 
 @pytest.mark.parametrize(("scheme", "width"), [("light", 1280), ("dark", 360)])

@@ -12,7 +12,7 @@ from virtual.scheduler_cluster import SchedulerCluster, play
 from kruntimes_core.framework.configuration import Configuration, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.server.web.rendering import ASSETS, asset
-from tests.browser.test_live_page import check_accessible
+from tests.browser.accessibility import check_accessible
 
 
 def test_the_page_of_a_busy_cluster_is_accessible(browser: Browser) -> None:

@@ -7,7 +7,7 @@ from pathlib import Path
 from playwright.sync_api import Browser, expect
 
 from kruntimes_core.cli.main import main
-from tests.browser.test_live_page import check_accessible
+from tests.browser.accessibility import check_accessible
 
 MARKUP = "</script><img src=x onerror=alert(1)>'\""
 BLUE_PIXELS = """([red, green, blue]) => [...document.querySelectorAll('canvas')].every(canvas => {

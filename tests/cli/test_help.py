@@ -2,29 +2,17 @@
 
 import re
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from string import Template
 
-import click
 import pytest
 import yaml
 
 from kruntimes_core.cli.main import app, main
+from tests.cli.all_commands import COMMANDS
 
 K9S = Path(__file__).parents[2] / "deploy" / "k9s" / "kruntimes.yaml"
-
-
-def commands(command: click.Command = app, *words: str) -> Iterator[tuple[str, click.Command]]:
-    yield " ".join(words), command
-    if isinstance(command, click.Group):
-        for name in command.list_commands(click.Context(command)):
-            below = command.get_command(click.Context(command), name)
-            assert below is not None
-            yield from commands(below, *words, name)
-
-
-COMMANDS = dict(commands())
 
 
 def parse(words: Sequence[str]) -> None:

@@ -6,7 +6,7 @@ import pytest
 from kruntimes_core.cli.main import main
 from kruntimes_core.cli.question_options import find_run
 from kruntimes_core.model.messages import InputError
-from tests.cli.test_help import COMMANDS
+from tests.cli.all_commands import COMMANDS
 
 NAMES = {
     "namespace": ("namespace/a", "ns/a", "Namespaces/a"),

@@ -15,7 +15,7 @@ from kruntimes_core.cli.printed_commands import answer_on_cluster, on_cluster
 from kruntimes_core.lab.apiserver.kinds.strategy import MERGE
 from kruntimes_core.lab.apiserver.requests import Patch
 from kruntimes_core.lab.dev import workload
-from tests.cli.test_scale_and_drain import replica
+from tests.cli.replicas import replica
 
 ASKED = ClusterOptions("my config", "prod", "ops", "127.0.0.1:8082")
 FLAGS = "'--kubeconfig=my config' --context=prod"

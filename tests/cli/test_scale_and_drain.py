@@ -23,21 +23,10 @@ from kruntimes_core.lab.apiserver.kinds.strategy import MERGE
 from kruntimes_core.lab.apiserver.requests import Patch
 from kruntimes_core.lab.apiserver.server import ApiServer
 from kruntimes_core.lab.dev import workload
+from tests.cli.replicas import replica
 
 READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
 BUSY = {"phase": "Running", "assignedPod": "py-0"}
-
-
-def replica(name):
-    """Return a Pod of the Runtime py, as its ReplicaSet creates it."""
-    owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "runtime-py-1", "uid": "1"}
-    labels = {"runtime": "py", "app": "kruntimes-py"}
-    return {
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {"name": name, "labels": labels, "ownerReferences": [owner]},
-        "spec": {"nodeName": "n1", "containers": [{"name": "runtime", "image": "example.invalid/runtime:1"}]},
-    }
 
 
 @pytest.fixture

@@ -26,7 +26,7 @@ from realcluster.leases import LEASE
 from realcluster.scheduler import COMMAND, FREE_PORTS, Scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed, workload_in
-from tests.contract import test_platform_objects as platform
+from tests.contract import platform_objects as platform
 from tests.deploy.admin_kubectl import AdminKubectl
 from tests.deploy.image import Image
 from tests.deploy.reader import (

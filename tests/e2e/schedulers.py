@@ -80,3 +80,7 @@ def start(
             return scheduler
 
         yield start
+
+
+def mentioning(text):
+    return lambda status: text in status.get("message", "")

@@ -15,7 +15,7 @@ from realcluster.client import Resource
 from realcluster.scheduler import COMMAND, STEADY
 from realcluster.workload import placed
 from tests.cli.plugin_folder import PluginFolder
-from tests.e2e.test_plugin_watches import mentioning
+from tests.e2e.schedulers import mentioning
 
 API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")
 METRICS = Resource("metrics.k8s.io", "v1beta1", "pods")

@@ -17,8 +17,8 @@ from realcluster.assets import ETCD, KUBE_APISERVER, KUBECTL
 from realcluster.fixtures import need
 from realcluster.servers import Cluster, running_cluster
 from realcluster.workload import Workload
-from tests.e2e import test_scheduler
 from tests.e2e.schedulers import Start
+from tests.e2e.thousand_runs import place_a_thousand_runs
 
 pytestmark = pytest.mark.xdist_group("oldest")
 DEPLOY = Path(__file__).parents[2] / "deploy"
@@ -48,7 +48,7 @@ def test_it_is_the_oldest_of_the_chart_and_takes_the_manifests(cluster: Cluster,
 
 
 def test_a_thousand_runs_on_twenty_pods(work: Workload, start: Start) -> None:
-    test_scheduler.test_a_thousand_runs_on_twenty_pods(work, start)
+    place_a_thousand_runs(work, start)
 
 
 @pytest.fixture(scope="module")

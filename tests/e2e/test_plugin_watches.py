@@ -10,6 +10,7 @@ from realcluster.client import Resource
 from realcluster.scheduler import COMMAND, STEADY
 from realcluster.workload import placed
 from tests.cli.plugin_folder import PluginFolder
+from tests.e2e.schedulers import mentioning
 from timed import TIMED
 
 NODES = Resource("", "v1", "nodes")
@@ -53,10 +54,6 @@ profiles:
   runtimes: [torch]
   plugins: {{enabled: [{{name: LabelFilter, arguments: {{rules: [{{nodes: gpu=a100}}]}}}}]}}
 """
-
-
-def mentioning(text):
-    return lambda status: text in status.get("message", "")
 
 
 @pytest.mark.benchmark

@@ -4,22 +4,13 @@ import pytest
 
 from harness import SteppedScheduler
 from kruntimes_core.framework.plugin_registry import PluginRegistry
-from kruntimes_core.model.metadata import RETIRED, UNSCHEDULABLE
+from kruntimes_core.model.metadata import RETIRED
 from kruntimes_core.testing import plugins
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS
 from kruntimes_core.testing.objects import affinity_object, term_object
+from tests.engine.retired_pods import BY_THE_GUARD, DATABASE, DRAINED, IN_WORKSPACE, LABELLED, SANDBOX, near
 from tests.engine.scheduling_queue.holds_and_shares.schedulers import backfill, holds, scheduler_with, submit
-
-DRAINED = {"annotations": {UNSCHEDULABLE: "true"}}
-LABELLED = {"labels": {RETIRED: "true"}}
-BY_THE_GUARD = DRAINED | LABELLED
-SANDBOX, DATABASE = {"app": "sandbox"}, {"app": "db"}
-IN_WORKSPACE = {"workspace": "ws"}
-
-
-def near(*labels):
-    return {"affinity": affinity_object(required=map(term_object, labels))}
 
 
 def retire(scheduler, pod):

@@ -5,7 +5,7 @@ import pytest
 from kruntimes_core.cli.main import main
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS
-from tests.engine.test_retired_pods import IN_WORKSPACE, SANDBOX, near
+from tests.engine.retired_pods import IN_WORKSPACE, SANDBOX, near
 from tests.explanation.asking import ask
 
 FOR_CAPACITY = "it is waiting for capacity on py-0"

@@ -5,10 +5,9 @@ import json
 import pytest
 
 from kruntimes_core.model.metadata import DRAIN_MARK, RETIRED, UNSCHEDULABLE
-from tests.engine.test_retired_pods import BY_THE_GUARD, IN_WORKSPACE, SANDBOX, near
+from tests.engine.retired_pods import BY_THE_GUARD, IN_WORKSPACE, SANDBOX, SENTENCE, near
 from tests.explanation.asking import ask, helps
 
-SENTENCE = "The guard has retired the Pod py-0, and will delete it when its Runs have ended."
 NEW_POD = "the fleet: one more Pod like py-0 starts"
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from competition.forecasts import figures, forecasts
 from kruntimes_core.explanation.obstacle_words import LONG_WAIT
-from tests.explanation.test_obstacles import LIMIT, create, passed_by_small_runs, said, with_plugins
+from tests.explanation.obstacles import LIMIT, create, passed_by_small_runs, said, with_plugins
 
 FLOOR = 0.6
 """Just below the lower figure in docs/performance.md, so that the test notices if `why` gets worse."""

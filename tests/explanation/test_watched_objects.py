@@ -6,7 +6,7 @@ import pytest
 
 from kruntimes_core import Reject
 from kruntimes_core.engine.events import ObjectsUnavailable
-from tests.engine.scheduling_queue.wakeups.test_watches import (
+from tests.engine.scheduling_queue.wakeups.watched_nodes import (
     NODES,
     listed,
     needs_gpu,

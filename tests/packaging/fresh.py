@@ -139,3 +139,12 @@ def _run(command: list[str], folder: Path, variables: dict[str, str] | None = No
         command, cwd=folder, env=variables, capture_output=True, text=True, check=False, timeout=_SECONDS
     )
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+SUPPLIED = {
+    "RuntimePodAvailability": "kruntimes-runtime-pod-availability",
+    "RunAffinity": "kruntimes-run-affinity",
+    "WorkspacePlacement": "kruntimes-workspace-placement",
+    "PreferredRunAffinity": "kruntimes-preferred-run-affinity",
+    "LeastLoaded": "kruntimes-least-loaded",
+}

@@ -10,14 +10,8 @@ from packaging.requirements import Requirement
 
 import kruntimes_core
 from kruntimes_core.framework.plugin_registry import PluginRegistry
+from tests.packaging.fresh import SUPPLIED
 
-SUPPLIED = {
-    "RuntimePodAvailability": "kruntimes-runtime-pod-availability",
-    "RunAffinity": "kruntimes-run-affinity",
-    "WorkspacePlacement": "kruntimes-workspace-placement",
-    "PreferredRunAffinity": "kruntimes-preferred-run-affinity",
-    "LeastLoaded": "kruntimes-least-loaded",
-}
 PLUGINS = {
     **SUPPLIED,
     "Backfill": "kruntimes-backfill",

@@ -7,8 +7,7 @@ import sys
 
 import pytest
 
-from tests.packaging.fresh import ROOT, FreshEnvironment, built, checkout, unpacked
-from tests.packaging.test_installed_wheels import SUPPLIED
+from tests.packaging.fresh import ROOT, SUPPLIED, FreshEnvironment, built, checkout, unpacked
 
 PYTHON = shlex.quote(sys.executable)
 PIP = f"{PYTHON} -m pip --python bin/python install --no-compile"

@@ -2,10 +2,7 @@
 
 import gc
 import sys
-import textwrap
 import time
-from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from itertools import count
 from pathlib import Path
 from types import SimpleNamespace
@@ -13,19 +10,10 @@ from types import SimpleNamespace
 import pytest
 
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
-from kruntimes_core.testing.conformance import Check, CheckStatus, ConformanceReport, check_conformance
+from kruntimes_core.testing.conformance import Check, CheckStatus, check_conformance
+from tests.testing.bad_plugins import CONFORMANCE, HERE, Checked, checked, source
 
-HEAD = """\
-import collections, dataclasses, functools, logging, os, pathlib, random, re, signal, socket, sqlite3
-import subprocess, sys, threading, time, uuid, warnings, zoneinfo
-from datetime import UTC, datetime, timedelta
-from kruntimes_core import InvalidRun, Nomination, Reject, hookimpl, needed_holds
-NO, SEEN, LAST, tick = Reject("No"), {}, None, time.time
-class Rule:
-    reasons = {"No": "something"}
-"""
-CONFORMANCE = "kruntimes_core.testing.conformance"
-HERE = "# here"
+__all__ = ["checked"]
 
 # By mistake: the finding, and the body of the class. `hook` stands for `@hookimpl def`.
 BAD = {
@@ -819,31 +807,6 @@ HONEST = {
         hook unreserve(self, pod, run): self.held[pod.uid].discard(run.uid)
         """,
 }
-
-Checked = Callable[[str], ConformanceReport]
-
-
-def source(body: str) -> str:
-    return HEAD + textwrap.indent(textwrap.dedent(body).replace("hook ", "@hookimpl\ndef "), "    ")
-
-
-@pytest.fixture
-def checked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Checked:
-    monkeypatch.setattr(sys, "breakpointhook", lambda: None)
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(sys, "path", list(sys.path))
-    # The speed of the machine decides no test: those about a limit set it themselves.
-    for limit in ("suite._SLOW_IMPORT_SECONDS", "cost._SLOW_SECONDS", "cost._TOO_SLOW_SECONDS"):
-        monkeypatch.setattr(f"{CONFORMANCE}.{limit}", 30)
-
-    def check(body: str) -> ConformanceReport:
-        Path("rule.py").write_text(source(body))
-        registry = PluginRegistry((), [PluginFile.read("rule.py")])
-        # As in the command: not on the main thread.
-        with ThreadPoolExecutor(1) as thread:
-            return thread.submit(check_conformance, registry, "Rule").result()
-
-    return check
 
 
 @pytest.mark.parametrize(("expected", "body"), BAD.values(), ids=BAD)

@@ -3,7 +3,9 @@
 import pytest
 
 from kruntimes_core.testing.conformance import Check, CheckStatus
-from tests.testing.test_bad_plugins import HERE, checked, source  # noqa: F401 - a fixture
+from tests.testing.bad_plugins import HERE, checked, source
+
+__all__ = ["checked"]
 
 LABELS = 'obj["metadata"].get("labels", {})'
 GPU = f'return {LABELS}.get("gpu")'
@@ -219,7 +221,7 @@ HONEST = {
 
 
 @pytest.mark.parametrize(("expected", "body"), BAD.values(), ids=BAD)
-def test_a_mistake_is_named_once_with_its_line(checked, expected, body):  # noqa: F811
+def test_a_mistake_is_named_once_with_its_line(checked, expected, body):
     (finding,) = checked(body).findings()
     assert expected in "\n".join(finding.lines)
     if HERE in body:
@@ -227,7 +229,7 @@ def test_a_mistake_is_named_once_with_its_line(checked, expected, body):  # noqa
 
 
 @pytest.mark.parametrize("body", HONEST.values(), ids=HONEST)
-def test_an_honest_plugin_raises_no_alarm(checked, body):  # noqa: F811
+def test_an_honest_plugin_raises_no_alarm(checked, body):
     report = checked(body)
     assert report.findings() == []
     assert report.outcome(Check.THREADS)[0] is CheckStatus.OK

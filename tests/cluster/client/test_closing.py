@@ -11,7 +11,7 @@ import trustme
 from kruntimes_core.cluster.client.connection import Connection
 from kruntimes_core.cluster.client.http import HttpTransport
 from kruntimes_core.cluster.client.transport import Call, ResponseTooLongError
-from tests.cluster.client.test_wrong_servers import Token, trusting
+from tests.cluster.client.credentials import Token, trusting
 
 CALL = Call(method="GET", path="/apis/x", timeout_seconds=20)
 UNFINISHED = b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n3\r\none\r\n"

@@ -14,22 +14,10 @@ import trustme
 from kruntimes_core.cluster.client.connection import Connection
 from kruntimes_core.cluster.client.http import HttpTransport
 from kruntimes_core.cluster.client.transport import Call, NotSentError, TransportError
+from tests.cluster.client.credentials import Token, trusting
 
 Talk = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 LONG_AGO, LATER = datetime(2020, 1, 1, tzinfo=UTC), datetime(2021, 1, 1, tzinfo=UTC)
-
-
-class Token:
-    """Credentials with this token."""
-
-    def __init__(self, token: str) -> None:
-        self._token = token
-
-    async def authorization(self) -> str | None:
-        return f"Bearer {self._token}"
-
-    async def renew(self) -> None:
-        """There is no other."""
 
 
 async def greets(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -37,12 +25,6 @@ async def greets(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> 
     writer.write(b"SSH-2.0-OpenSSH_9.6\r\n\r\n")
     await writer.drain()
     writer.close()
-
-
-def trusting(authority: trustme.CA) -> ssl.SSLContext:
-    context = ssl.create_default_context()
-    authority.configure_trust(context)
-    return context
 
 
 def why_not(

@@ -13,15 +13,13 @@ from kruntimes_core.cluster.client.resources import LEASES
 from kruntimes_core.cluster.client.transport import Call
 from kruntimes_core.cluster.dry_run.comparer import DryRunSettings
 from kruntimes_core.cluster.leader_election.protocol import AlwaysLeading
-from kruntimes_core.cluster.observability.endpoints import probe_text
-from kruntimes_core.framework.profile import Profile, Profiles
 from kruntimes_core.model.watch import PackedObject
-from kruntimes_core.testing.plugins import fake_plugin, supplied_plugins
+from kruntimes_core.testing.plugins import fake_plugin
 from tests.cluster.dry_run.scene import Beside
+from tests.cluster.informers.plugin_watches import FOLLOWING, gated, metric, note
 
 FORBIDDEN = status(403, "Forbidden", 'User "u" cannot list resource "leases" in the namespace "team-a"')
 MISSING = 'missing_permissions{resource="leases.coordination.k8s.io",verb="list"}'
-FOLLOWING = 'plugin_watch_following{plugin="Gate"}'
 
 
 def holder(lease):
@@ -37,13 +35,6 @@ def gate(watch, name="Gate"):
         return None if watched["leases"].get("team-a/gate") == "open" else Reject("Closed")
 
     return fake_plugin(name, reasons=["Closed"], watches={"leases": watch}, filter=is_open)
-
-
-def gated(*plugins):
-    """The plugins decide for all Runtimes but `other`."""
-    usual = tuple(supplied_plugins())
-    other = Profile(name="other", plugins=usual, runtimes=frozenset({"other"}))
-    return Profiles((Profile(plugins=(*usual, *plugins)), other))
 
 
 def send(site, method, name=None, body=None):
@@ -62,17 +53,6 @@ def begin(site, state="open", **metadata):
 
 def set_gate(site, state):
     send(site, "PATCH", "gate", {"spec": {"holderIdentity": state}})
-
-
-def note(site, names=False):
-    lines = probe_text(site.scheduler.ready(), verbose=True, names=names).splitlines()
-    return next((line for line in lines if "plugin-watches" in line), None)
-
-
-def metric(site, series):
-    lines = site.scheduler.metrics.exposition().decode().splitlines()
-    (line,) = (line for line in lines if line.startswith(f"kruntimes_scheduler_{series} "))
-    return float(line.split()[-1])
 
 
 def test_one_watch_serves_all_plugins_and_changes_and_deletions_arrive():

@@ -13,7 +13,7 @@ from kruntimes_core.cluster.informers.event_handler import watched_object_handle
 from kruntimes_core.lab.offline_plan.live_objects import read_watched
 from kruntimes_core.model.watch import selects, source_of
 from kruntimes_core.testing.plugins import fake_plugin
-from tests.cluster.informers.test_plugin_informers import FOLLOWING, gated, metric, note
+from tests.cluster.informers.plugin_watches import FOLLOWING, gated, metric, note
 
 FORBIDDEN = status(403, "Forbidden", 'User "u" cannot watch resource "gauges"')
 

@@ -252,3 +252,12 @@ def under_load(scene: Callable[[RuntimeCluster], Coroutine[Any, Any, Any]], *siz
         assert_clean(site, *sizes)
 
     on_four_pods(loaded, run_seconds=4)
+
+
+def stop_the_controllers(site):
+    async def refuse(_):
+        return Response(500)
+
+    site.transport.faults.append(refuse)
+    for plural in ("runtimes", "pods"):
+        site.transport.stream_of(plural).silence()

@@ -3,8 +3,7 @@
 import pytest
 
 from kruntimes_core.cluster.scaling.progress import StoppedError
-from tests.cluster.scaling.scene import Command, on_four_pods
-from tests.cluster.scaling.test_scale_surprises import stop_the_controllers
+from tests.cluster.scaling.scene import Command, on_four_pods, stop_the_controllers
 
 LOWERING = 6
 """The write that lowers `replicas` by two, after the claim, two drains and two costs."""

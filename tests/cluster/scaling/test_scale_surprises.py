@@ -21,6 +21,7 @@ from tests.cluster.scaling.scene import (
     drained,
     on_four_pods,
     place,
+    stop_the_controllers,
 )
 from tests.lab.runtimes.scene import passes
 
@@ -31,15 +32,6 @@ LOWERING = 4
 def left_by_a_crash(site, stage, pod="py-0"):
     annotate(site, pod, {SCALE_MARK: json.dumps({"id": "crashed"}), UNSCHEDULABLE: "true"})
     site.change("runtimes", "py", metadata={"annotations": {CLAIM: f"{stage} crashed"}})
-
-
-def stop_the_controllers(site):
-    async def refuse(_):
-        return Response(500)
-
-    site.transport.faults.append(refuse)
-    for plural in ("runtimes", "pods"):
-        site.transport.stream_of(plural).silence()
 
 
 async def dry_run(site, *goal, **options):

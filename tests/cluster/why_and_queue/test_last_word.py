@@ -21,7 +21,7 @@ from kruntimes_core.cluster.event_recorder.event import (
 from kruntimes_core.cluster.informers.informers import why_paused
 from kruntimes_core.model.status_patches import condition
 from tests.cli.plugin_folder import PluginFolder
-from tests.cli.test_cluster_access import here
+from tests.cli.workstation import here
 
 __all__ = ["here"]
 pytestmark = pytest.mark.slow

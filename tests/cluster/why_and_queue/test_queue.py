@@ -16,7 +16,7 @@ from kruntimes_core.cli.main import main
 from kruntimes_core.cli.queue import cluster_queue
 from kruntimes_core.cli.queue.output import queue_lines
 from kruntimes_core.output.screen import Screen
-from tests.cli.test_cluster_access import Workstation, here
+from tests.cli.workstation import Workstation, here
 from tests.cluster.played import scheduler_scene
 from tests.cluster.why_and_queue.terminal import Terminal
 

@@ -11,9 +11,8 @@ from kruntimes_core.lab.apiserver.kinds.strategy import MERGE
 from kruntimes_core.lab.apiserver.requests import Patch
 from kruntimes_core.lab.dev import workload
 from kruntimes_core.testing.objects import pod_object
-from tests.cli.test_scale_and_drain import replica
-from tests.engine.test_retired_pods import BY_THE_GUARD
-from tests.explanation.test_retired_pods import SENTENCE
+from tests.cli.replicas import replica
+from tests.engine.retired_pods import BY_THE_GUARD, SENTENCE
 
 
 @pytest.mark.slow

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from devcluster import running
 from tests.e2e.dev.conftest import Client
-from tests.e2e.dev.test_kubectl import RUNS
+from tests.e2e.dev.sample_runs import RUNS
 
 CONFIGURATION = "events: {afterSeconds: 1, repeatSeconds: 1}\n"
 

@@ -11,18 +11,7 @@ from pathlib import Path
 from devcluster import environment, running
 from realcluster.scheduler import COMMAND
 from tests.e2e.dev.conftest import Client
-
-RUNS = """
-apiVersion: kruntimes.io/v1alpha1
-kind: Run
-metadata: {name: embed, labels: {app: embed}}
-spec: {runtime: py, mode: {task: {entrypoint: embed.py}}}
----
-apiVersion: kruntimes.io/v1alpha1
-kind: Run
-metadata: {name: train}
-spec: {runtime: py, mode: {task: {entrypoint: train.py}}, resources: {requests: {gpu: "4"}}}
-"""
+from tests.e2e.dev.sample_runs import RUNS
 
 
 def wait(kubectl: Client, name: str, phase: str) -> None:

@@ -1,0 +1,26 @@
+"""A fixed token, and a TLS context that trusts a test's authority."""
+
+from __future__ import annotations
+
+import ssl
+
+import trustme
+
+
+class Token:
+    """Credentials with this token."""
+
+    def __init__(self, token: str) -> None:
+        self._token = token
+
+    async def authorization(self) -> str | None:
+        return f"Bearer {self._token}"
+
+    async def renew(self) -> None:
+        """There is no other."""
+
+
+def trusting(authority: trustme.CA) -> ssl.SSLContext:
+    context = ssl.create_default_context()
+    authority.configure_trust(context)
+    return context

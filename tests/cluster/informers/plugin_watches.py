@@ -1,0 +1,25 @@
+"""Profiles with plugins that watch objects, and what the probe and the metrics say of those watches."""
+
+from kruntimes_core.cluster.observability.endpoints import probe_text
+from kruntimes_core.framework.profile import Profile, Profiles
+from kruntimes_core.testing.plugins import supplied_plugins
+
+FOLLOWING = 'plugin_watch_following{plugin="Gate"}'
+
+
+def gated(*plugins):
+    """The plugins decide for all Runtimes but `other`."""
+    usual = tuple(supplied_plugins())
+    other = Profile(name="other", plugins=usual, runtimes=frozenset({"other"}))
+    return Profiles((Profile(plugins=(*usual, *plugins)), other))
+
+
+def note(site, names=False):
+    lines = probe_text(site.scheduler.ready(), verbose=True, names=names).splitlines()
+    return next((line for line in lines if "plugin-watches" in line), None)
+
+
+def metric(site, series):
+    lines = site.scheduler.metrics.exposition().decode().splitlines()
+    (line,) = (line for line in lines if line.startswith(f"kruntimes_scheduler_{series} "))
+    return float(line.split()[-1])

@@ -1,0 +1,21 @@
+"""What test files share is in helper modules, so that a test file can change without breaking another."""
+
+import re
+from pathlib import Path
+
+ROOT = Path(__file__).parents[2]
+# An import statement, with all its lines if it has parentheses. Parsing every file would take seconds.
+IMPORT = re.compile(r"^ *(?:from [\w.]+ )?import (?:\([^)]*\)|[^#\n]*)", re.MULTILINE)
+
+
+def test_no_file_imports_a_test_file():
+    files = [*ROOT.glob("tests/**/*.py"), *ROOT.glob("plugins/*/tests/**/*.py")]
+    test_files = {file.stem for file in files if file.name.startswith("test_")}
+    assert Path(__file__).stem in test_files
+    found = [
+        f"{file.relative_to(ROOT)}: {statement.strip()}"
+        for file in files
+        for statement in IMPORT.findall(file.read_text(encoding="utf-8"))
+        if test_files.intersection(re.findall(r"\w+", statement))
+    ]
+    assert found == []
