@@ -18,9 +18,9 @@ from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import Configuration, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.server.debug_pages import queue_page
 from kruntimes_core.testing import pod_object, run_object
-from kruntimes_core.testing.objects import Object
 from timed import TIMED
 
 RUNS = 12_000
@@ -30,7 +30,7 @@ ANSWER = "/ui/run?run=team-a/run-0"
 ADDRESSES = ("/", "/?rows=groups", "/ui/pods", "/ui/pods?sort=load&search=pod", "/ui/decisions", ANSWER)
 
 
-def run_of(number: int) -> Object:
+def run_of(number: int) -> ObjectDict:
     name, runtime = f"run-{number}", f"rt-{number % RUNTIMES}"
     if number < WAITING:
         return run_object(name, runtime=runtime, requests={"cpu": 1 + number // RUNTIMES % 10})
@@ -40,7 +40,7 @@ def run_of(number: int) -> Object:
     )
 
 
-def large_site(runs: Iterable[Object]) -> SchedulerCluster:
+def large_site(runs: Iterable[ObjectDict]) -> SchedulerCluster:
     site, decoder, runners = (
         SchedulerCluster(build_profiles(Configuration(), PluginRegistry())),
         Decoder(),
@@ -78,6 +78,17 @@ async def milliseconds(site: SchedulerCluster, address: str) -> tuple[float, flo
     return (time.process_time() - total) * 1000, (time.thread_time() - loop) * 1000
 
 
+async def longest_step(site: SchedulerCluster) -> float:
+    """The most processor milliseconds for which an explanation keeps the loop or the plugins from a Run."""
+    page, steps = asyncio.create_task(view(site, ANSWER)), []
+    while not page.done():
+        began = time.thread_time()
+        if not site.scheduler.answers.submit_next(site.clock.now()):
+            await asyncio.sleep(0)
+        steps.append(time.thread_time() - began)
+    return max(steps) * 1000
+
+
 def decoding() -> tuple[float, int]:
     """The yardstick: the milliseconds and the lines that it takes to decode all Pods once."""
     objects, began = [pod_object(f"pod-{n}") for n in range(PODS)], time.process_time()
@@ -106,15 +117,17 @@ def test_a_view_costs_less_than_decoding_the_pods_and_little_on_the_loop() -> No
                 await show(site, address)
             sys.stdout.write(f"\n{address}: {lines()} lines on the loop")
             assert lines() < decoding_lines / (2 if address == ANSWER else 10)
-            if TIMED:
-                # The best time: other work on the machine only adds to it.
+            # The best time counts: other work on the machine only adds to it.
+            if TIMED and address == ANSWER:
+                # It is computed in slices between placements, so its total time delays nothing.
+                longest = min([await longest_step(site) for _ in range(11)])
+                sys.stdout.write(f", {longest:.1f} ms in its longest step")
+                assert longest < yardstick / 12
+            elif TIMED:
                 total, loop = min([await milliseconds(site, address) for _ in range(11)])
                 sys.stdout.write(f", {total:.1f} ms, {loop:.1f} ms of it on the loop")
-                if address == ANSWER:
-                    assert total < yardstick / 2
-                else:
-                    assert total < yardstick / 4
-                    assert loop < yardstick / (40 if address.startswith("/ui") else 12)
+                assert total < yardstick / 4
+                assert loop < yardstick / (40 if address.startswith("/ui") else 12)
 
     asyncio.run(measure())
 
