@@ -14,8 +14,8 @@ import click
 from kruntimes_core.cli.cluster_access import ClusterAccess
 from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cluster.client.transport import Transport
-from kruntimes_core.cluster.clock import SystemClock
-from kruntimes_core.cluster.scaling.progress import Progress, StoppedError, now
+from kruntimes_core.cluster.clock import SystemClock, loop_time
+from kruntimes_core.cluster.scaling.progress import Progress, StoppedError
 from kruntimes_core.cluster.scaling.runtime_api import RuntimeApi
 from kruntimes_core.output.text import printable
 
@@ -66,14 +66,14 @@ def _cancelled_by_signals(
 
     def cancel(number: int) -> None:
         nonlocal cancelled_at
-        repeated = now() - received_at.get(number, -inf) <= _SAME_SIGNAL_SECONDS
+        repeated = loop_time() - received_at.get(number, -inf) <= _SAME_SIGNAL_SECONDS
         if not repeated:
-            received_at[number] = now()
+            received_at[number] = loop_time()
         if signalled is not None:
             signalled(number, repeated)
-        insists = number != signal.SIGHUP and now() - cancelled_at > _SAME_SIGNAL_SECONDS
+        insists = number != signal.SIGHUP and loop_time() - cancelled_at > _SAME_SIGNAL_SECONDS
         if cancelled_at == -inf or insists:
-            cancelled_at = now()
+            cancelled_at = loop_time()
             task.cancel()
 
     loop = asyncio.get_running_loop()

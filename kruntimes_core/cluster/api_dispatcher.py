@@ -11,7 +11,7 @@ from typing import NamedTuple
 from kruntimes_core.cluster.api_responses import FailureLog, read_result, write_result
 from kruntimes_core.cluster.client.resources import RUNS
 from kruntimes_core.cluster.client.transport import Call, NotSentError, Transport, TransportError
-from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.clock import Clock, loop_time
 from kruntimes_core.cluster.observability.log import Level, Log
 from kruntimes_core.cluster.pod_lookup import PodLookups
 from kruntimes_core.engine.api_calls import (
@@ -167,7 +167,7 @@ class ApiDispatcher:
     @property
     def overdue(self) -> int:
         """Count the requests that are far beyond their time limit, which only a defect can cause."""
-        began = asyncio.get_running_loop().time() - self._timeout_seconds - _GRACE_SECONDS
+        began = loop_time() - self._timeout_seconds - _GRACE_SECONDS
         return sum(at < began for _, at in self._calls.values())
 
     def unknown_outcomes(self, since: int) -> int:
@@ -229,7 +229,7 @@ class ApiDispatcher:
             self._freed()
 
         task = self._spawn(call)
-        self._calls[task] = request, asyncio.get_running_loop().time()
+        self._calls[task] = request, loop_time()
         task.add_done_callback(done)
 
     async def _look_up(self, lookup: PodLookup) -> None:

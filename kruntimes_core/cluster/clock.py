@@ -40,6 +40,11 @@ class SystemClock:
         return Now(datetime.now(UTC), time.clock_gettime_ns(_ONWARD) // 1_000)
 
 
+def loop_time() -> float:
+    """Return the time of the running event loop, in seconds. It stands still whenever its timers do."""
+    return asyncio.get_running_loop().time()
+
+
 class TimeSlices:
     """Splits long work into short slices, so that watches, probes and renewals go on meanwhile."""
 

@@ -34,16 +34,16 @@ from kruntimes_core.framework.runtime import PlanOutcome, PluginFailure, Unsched
 _BATCH_SIZE = 64
 
 
-@dataclass(slots=True, eq=False)
+@dataclass(slots=True, kw_only=True, eq=False)
 class BatchRetry:
     """Takes classes from the queue in batches, and handles the results."""
 
-    _profiles: CurrentProfiles
-    _queue: SchedulingQueue
-    _cycle: SchedulingCycle
-    _failures: FailureHandler
-    _counters: Counters
-    _paused: Set[str]
+    profiles: CurrentProfiles
+    queue: SchedulingQueue
+    cycle: SchedulingCycle
+    failures: FailureHandler
+    counters: Counters
+    paused: Set[str]
 
     # Take
 
@@ -82,7 +82,7 @@ class BatchRetry:
         if not self._to_plan(entry):
             return None
         waiting.begin_cycle(entry)
-        return self._cycle.cycle(entry, waiting, like)
+        return self.cycle.cycle(entry, waiting, like)
 
     def _to_plan(self, entry: RunEntry) -> bool:
         """Return whether the Run can be planned now.
@@ -90,9 +90,9 @@ class BatchRetry:
         It cannot if its namespace is paused, if it is to be ignored, cancelled, delayed or failed, if it
         needs a queue key, or if a plugin failed for its group.
         """
-        if entry.run.namespace in self._paused:
+        if entry.run.namespace in self.paused:
             return False
-        queue = self._queue
+        queue = self.queue
         return queue.eligible(entry) and not queue.needs_key(entry) and queue.groups.error(entry) is None
 
     def _ends_batch(self, last: Cycle) -> bool:
@@ -101,7 +101,7 @@ class BatchRetry:
         That is so if its result decides which Run comes next, or which Pods that Run may use.
         """
         waiting, holds = last.equivalence_class, last.holds
-        if waiting is None or last.may_change_holds or self._queue.unschedulable.ends_offer(waiting):
+        if waiting is None or last.may_change_holds or self.queue.unschedulable.ends_offer(waiting):
             return True
         if holds is None:
             return False
@@ -117,7 +117,7 @@ class BatchRetry:
         """
         if self._ends_batch(like):
             return None
-        waiting, first = self._queue.active.peek(), like.equivalence_class
+        waiting, first = self.queue.active.peek(), like.equivalence_class
         if not isinstance(waiting, EquivalenceClass) or first is None:
             return None
         key, other = waiting.key, first.key
@@ -125,7 +125,7 @@ class BatchRetry:
             return None
         retry = self._retry(waiting, like)
         if retry is not None:
-            self._queue.active.pop_peeked()
+            self.queue.active.pop_peeked()
         return retry
 
     def _next_run(self, last: Cycle) -> PlanWork | None:
@@ -134,13 +134,13 @@ class BatchRetry:
         Return None and leave it queued if the batch ends with `last`, or if the next item is not a Run of the
         same profile that can be planned now.
         """
-        entry = None if self._ends_batch(last) else self._queue.active.peek()
-        if not isinstance(entry, RunEntry) or self._profiles.of(entry.run) is not last.profile:
+        entry = None if self._ends_batch(last) else self.queue.active.peek()
+        if not isinstance(entry, RunEntry) or self.profiles.of(entry.run) is not last.profile:
             return None
         if not self._to_plan(entry):  # cancel or fail it only after the retries
             return None
-        self._queue.active.pop_peeked()
-        return self._cycle.begin(self._cycle.cycle(entry))
+        self.queue.active.pop_peeked()
+        return self.cycle.begin(self.cycle.cycle(entry))
 
     # Finish
 
@@ -152,21 +152,21 @@ class BatchRetry:
         """
         outcomes = self._abandoned(work, result) if isinstance(result, PluginFailure) else result
         # Only the last retry can reserve a Pod, so one check of the snapshot covers all retries.
-        current = bool(outcomes) and self._cycle.still_current(work.retries[0])
+        current = bool(outcomes) and self.cycle.still_current(work.retries[0])
         for retry, outcome in zip(work.retries, outcomes, strict=False):
             self._finish_retry(work, retry, outcome, current)
         for retry in work.retries[len(outcomes) :]:
-            self._cycle.end(retry)
+            self.cycle.end(retry)
         next_plan = work.next_plan
         if next_plan is None:
             return
         if next_plan.cycle.void:
-            self._cycle.end(next_plan.cycle)
+            self.cycle.end(next_plan.cycle)
         elif len(outcomes) > len(work.retries):
             self._finish_plan(next_plan, outcomes[-1], first=False)
         else:
-            self._cycle.end(next_plan.cycle)
-            self._queue.requeue(next_plan.cycle.entry)
+            self.cycle.end(next_plan.cycle)
+            self.queue.requeue(next_plan.cycle.entry)
 
     def _abandoned(self, work: BatchRetryWork, broken: PluginFailure) -> list[PlanOutcome]:
         """Return the outcomes to use for a batch that was abandoned because a plugin call hung.
@@ -179,20 +179,20 @@ class BatchRetry:
         for retry in work.retries:
             if retry.equivalence_class is not None:
                 retry.equivalence_class.keep_apart()
-        self._failures.count_error(broken.error)
+        self.failures.count_error(broken.error)
         return []
 
     def _finish_retry(self, work: BatchRetryWork, retry: Cycle, outcome: PlanOutcome, current: bool) -> None:
         waiting = retry.equivalence_class
         if retry.void or waiting is None:  # the Run left the class: try the next Run
-            self._cycle.end(retry)
+            self.cycle.end(retry)
         elif isinstance(outcome, Unschedulable) and outcome.prefilter_state.class_key == waiting.key.states:
-            if self._cycle.inputs_unchanged(retry, outcome):
-                self._counters.rejected(outcome.rejections)
-                self._failures.unschedulable(retry, outcome, current)
-            self._queue.unschedulable.end_cycle(waiting)
+            if self.cycle.inputs_unchanged(retry, outcome):
+                self.counters.rejected(outcome.rejections)
+                self.failures.unschedulable(retry, outcome, current)
+            self.queue.unschedulable.end_cycle(waiting)
         else:
-            self._finish_plan(self._cycle.begin(retry), outcome, first=retry is work.retries[0])
+            self._finish_plan(self.cycle.begin(retry), outcome, first=retry is work.retries[0])
 
     def _finish_plan(self, plan: PlanWork, outcome: PlanOutcome, first: bool) -> None:
         """Continue a cycle with the result of its plan in a batch.
@@ -201,4 +201,4 @@ class BatchRetry:
         plans may have used up its time.
         """
         overtime = isinstance(outcome, PluginFailure) and outcome.error.overtime
-        self._cycle.finish(plan, None if overtime and not first else outcome)
+        self.cycle.finish(plan, None if overtime and not first else outcome)

@@ -45,25 +45,25 @@ from kruntimes_core.model.status_patches import bind_patch, take_back_patch, ter
 WITHDRAWAL_MESSAGE = "waiting for an earlier assignment to be withdrawn"
 
 
-@dataclass(slots=True, eq=False)
+@dataclass(slots=True, kw_only=True, eq=False)
 class BindingCycle:
     """Builds the status writes, and handles the response to each."""
 
-    _clock: EngineClock
-    _runs: Runs
-    _cache: Cache
-    _queue: SchedulingQueue
-    _assumed: AssumedRuns
-    _calls: CallQueue
-    _run_handlers: RunEventHandlers
-    _journal: Journal
-    _counters: Counters
+    clock: EngineClock
+    runs: Runs
+    cache: Cache
+    queue: SchedulingQueue
+    assumed: AssumedRuns
+    calls: CallQueue
+    run_handlers: RunEventHandlers
+    journal: Journal
+    counters: Counters
 
     # Building calls: each is checked when it is handed to the driver
 
     def next_read(self, priority: CallPriority) -> Read | None:
         """Return the next read of this priority and mark it as sent, or return None if there is none."""
-        entry = self._calls.next_read(priority)
+        entry = self.calls.next_read(priority)
         if entry is None:
             return None
         run = entry.run
@@ -75,7 +75,7 @@ class BindingCycle:
         Writes that would change nothing are dropped on the way. A bind that is no longer wanted is dropped
         and its Run is queued again, or it is withdrawn if an earlier try may still be applied.
         """
-        while (waiting := self._calls.next_write(priority)) is not None:
+        while (waiting := self.calls.next_write(priority)) is not None:
             write = self._write(*waiting)
             if write is not None:
                 return write
@@ -88,7 +88,7 @@ class BindingCycle:
         deleted, and if the Pod is unchanged except for the Runs on it.
         """
         seen, pod = entry.observation, assumption.pod
-        alone = self._cache.pods.without_load(pod.namespace, pod.name)
+        alone = self.cache.pods.without_load(pod.namespace, pod.name)
         return (
             entry.assumption is assumption
             and not (seen.cancel_requested or seen.deleting)
@@ -105,7 +105,7 @@ class BindingCycle:
         """
         stands = entry.observation.message == WITHDRAWAL_MESSAGE
         message = f"{WITHDRAWAL_MESSAGE}, again" if stands else WITHDRAWAL_MESSAGE
-        self._calls.put(entry, PendingWithdrawal(assumption, message))
+        self.calls.put(entry, PendingWithdrawal(assumption, message))
 
     def _write(self, entry: RunEntry, pending: Pending) -> Write | None:
         """Build the write from the newest version of the Run, mark it as sent, and return it.
@@ -118,7 +118,7 @@ class BindingCycle:
         seen = entry.observation
         body = self._body(seen, pending)
         if body is None:
-            self._calls.drop(entry)
+            self.calls.drop(entry)
             return None
         if isinstance(pending, PendingBind):
             pending.assumption.sent(seen.version)
@@ -131,11 +131,11 @@ class BindingCycle:
             body=body,
             pending=pending,
         )
-        self._calls.sent(entry, write)
+        self.calls.sent(entry, write)
         return write
 
     def _body(self, seen: RunObservation, pending: Pending) -> dict[str, Any] | None:
-        now = self._clock.now.wall
+        now = self.clock.now.wall
         if isinstance(pending, PendingBind):
             pod = pending.assumption.pod
             return bind_patch(seen, pod.name, pod.uid, now)
@@ -147,11 +147,11 @@ class BindingCycle:
 
     def _unwanted(self, entry: RunEntry, assumption: Assumption) -> None:
         if entry.assumption is not assumption:
-            self._calls.drop(entry)
+            self.calls.drop(entry)
         elif assumption.outcome_unknown:
             self.withdraw(entry, assumption)
         else:
-            self._run_handlers.drop_bind(entry)
+            self.run_handlers.drop_bind(entry)
 
     # Handling the response to a write
 
@@ -161,10 +161,10 @@ class BindingCycle:
         An applied write updates what the engine knows about the Run. A failure is recorded, and leads to a
         read of the Run, a new cycle or a backoff.
         """
-        entry = self._runs.get((write.namespace, write.uid))
-        if entry is None or self._calls.in_flight(entry) is not write:
+        entry = self.runs.get((write.namespace, write.uid))
+        if entry is None or self.calls.in_flight(entry) is not write:
             return
-        self._calls.note_response(entry)
+        self.calls.note_response(entry)
         if isinstance(response, Applied):
             self._applied(entry, write, response)
             return
@@ -188,10 +188,10 @@ class BindingCycle:
                 return
             if _refusal_is_final(write.pending):
                 reason = WRITE_CONFLICT if response.conflict else WRITE_REFUSED
-                entry.decision_refused(reason, self._journal, self._clock.now.wall)
+                entry.decision_refused(reason, self.journal, self.clock.now.wall)
             if response.stored is not None:
                 # Do this before the reservation ends, because a webhook may have put the Run on another Pod.
-                self._run_handlers.observed(response.stored)
+                self.run_handlers.observed(response.stored)
                 version = response.stored.version
         entry.write_failed(failure_description(response), version)
 
@@ -203,9 +203,9 @@ class BindingCycle:
         if isinstance(pending, PendingTakeBack):
             return  # `StrandedRuns` handles these responses
         phase = pending.phase if isinstance(pending, PendingTerminal) else Phase.PENDING
-        self._run_handlers.written(entry, write.guard, response.version, phase, pending.message)
+        self.run_handlers.written(entry, write.guard, response.version, phase, pending.message)
         if isinstance(pending, PendingWithdrawal) and entry.assumption is pending.assumption:
-            self._run_handlers.drop_bind(entry)
+            self.run_handlers.drop_bind(entry)
 
     def _bound(self, entry: RunEntry, assumption: Assumption, response: Applied) -> None:
         """Handle an applied bind: reset the Run's backoff, count the placement, and store the new version.
@@ -216,9 +216,9 @@ class BindingCycle:
         entry.succeed()
         if entry.assumption is not assumption:
             return
-        self._counters.synced(SyncResult.SCHEDULED, entry.run.runtime)
+        self.counters.synced(SyncResult.SCHEDULED, entry.run.runtime)
         assumption.applied(response.version)
-        self._run_handlers.bound(entry, response.version)
+        self.run_handlers.bound(entry, response.version)
 
     def _bind_failed(
         self, entry: RunEntry, write: Write, assumption: Assumption, response: Refused | OutcomeUnknown
@@ -229,23 +229,23 @@ class BindingCycle:
         if isinstance(response, OutcomeUnknown) or assumption.outcome_unknown:
             # A refused repeat proves nothing: the first bind may be why it was refused.
             assumption.mark_outcome_unknown()
-            self._calls.read(entry)
+            self.calls.read(entry)
             return
-        self._assumed.release(entry)
+        self.assumed.release(entry)
         if response.conflict:
-            self._counters.conflicted(ConflictStage.BIND)
+            self.counters.conflicted(ConflictStage.BIND)
         if response.may_be_race:
             self._await_newer(entry, write.guard)
         else:
-            self._queue.back_off(entry, WRITE_FAILED, response.retry_after)
+            self.queue.back_off(entry, WRITE_FAILED, response.retry_after)
 
     def _await_newer(self, entry: RunEntry, guard: str) -> None:
         """Queue the Run again if a version other than `guard` is known; otherwise make it wait for a read."""
         if entry.observation.version != guard:
-            self._queue.requeue(entry)
+            self.queue.requeue(entry)
             return
-        self._queue.enter(entry, Stage.AWAITING_READ)
-        self._calls.read(entry)
+        self.queue.enter(entry, Stage.AWAITING_READ)
+        self.calls.read(entry)
 
     def _terminal_failed(self, entry: RunEntry, write: Write, response: Refused | OutcomeUnknown) -> None:
         if entry.stage is not Stage.ENDING:
@@ -256,7 +256,7 @@ class BindingCycle:
         elif response.may_be_race:
             self._await_newer(entry, write.guard)
         else:
-            self._queue.back_off(entry, WRITE_FAILED, response.retry_after)
+            self.queue.back_off(entry, WRITE_FAILED, response.retry_after)
 
     def _message_failed(self, entry: RunEntry, write: Write, response: Refused | OutcomeUnknown) -> None:
         """Read the Run after the write of a message failed, so that the message can be written again if
@@ -267,9 +267,9 @@ class BindingCycle:
         """
         if isinstance(response, Refused) and response.may_be_race and entry.failed_version != write.guard:
             entry.note_failed_version(write.guard)
-            self._calls.read(entry)
+            self.calls.read(entry)
             return
-        self._calls.read_later(entry, self._queue.backoff.after_failure(entry, response.retry_after))
+        self.calls.read_later(entry, self.queue.backoff.after_failure(entry, response.retry_after))
 
 
 def _refusal_is_final(pending: Pending) -> bool:

@@ -114,12 +114,24 @@ class Engine:
         backoff = RunBackoff(clock, settings.backoff_initial, settings.backoff_max)
         namespaces, watched = Namespaces(), WatchedValues(current)
         self.queue = queue = SchedulingQueue(
-            current, namespaces.pods_of, watched, backoff, clock, timers, counters
+            profiles=current,
+            pods_of=namespaces.pods_of,
+            watched=watched,
+            backoff=backoff,
+            clock=clock,
+            timers=timers,
+            counters=counters,
         )
         self.cache = cache = Cache(
-            namespaces, watched.of, queue.unschedulable, settings.heartbeat_staleness, counters
+            namespaces=namespaces,
+            watched=watched.of,
+            handler=queue.unschedulable,
+            heartbeat_staleness=settings.heartbeat_staleness,
+            counters=counters,
         )
-        self.watches = Watches(current, watched, queue, clock, timers, counters)
+        self.watches = Watches(
+            profiles=current, values=watched, queue=queue, clock=clock, timers=timers, counters=counters
+        )
         self._kept_last = False
         """Whether the last work was for `keep`."""
         self.groups = queue.groups
@@ -128,27 +140,98 @@ class Engine:
         self.pending = PendingRuns(queue.index, cache, current)
         self._assumed = assumed = AssumedRuns(cache, clock, settings.dry_run)
         self._calls = calls = CallQueue(runs, timers)
-        self.stranded = StrandedRuns(runs, cache, calls, clock, timers, backoff, enabled=settings.take_back)
+        self.stranded = StrandedRuns(
+            runs=runs,
+            cache=cache,
+            calls=calls,
+            clock=clock,
+            timers=timers,
+            backoff=backoff,
+            enabled=settings.take_back,
+        )
 
         self._run_handlers = run_handlers = RunEventHandlers(
-            clock, runs, cache, queue, assumed, calls, self.stranded, counters
+            clock=clock,
+            runs=runs,
+            cache=cache,
+            queue=queue,
+            assumed=assumed,
+            calls=calls,
+            stranded=self.stranded,
+            counters=counters,
         )
         self._binding_cycle = binding = BindingCycle(
-            clock, runs, cache, queue, assumed, calls, run_handlers, journal, counters
+            clock=clock,
+            runs=runs,
+            cache=cache,
+            queue=queue,
+            assumed=assumed,
+            calls=calls,
+            run_handlers=run_handlers,
+            journal=journal,
+            counters=counters,
         )
-        self._resolver = OutcomeResolver(timers, runs, queue, calls, run_handlers, binding)
+        self._resolver = OutcomeResolver(
+            timers=timers,
+            runs=runs,
+            queue=queue,
+            calls=calls,
+            run_handlers=run_handlers,
+            binding_cycle=binding,
+        )
 
-        corrections = MessageCorrections(settings.correction_delay, clock, timers, queue, self._writes_wait)
-        failures = FailureHandler(
-            settings.message_delay, clock, current, queue, calls, journal, counters, corrections
+        corrections = MessageCorrections(
+            delay=settings.correction_delay, clock=clock, timers=timers, queue=queue, paused=self._writes_wait
         )
-        cycle = SchedulingCycle(clock, current, cache, queue, assumed, calls, failures, journal, counters)
-        batch = BatchRetry(current, queue, cycle, failures, counters, runs.paused)
+        failures = FailureHandler(
+            message_delay=settings.message_delay,
+            clock=clock,
+            profiles=current,
+            queue=queue,
+            calls=calls,
+            journal=journal,
+            counters=counters,
+            corrections=corrections,
+        )
+        cycle = SchedulingCycle(
+            clock=clock,
+            profiles=current,
+            cache=cache,
+            queue=queue,
+            assumed=assumed,
+            calls=calls,
+            failures=failures,
+            journal=journal,
+            counters=counters,
+        )
+        batch = BatchRetry(
+            profiles=current,
+            queue=queue,
+            cycle=cycle,
+            failures=failures,
+            counters=counters,
+            paused=runs.paused,
+        )
         self._schedule_one = ScheduleOne(
-            clock, current, cache, queue, cycle, batch, failures, journal, runs.paused
+            clock=clock,
+            profiles=current,
+            cache=cache,
+            queue=queue,
+            cycle=cycle,
+            batch_retry=batch,
+            failures=failures,
+            journal=journal,
+            paused=runs.paused,
         )
         self.stuck_runs = StuckRuns(
-            settings.backoff_max, runs, queue, assumed, calls, cycle, binding, counters
+            longest_backoff=settings.backoff_max,
+            runs=runs,
+            queue=queue,
+            assumed=assumed,
+            calls=calls,
+            cycle=cycle,
+            binding_cycle=binding,
+            counters=counters,
         )
 
         self._kinds_seen: set[type] = set()

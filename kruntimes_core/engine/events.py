@@ -6,9 +6,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from kruntimes_core.model.fields import Object
 from kruntimes_core.model.pod import PodObservation
 from kruntimes_core.model.run import RunObservation
-from kruntimes_core.model.watch import Object, Source
+from kruntimes_core.model.watch import Source
 from kruntimes_core.model.workspace import WorkspaceObservation
 
 

@@ -23,18 +23,18 @@ from kruntimes_core.model.status_patches import status_message, waiting_patch
 _OWN_REASONS = frozenset(reason.value for reason in InvalidReason)
 
 
-@dataclass(slots=True, eq=False)
+@dataclass(slots=True, kw_only=True, eq=False)
 class FailureHandler:
     """Records the decision, moves the Run to its next stage, and queues any write of its status."""
 
-    _message_delay: int
-    _clock: EngineClock
-    _profiles: CurrentProfiles
-    _queue: SchedulingQueue
-    _calls: CallQueue
-    _journal: Journal
-    _counters: Counters
-    _corrections: MessageCorrections
+    message_delay: int
+    clock: EngineClock
+    profiles: CurrentProfiles
+    queue: SchedulingQueue
+    calls: CallQueue
+    journal: Journal
+    counters: Counters
+    corrections: MessageCorrections
 
     # No feasible Pod
 
@@ -49,11 +49,11 @@ class FailureHandler:
         entry = cycle.entry
         entry.attempt_ended()
         message = reserve_message(cycle) if cycle.turned_down else outcome.waiting_message
-        self._counters.synced(SyncResult.NO_PODS, entry.run.runtime)
+        self.counters.synced(SyncResult.NO_PODS, entry.run.runtime)
         if cycle.turned_down:
-            self._queue.back_off(entry, Cause.of_message(message), retry_at=_earliest_retry(cycle, outcome))
+            self.queue.back_off(entry, Cause.of_message(message), retry_at=_earliest_retry(cycle, outcome))
         else:
-            waiting = self._queue.add_unschedulable(entry, cycle.profile, outcome, current, cycle.holds)
+            waiting = self.queue.add_unschedulable(entry, cycle.profile, outcome, current, cycle.holds)
             if outcome.retry_at is not None:
                 self._retry_at(cycle, outcome, outcome.retry_at, waiting)
         if is_news(entry.decision, cycle.equivalence_class, message):
@@ -68,9 +68,9 @@ class FailureHandler:
                 verdicts=outcome.verdicts,
                 turned_down=cycle.excluded,
             )
-            entry.decide(latest, self._journal, self._clock.now.wall)
+            entry.decide(latest, self.journal, self.clock.now.wall)
         if isinstance(entry.equivalence_class, EquivalenceClass):
-            self._corrections.class_tried(entry.equivalence_class, entry)
+            self.corrections.class_tried(entry.equivalence_class, entry)
 
     def _retry_at(
         self, cycle: Cycle, outcome: Unschedulable, moment: datetime, waiting: EquivalenceClass
@@ -79,11 +79,11 @@ class FailureHandler:
 
         If `moment` is less than `SMALLEST_PAUSE` after the snapshot, also count that against the plugin.
         """
-        self._queue.retry_class_at(waiting, moment)
+        self.queue.retry_class_at(waiting, moment)
         # Measure from the snapshot's time: the plugin cannot know how long the cycle took.
         pause = (moment - cycle.snapshot.now).total_seconds()
         if outcome.retry_by is not None and ticks(pause) < SMALLEST_PAUSE:
-            self._counters.retried_early(outcome.retry_by)
+            self.counters.retried_early(outcome.retry_by)
 
     # The waiting message
 
@@ -104,19 +104,19 @@ class FailureHandler:
             not_admitted=_not_admitted(outcome),
             verdicts=outcome.verdicts,
         )
-        entry.decide(decision, self._journal, self._clock.now.wall)
+        entry.decide(decision, self.journal, self.clock.now.wall)
         entry.show(text)
         # A write in flight may change the message, so the comparison has to wait for its response.
-        if self._calls.in_flight(entry) is None and waiting_patch(entry.observation, text) is None:
-            self._calls.drop(entry)
-        elif self._calls.pending_message(entry) != text:
+        if self.calls.in_flight(entry) is None and waiting_patch(entry.observation, text) is None:
+            self.calls.drop(entry)
+        elif self.calls.pending_message(entry) != text:
             self._write_message(entry, text)
 
     def _write_message(self, entry: RunEntry, message: str) -> None:
-        if self._message_delay:
-            self._calls.delay(entry, message, self._clock.now.ticks + self._message_delay)
+        if self.message_delay:
+            self.calls.delay(entry, message, self.clock.now.ticks + self.message_delay)
         else:
-            self._calls.put(entry, PendingMessage(message))
+            self.calls.put(entry, PendingMessage(message))
 
     # Endings and plugin errors
 
@@ -125,17 +125,17 @@ class FailureHandler:
 
         The Run enters the stage ENDING. A Failed Run is counted once, even if the write has to be repeated.
         """
-        self._queue.enter(entry, Stage.ENDING)
-        self._calls.put(entry, PendingTerminal(phase, reason, message))
+        self.queue.enter(entry, Stage.ENDING)
+        self.calls.put(entry, PendingTerminal(phase, reason, message))
         outcome = Outcome.CANCELLED if phase is Phase.CANCELLED else Outcome.FAILED
         decision = Decision(run=entry.run, outcome=outcome, reason=reason, message=status_message(message))
         if outcome is Outcome.FAILED and not _same_end(entry.decision, decision):
-            self._counters.failed(self._label(entry.run, reason))
-        entry.decide(decision, self._journal, self._clock.now.wall)
+            self.counters.failed(self._label(entry.run, reason))
+        entry.decide(decision, self.journal, self.clock.now.wall)
 
     def _label(self, run: Run, reason: str) -> str:
         """Return `reason` if the scheduler or a plugin of the Run's profile declares it, else `OTHER`."""
-        plugins = self._profiles.of(run).plugins
+        plugins = self.profiles.of(run).plugins
         declared = reason in _OWN_REASONS or any(reason in plugin.reasons for plugin in plugins)
         return reason if declared else OTHER
 
@@ -144,8 +144,8 @@ class FailureHandler:
         entry = work.entry
         entry.attempt_ended()
         self.count_error(error)
-        self._counters.synced(SyncResult.SELECTION_ERROR, entry.run.runtime)
-        until = self._clock.wall_at(self._queue.back_off(entry, Cause.of_error(error)))
+        self.counters.synced(SyncResult.SELECTION_ERROR, entry.run.runtime)
+        until = self.clock.wall_at(self.queue.back_off(entry, Cause.of_error(error)))
         message = entry.observation.message
         decision = work.decision(
             outcome=Outcome.BACKOFF,
@@ -155,18 +155,18 @@ class FailureHandler:
             until=until,
             error=error,
         )
-        entry.decide(decision, self._journal, self._clock.now.wall)
+        entry.decide(decision, self.journal, self.clock.now.wall)
 
     def report_error(self, error: PluginError) -> None:
         """Count a plugin's error that makes no Run wait, and pass it to the journal's listeners."""
         error.stops_runs = False
         self.count_error(error)
-        for listener in self._journal.error_listeners:
+        for listener in self.journal.error_listeners:
             listener(error)
 
     def count_error(self, error: PluginError) -> None:
         """Count a plugin's failure."""
-        self._counters.plugin_failed(error.plugin, error.hook)
+        self.counters.plugin_failed(error.plugin, error.hook)
 
 
 def _not_admitted(outcome: Unschedulable) -> WaitingMessage | None:

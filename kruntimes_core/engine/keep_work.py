@@ -16,8 +16,9 @@ from kruntimes_core.framework.runtime import (
     PluginFailure,
     plugin_calls,
 )
+from kruntimes_core.model.fields import Object
 from kruntimes_core.model.kept_values import KeepFailure, frozen_value
-from kruntimes_core.model.watch import Object, PackedObject
+from kruntimes_core.model.watch import PackedObject
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -77,4 +78,5 @@ def kept_value(keep: Callable[[Object], Any], obj: Object) -> Any:
     except (KeyboardInterrupt, InterruptedCallError):
         raise
     except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
-        return KeepFailure(plugin_calls.describe(error), plugin_calls.place_in_code(error, keep))
+        place = plugin_calls.place_in_code(error, keep)
+        return KeepFailure(plugin_calls.describe(error), place, type(error).__name__)

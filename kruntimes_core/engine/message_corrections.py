@@ -28,6 +28,7 @@ class MessageCorrections:
 
     def __init__(
         self,
+        *,
         delay: int | None,
         clock: EngineClock,
         timers: Timers,

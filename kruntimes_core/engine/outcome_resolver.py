@@ -28,16 +28,16 @@ from kruntimes_core.model.run import RunObservation
 from kruntimes_core.model.status_patches import waiting_patch
 
 
-@dataclass(slots=True, eq=False)
+@dataclass(slots=True, kw_only=True, eq=False)
 class OutcomeResolver:
     """Concludes from a consistent read whether a write was applied, or can never be."""
 
-    _timers: Timers
-    _runs: Runs
-    _queue: SchedulingQueue
-    _calls: CallQueue
-    _run_handlers: RunEventHandlers
-    _binding_cycle: BindingCycle
+    timers: Timers
+    runs: Runs
+    queue: SchedulingQueue
+    calls: CallQueue
+    run_handlers: RunEventHandlers
+    binding_cycle: BindingCycle
 
     def read(self, read: Read, response: ReadResponse) -> None:
         """Handle the response to a consistent read, and resume whatever was waiting for it.
@@ -45,22 +45,22 @@ class OutcomeResolver:
         If the read failed, repeat it after a backoff. If the Run is gone, or another Run has its name, forget
         it. Otherwise apply the version that was read.
         """
-        entry = self._runs.get((read.namespace, read.uid))
+        entry = self.runs.get((read.namespace, read.uid))
         if entry is None:
             return
-        recent = self._calls.was_read(entry)
+        recent = self.calls.was_read(entry)
         if isinstance(response, NotFound):
-            self._run_handlers.forget(entry)
+            self.run_handlers.forget(entry)
         elif isinstance(response, OutcomeUnknown):
-            again = self._queue.backoff.after_failure(entry, response.retry_after)
-            self._calls.read_later(entry, again)
+            again = self.queue.backoff.after_failure(entry, response.retry_after)
+            self.calls.read_later(entry, again)
             if entry.stage is Stage.AWAITING_READ:
-                self._queue.index.put(entry, PendingState.BACKOFF, WRITE_FAILED, again)
+                self.queue.index.put(entry, PendingState.BACKOFF, WRITE_FAILED, again)
         elif response.observation.run.uid != entry.run.uid:
-            self._run_handlers.forget(entry)
-            self._run_handlers.observed(response.observation, consistent=True)
+            self.run_handlers.forget(entry)
+            self.run_handlers.observed(response.observation, consistent=True)
         else:
-            self._run_handlers.observed(response.observation, consistent=recent)
+            self.run_handlers.observed(response.observation, consistent=recent)
             if recent:
                 self._conclude(entry, response.observation)
 
@@ -71,7 +71,7 @@ class OutcomeResolver:
         queue a waiting message again that the Run does not show.
         """
         assumption = entry.assumption
-        in_flight = self._calls.in_flight(entry) is not None
+        in_flight = self.calls.in_flight(entry) is not None
         if assumption is not None:
             if assumption.outcome_unknown and not in_flight:
                 self._resolve(entry, assumption, seen)
@@ -81,7 +81,7 @@ class OutcomeResolver:
             # A retry that is under way writes no message unless its result is new.
             message = entry.waiting_text
             if message is not None and not in_flight and waiting_patch(seen, message) is not None:
-                self._calls.put(entry, PendingMessage(message))
+                self.calls.put(entry, PendingMessage(message))
 
     def _unchanged(self, entry: RunEntry, version: str) -> None:
         """Retry a Run that the read showed unchanged (a newer version would already have queued it).
@@ -89,10 +89,10 @@ class OutcomeResolver:
         The first retry is immediate. Further retries on the same version wait for a backoff.
         """
         if entry.failed_version == version:
-            self._queue.back_off(entry, WRITE_FAILED)
+            self.queue.back_off(entry, WRITE_FAILED)
         else:
             entry.note_failed_version(version)
-            self._queue.requeue(entry)
+            self.queue.requeue(entry)
 
     def _resolve(self, entry: RunEntry, assumption: Assumption, seen: RunObservation) -> None:
         """Resolve a bind with an unknown outcome, after a read showed the Run without a Pod.
@@ -101,19 +101,19 @@ class OutcomeResolver:
         the Run again. Otherwise repeat the bind after a backoff, or withdraw it if it is no longer wanted.
         """
         if seen.version != assumption.guard:
-            self._run_handlers.drop_bind(entry)
+            self.run_handlers.drop_bind(entry)
             return
         repeats = assumption.repeat()
-        if not self._binding_cycle.still_wanted(entry, assumption):
-            self._binding_cycle.withdraw(entry, assumption)
+        if not self.binding_cycle.still_wanted(entry, assumption):
+            self.binding_cycle.withdraw(entry, assumption)
             return
-        self._timers.at(
-            self._queue.backoff.until(repeats),
+        self.timers.at(
+            self.queue.backoff.until(repeats),
             # Each read sets such a timer, and the repeat of an earlier one may have been applied by now.
             lambda: (
                 entry.assumption is assumption
                 and assumption.outcome_unknown
-                and self._calls.in_flight(entry) is None
+                and self.calls.in_flight(entry) is None
             ),
-            lambda: self._calls.put(entry, PendingBind(assumption)),
+            lambda: self.calls.put(entry, PendingBind(assumption)),
         )

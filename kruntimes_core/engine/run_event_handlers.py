@@ -18,18 +18,18 @@ from kruntimes_core.model.metadata import newer, newer_than_list, older, version
 from kruntimes_core.model.run import TERMINAL_PHASES, Phase, RunObservation
 
 
-@dataclass(slots=True, eq=False)
+@dataclass(slots=True, kw_only=True, eq=False)
 class RunEventHandlers:
     """Handles the events of Runs, and the results of their writes."""
 
-    _clock: EngineClock
-    _runs: Runs
-    _cache: Cache
-    _queue: SchedulingQueue
-    _assumed: AssumedRuns
-    _calls: CallQueue
-    _stranded: StrandedRuns
-    _counters: Counters
+    clock: EngineClock
+    runs: Runs
+    cache: Cache
+    queue: SchedulingQueue
+    assumed: AssumedRuns
+    calls: CallQueue
+    stranded: StrandedRuns
+    counters: Counters
     _listed_at: dict[str | None, str] = field(default_factory=dict)
     """The version of the last list of each namespace; None stands for all."""
 
@@ -42,7 +42,7 @@ class RunEventHandlers:
         observation counts only if it comes from a `consistent` read; otherwise such a read is queued.
         """
         run = observation.run
-        entry = self._runs.get((run.namespace, run.uid))
+        entry = self.runs.get((run.namespace, run.uid))
         if entry is None:
             self._first_seen(observation)
         elif self._accepts(entry, observation, consistent):
@@ -54,7 +54,7 @@ class RunEventHandlers:
         The Run is found by its UID, so a newer Run of the same name stays. If `uid` is empty, the name
         decides.
         """
-        entry = self._runs.get((namespace, uid)) if uid else self._runs.named(namespace, name)
+        entry = self.runs.get((namespace, uid)) if uid else self.runs.named(namespace, name)
         if entry is None:
             return
         if entry.observation.active:
@@ -69,12 +69,12 @@ class RunEventHandlers:
         """
         self._listed_at[namespace] = version
         listed = {(one.run.namespace, one.run.uid): one for one in sorted(observations, key=_age)}
-        for entry in self._runs:
+        for entry in self.runs:
             inside = namespace in (None, entry.run.namespace)
             if inside and entry.key not in listed and not newer_than_list(entry.floor, version):
                 self.forget(entry)
         for key, observation in listed.items():
-            known = self._runs.get(key)
+            known = self.runs.get(key)
             overruled = known is not None and within_list(known.floor, version)
             if known is not None and overruled and older(observation.version, known.floor):
                 self._restored(known, observation)
@@ -108,20 +108,20 @@ class RunEventHandlers:
 
     def _first_seen(self, observation: RunObservation) -> None:
         run = observation.run
-        former = self._runs.named(run.namespace, run.name)
+        former = self.runs.named(run.namespace, run.name)
         if former is not None:
             if older(observation.version, former.floor):
                 return
             self.forget(former)
         entry = RunEntry(observation, floor=observation.version)
-        self._runs.add(entry)
-        self._stranded.run_changed(entry)
+        self.runs.add(entry)
+        self.stranded.run_changed(entry)
         self._version_changed(entry, None)
 
     def _store(self, entry: RunEntry, observation: RunObservation) -> RunObservation:
         """Store a new version of a Run, check whether the Run is stranded, and return the former version."""
-        before = self._runs.observe(entry, observation)
-        self._stranded.run_changed(entry)
+        before = self.runs.observe(entry, observation)
+        self.stranded.run_changed(entry)
         return before
 
     def _accepts(self, entry: RunEntry, observation: RunObservation, consistent: bool) -> bool:
@@ -137,7 +137,7 @@ class RunEventHandlers:
             return False
         ordered = version_number(observation.version) is not None and version_number(entry.floor) is not None
         if not ordered and not consistent:
-            self._calls.read(entry)
+            self.calls.read(entry)
             return False
         return True
 
@@ -169,15 +169,15 @@ class RunEventHandlers:
         self._stop(entry)
         if assumption is None:
             entry.succeed()
-            self._assumed.allocate(entry, WakeupSource.TARGET)
+            self.assumed.allocate(entry, WakeupSource.TARGET)
             return
         ours = _is_ours(assumption, entry.observation)
         if ours:
             entry.succeed()
         if ours and not assumption.bound_version:
             # The watch showed the bind first. Count it now, because the response may never arrive.
-            self._counters.synced(SyncResult.SCHEDULED, entry.run.runtime)
-        self._assumed.end(entry, bound=ours, cause=WakeupSource.TARGET)
+            self.counters.synced(SyncResult.SCHEDULED, entry.run.runtime)
+        self.assumed.end(entry, bound=ours, cause=WakeupSource.TARGET)
 
     def _ended(self, entry: RunEntry, cause: WakeupSource) -> None:
         """Stop scheduling a Run, and free its reservation and its capacity.
@@ -186,8 +186,8 @@ class RunEventHandlers:
         know.
         """
         self._stop(entry)
-        self._assumed.end(entry, bound=False, cause=cause)
-        self._assumed.allocate(entry, cause)
+        self.assumed.end(entry, bound=False, cause=cause)
+        self.assumed.allocate(entry, cause)
 
     def _note_duration(self, last: RunObservation, before: RunObservation | None) -> None:
         """Add how long an ended or deleted Run ran to the recent durations of its Runtime.
@@ -197,23 +197,23 @@ class RunEventHandlers:
         """
         started, ended = last.started_at, last.ended_at
         if before is not None and before.active and (started is None or ended is None):
-            started, ended = before.started_at, self._clock.now.wall
+            started, ended = before.started_at, self.clock.now.wall
         if started is not None and ended is not None:
-            self._cache.durations.add(last.run.namespace, last.run.runtime, started, ended)
+            self.cache.durations.add(last.run.namespace, last.run.runtime, started, ended)
 
     def _pending(self, entry: RunEntry, before: RunObservation | None, was_active: bool) -> None:
         # Start the retry delay now, even if this is a standby that tries the Run much later.
-        self._queue.backoff.retry_due(entry)
+        self.queue.backoff.retry_due(entry)
         released = self._release_outlived(entry)
-        self._assumed.allocate(entry, _released(was_active))
+        self.assumed.allocate(entry, _released(was_active))
         if before is None or released or before.phase is not Phase.PENDING:
-            self._queue.arrive(entry)
+            self.queue.arrive(entry)
             failure = entry.write_failure
             if before is not None and was_active and failure and failure.version == before.version:
                 # A webhook moved the bind to a Pod that did not start the Run, and may do so again.
-                self._queue.back_off(entry, WRITE_FAILED)
+                self.queue.back_off(entry, WRITE_FAILED)
         elif entry.stage is Stage.AWAITING_READ:
-            self._queue.requeue(entry)
+            self.queue.requeue(entry)
         elif _affects_scheduling(before, entry.observation):
             self._changed(entry)
 
@@ -224,22 +224,22 @@ class RunEventHandlers:
         waiting to be sent. The response, or a later check, handles the change then.
         """
         if entry.stage is Stage.BINDING:
-            pending = self._calls.pending(entry)
+            pending = self.calls.pending(entry)
             if isinstance(pending, PendingBind) and not pending.assumption.outcome_unknown:
                 self.drop_bind(entry)
         elif entry.stage is Stage.IDLE:
-            self._queue.arrive(entry)
-        elif entry.stage is not Stage.ENDING or self._calls.in_flight(entry) is None:
-            self._calls.drop(entry)
-            self._queue.requeue(entry)
+            self.queue.arrive(entry)
+        elif entry.stage is not Stage.ENDING or self.calls.in_flight(entry) is None:
+            self.calls.drop(entry)
+            self.queue.requeue(entry)
 
     def _stop(self, entry: RunEntry) -> None:
         """Move the Run to the stage IDLE, drop its unsent write, and free its scheduling data.
 
         Its reservation, if any, stays.
         """
-        self._queue.enter(entry, Stage.IDLE)
-        self._calls.drop(entry)
+        self.queue.enter(entry, Stage.IDLE)
+        self.calls.drop(entry)
         entry.stop()
 
     def _release_outlived(self, entry: RunEntry) -> bool:
@@ -250,7 +250,7 @@ class RunEventHandlers:
         assumption = entry.assumption
         if assumption is None or not self._outlived(entry, assumption):
             return False
-        self._assumed.release(entry)
+        self.assumed.release(entry)
         self._stop(entry)
         return True
 
@@ -266,7 +266,7 @@ class RunEventHandlers:
             return False
         if assumption.bound_version:
             return newer(seen, assumption.bound_version)
-        in_flight = self._calls.in_flight(entry) is not None
+        in_flight = self.calls.in_flight(entry) is not None
         return assumption.outcome_unknown and not in_flight and newer(seen, assumption.guard)
 
     # Written
@@ -299,16 +299,16 @@ class RunEventHandlers:
         if newer(version, entry.floor):
             entry.raise_floor(version)
         if entry.observation.phase is Phase.PENDING and self._release_outlived(entry):
-            self._queue.arrive(entry)
+            self.queue.arrive(entry)
 
     def drop_bind(self, entry: RunEntry) -> None:
         """Drop a bind that is unsent or can no longer be applied.
 
         Release its reservation, and queue the Run again.
         """
-        self._calls.drop(entry)
-        self._assumed.release(entry)
-        self._queue.requeue(entry)
+        self.calls.drop(entry)
+        self.assumed.release(entry)
+        self.queue.requeue(entry)
 
     def forget(self, entry: RunEntry) -> None:
         """Remove a deleted Run from the engine, drop its calls, and free its reservation and capacity.
@@ -316,12 +316,12 @@ class RunEventHandlers:
         This is safe even with a write in flight, because no write can be applied to a deleted Run.
         """
         cause = _released(entry.observation.active)
-        self._queue.forget(entry)
-        self._calls.forget(entry)
-        self._assumed.end(entry, bound=False, cause=cause)
-        self._cache.allocate(entry.key, None, cause)
-        self._runs.remove(entry)
-        self._stranded.run_changed(entry)
+        self.queue.forget(entry)
+        self.calls.forget(entry)
+        self.assumed.end(entry, bound=False, cause=cause)
+        self.cache.allocate(entry.key, None, cause)
+        self.runs.remove(entry)
+        self.stranded.run_changed(entry)
         entry.forget()
 
 

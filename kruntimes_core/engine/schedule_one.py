@@ -42,19 +42,19 @@ _KEY_TRIES = 3
 CANCELLED_MESSAGE = "cancelled before it was assigned to a runtime pod"
 
 
-@dataclass(slots=True, eq=False)
+@dataclass(slots=True, kw_only=True, eq=False)
 class ScheduleOne:
     """Hands out work for one Run after another, and passes the results on."""
 
-    _clock: EngineClock
-    _profiles: CurrentProfiles
-    _cache: Cache
-    _queue: SchedulingQueue
-    _cycle: SchedulingCycle
-    _batch_retry: BatchRetry
-    _failures: FailureHandler
-    _journal: Journal
-    _paused: Set[str]
+    clock: EngineClock
+    profiles: CurrentProfiles
+    cache: Cache
+    queue: SchedulingQueue
+    cycle: SchedulingCycle
+    batch_retry: BatchRetry
+    failures: FailureHandler
+    journal: Journal
+    paused: Set[str]
     """The namespaces that get no cycle. Their Runs and classes leave the active queue until `resume`."""
     _sweeping: ProfileQueue[EquivalenceClass] = field(default_factory=ProfileQueue)
     _taken: int = 0
@@ -71,13 +71,13 @@ class ScheduleOne:
         busy, later: see `Engine.take`.
         """
         self._taken += 1
-        while self._queue.clashes and (plugin := self._profiles.queue_plugin) is not None:
-            self._failures.report_error(clash_error(plugin, *self._queue.clashes.popleft()))
+        while self.queue.clashes and (plugin := self.profiles.queue_plugin) is not None:
+            self.failures.report_error(clash_error(plugin, *self.queue.clashes.popleft()))
         without = busy | later if later else busy
-        work: Work | None = self._cycle.next(without)
-        if work is None and self._profiles.current.queue_plugin is not None:
+        work: Work | None = self.cycle.next(without)
+        if work is None and self.profiles.current.queue_plugin is not None:
             work = self._take_queue_key(busy, later)
-        if work is not None or not self._profiles.groups:
+        if work is not None or not self.profiles.groups:
             return work or self._take_run(without)
         if self._key_tries >= _KEY_TRIES and (work := self._take_run(without)) is not None:
             self._key_tries = 0
@@ -88,14 +88,14 @@ class ScheduleOne:
 
     def continued(self, without: Set[str]) -> Work | None:
         """Take the next work of a cycle that has begun, or return None. Skip the profiles in `without`."""
-        return self._cycle.next(without)
+        return self.cycle.next(without)
 
     def sweep(self) -> None:
         """Queue one retry of each class that is neither awake nor in a cycle, to recover from a lost wakeup.
 
         `take` hands these retries out later, between other work.
         """
-        for waiting in self._queue.unschedulable.classes():
+        for waiting in self.queue.unschedulable.classes():
             if not waiting.awake and not waiting.in_cycle:
                 self._sweeping.add(waiting.key.profile, waiting)
 
@@ -107,58 +107,58 @@ class ScheduleOne:
         for entry in entries:
             if entry.stage is Stage.QUEUED:
                 entry.enter(Stage.IDLE)
-                self._queue.active.push(entry)
-        for waiting in self._queue.unschedulable.classes():
+                self.queue.active.push(entry)
+        for waiting in self.queue.unschedulable.classes():
             if waiting.key.namespace == namespace and waiting.awake and not waiting.in_cycle:
-                self._queue.active.push_class(waiting)
+                self.queue.active.push_class(waiting)
 
     def _take_queue_key(self, busy: Set[str], later: Set[str]) -> QueueKeyWork | None:
-        plugin, owner = self._profiles.queue_plugin, self._profiles.current.queue_profile
+        plugin, owner = self.profiles.queue_plugin, self.profiles.current.queue_profile
         if plugin is None or owner is None or owner.name in busy:
             return None
-        entry = self._queue.next_awaiting_key(later)
-        while entry is not None and not self._queue.needs_key(entry):  # the plugin's objects were lost
-            self._queue.requeue(entry)
-            entry = self._queue.next_awaiting_key(later)
+        entry = self.queue.next_awaiting_key(later)
+        while entry is not None and not self.queue.needs_key(entry):  # the plugin's objects were lost
+            self.queue.requeue(entry)
+            entry = self.queue.next_awaiting_key(later)
         if entry is None:
             return None
         return QueueKeyWork(
             entry=entry,
             token=entry.token,
             run=entry.run,
-            profile=self._profiles.of(entry.run),
+            profile=self.profiles.of(entry.run),
             owner=owner,
             plugin=plugin,
-            now=self._clock.now.wall,
-            greatest_keys=self._queue.greatest_keys(entry),
-            overtaken=self._queue.overtaken(entry),
-            group=self._queue.group_name(entry),
-            durations=self._cache.durations.of(entry.run.namespace, entry.run.runtime),
-            watched=self._queue.key_values,
+            now=self.clock.now.wall,
+            greatest_keys=self.queue.greatest_keys(entry),
+            overtaken=self.queue.overtaken(entry),
+            group=self.queue.group_name(entry),
+            durations=self.cache.durations.of(entry.run.namespace, entry.run.runtime),
+            watched=self.queue.key_values,
         )
 
     def _take_group_keys(self, without: Set[str]) -> GroupWork | None:
-        due = self._queue.groups.take_due(without)
-        return GroupWork.of(due, self._cache.watched(due.runtime)) if due is not None else None
+        due = self.queue.groups.take_due(without)
+        return GroupWork.of(due, self.cache.watched(due.runtime)) if due is not None else None
 
     def _take_run(self, without: Set[str]) -> PlanWork | BatchRetryWork | None:
         if self._taken % _SWEEP_SHARE == 0 and (work := self._take_swept(without)):
             return work
-        while (target := self._queue.pop(without)) is not None:
+        while (target := self.queue.pop(without)) is not None:
             if isinstance(target, EquivalenceClass):
-                work = self._start_class(target) if target.key.namespace not in self._paused else None
+                work = self._start_class(target) if target.key.namespace not in self.paused else None
             else:
-                work = self._start(target) if target.run.namespace not in self._paused else None
+                work = self._start(target) if target.run.namespace not in self.paused else None
             if work is not None:
                 return work
         return self._take_swept(without) if self._sweeping else None
 
     def _take_swept(self, without: Set[str]) -> PlanWork | BatchRetryWork | None:
         while (waiting := self._sweeping.pop(without)) is not None:
-            self._queue.unschedulable.flush_changes()  # a class that a change wakes needs no rescue
-            if waiting.awake or waiting.in_cycle or not waiting.size or waiting.key.namespace in self._paused:
+            self.queue.unschedulable.flush_changes()  # a class that a change wakes needs no rescue
+            if waiting.awake or waiting.in_cycle or not waiting.size or waiting.key.namespace in self.paused:
                 continue
-            if self._queue.unschedulable.is_offered_capacity(waiting):
+            if self.queue.unschedulable.is_offered_capacity(waiting):
                 continue
             waiting.begin_sweep()
             work = self._start_class(waiting)
@@ -167,15 +167,15 @@ class ScheduleOne:
         return None
 
     def _start_class(self, waiting: EquivalenceClass) -> PlanWork | BatchRetryWork | None:
-        batch = self._batch_retry.take(waiting)
+        batch = self.batch_retry.take(waiting)
         if batch is not None:
             return batch
-        entry = self._queue.unschedulable.begin_cycle(waiting)
+        entry = self.queue.unschedulable.begin_cycle(waiting)
         if entry is None:
             return None
         work = self._start(entry, waiting)
         if work is None:
-            self._queue.unschedulable.end_cycle(waiting)
+            self.queue.unschedulable.end_cycle(waiting)
         return work
 
     def _start(self, entry: RunEntry, equivalence_class: EquivalenceClass | None = None) -> PlanWork | None:
@@ -186,21 +186,21 @@ class ScheduleOne:
         """
         seen = entry.observation
         if seen.deleting:
-            self._queue.enter(entry, Stage.IDLE)
+            self.queue.enter(entry, Stage.IDLE)
             self._note(entry, Outcome.IGNORED, "BeingDeleted")
         elif seen.cancel_requested:
-            self._failures.end(entry, Phase.CANCELLED, "Cancelled", CANCELLED_MESSAGE)
-        elif self._queue.backoff.retry_due(entry) > self._clock.now.ticks:
-            self._queue.delay(entry, RETRY_DELAY, entry.retry_delay_until)
+            self.failures.end(entry, Phase.CANCELLED, "Cancelled", CANCELLED_MESSAGE)
+        elif self.queue.backoff.retry_due(entry) > self.clock.now.ticks:
+            self.queue.delay(entry, RETRY_DELAY, entry.retry_delay_until)
             self._note(entry, Outcome.BACKOFF, RETRY_DELAY.reason, entry.retry_delay_until)
         elif seen.invalid is not None:
-            self._failures.end(entry, Phase.FAILED, seen.invalid.reason, seen.invalid.message)
-        elif self._queue.needs_key(entry):  # the objects that `queue_key` reads have come
-            self._queue.requeue(entry)
-        elif (error := self._queue.groups.error(entry)) is not None:
-            self._failures.plugin_failed(self._cycle.cycle(entry), error)
+            self.failures.end(entry, Phase.FAILED, seen.invalid.reason, seen.invalid.message)
+        elif self.queue.needs_key(entry):  # the objects that `queue_key` reads have come
+            self.queue.requeue(entry)
+        elif (error := self.queue.groups.error(entry)) is not None:
+            self.failures.plugin_failed(self.cycle.cycle(entry), error)
         else:
-            return self._cycle.begin(self._cycle.cycle(entry, equivalence_class))
+            return self.cycle.begin(self.cycle.cycle(entry, equivalence_class))
         return None
 
     def _note(self, entry: RunEntry, outcome: Outcome, reason: str, until: int | None = None) -> None:
@@ -209,9 +209,9 @@ class ScheduleOne:
             outcome=outcome,
             reason=reason,
             message=entry.observation.message,
-            until=self._clock.wall_at(until) if until is not None else None,
+            until=self.clock.wall_at(until) if until is not None else None,
         )
-        entry.decide(decision, self._journal, self._clock.now.wall)
+        entry.decide(decision, self.journal, self.clock.now.wall)
 
     # Finish
 
@@ -221,16 +221,16 @@ class ScheduleOne:
         For `unreserve`, only count a failure. Raise `TypeError` if the result is of another kind of work.
         """
         if isinstance(work, CycleWork) and isinstance(result, CycleResult):
-            self._cycle.finish(work, result)
+            self.cycle.finish(work, result)
         elif isinstance(work, BatchRetryWork) and isinstance(result, (list, PluginFailure)):
-            self._batch_retry.finish(work, result)
+            self.batch_retry.finish(work, result)
         elif isinstance(work, QueueKeyWork) and isinstance(result, (QueueKeyResult, PluginFailure)):
             self._keyed(work, result)
         elif isinstance(work, GroupWork) and isinstance(result, (GroupResults, PluginFailure)):
             self._ranked(work, result)
         elif isinstance(work, UnreserveWork):
             if isinstance(result, PluginFailure):
-                self._failures.count_error(result.error)
+                self.failures.count_error(result.error)
         else:
             raise TypeError(f"a {type(result).__name__} is not the result of a {type(work).__name__}")
 
@@ -241,22 +241,22 @@ class ScheduleOne:
         together, and fail together again.
         """
         if isinstance(result, PluginFailure) and result.error.hook != "constructor" and len(work.groups) > 1:
-            self._failures.count_error(result.error)
-            self._queue.groups.keep_apart(work.groups)
+            self.failures.count_error(result.error)
+            self.queue.groups.keep_apart(work.groups)
         else:
-            work.finish(self._queue.groups, result)
+            work.finish(self.queue.groups, result)
 
     def _keyed(self, work: QueueKeyWork, result: QueueKeyResult | PluginFailure) -> None:
         entry, run = work.entry, work.run
         if entry.token != work.token:
             return
         if isinstance(result, PluginFailure):
-            self._failures.plugin_failed(work, result.error)
+            self.failures.plugin_failed(work, result.error)
             return
         entry.enter(Stage.IDLE)
         # Labels that changed meanwhile may give another key: the plugin is called again for them.
         if (entry.run.attempt, entry.run.labels) == (run.attempt, run.labels):
-            self._queue.give_key(entry, work.plugin, result.key, without_last=result.first_error is not None)
-        self._queue.requeue(entry)
+            self.queue.give_key(entry, work.plugin, result.key, without_last=result.first_error is not None)
+        self.queue.requeue(entry)
         if result.first_error is not None:
-            self._failures.report_error(result.first_error)
+            self.failures.report_error(result.first_error)

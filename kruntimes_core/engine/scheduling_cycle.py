@@ -44,19 +44,19 @@ Steps = Generator[CycleWork, Any, None]
 Placing = Generator[CycleWork, Any, bool]
 
 
-@dataclass(slots=True, eq=False)
+@dataclass(slots=True, kw_only=True, eq=False)
 class SchedulingCycle:
     """Begins cycles, and continues each cycle when its work is finished."""
 
-    _clock: EngineClock
-    _profiles: CurrentProfiles
-    _cache: Cache
-    _queue: SchedulingQueue
-    _assumed: AssumedRuns
-    _calls: CallQueue
-    _failures: FailureHandler
-    _journal: Journal
-    _counters: Counters
+    clock: EngineClock
+    profiles: CurrentProfiles
+    cache: Cache
+    queue: SchedulingQueue
+    assumed: AssumedRuns
+    calls: CallQueue
+    failures: FailureHandler
+    journal: Journal
+    counters: Counters
     _due: ProfileQueue[CycleWork] = field(default_factory=ProfileQueue)
     """The next work of cycles that have begun; it comes before new cycles."""
 
@@ -74,10 +74,10 @@ class SchedulingCycle:
         if like is not None:
             profile, snapshot, version = like.profile, like.snapshot, like.version
         else:
-            profile, version = self._profiles.of(run), self._cache.version(run.namespace)
-            snapshot = self._cache.snapshot(run.namespace, run.runtime, self._clock.now.wall)
+            profile, version = self.profiles.of(run), self.cache.version(run.namespace)
+            snapshot = self.cache.snapshot(run.namespace, run.runtime, self.clock.now.wall)
         cycle = Cycle(entry, entry.token, run, profile, snapshot, version, waiting, entry.prefilter_state)
-        if self._profiles.holds:
+        if self.profiles.holds:
             self._update_holds_view(cycle)
         return cycle
 
@@ -144,7 +144,7 @@ class SchedulingCycle:
         if cycle.steps is not None:
             cycle.steps.close()
         if cycle.equivalence_class is not None:
-            self._queue.unschedulable.end_cycle(cycle.equivalence_class)
+            self.queue.unschedulable.end_cycle(cycle.equivalence_class)
 
     # The steps of a cycle
 
@@ -156,20 +156,20 @@ class SchedulingCycle:
         while True:
             outcome: PlanOutcome | None = yield plan
             if isinstance(outcome, PluginFailure):
-                self._failures.plugin_failed(cycle, outcome.error)
+                self.failures.plugin_failed(cycle, outcome.error)
                 return
             if outcome is not None and self.inputs_unchanged(cycle, outcome):
                 if isinstance(outcome, InvalidRunResult):
-                    self._failures.end(cycle.entry, Phase.FAILED, outcome.reason, outcome.message)
+                    self.failures.end(cycle.entry, Phase.FAILED, outcome.reason, outcome.message)
                     return
-                self._counters.rejected(outcome.rejections)
+                self.counters.rejected(outcome.rejections)
                 if isinstance(outcome, Unschedulable):
-                    self._failures.unschedulable(cycle, outcome, self.still_current(cycle))
+                    self.failures.unschedulable(cycle, outcome, self.still_current(cycle))
                     return
                 if (yield from self._place(cycle, outcome)):
                     return
-            if self._queue.needs_key(cycle.entry):  # the objects that `queue_key` reads came meanwhile
-                self._queue.requeue(cycle.entry)
+            if self.queue.needs_key(cycle.entry):  # the objects that `queue_key` reads came meanwhile
+                self.queue.requeue(cycle.entry)
                 return
             cycle.overtaken |= not isinstance(outcome, ScheduleResult)
             self._renew(cycle)
@@ -195,30 +195,30 @@ class SchedulingCycle:
                 pod_name=chosen.pod.name,
             )
             if isinstance(checked, PluginFailure):
-                self._failures.plugin_failed(cycle, checked.error)
+                self.failures.plugin_failed(cycle, checked.error)
                 return True
             if checked is None:
                 return False
             chosen = checked
         if cycle.holds is not None and self._is_barred(cycle, chosen.pod):
             return False
-        assumption = self._assumed.assume(cycle.entry, chosen, cycle.profile)
+        assumption = self.assumed.assume(cycle.entry, chosen, cycle.profile)
         if assumption is None:
-            self._counters.conflicted(ConflictStage.RESERVE)
+            self.counters.conflicted(ConflictStage.RESERVE)
             self._exclude_full_pod(cycle, chosen.pod)
             return False
         cycle.enter(Stage.BINDING)
         # Record the plan that chose the Pod, because a check looks at no other Pod and scores nothing.
         cycle.snapshot = snapshot
-        if self._profiles.dependencies(cycle.profile).reserves:
+        if self.profiles.dependencies(cycle.profile).reserves:
             return (yield from self._reserve(cycle, assumption, planned))
         self._bind(cycle, assumption, planned)
         return True
 
     def _is_barred(self, cycle: Cycle, pod: RuntimePod) -> bool:
         """Return whether a hold keeps the Run off a Pod now, which may differ from what its plan saw."""
-        snapshot = self._cache.snapshot(pod.namespace, pod.runtime, self._clock.now.wall)
-        return self._queue.holds_view(cycle.entry).bars(pod.name, snapshot)
+        snapshot = self.cache.snapshot(pod.namespace, pod.runtime, self.clock.now.wall)
+        return self.queue.holds_view(cycle.entry).bars(pod.name, snapshot)
 
     def _reserve(self, cycle: Cycle, assumption: Assumption, planned: ScheduleResult) -> Placing:
         """Yield the work that calls the plugins' `reserve`, and queue the bind if all of them accept.
@@ -229,21 +229,21 @@ class SchedulingCycle:
         """
         entry = cycle.entry
         result: ReserveResult = yield ReserveWork(
-            cycle=cycle, run=cycle.run, profile=cycle.profile, assumption=assumption, now=self._clock.now.wall
+            cycle=cycle, run=cycle.run, profile=cycle.profile, assumption=assumption, now=self.clock.now.wall
         )
         assumption.reserved_by(result.called)
         if entry.assumption is not assumption:
-            self._assumed.give_back(assumption, bound=False)
-        elif cycle.profile is not self._profiles.of(cycle.run):  # a reload: the new plugins decide
-            self._assumed.release(entry)
+            self.assumed.give_back(assumption, bound=False)
+        elif cycle.profile is not self.profiles.of(cycle.run):  # a reload: the new plugins decide
+            self.assumed.release(entry)
             if result.broken is not None:
-                self._failures.count_error(result.broken)
+                self.failures.count_error(result.broken)
             return False
         elif result.broken is not None:
-            self._assumed.release(entry)
-            self._failures.plugin_failed(cycle, result.broken)
+            self.assumed.release(entry)
+            self.failures.plugin_failed(cycle, result.broken)
         elif result.turned_down is not None:
-            self._assumed.release(entry)
+            self.assumed.release(entry)
             plugin, reject = result.turned_down
             cycle.turn_down(plugin.name, {assumption.pod.name: reject})
             return False
@@ -259,7 +259,7 @@ class SchedulingCycle:
         """
         run, pods = cycle.run, [pod]
         if any(by.plugin is None for by in cycle.turned_down.values()):
-            known = self._cache.pods_of(run.namespace, run.runtime).values()
+            known = self.cache.pods_of(run.namespace, run.runtime).values()
             pods = [pod for pod in known if not pod.fits(run.request)]
         full = {pod.name: Reject(INSUFFICIENT_CAPACITY, shortage(pod, run.request)) for pod in pods}
         cycle.turn_down(None, full)
@@ -270,9 +270,9 @@ class SchedulingCycle:
         planned: the plan that chose its Pod.
         """
         entry, waiting = cycle.entry, cycle.equivalence_class
-        self._calls.put(entry, PendingBind(assumption))
+        self.calls.put(entry, PendingBind(assumption))
         entry.attempt_ended()
-        self._queue.placed(entry, assumption.pod)
+        self.queue.placed(entry, assumption.pod)
         standing = entry.observation.message
         decision = cycle.decision(
             outcome=Outcome.SCHEDULED,
@@ -282,9 +282,9 @@ class SchedulingCycle:
             verdicts=planned.verdicts,
             scores=planned.scores,
         )
-        entry.decide(decision, self._journal, self._clock.now.wall)
+        entry.decide(decision, self.journal, self.clock.now.wall)
         if waiting is not None and waiting.rescued() and not cycle.overtaken:
-            self._counters.rescued()
+            self.counters.rescued()
 
     # What changed since the snapshot
 
@@ -296,20 +296,20 @@ class SchedulingCycle:
         """
         run = cycle.run
         # This is rare: `keep` runs on the same worker as the plan, so values mostly change between cycles.
-        if self._cache.watched(run.runtime) is not cycle.snapshot.watched:
+        if self.cache.watched(run.runtime) is not cycle.snapshot.watched:
             return False
-        if self._cache.version(run.namespace) == cycle.version:
+        if self.cache.version(run.namespace) == cycle.version:
             return True
         state = outcome.prefilter_state if isinstance(outcome, PlanResult) else outcome
         used = outcome.usage_reads if isinstance(outcome, PlanResult) else None
-        if used is not None and not used.is_valid_for(self._cache.usage(run.namespace)):
+        if used is not None and not used.is_valid_for(self.cache.usage(run.namespace)):
             return False
-        targets = self._cache.targets(run.namespace)
+        targets = self.cache.targets(run.namespace)
         if targets is not cycle.snapshot.targets and not state.reads.is_valid_for(targets):
             return False
         if run.workspace is None:
             return True
-        current = self._cache.snapshot(run.namespace, run.runtime, cycle.snapshot.now)
+        current = self.cache.snapshot(run.namespace, run.runtime, cycle.snapshot.now)
         return named_workspace(current, run.workspace) == state.workspace
 
     def still_current(self, cycle: Cycle) -> bool:
@@ -318,27 +318,27 @@ class SchedulingCycle:
         This checks the Runtime's Pods and the holds, and the whole namespace if the profile has `any_change`.
         """
         run = cycle.run
-        pods = self._cache.pods_of(run.namespace, run.runtime)
+        pods = self.cache.pods_of(run.namespace, run.runtime)
         if pods.changed_since(cycle.snapshot.pods.mark) != []:
             return False
-        if cycle.holds is not None and cycle.holds.version != self._queue.holds.version:
+        if cycle.holds is not None and cycle.holds.version != self.queue.holds.version:
             return False
-        any_change = self._profiles.dependencies(cycle.profile).any_change
-        return not (any_change and cycle.version != self._cache.version(run.namespace))
+        any_change = self.profiles.dependencies(cycle.profile).any_change
+        return not (any_change and cycle.version != self.cache.version(run.namespace))
 
     def _unchanged(self, cycle: Cycle, chosen: ScheduleResult) -> bool:
         """Return whether the chosen Pod, and all else that the filters used to accept it, are unchanged."""
         run = cycle.run
-        if self._cache.pods.get(run.namespace, chosen.pod.name) is not chosen.pod:
+        if self.cache.pods.get(run.namespace, chosen.pod.name) is not chosen.pod:
             return False
-        snapshot_counts = self._profiles.dependencies(cycle.profile).snapshot_counts
-        if snapshot_counts and cycle.version != self._cache.version(run.namespace):
+        snapshot_counts = self.profiles.dependencies(cycle.profile).snapshot_counts
+        if snapshot_counts and cycle.version != self.cache.version(run.namespace):
             return False
         return self.inputs_unchanged(cycle, chosen)
 
     def _enter(self, cycle: Cycle) -> None:
         """Take the Run out of its equivalence class, and enter the stage SCHEDULING."""
-        self._queue.unschedulable.remove(cycle.entry)
+        self.queue.unschedulable.remove(cycle.entry)
         cycle.enter(Stage.SCHEDULING)
 
     def _renew(self, cycle: Cycle) -> None:
@@ -346,10 +346,10 @@ class SchedulingCycle:
         snapshot.
         """
         run = cycle.entry.run
-        snapshot = self._cache.snapshot(run.namespace, run.runtime, self._clock.now.wall)
-        cycle.renew(self._profiles.of(run), snapshot, self._cache.version(run.namespace))
+        snapshot = self.cache.snapshot(run.namespace, run.runtime, self.clock.now.wall)
+        cycle.renew(self.profiles.of(run), snapshot, self.cache.version(run.namespace))
         self._update_holds_view(cycle)
 
     def _update_holds_view(self, cycle: Cycle) -> None:
-        holds = self._profiles.dependencies(cycle.profile).holds
-        cycle.see(self._queue.holds_view(cycle.entry, cycle.equivalence_class) if holds else None)
+        holds = self.profiles.dependencies(cycle.profile).holds
+        cycle.see(self.queue.holds_view(cycle.entry, cycle.equivalence_class) if holds else None)

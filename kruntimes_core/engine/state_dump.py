@@ -33,14 +33,8 @@ from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue import SchedulingQueue
 from kruntimes_core.engine.scheduling_queue.shares import SharesRecord
 from kruntimes_core.engine.watches import Watches, WatchStore
-from kruntimes_core.model.encode import (
-    Object,
-    encode_pod,
-    encode_run,
-    encode_time,
-    encode_workspace,
-    omit_empty,
-)
+from kruntimes_core.model.encode import encode_pod, encode_run, encode_time, encode_workspace, omit_empty
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.kept_values import NO_VALUES, KeepFailure, KeptValues, plain_value
 from kruntimes_core.model.pod import PodObservation, RuntimePod
@@ -158,12 +152,12 @@ class StateDump:
             yield (",\n" if number else "\n") + json.dumps(item, separators=(",", ":"))
         yield f"\n]{end}\n"
 
-    def _items(self) -> Iterator[Object]:
+    def _items(self) -> Iterator[ObjectDict]:
         yield from map(self._pod, self.pods)
         yield from map(encode_workspace, self.workspaces)
         yield from (self._run(one if isinstance(one, RunProgress) else RunProgress(one)) for one in self.runs)
 
-    def _pod(self, cached: CachedPod) -> Object:
+    def _pod(self, cached: CachedPod) -> ObjectDict:
         seen, pod = cached.observation, cached.value
         notes = PodNotes(
             unavailable=pod.unavailable, usage=dict(pod.usage), lastProbeTime=encode_time(seen.probed_at)
@@ -175,7 +169,7 @@ class StateDump:
             seen = replace(seen, probed_at=self.now.wall - age)
         return {**encode_pod(seen, self.now.wall), NOTES_KEY: omit_empty(**notes)}
 
-    def _run(self, progress: RunProgress) -> Object:
+    def _run(self, progress: RunProgress) -> ObjectDict:
         seen, pod, decision = progress.observation, progress.assumed_on, progress.decision
         if pod is not None:  # a plan must count the reservation, as the engine's next cycles do
             seen = replace(seen, phase=Phase.SCHEDULED, assigned_pod=pod.name, assigned_pod_uid=pod.uid)

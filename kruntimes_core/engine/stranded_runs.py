@@ -109,6 +109,7 @@ class StrandedRuns:
 
     def __init__(
         self,
+        *,
         runs: Runs,
         cache: Cache,
         calls: CallQueue,

@@ -25,18 +25,18 @@ PATIENCE = 120 * SECOND
 """In ticks, beyond the longest backoff. Far longer than the time limit of a request or of a plugin's call."""
 
 
-@dataclass(slots=True, eq=False)
+@dataclass(slots=True, kw_only=True, eq=False)
 class StuckRuns:
     """Finds stuck Runs, and recovers them. It visits only the Runs in passing stages."""
 
-    _longest_backoff: int
-    _runs: Runs
-    _queue: SchedulingQueue
-    _assumed: AssumedRuns
-    _calls: CallQueue
-    _cycle: SchedulingCycle
-    _binding_cycle: BindingCycle
-    _counters: Counters
+    longest_backoff: int
+    runs: Runs
+    queue: SchedulingQueue
+    assumed: AssumedRuns
+    calls: CallQueue
+    cycle: SchedulingCycle
+    binding_cycle: BindingCycle
+    counters: Counters
     listeners: list[Callable[[Run, Stage], None]] = field(default_factory=list)
     """Called with each Run that is recovered, and the stage in which it was stuck."""
 
@@ -45,9 +45,9 @@ class StuckRuns:
 
         A failed request counts too, so that an outage of the API server makes no Run stuck.
         """
-        entry = self._runs.get(key)
-        if entry in self._runs.passing:
-            self._runs.passing[entry] = None
+        entry = self.runs.get(key)
+        if entry in self.runs.passing:
+            self.runs.passing[entry] = None
 
     def look(self, interval: int) -> None:
         """Add `interval` ticks to the time for which each Run has made no progress, and recover stuck Runs.
@@ -55,13 +55,13 @@ class StuckRuns:
         A Run is stuck after `PATIENCE` plus the longest backoff; it is then counted and read again. Call this
         every `interval` ticks. Only these calls count as time, so suspending the process makes no Run stuck.
         """
-        passing, stuck = self._runs.passing, []
+        passing, stuck = self.runs.passing, []
         for entry, still in passing.items():
-            if entry.run.namespace in self._runs.paused or self._waits_for_turn(entry):
+            if entry.run.namespace in self.runs.paused or self._waits_for_turn(entry):
                 passing[entry] = None
             elif still is None:
                 passing[entry] = 0
-            elif still + interval < PATIENCE + self._longest_backoff:
+            elif still + interval < PATIENCE + self.longest_backoff:
                 passing[entry] = still + interval
             else:
                 stuck.append(entry)
@@ -72,29 +72,29 @@ class StuckRuns:
 
     def _waits_for_turn(self, entry: RunEntry) -> bool:
         if entry.stage is Stage.AWAITING_QUEUE_KEY:
-            return self._queue.awaits_key(entry)
-        return self._calls.waits_for_turn(entry) or self._cycle.continues(entry)
+            return self.queue.awaits_key(entry)
+        return self.calls.waits_for_turn(entry) or self.cycle.continues(entry)
 
     def _end_cycles(self, runtimes: set[tuple[str, str]]) -> None:
         """Mark the cycle of every class of these Runtimes as ended, because a stuck cycle blocks
         its class.
         """
-        for waiting in self._queue.unschedulable.classes():
+        for waiting in self.queue.unschedulable.classes():
             if waiting.in_cycle and (waiting.key.namespace, waiting.key.runtime) in runtimes:
-                self._queue.unschedulable.end_cycle(waiting)
+                self.queue.unschedulable.end_cycle(waiting)
 
     def _recover(self, entry: RunEntry) -> None:
-        self._counters.recovered(entry.stage.value)
+        self.counters.recovered(entry.stage.value)
         for listener in self.listeners:
             listener(entry.run, entry.stage)
-        self._runs.passing[entry] = None
-        self._calls.was_read(entry)
-        self._calls.drop(entry)
-        if (write := self._calls.in_flight(entry)) is not None:
-            self._binding_cycle.written(write, OutcomeUnknown())
+        self.runs.passing[entry] = None
+        self.calls.was_read(entry)
+        self.calls.drop(entry)
+        if (write := self.calls.in_flight(entry)) is not None:
+            self.binding_cycle.written(write, OutcomeUnknown())
         if entry.assumption is not None and entry.assumption.guard:
             entry.assumption.mark_outcome_unknown()
         else:
-            self._assumed.release(entry)
-            self._queue.enter(entry, Stage.AWAITING_READ)
-        self._calls.read(entry)
+            self.assumed.release(entry)
+            self.queue.enter(entry, Stage.AWAITING_READ)
+        self.calls.read(entry)

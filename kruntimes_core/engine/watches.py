@@ -26,9 +26,10 @@ from kruntimes_core.engine.scheduling_queue import SchedulingQueue
 from kruntimes_core.engine.watched_values import WatchedValues
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime import PluginFailure
+from kruntimes_core.model.fields import Object
 from kruntimes_core.model.kept_values import KeepFailure, KeptValues, MissingObjects, Watched
 from kruntimes_core.model.status_patches import WAITING_PREFIX
-from kruntimes_core.model.watch import RBAC_COMMAND, Object, Source, Watch, object_key, selects, source_of
+from kruntimes_core.model.watch import RBAC_COMMAND, Source, Watch, object_key, selects, source_of
 
 NOT_LISTED, FORBIDDEN, NOT_SERVED = "WatchNotListed", "WatchForbidden", "WatchNotServed"
 _COMPLETIONS = {
@@ -100,6 +101,7 @@ class Watches:
 
     def __init__(
         self,
+        *,
         profiles: CurrentProfiles,
         values: WatchedValues,
         queue: SchedulingQueue,

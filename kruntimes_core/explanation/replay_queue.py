@@ -70,13 +70,13 @@ class ReplayQueue:
         self._runtime = (snapshot.namespace, snapshot.runtime)
         self._current = _CurrentPods(snapshot.pods)
         self._queue = SchedulingQueue(
-            profiles,
-            self._current.pods_of,
-            WatchedValues(profiles),
-            RunBackoff(clock, 0, 0),
-            clock,
-            Timers(),
-            Counters(),
+            profiles=profiles,
+            pods_of=self._current.pods_of,
+            watched=WatchedValues(profiles),
+            backoff=RunBackoff(clock, 0, 0),
+            clock=clock,
+            timers=Timers(),
+            counters=Counters(),
             keeps_reasons_current=False,
         )
         self._level = 0.0

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from kruntimes_core.engine.events import ObjectChanged
 from kruntimes_core.lab.virtual_time import VirtualTimeDriver
-from kruntimes_core.model.watch import Object, PackedObject, object_key, selects, source_of
+from kruntimes_core.model.fields import Object
+from kruntimes_core.model.watch import PackedObject, object_key, selects, source_of
 
 RUNS, PODS = "runs.kruntimes.io", "pods"
 """As `Watch.resource` has them."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from datetime import datetime
-from typing import Any
 
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.metadata import CAPACITY_PREFIX
 from kruntimes_core.model.pod import (
     DEFAULT_RUNS,
@@ -25,12 +25,11 @@ from kruntimes_core.model.selectors import (
 from kruntimes_core.model.times import micro_time
 from kruntimes_core.model.workspace import ACCEPTED, NO_BINDING, Workspace, WorkspaceObservation
 
-Object = dict[str, Any]
 API_VERSION = "kruntimes.io/v1alpha1"
 _NANO = 10**9
 
 
-def encode_run(seen: RunObservation, now: datetime) -> Object:
+def encode_run(seen: RunObservation, now: datetime) -> ObjectDict:
     """Return a Run object that decodes to `seen`, except that it lacks any field that made it invalid.
 
     now: stands for the time of a deletion, which the observation does not keep.
@@ -74,7 +73,7 @@ def encode_run(seen: RunObservation, now: datetime) -> Object:
     return omit_empty(apiVersion=API_VERSION, kind="Run", metadata=metadata, spec=spec, status=status)
 
 
-def encode_pod(seen: PodObservation, now: datetime) -> Object:
+def encode_pod(seen: PodObservation, now: datetime) -> ObjectDict:
     """Return a Pod object that decodes to `seen`. Its status has only the first reason for unavailability.
 
     now: as for `encode_run`.
@@ -99,7 +98,7 @@ def encode_pod(seen: PodObservation, now: datetime) -> Object:
     return omit_empty(apiVersion="v1", kind="Pod", metadata=metadata, spec=spec, status=status)
 
 
-def encode_workspace(seen: WorkspaceObservation) -> Object:
+def encode_workspace(seen: WorkspaceObservation) -> ObjectDict:
     """Return a PersistentWorkspace object that decodes to `seen`."""
     workspace = seen.workspace
     accepted = {"type": ACCEPTED, "status": "True", "message": NO_BINDING}
@@ -121,7 +120,7 @@ def encode_time(moment: datetime | None) -> str | None:
     return micro_time(moment).replace(".000000", "") if moment is not None else None
 
 
-def omit_empty(**fields: object) -> Object:
+def omit_empty(**fields: object) -> ObjectDict:
     """Return the fields that are not empty, zero, false or None, as Go's `omitempty` does."""
     return {name: value for name, value in fields.items() if value}
 
@@ -130,7 +129,7 @@ def _duration(seconds: float) -> str:
     return f"{seconds:.9f}".rstrip("0").rstrip(".") + "s"
 
 
-def _metadata(value: Run | RuntimePod | Workspace, version: str, **more: object) -> Object:
+def _metadata(value: Run | RuntimePod | Workspace, version: str, **more: object) -> ObjectDict:
     return omit_empty(
         namespace=value.namespace, name=value.name, uid=value.uid, resourceVersion=version, **more
     )
@@ -145,12 +144,12 @@ def advertised(pod: RuntimePod) -> dict[str, str]:
     }
 
 
-def _terms(required: Iterable[AffinityTerm], preferred: Iterable[WeightedTerm]) -> Object:
+def _terms(required: Iterable[AffinityTerm], preferred: Iterable[WeightedTerm]) -> ObjectDict:
     weighted = [{"weight": one.weight, "runAffinityTerm": _term(one.term)} for one in preferred]
     return omit_empty(**{REQUIRED_TERMS: [_term(one) for one in required], PREFERRED_TERMS: weighted})
 
 
-def _term(term: AffinityTerm) -> Object:
+def _term(term: AffinityTerm) -> ObjectDict:
     parts = sorted((one.key, one.operator.value, sorted(one.values)) for one in term.selector.requirements)
     expressions = [omit_empty(key=key, operator=operator, values=values) for key, operator, values in parts]
     return {"labelSelector": {"matchExpressions": expressions}, "topologyKey": RUNTIME_POD_TOPOLOGY}

@@ -4,8 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from typing import Any
 
 from kruntimes_core.model.messages import quoted
+
+Object = Mapping[str, Any]
+"""An API object or a part of one, as JSON, that is only read."""
+ObjectDict = dict[str, Any]
+"""The same, for code that builds or changes it."""
 
 NOTHING: Mapping[str, object] = {}
 # A JSON reader gives a dict; an instance check against the abstract class costs ten times as much.

@@ -22,6 +22,8 @@ class KeepFailure(NamedTuple):
 
     problem: str
     place: str = ""
+    raised: str = ""
+    """The class of the exception, if `keep` raised one."""
 
 
 class KeptDict(FrozenMap[str, Any]):

@@ -19,6 +19,8 @@ RETIRED = "kruntimes.io/retired"
 """The label of a Pod that the guard has drained for good, and deletes when its Runs have ended."""
 RETIRED_AT = "kruntimes.io/retired-at"
 """On a retired Pod: the time at which somebody first tried to delete it."""
+DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
+"""The annotation by which a ReplicaSet chooses among its ready Pods: it deletes the cheapest first."""
 CAPACITY_PREFIX = "kruntimes.io/capacity."
 _LONGEST_VERSION = 40
 """The most digits of a version. No store needs more, and parsing thousands of digits would be slow."""

@@ -10,12 +10,10 @@ from functools import cache
 from typing import Any, NamedTuple
 
 from kruntimes_core.crds import crds
-from kruntimes_core.model.fields import is_dns_1035_label, is_subdomain, members, text, texts
+from kruntimes_core.model.fields import Object, is_dns_1035_label, is_subdomain, members, text, texts
 from kruntimes_core.model.messages import quoted, similar_object
 from kruntimes_core.model.selectors import LabelSelector, LabelSet
 from kruntimes_core.model.validation import check_optional_text, check_text, refuse
-
-Object = Mapping[str, Any]
 
 RBAC_COMMAND = "kruntimes config rbac"
 """Prints the permissions that watches need."""

@@ -18,8 +18,8 @@ from kruntimes_core.lab.apiserver.http.embedded import EmbeddedServer
 from kruntimes_core.lab.dev.kubeconfig import kubeconfig
 from kruntimes_core.lab.object_builders import build_namespace
 from kruntimes_core.model.encode import API_VERSION
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.testing.builders import NAMESPACE
-from kruntimes_core.testing.objects import Object
 
 T = TypeVar("T")
 
@@ -45,7 +45,7 @@ class ServedApi:
     kubeconfig: Path
     """The path of a kubeconfig for kubectl, a client library or `kruntimes scheduler`."""
 
-    def create(self, obj: Object) -> Object:
+    def create(self, obj: ObjectDict) -> ObjectDict:
         """Create an object, and then write its status if it has one. Returns it with the server's UID."""
         metadata = {key: value for key, value in obj["metadata"].items() if key != "resourceVersion"}
         path = _path(obj["kind"], metadata.get("namespace", NAMESPACE))
@@ -55,17 +55,17 @@ class ServedApi:
             return made
         return self._request("PATCH", f"{path}/{made['metadata']['name']}/status", {"status": obj["status"]})
 
-    def get(self, kind: str, name: str, namespace: str = NAMESPACE) -> Object:
+    def get(self, kind: str, name: str, namespace: str = NAMESPACE) -> ObjectDict:
         """Read an object. `kind` is as in a manifest, such as `Run`."""
         return self._request("GET", f"{_path(kind, namespace)}/{name}")
 
-    def _request(self, method: str, path: str, body: Object | None = None) -> Object:
+    def _request(self, method: str, path: str, body: ObjectDict | None = None) -> ObjectDict:
         media_type = "application/merge-patch+json" if method == "PATCH" else "application/json"
         with closing(HTTPConnection(self.url.removeprefix("http://"), timeout=_SECONDS)) as connection:
             connection.request(method, path, json.dumps(body) if body else None, {"Content-Type": media_type})
             response = connection.getresponse()
             text = response.read().decode()
-        document: Object = json.loads(text) if text.startswith("{") else {"message": text.strip()}
+        document: ObjectDict = json.loads(text) if text.startswith("{") else {"message": text.strip()}
         if response.status >= HTTPStatus.BAD_REQUEST:
             raise ValueError(f"{method} {path}: {response.status}: {document['message']}")
         return document

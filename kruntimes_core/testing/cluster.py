@@ -24,7 +24,7 @@ from kruntimes_core.lab.offline_plan.as_stored import DEFINITION, has_namespaces
 from kruntimes_core.lab.runtimes import pod_life, run_life
 from kruntimes_core.lab.watch_feed import WatchFeed
 from kruntimes_core.model.encode import API_VERSION, omit_empty
-from kruntimes_core.model.fields import members, texts
+from kruntimes_core.model.fields import ObjectDict, members, texts
 from kruntimes_core.model.messages import did_you_mean
 from kruntimes_core.model.metadata import is_retired
 from kruntimes_core.model.pod import RuntimePod
@@ -35,14 +35,7 @@ from kruntimes_core.model.validation import check_instance, check_text, check_te
 from kruntimes_core.model.watch import object_key
 from kruntimes_core.testing.builders import NAMESPACE, RUNTIME, checked_timeout
 from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES, VirtualScheduler, apply
-from kruntimes_core.testing.objects import (
-    Object,
-    affinity_object,
-    pod_object,
-    run_object,
-    term_object,
-    time_text,
-)
+from kruntimes_core.testing.objects import affinity_object, pod_object, run_object, term_object, time_text
 from kruntimes_core.testing.platform_objects import after_steps, bind_to, node_status, run_spec
 from kruntimes_core.testing.platform_steps import PlatformSteps
 from kruntimes_core.testing.plugins import active_plugin, profiles_of, supplied_plugins
@@ -151,7 +144,7 @@ class Cluster:
         self._errors: list[PluginError] = []
         self._scheduler.engine.journal.error_listeners.append(self._errors.append)
         self._numbers, self._versions = count(1), count(1)
-        self._objects: dict[tuple[str, str, str], Object] = {}
+        self._objects: dict[tuple[str, str, str], ObjectDict] = {}
         """Copies of what `apply` got, by API group, kind and key."""
 
     # Plugins
@@ -423,7 +416,7 @@ class Cluster:
             self._scheduler.tell(ObjectsGiven(tuple(deepcopy([*own, *self._objects.values()]))))
         self.settle()
 
-    def _replace(self, identity: tuple[str, str, str], obj: Object | None) -> None:
+    def _replace(self, identity: tuple[str, str, str], obj: ObjectDict | None) -> None:
         former = self._objects.pop(identity, None)
         if obj is not None:
             self._objects[identity] = obj
@@ -481,7 +474,7 @@ class Cluster:
         return known[name]
 
 
-def _texts(name: str, given: Mapping[str, str] | None) -> Object:
+def _texts(name: str, given: Mapping[str, str] | None) -> ObjectDict:
     """The field of an object; an API server leaves an empty one out."""
     check_texts(name, mapping(name, given))
     return {name: dict(given)} if given else {}
@@ -499,7 +492,7 @@ def _refuse_bind(scheduler: VirtualScheduler, write: Write) -> WriteResponse:
     return apply(scheduler, write)
 
 
-def _affinity_object(affinity: Affinity) -> Object:
+def _affinity_object(affinity: Affinity) -> ObjectDict:
     return affinity_object(
         required=[_term_object(term) for term in affinity.required],
         required_anti=[_term_object(term) for term in affinity.required_anti],
@@ -508,7 +501,7 @@ def _affinity_object(affinity: Affinity) -> Object:
     )
 
 
-def _term_object(term: AffinityTerm) -> Object:
+def _term_object(term: AffinityTerm) -> ObjectDict:
     return term_object(
         expressions=[
             {"key": one.key, "operator": one.operator.value, "values": sorted(one.values)}

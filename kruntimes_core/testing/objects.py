@@ -20,6 +20,7 @@ from kruntimes_core.lab.object_builders import (
     build_terms,
 )
 from kruntimes_core.model.encode import omit_empty
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.pod import RUNTIMED_READY
 from kruntimes_core.model.status_patches import condition
 from kruntimes_core.model.times import format_time
@@ -27,8 +28,6 @@ from kruntimes_core.model.validation import check_text, check_texts, mapping, me
 from kruntimes_core.testing.builders import NAMESPACE, NOW, RUNTIME
 
 _CONDITION_STATUSES = ("True", "False", "Unknown")
-
-Object = dict[str, Any]
 
 
 def time_text(time: datetime) -> str:
@@ -38,8 +37,8 @@ def time_text(time: datetime) -> str:
 
 def _metadata(
     name: str, namespace: str, uid: str | None, version: str, labels: Mapping[str, str] | None
-) -> Object:
-    metadata: Object = {
+) -> ObjectDict:
+    metadata: ObjectDict = {
         "name": name,
         "namespace": namespace,
         "uid": f"uid-{name}" if uid is None else uid,
@@ -54,14 +53,16 @@ def _metadata(
 
 def condition_object(
     kind: str, status: bool | str = True, *, reason: str = "Test", message: str = "", since: datetime = NOW
-) -> Object:
+) -> ObjectDict:
     """A condition of type `kind` as JSON. `status` is a bool or `Unknown`."""
     if type(status) is not bool and status not in _CONDITION_STATUSES:
         refuse("the status of a condition", status, "True, False or 'Unknown'")
     return condition(kind, str(status), reason, message, since)
 
 
-def term_object(labels: Mapping[str, str] | None = None, *, expressions: Iterable[Object] = ()) -> Object:
+def term_object(
+    labels: Mapping[str, str] | None = None, *, expressions: Iterable[ObjectDict] = ()
+) -> ObjectDict:
     """An affinity term as JSON. Each of the `expressions` has `key`, `operator` and `values`."""
     if labels:
         check_texts("matchLabels", mapping("matchLabels", labels))
@@ -70,23 +71,23 @@ def term_object(labels: Mapping[str, str] | None = None, *, expressions: Iterabl
 
 def affinity_object(
     *,
-    required: Iterable[Object] = (),
-    required_anti: Iterable[Object] = (),
-    preferred: Iterable[tuple[int, Object]] = (),
-    preferred_anti: Iterable[tuple[int, Object]] = (),
-) -> Object:
+    required: Iterable[ObjectDict] = (),
+    required_anti: Iterable[ObjectDict] = (),
+    preferred: Iterable[tuple[int, ObjectDict]] = (),
+    preferred_anti: Iterable[tuple[int, ObjectDict]] = (),
+) -> ObjectDict:
     """`spec.affinity` as JSON, from the results of `term_object`. A preferred term is `(weight, term)`."""
     return omit_empty(
         runAffinity=_terms(required, preferred), runAntiAffinity=_terms(required_anti, preferred_anti)
     )
 
 
-def _terms(required: Iterable[Object], preferred: Iterable[tuple[int, Object]]) -> Object:
+def _terms(required: Iterable[ObjectDict], preferred: Iterable[tuple[int, ObjectDict]]) -> ObjectDict:
     checked = members_of("the terms", required, dict)
     return build_terms(checked, [_preference(weight, term) for weight, term in preferred])
 
 
-def _preference(weight: int, term: Object) -> tuple[int, Object]:
+def _preference(weight: int, term: ObjectDict) -> tuple[int, ObjectDict]:
     if not isinstance(term, dict):
         refuse("a preferred term", term, "(weight, term), the term as term_object makes it")
     return whole("the weight of a term", weight), term
@@ -101,7 +102,7 @@ def run_object(
     labels: Mapping[str, str] | None = None,
     runtime: str = RUNTIME,
     requests: Mapping[str, Any] | None = None,
-    affinity: Object | None = None,
+    affinity: ObjectDict | None = None,
     workspace: str | None = None,
     pod: str | None = None,
     pod_uid: str | None = None,
@@ -109,7 +110,7 @@ def run_object(
     spec: Mapping[str, Any] | None = None,
     status: Mapping[str, Any] | None = None,
     metadata: Mapping[str, Any] | None = None,
-) -> Object:
+) -> ObjectDict:
     """A Run with an inline task, as JSON. It is Pending, or Running if you give a `pod`.
 
     `phase` overrides that, and `pod_uid` is `uid-<pod>` by default. In `requests`, integer types become `int`
@@ -120,7 +121,7 @@ def run_object(
     run_spec = build_task_spec(runtime, amounts, affinity)
     if workspace is not None:
         run_spec["workspace"] = {"name": workspace}
-    run_status: Object = {"phase": phase or ("Pending" if pod is None else "Running")}
+    run_status: ObjectDict = {"phase": phase or ("Pending" if pod is None else "Running")}
     if pod is not None:
         run_status |= {"assignedPod": pod, "assignedPodUID": f"uid-{pod}" if pod_uid is None else pod_uid}
     stored = _metadata(name, namespace, uid, version, labels) | dict(metadata or {})
@@ -149,7 +150,7 @@ def pod_object(
     probed_at: datetime = NOW,
     node: str = "node-1",
     metadata: Mapping[str, Any] | None = None,
-) -> Object:
+) -> ObjectDict:
     """A Runtime Pod as JSON, whose last heartbeat was at `probed_at`.
 
     For a live scheduler, give the present time. `capacity` maps resources to quantities or whole numbers,
@@ -183,9 +184,9 @@ def workspace_object(
     phase: str = "Bound",
     bound_pod: str | None = "py-0",
     metadata: Mapping[str, Any] | None = None,
-) -> Object:
+) -> ObjectDict:
     """A PersistentWorkspace as JSON, by default bound to the Pod `py-0`."""
-    status: Object = {"phase": phase}
+    status: ObjectDict = {"phase": phase}
     if bound_pod is not None:
         status["boundPod"] = bound_pod
     stored = _metadata(name, namespace, uid, version, None) | dict(metadata or {})

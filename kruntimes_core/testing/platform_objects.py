@@ -7,16 +7,17 @@ from datetime import datetime
 from typing import Any
 
 from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.status_patches import bind_patch
-from kruntimes_core.testing.objects import Object, condition_object, time_text
+from kruntimes_core.testing.objects import condition_object, time_text
 
-Step = Callable[[Mapping[str, Any], datetime], Object]
+Step = Callable[[Mapping[str, Any], datetime], ObjectDict]
 """A function of `run_life` that returns the next status of a Run."""
 
 _NODE_RESOURCES = {"cpu": "3920m", "memory": "15842304Ki", "ephemeral-storage": "95491281146", "pods": "110"}
 
 
-def after_steps(run: Object, now: datetime, *steps: Step) -> Object:
+def after_steps(run: ObjectDict, now: datetime, *steps: Step) -> ObjectDict:
     """Return a Run after these steps of its life, all at one time."""
     for step in steps:
         run = run | {"status": step(run, now)}
@@ -26,16 +27,16 @@ def after_steps(run: Object, now: datetime, *steps: Step) -> Object:
 def bind_to(pod: str, uid: str) -> Step:
     """Return the step in which the scheduler binds a Run to this Pod."""
 
-    def bind(run: Mapping[str, Any], now: datetime) -> Object:
+    def bind(run: Mapping[str, Any], now: datetime) -> ObjectDict:
         status = run["status"] | bind_patch(Decoder().run(run), pod, uid, now)["status"]
         return {key: value for key, value in status.items() if value is not None}
 
     return bind
 
 
-def run_spec(*, timeout: float | None = None, max_attempts: int = 1, function: bool = False) -> Object:
+def run_spec(*, timeout: float | None = None, max_attempts: int = 1, function: bool = False) -> ObjectDict:
     """Return the fields that these arguments add to the `spec` of a plain task, or replace there."""
-    spec: Object = {}
+    spec: ObjectDict = {}
     if timeout is not None:
         spec["timeout"] = f"{timeout:f}".rstrip("0").rstrip(".") + "s"
     if max_attempts > 1:
@@ -45,7 +46,7 @@ def run_spec(*, timeout: float | None = None, max_attempts: int = 1, function: b
     return spec
 
 
-def node_status(name: str, now: datetime) -> Object:
+def node_status(name: str, now: datetime) -> ObjectDict:
     """Return the status of a Node that has just become ready."""
     ready = condition_object("Ready", reason="KubeletReady", since=now)
     return {

@@ -6,9 +6,9 @@ from functools import partial
 
 from kruntimes_core.lab.apiserver.requests import AcceptedWrite
 from kruntimes_core.lab.runtimes import run_life
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.run import TERMINAL_PHASES
 from kruntimes_core.testing.harness import PODS, RUNS, VirtualScheduler
-from kruntimes_core.testing.objects import Object
 from kruntimes_core.testing.platform_objects import Step, after_steps
 
 _REAPER_SECONDS = 30.0
@@ -63,12 +63,12 @@ class PlatformSteps:
                 run = self._take(run, run_life.begin_retry)
             self._end_attempt(run, phase)
 
-    def _end_attempt(self, run: Object, phase: str) -> None:
+    def _end_attempt(self, run: ObjectDict, phase: str) -> None:
         run = self._take(run, _ENDS[phase])
         if run_life.awaits_retry(run):
             self._scheduler.later(run_life.backoff_seconds(run), partial(self._retry, run, phase))
 
-    def _retry(self, failed: Object, phase: str) -> None:
+    def _retry(self, failed: ObjectDict, phase: str) -> None:
         run = self._get(_key(failed))
         if run["status"] == failed["status"] and self._has_pod(run):
             run = self._take(run, run_life.begin_retry)
@@ -86,18 +86,18 @@ class PlatformSteps:
             if (run["status"]["phase"], run["status"].get("assignedPodUID")) == ("Running", pod_uid):
                 self._take(run, run_life.lose_pod)
 
-    def _has_pod(self, run: Object) -> bool:
+    def _has_pod(self, run: ObjectDict) -> bool:
         place = PODS, run["metadata"]["namespace"], run["status"]["assignedPod"]
         uid = run["status"]["assignedPodUID"]
         return self._server.exists(*place) and self._server.get(*place)["metadata"]["uid"] == uid
 
-    def _get(self, key: _Key) -> Object:
+    def _get(self, key: _Key) -> ObjectDict:
         return self._server.get(RUNS, *key)
 
-    def _take(self, run: Object, *steps: Step) -> Object:
+    def _take(self, run: ObjectDict, *steps: Step) -> ObjectDict:
         status = after_steps(run, self._scheduler.now.wall, *steps)["status"]
         return self._server.change(RUNS, *_key(run), {"status": dict.fromkeys(run["status"]) | status})
 
 
-def _key(run: Object) -> _Key:
+def _key(run: ObjectDict) -> _Key:
     return run["metadata"]["namespace"], run["metadata"]["name"]

@@ -15,6 +15,7 @@ from kruntimes_core.framework.configuration import (
     Profiles,
     build_profiles,
 )
+from kruntimes_core.framework.configuration.models import Origin
 from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.framework.profile import ActivePlugin, Hook, Profile
@@ -24,6 +25,8 @@ from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import Affinity, LabelSelector
 from kruntimes_core.model.watch import Watch
 from kruntimes_core.model.workspace import Workspace, WorkspacePhase
+
+_ENTRY = ("plugins", "enabled", 0)
 
 
 def installed_plugins() -> tuple[str, ...]:
@@ -55,8 +58,10 @@ def build_alone(
     try:
         return build_profiles(Configuration.model_validate(alone), registry).all[0].plugins[0]
     except ConfigurationError as error:
-        # The user never saw this configuration, so its path would mislead.
-        raise ConfigurationError(str(error).removeprefix("plugins.enabled[0]").lstrip(".: ")) from None
+        if error.path[: len(_ENTRY)] != _ENTRY:
+            raise
+        # The user never saw this configuration, so the path to the plugin's entry would mislead.
+        raise Origin().error(error.path[len(_ENTRY) :], error.problem) from None
 
 
 def active_plugin(

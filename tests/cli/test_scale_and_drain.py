@@ -18,7 +18,7 @@ from embedded.api import new_api
 from embedded.place import serving
 from kruntimes_core.cli import interruptible
 from kruntimes_core.cli.main import main
-from kruntimes_core.cluster.scaling import effects, emptying
+from kruntimes_core.cluster.scaling import effects, emptying, rollouts
 from kruntimes_core.lab.apiserver.kinds.strategy import MERGE
 from kruntimes_core.lab.apiserver.requests import Patch
 from kruntimes_core.lab.apiserver.server import ApiServer
@@ -46,6 +46,7 @@ def api(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ApiServer]:
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
     monkeypatch.setattr(emptying, "POLL_SECONDS", 0.01)
     monkeypatch.setattr(emptying, "QUIET_SECONDS", 0.01)
+    monkeypatch.setattr(rollouts, "QUIET_SECONDS", 0.01)
     monkeypatch.setattr(effects, "NO_CHANGE_SECONDS", 0)
     with serving(api) as server:
         (tmp_path / "config").write_text(
@@ -207,8 +208,9 @@ def test_a_script_needs_no_first_line_that_names_its_shell(tmp_path, capfd):
 DRAIN = [
     sys.executable,
     "-c",
-    "from kruntimes_core.cluster.scaling import effects, emptying\n"
-    "emptying.POLL_SECONDS = emptying.QUIET_SECONDS = effects.NO_CHANGE_SECONDS = 0.01\n"
+    "from kruntimes_core.cluster.scaling import effects, emptying, rollouts\n"
+    "emptying.POLL_SECONDS = effects.NO_CHANGE_SECONDS = 0.01\n"
+    "emptying.QUIET_SECONDS = rollouts.QUIET_SECONDS = 0.01\n"
     "from kruntimes_core.cli.start import start\n"
     "raise SystemExit(start())",
     *("drain", "--pod=py-1", "--"),

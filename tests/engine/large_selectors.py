@@ -27,14 +27,15 @@ from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import build_profiles, configuration_from
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.testing.builders import NOW
-from kruntimes_core.testing.objects import Object, affinity_object, pod_object, run_object, term_object
+from kruntimes_core.testing.objects import affinity_object, pod_object, run_object, term_object
 
 NAMESPACE = "tests"
 _PLENTY = "1000000000"
 _MEGABYTE = 1_000_000
 
-Affinity = Callable[[], Object]
+Affinity = Callable[[], ObjectDict]
 """Makes `spec.affinity` anew each time."""
 
 
@@ -49,7 +50,7 @@ class Scheduler:
         self._runners = Runners()
         self._affinities: dict[str, Affinity] = {}
         self._labels: dict[str, dict[str, str]] = {}
-        self._changes: dict[str, Callable[[Object], None]] = {}
+        self._changes: dict[str, Callable[[ObjectDict], None]] = {}
         self.engine = Engine(
             build_profiles(configuration, PluginRegistry()), Settings.of(configuration), self._now
         )
@@ -76,7 +77,7 @@ class Scheduler:
         name: str,
         affinity: Affinity,
         labels: dict[str, str] | None = None,
-        change: Callable[[Object], None] = lambda _: None,
+        change: Callable[[ObjectDict], None] = lambda _: None,
     ) -> None:
         """A Run is created, and observed. change: what its object has beside; made anew for each version."""
         self._affinities[name] = affinity
@@ -137,7 +138,7 @@ class Scheduler:
 # Affinities
 
 
-def one_large(number: int, values: int, seed: int = 0) -> Object:
+def one_large(number: int, values: int, seed: int = 0) -> ObjectDict:
     """One term of many values: required (it waits), anti-affinity, preferred, or required by `NotIn`."""
     named = [f"value-{seed}-{number}-{each}" for each in range(values)]
     match number % 4:
@@ -151,7 +152,7 @@ def one_large(number: int, values: int, seed: int = 0) -> Object:
             return affinity_object(required=[_term("cohort", "NotIn", named)])
 
 
-def many_terms(name: str, met: bool = False) -> Object:
+def many_terms(name: str, met: bool = False) -> ObjectDict:
     """32 required, 32 anti-affinity and 32 preferred terms, as the API allows, each with its own selector.
 
     met: the Run itself meets what it requires, so each of its terms is looked at. Else it waits for the
@@ -164,7 +165,7 @@ def many_terms(name: str, met: bool = False) -> Object:
     return affinity_object(required=near, required_anti=apart, preferred=rather)
 
 
-def _term(key: str, operator: str, values: list[str]) -> Object:
+def _term(key: str, operator: str, values: list[str]) -> ObjectDict:
     return term_object(expressions=[{"key": key, "operator": operator, "values": values}])
 
 

@@ -12,10 +12,10 @@ from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.decisions import JOURNAL_BYTES, Decision, Journal, Outcome
 from kruntimes_core.engine.runs import Stage
 from kruntimes_core.model import selectors
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.selectors import Affinity
 from kruntimes_core.testing import make_affinity, make_run, matching
 from kruntimes_core.testing.builders import NOW
-from kruntimes_core.testing.objects import Object
 from tests.engine.large_selectors import NAMESPACE, Scheduler, fill, megabytes, one_large, rounds
 
 VALUES = 1_000
@@ -125,7 +125,7 @@ def test_other_large_parts_of_a_run_go_with_it_too(large: dict[str, Any]) -> Non
     scheduler = Scheduler(pods=3)
 
     def bring(number: int) -> None:
-        def change(obj: Object) -> None:
+        def change(obj: ObjectDict) -> None:
             obj["metadata"]["labels"].update(large.get("metadata", {}).get("labels", {}))
             obj["metadata"]["labels"]["number"] = str(number)
             for resource in large.get("spec", {}).get("resources", {}).get("requests", {}):

@@ -9,8 +9,9 @@ from itertools import count
 
 from virtual.scheduler_cluster import Backup, VirtualCluster
 
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES
-from kruntimes_core.testing.objects import Object, affinity_object, condition_object, term_object, time_text
+from kruntimes_core.testing.objects import affinity_object, condition_object, term_object, time_text
 from tests.faults.loop import now
 from tests.faults.record import Record
 from tests.faults.scenario import NAMESPACES, OBJECTS, PodSpec, RunSpec, draw_object_labels
@@ -67,10 +68,10 @@ class Cluster(VirtualCluster):
         """Whether a list now replaces all that was known before a restore: only a later version does."""
         return self.server.api.store.version >= self._rewound_from
 
-    def objects(self, kind: str, namespace: str | None = None) -> list[Object]:
+    def objects(self, kind: str, namespace: str | None = None) -> list[ObjectDict]:
         return [one for one in self.server.all(kind) if namespace in (None, one["metadata"]["namespace"])]
 
-    def pending(self) -> Iterator[Object]:
+    def pending(self) -> Iterator[ObjectDict]:
         return (run for run in self.server.all(RUNS) if run["status"]["phase"] == "Pending")
 
     def add_pod(self, spec: PodSpec) -> None:
@@ -165,7 +166,7 @@ class Cluster(VirtualCluster):
             for spec in self._scenario.pods:
                 self._keep(spec, pods.get((spec.namespace, spec.name)), beat=beat)
 
-    def _keep(self, spec: PodSpec, pod: Object | None, *, beat: bool) -> None:
+    def _keep(self, spec: PodSpec, pod: ObjectDict | None, *, beat: bool) -> None:
         if now() < self.absent_until.get(spec, 0.0):
             return
         if pod is None or pod["status"]["phase"] != "Running":
@@ -175,7 +176,7 @@ class Cluster(VirtualCluster):
         elif beat and now() >= self.silent_until.get(spec, 0.0):
             self.beat(spec.name, spec.namespace)
 
-    def _advance(self, run: Object, pod_lives: bool) -> None:
+    def _advance(self, run: ObjectDict, pod_lives: bool) -> None:
         spec, status = self.specs[run["metadata"]["uid"]], run["status"]
         place = (spec.name, spec.namespace)
         if "deletionTimestamp" in run["metadata"] and not spec.stays and self._random.random() < 0.1:
@@ -198,7 +199,7 @@ class Cluster(VirtualCluster):
             else:
                 self.end(*place)
 
-    def _start_time(self, run: Object) -> str:
+    def _start_time(self, run: ObjectDict) -> str:
         """The present, by the clock of the Run's Node."""
         pod = self.server.get(PODS, run["metadata"]["namespace"], run["status"]["assignedPod"])
         ahead, until = self.clocks_ahead.get(pod["spec"]["nodeName"], (None, 0.0))
@@ -208,13 +209,13 @@ class Cluster(VirtualCluster):
         self._false_starts[run["metadata"]["uid"], text] = ahead
         return text
 
-    def _timed_out(self, spec: RunSpec, run: Object) -> bool:
+    def _timed_out(self, spec: RunSpec, run: ObjectDict) -> bool:
         text = run["status"]["startTime"]
         ahead = self._false_starts.get((run["metadata"]["uid"], text), timedelta())
         ran = self._wall() + ahead - datetime.fromisoformat(text)
         return spec.timeout is not None and not spec.stays and ran.total_seconds() >= spec.timeout
 
-    def _fail(self, spec: RunSpec, status: Object) -> None:
+    def _fail(self, spec: RunSpec, status: ObjectDict) -> None:
         place, attempt = (spec.name, spec.namespace), status.get("attempt", 1)
         if attempt >= spec.attempts:
             self.end(*place, phase="Failed")

@@ -7,8 +7,8 @@ from datetime import datetime
 
 from kruntimes_core.lab.apiserver.requests import AcceptedWrite
 from kruntimes_core.lab.invariants import READERS, Invariant, PodVersion, RunVersion
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.testing.harness import RUNS
-from kruntimes_core.testing.objects import Object
 from tests.faults.cluster import Cluster
 from tests.faults.loop import now
 from tests.faults.network import Sent
@@ -55,7 +55,7 @@ class Judge:
                 broken += self._barred(write.before)
             self._judge(sent, write.before, version, broken)
 
-    def _barred(self, run: Object) -> Iterator[tuple[str, str]]:
+    def _barred(self, run: ObjectDict) -> Iterator[tuple[str, str]]:
         """Why this version of a Run was not to be bound."""
         uid = run["metadata"]["uid"]
         if "deletionTimestamp" in run["metadata"] or _wants_to_end(run):
@@ -86,7 +86,7 @@ class Judge:
         if not pod.runtime:
             self._disowned.add(pod.uid)
 
-    def _judge(self, sent: Sent, before: Object, run: RunVersion, broken: list[tuple[str, str]]) -> None:
+    def _judge(self, sent: Sent, before: ObjectDict, run: RunVersion, broken: list[tuple[str, str]]) -> None:
         replica, cluster = self._replicas[sent.replica], self._cluster
         epoch = replica.epoch
         if run.active:
@@ -129,17 +129,17 @@ class Judge:
         return max(neighbours)
 
 
-def _wants_to_end(run: Object) -> bool:
+def _wants_to_end(run: ObjectDict) -> bool:
     return run["status"]["phase"] == "Pending" and run["spec"].get("cancelRequested", False)
 
 
-def _foreign(before: Object, after: Object) -> Iterator[tuple[str, str]]:
+def _foreign(before: ObjectDict, after: ObjectDict) -> Iterator[tuple[str, str]]:
     old, new = _of_others(before), _of_others(after)
     if changed := sorted(key for key in old.keys() | new.keys() if old.get(key) != new.get(key)):
         yield "foreign write", f"it changed {changed} of {after['metadata']['uid']}"
 
 
-def _of_others(run: Object) -> dict[str, object]:
+def _of_others(run: ObjectDict) -> dict[str, object]:
     status = run["status"]
     return {
         **{key: run["metadata"].get(key) for key in ("labels", "annotations", "finalizers")},
@@ -148,7 +148,7 @@ def _of_others(run: Object) -> dict[str, object]:
     }
 
 
-def _described(version: RunVersion | PodVersion, obj: Object) -> str:
+def _described(version: RunVersion | PodVersion, obj: ObjectDict) -> str:
     head = f"{version.uid} v{version.version}"
     if version.gone:
         return f"{head} deleted"

@@ -9,8 +9,8 @@ from kruntimes_core.engine import events
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.lab.apiserver.errors import ApiError
 from kruntimes_core.lab.apiserver.server import ApiServer
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.kept_values import KeepFailure
-from kruntimes_core.testing.objects import Object
 from tests.faults.record import Record
 from tests.faults.scenario import LABELS, OBJECTS, RUNTIMES, Rules
 
@@ -26,7 +26,7 @@ class WatchedObjects:
     def __init__(self, api: ApiServer) -> None:
         self._api = api
 
-    def all(self) -> dict[str, Object]:
+    def all(self) -> dict[str, ObjectDict]:
         found = {}
         for key in OBJECTS:
             with suppress(ApiError):
@@ -55,7 +55,7 @@ class WatchedObjects:
         return self._api.resources.named(OBJECTS[key]), namespace or None, name
 
 
-def values_of(objects: Mapping[str, Object], label: str | None) -> Kept:
+def values_of(objects: Mapping[str, ObjectDict], label: str | None) -> Kept:
     labels = {key: obj["metadata"]["labels"] for key, obj in objects.items()}
     return {key: found[label] for key, found in labels.items() if label in found}
 
@@ -73,7 +73,7 @@ class KeptWatch:
 
     def __init__(self, name: str, engine: Engine, record: Record) -> None:
         self._name, self._engine, self._record = name, engine, record
-        self._shown: dict[str, list[Mapping[str, Object]]] = {}
+        self._shown: dict[str, list[Mapping[str, ObjectDict]]] = {}
         """By resource: each state since its objects were last unknown."""
 
     def reloaded(self) -> None:
@@ -103,7 +103,7 @@ class KeptWatch:
             if kept.get(key) not in (BAD, *shown):
                 self._record.broken("kept", f"{self._name} placed {uid} with {key}: {kept.get(key)}")
 
-    def differences(self, objects: Mapping[str, Object], rules: Rules) -> Iterator[str]:
+    def differences(self, objects: Mapping[str, ObjectDict], rules: Rules) -> Iterator[str]:
         """The Runtimes whose values are not those of these objects."""
         for runtime in RUNTIMES:
             if kept_by(self._engine, runtime) != values_of(objects, rules.of(runtime).label):

@@ -28,10 +28,11 @@ from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 from kruntimes_core.framework.configuration import build_profiles, configuration_from
 from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.testing.builders import NOW
-from kruntimes_core.testing.objects import Object, affinity_object, pod_object, run_object, term_object
+from kruntimes_core.testing.objects import affinity_object, pod_object, run_object, term_object
 
-MakeRun = Callable[[int], Object]
+MakeRun = Callable[[int], ObjectDict]
 """Makes the Run with a number. Its name is `run-NUMBER`."""
 
 
@@ -55,7 +56,7 @@ class ForgetfulServer:
             )
             await self._events["pods"].put(line("MODIFIED", pod))
 
-    async def send(self, kind: str, number: int, written: Object | None = None) -> bytes:
+    async def send(self, kind: str, number: int, written: ObjectDict | None = None) -> bytes:
         """Send the next version of a Run to the watch, and return that version."""
         run = self._make_run(number)
         run["status"] |= written or {}
@@ -127,7 +128,7 @@ async def rounds_of(make_run: MakeRun, pods: int = 20) -> AsyncIterator[Rounds]:
     await running
 
 
-def with_affinity(number: int, values: int) -> Object:
+def with_affinity(number: int, values: int) -> ObjectDict:
     """A Run with its own selector. Every fourth waits, and the others are placed; twenty share a label."""
     listed = [f"value-{number:06}-{each}" for each in range(values)]
     operator = "NotIn" if number % 4 == 3 else "In"
@@ -143,7 +144,7 @@ def with_affinity(number: int, values: int) -> Object:
     )
 
 
-def _mixed(number: int) -> Object:
+def _mixed(number: int) -> ObjectDict:
     """Selectors from 30 bytes to 30 kB, because each cache takes only entries up to some size."""
     return with_affinity(number, 2_000 if number % 25 == 0 else (1, 1, 10, 50, 200)[number % 5])
 

@@ -47,9 +47,10 @@ from kruntimes_core.lab.simulation.workloads import Workloads
 from kruntimes_core.lab.watch_feed import PODS, RUNS
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.encode import encode_pod
+from kruntimes_core.model.fields import Object
 from kruntimes_core.model.messages import InputError, counted, wrong_format
 from kruntimes_core.model.pod import RUNTIME_LABEL
-from kruntimes_core.model.watch import Object, PackedObject, Source, object_key, selects, source_of
+from kruntimes_core.model.watch import PackedObject, Source, object_key, selects, source_of
 from kruntimes_core.output.screen import print_note, print_notes
 
 SCHEDULERS = "the scheduler's configuration"

@@ -61,7 +61,7 @@ class _Body(aiohttp.BytesPayload):
 
 
 class AbortingConnector(aiohttp.TCPConnector):
-    """A connection pool that can abort the TLS shutdowns that it has begun.
+    """A connection pool that aborts the TLS shutdowns that it has begun, when it is closed.
 
     If a connection cannot be used again, for example after a cancelled watch, aiohttp begins a TLS shutdown
     and forgets the connection. Its socket stays open until the server responds, so it would leak if the loop
@@ -81,11 +81,13 @@ class AbortingConnector(aiohttp.TCPConnector):
             self._tls_transports.add(connection.transport)
         return connection
 
-    def abort_shutdowns(self) -> None:
-        """Stop waiting for the server to confirm shutdowns. The sockets close in the loop's next step."""
+    async def close(self, *, abort_ssl: bool = False) -> None:
+        """Close all connections, without waiting for the server to confirm the shutdowns under way."""
         for transport in self._tls_transports:
             if transport.is_closing():
                 transport.abort()
+        await super().close(abort_ssl=abort_ssl)
+        await asyncio.sleep(0)  # lets the aborted sockets close
 
 
 class HttpTransport:
@@ -106,9 +108,8 @@ class HttpTransport:
             "server_hostname": connection.server_name if connection.tls is not None else None,
             "allow_redirects": False,
         }
-        self._connector = AbortingConnector(limit=connections)
         self._session = aiohttp.ClientSession(
-            connector=self._connector,
+            connector=AbortingConnector(limit=connections),
             headers=[*_HEADERS.items(), ("user-agent", user_agent), *connection.impersonation],
             trust_env=False,
             cookie_jar=aiohttp.DummyCookieJar(),
@@ -160,9 +161,7 @@ class HttpTransport:
 
     async def close(self) -> None:
         """Close all connections, without waiting for the server."""
-        self._connector.abort_shutdowns()
         await self._session.close()
-        await asyncio.sleep(0)  # lets the aborted sockets close
 
     async def _open(
         self, call: Call, headers: dict[str, str], body: _Body | None = None

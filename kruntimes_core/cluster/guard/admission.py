@@ -9,13 +9,14 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from kruntimes_core.cluster.client.errors import ApiFailure
+from kruntimes_core.cluster.clock import loop_time
+from kruntimes_core.cluster.drains import Key, the_runs
 from kruntimes_core.cluster.guard.cache import GuardCache, GuardedPod, decode_pod
 from kruntimes_core.cluster.guard.pod_api import UID_OF_NO_POD, PodApi, how_to_force
 from kruntimes_core.cluster.informers.informers import why_paused
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.cluster.scaling.progress import the_runs
-from kruntimes_core.cluster.scaling.state import Key, Object
 from kruntimes_core.model.fields import (
+    Object,
     condition,
     is_dns_label,
     is_subdomain,
@@ -73,7 +74,7 @@ class DeletionReviewer:
         return refusal
 
     async def _decide(self, request: Object) -> Refusal | None:
-        deadline = asyncio.get_running_loop().time() + HOLD_SECONDS
+        deadline = loop_time() + HOLD_SECONDS
         # `kubectl drain --dry-run=server` says so only in the Eviction.
         if request.get("dryRun") or _eviction_options(request).get("dryRun"):
             return None

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import NamedTuple
 
+from kruntimes_core.cluster.drains import Key, selects_replicas
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.cluster.scaling.state import Key, Object, selects_replicas
 from kruntimes_core.model.decode import Decoder
-from kruntimes_core.model.fields import condition, marked_for_deletion, members, text, texts
+from kruntimes_core.model.fields import Object, condition, marked_for_deletion, members, text, texts
 from kruntimes_core.model.metadata import RETIRED_AT, is_drained, is_retired
 from kruntimes_core.model.pod import RUNTIME_LABEL
 from kruntimes_core.model.run import Phase

@@ -12,12 +12,11 @@ from collections.abc import Awaitable, Callable
 from random import Random
 
 from kruntimes_core.cluster.client.errors import ApiFailure
-from kruntimes_core.cluster.clock import Clock, RetryBackoff
+from kruntimes_core.cluster.clock import Clock, RetryBackoff, loop_time
+from kruntimes_core.cluster.drains import QUIET_SECONDS
 from kruntimes_core.cluster.guard.cache import GuardCache, GuardedPod, Retirement
 from kruntimes_core.cluster.guard.pod_api import PodApi
 from kruntimes_core.cluster.observability.log import Log, RareWarning
-from kruntimes_core.cluster.scaling.emptying import QUIET_SECONDS
-from kruntimes_core.cluster.scaling.progress import now
 
 _ROUND_SECONDS = 0.5
 _HEAD_START_SECONDS = 2.0
@@ -57,7 +56,7 @@ class Deleter:
         return max((self._clock.now().wall - pod.retired_at).total_seconds(), 0) if pod.retired_at else 0
 
     async def _round(self) -> None:
-        began, to_confirm, writes = now(), dict[str, list[Retirement]](), list[Awaitable[object]]()
+        began, to_confirm, writes = loop_time(), dict[str, list[Retirement]](), list[Awaitable[object]]()
         for one in self._cache.retirements.values():
             if one.pod.key[0] in self._cache.paused:
                 continue
@@ -92,7 +91,7 @@ class Deleter:
             if one.idle_since is None or any(run.keeps(one.pod) for run in runs):
                 one.start_over()
             else:
-                one.empty_since = now()
+                one.empty_since = loop_time()
 
     async def _delete(self, pod: GuardedPod) -> None:
         runs = self._cache.runs_on(pod)

@@ -15,6 +15,7 @@ from prometheus_client.registry import Collector
 from kruntimes_core.cluster.client.resources import PODS, RUNS
 from kruntimes_core.cluster.client.transport import Transport
 from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.drains import Key
 from kruntimes_core.cluster.guard.admission import DeletionReviewer
 from kruntimes_core.cluster.guard.cache import GuardCache, decode_pod
 from kruntimes_core.cluster.guard.deleter import Deleter
@@ -25,7 +26,6 @@ from kruntimes_core.cluster.informers.informers import Informers
 from kruntimes_core.cluster.informers.reflector import Reflector
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.cluster.scaling.state import Key
 
 _PREFIX = "kruntimes_guard_"
 

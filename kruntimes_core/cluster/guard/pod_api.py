@@ -18,12 +18,12 @@ from kruntimes_core.cluster.client.json_body import read_json
 from kruntimes_core.cluster.client.resources import PODS, RUNS, RUNTIMES, ApiResource
 from kruntimes_core.cluster.client.transport import Call, Response, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.drains import Key
 from kruntimes_core.cluster.guard.cache import GuardedPod, PlacedRun, decode_run
 from kruntimes_core.cluster.informers.event_handler import ResourceCollection
 from kruntimes_core.cluster.informers.lister_watcher import ListerWatcher
-from kruntimes_core.cluster.scaling.state import Key, Object
 from kruntimes_core.model.decode import Decoder
-from kruntimes_core.model.fields import members
+from kruntimes_core.model.fields import Object, members
 from kruntimes_core.model.metadata import DRAIN_MARK, RETIRED, RETIRED_AT, SCALE_MARK, UNSCHEDULABLE
 from kruntimes_core.model.times import format_time
 

@@ -18,8 +18,7 @@ from kruntimes_core.cluster.client.json_body import read_json
 from kruntimes_core.cluster.guard.admission import Refusal
 from kruntimes_core.cluster.observability.endpoints import NO_SUCH_PAGE
 from kruntimes_core.cluster.observability.log import RareWarning
-from kruntimes_core.cluster.scaling.state import Object
-from kruntimes_core.model.fields import members, text
+from kruntimes_core.model.fields import Object, members, text
 from kruntimes_core.model.messages import InputError
 
 _SECRET = re.compile(r"[a-z0-9][a-z0-9-]{14,251}[a-z0-9]")

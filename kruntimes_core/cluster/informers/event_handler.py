@@ -11,10 +11,10 @@ from kruntimes_core.cluster.client.errors import in_namespace
 from kruntimes_core.cluster.client.resources import PODS, RUNS, WORKSPACES, ApiResource
 from kruntimes_core.engine import events
 from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.fields import Object
 from kruntimes_core.model.run import RunObservation
 from kruntimes_core.model.watch import PackedObject, Source, object_key
 
-Object = Mapping[str, Any]
 KnownRun = Callable[[str, str], RunObservation | None]
 """What is known of the Run of a namespace and name."""
 WITHOUT_OPTIONAL = "only runs that name one wait"

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable
 
 from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind
-from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.clock import Clock, loop_time
 from kruntimes_core.cluster.informers.event_handler import ResourceEventHandler
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.model.watch import RBAC_COMMAND
@@ -40,11 +39,11 @@ class Liveness:
 
     def worked(self) -> None:
         """Record that the server responded as it should."""
-        self._tried_at = self._worked_at = asyncio.get_running_loop().time()
+        self._tried_at = self._worked_at = loop_time()
 
     def failed(self, *, outdated: bool) -> None:
         """Record a failed list or watch. outdated: the server returned an older version than before."""
-        self._tried_at = asyncio.get_running_loop().time()
+        self._tried_at = loop_time()
         if outdated and self._outdated_at is None:
             self._outdated_at = self._tried_at
 
@@ -71,7 +70,7 @@ class Liveness:
 
 def _seconds_since(moment: float | None) -> float:
     """Return the seconds since `moment`, or 0 if there is none yet."""
-    return asyncio.get_running_loop().time() - moment if moment is not None else 0.0
+    return loop_time() - moment if moment is not None else 0.0
 
 
 class ReflectorStatus:

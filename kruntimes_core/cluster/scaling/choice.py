@@ -7,9 +7,10 @@ from dataclasses import dataclass
 
 from kruntimes_core.cluster.scaling.emptying import check_no_rollout_waits
 from kruntimes_core.cluster.scaling.progress import StoppedError, all_pods
-from kruntimes_core.cluster.scaling.state import DELETION_COST, READY_RANK, Pod, State
+from kruntimes_core.cluster.scaling.state import READY_RANK, Pod, State
 from kruntimes_core.cluster.scaling.usage import PodRuns
 from kruntimes_core.model.messages import InputError, counted, did_you_mean
+from kruntimes_core.model.metadata import DELETION_COST
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,6 +27,8 @@ from dataclasses import dataclass
 from math import inf
 from typing import Protocol
 
+from kruntimes_core.cluster.clock import loop_time
+from kruntimes_core.cluster.drains import Key, some
 from kruntimes_core.cluster.scaling.effects import Effects
 from kruntimes_core.cluster.scaling.emptying import (
     Emptying,
@@ -35,17 +37,10 @@ from kruntimes_core.cluster.scaling.emptying import (
     pause_after,
     undo_until,
 )
-from kruntimes_core.cluster.scaling.progress import (
-    Progress,
-    StoppedError,
-    active_runs,
-    all_pods,
-    now,
-    some,
-)
+from kruntimes_core.cluster.scaling.progress import Progress, StoppedError, active_runs, all_pods
 from kruntimes_core.cluster.scaling.rollouts import NO_CHANGE_SECONDS, Rollouts
 from kruntimes_core.cluster.scaling.runtime_api import RuntimeApi
-from kruntimes_core.cluster.scaling.state import GIVEN_UP, Key, Pod
+from kruntimes_core.cluster.scaling.state import GIVEN_UP, Pod
 from kruntimes_core.cluster.scaling.usage import PodRuns
 from kruntimes_core.cluster.scaling.witness import Witness
 from kruntimes_core.model.messages import InputError, object_hint
@@ -115,7 +110,7 @@ class Drainer:
 
     async def drain(self, timeout_seconds: float, change: UserChange | None) -> None:
         """Drain the Pods and wait until they are empty. With a change, make it, and reopen them."""
-        self._deadline = now() + timeout_seconds
+        self._deadline = loop_time() + timeout_seconds
         try:
             await self._until_empty(timeout_seconds, with_change=change is not None)
             if change is not None and self._effects is not None:
@@ -142,7 +137,7 @@ class Drainer:
             self._say(f"would undo the drain of {all_pods(self._marked)}")
         else:
             self._drained = {pod.uid: pod for pod in self._marked}
-            await undo_until(now() + timeout_seconds, self._reopen_all, self._report_drained)
+            await undo_until(loop_time() + timeout_seconds, self._reopen_all, self._report_drained)
             if self._drained:
                 raise StoppedError("not all Pods could be reopened")
 
@@ -269,7 +264,7 @@ class Drainer:
         empty = Emptying(self._api.outages, self._progress)
         confirmed: set[str] = set()
         while True:
-            began = now()
+            began = loop_time()
             # The Runs are read first, as the slowest list: the versions that guard the writes stay fresh.
             usage, self._pods = await self._api.usage(), await self._api.pods()
             self._check_pods(usage)
@@ -318,7 +313,7 @@ class Drainer:
         try:
             if failure := await change.run():
                 self._say(f"the command {failure}")
-            self._deadline = now() + NO_CHANGE_SECONDS + timeout_seconds
+            self._deadline = loop_time() + NO_CHANGE_SECONDS + timeout_seconds
             async with asyncio.timeout_at(self._deadline):
                 # A command that failed may have changed something too.
                 await effects.wait(marking)

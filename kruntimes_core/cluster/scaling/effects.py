@@ -5,11 +5,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
 
+from kruntimes_core.cluster.clock import loop_time
+from kruntimes_core.cluster.drains import Key, some
 from kruntimes_core.cluster.scaling import emptying
-from kruntimes_core.cluster.scaling.progress import Progress, all_pods, now, some
+from kruntimes_core.cluster.scaling.progress import Progress, all_pods
 from kruntimes_core.cluster.scaling.rollouts import NO_CHANGE_SECONDS, Rollouts
 from kruntimes_core.cluster.scaling.runtime_api import RuntimeApi
-from kruntimes_core.cluster.scaling.state import Deployment, Key, Pod
+from kruntimes_core.cluster.scaling.state import Deployment, Pod
 from kruntimes_core.cluster.scaling.witness import Witness
 from kruntimes_core.model.messages import counted
 
@@ -40,7 +42,7 @@ class Effects:
 
     async def wait(self, marking: asyncio.Future[None]) -> None:
         """Return when no Pod is at risk any more. marking: the task that drains new Pods, which may fail."""
-        rollouts, ended = self.rollouts, now()
+        rollouts, ended = self.rollouts, loop_time()
         while True:
             if marking.done():
                 marking.result()
@@ -48,11 +50,11 @@ class Effects:
             deployments = await self._api.deployments() if rollouts.followed else {}
             runtimes = await self._api.runtimes() if rollouts.followed else {}
             pods, since = await self._api.pods(), max(ended, self._api.outages.caught_up_at)
-            rollouts.observe(runtimes, deployments, pods, at=now(), since=since)
+            rollouts.observe(runtimes, deployments, pods, at=loop_time(), since=since)
             self.witness.note(pods)
             self._endangered.update(self.witness.endangered(runtimes, deployments))
             left = [pod.title for pod in self._not_deleted(pods)]
-            self.awaits_deletion = bool(left) and now() - since < NO_CHANGE_SECONDS
+            self.awaits_deletion = bool(left) and loop_time() - since < NO_CHANGE_SECONDS
             if rollouts.under_way:
                 self._progress.wait_for(self._the_rollouts(deployments))
             elif rollouts.unfinished:

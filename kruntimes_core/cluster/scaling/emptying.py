@@ -7,16 +7,16 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from math import inf
 
 from kruntimes_core.cluster.client.errors import ApiFailure
+from kruntimes_core.cluster.clock import loop_time
+from kruntimes_core.cluster.drains import QUIET_SECONDS, some, the_runs
 from kruntimes_core.cluster.scaling.outages import Outages
-from kruntimes_core.cluster.scaling.progress import Progress, StoppedError, active_runs, now, some, the_runs
+from kruntimes_core.cluster.scaling.progress import Progress, StoppedError, active_runs
 from kruntimes_core.cluster.scaling.state import Deployment, Pod
 from kruntimes_core.cluster.scaling.usage import PodRuns
 from kruntimes_core.model.active_runs import never_ends
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 
-QUIET_SECONDS = 3.0
-"""The time that the scheduler or a controller gets to see a write, and to finish what it had begun."""
 POLL_SECONDS = 1.0
 _UNDO_SECONDS = 25.0
 """Less than the 30 s that a Pod has after SIGTERM by default."""
@@ -54,14 +54,16 @@ class Emptying:
         self._seen.update(uid for _, uid in arrived)
         self._check_arrivals([pod for pod, _ in arrived])
         self._began = began
-        newly_drained = {pod.uid: now() for pod in pods if pod.drained and pod.uid not in self._drained_at}
+        newly_drained = {
+            pod.uid: loop_time() for pod in pods if pod.drained and pod.uid not in self._drained_at
+        }
         self._drained_at |= newly_drained
 
         runs = active_runs(usage, pods)
         if runs or not all(pod.drained for pod in pods):
             self._empty_since = None
         elif arrived or newly_drained or self._empty_since is None:
-            self._empty_since = now()
+            self._empty_since = loop_time()
         self.quiet = self.has_lasted(self._empty_since)
         self._progress.waits_for_function = any(
             never_ends(run) for pod in pods for run in usage.active_on(pod)
@@ -88,7 +90,7 @@ class Emptying:
 
 async def pause_after(began: float) -> None:
     """Pause between two rounds. A long list of Runs must not keep the API server busy all the time."""
-    await asyncio.sleep(max(POLL_SECONDS, min(now() - began, 10 * POLL_SECONDS)))
+    await asyncio.sleep(max(POLL_SECONDS, min(loop_time() - began, 10 * POLL_SECONDS)))
 
 
 def check_ties(usage: PodRuns, drained: Collection[Pod], pods: Iterable[Pod]) -> None:
@@ -124,7 +126,7 @@ async def undo_until(
     give_up: gets the reason if that fails, or if the user interrupts it.
     """
     try:
-        async with asyncio.timeout_at(max(deadline, now() + _UNDO_SECONDS)):
+        async with asyncio.timeout_at(max(deadline, loop_time() + _UNDO_SECONDS)):
             await undo()
     except (ApiFailure, InputError, TimeoutError) as error:
         give_up(str(error) or "the API server does not respond")

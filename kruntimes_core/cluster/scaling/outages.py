@@ -6,7 +6,8 @@ import asyncio
 from math import inf
 
 from kruntimes_core.cluster.client.errors import ApiFailure
-from kruntimes_core.cluster.scaling.progress import Progress, now
+from kruntimes_core.cluster.clock import loop_time
+from kruntimes_core.cluster.scaling.progress import Progress
 
 _RETRY_SECONDS = 0.3
 _STARTING_SECONDS = 10.0
@@ -37,11 +38,11 @@ class Outages:
         restarted = allowed_before and self.tolerated and failure.code == 403 and self._began is None
         # The code is 0 if no response arrived.
         if restarted or failure.code in (0, 408, 410, 429) or failure.code >= 500:
-            self._failed_at = now()
-        if not self.tolerated or now() - self._failed_at > _STARTING_SECONDS:
+            self._failed_at = loop_time()
+        if not self.tolerated or loop_time() - self._failed_at > _STARTING_SECONDS:
             raise failure
         if self._began is None:
-            self._began = now()
+            self._began = loop_time()
         if str(failure) not in self._reported:
             self._reported.add(str(failure))
             self._progress.say(f"trying again: {failure}")
@@ -52,7 +53,7 @@ class Outages:
         """Note that a call has succeeded."""
         if self._began is not None:
             # The other clients double their pauses, so they return up to twice the outage's length later.
-            backoff = min(2 * (now() - self._began), _LONGEST_BACKOFF_SECONDS)
-            self.caught_up_at = max(self.caught_up_at, now() + backoff)
+            backoff = min(2 * (loop_time() - self._began), _LONGEST_BACKOFF_SECONDS)
+            self.caught_up_at = max(self.caught_up_at, loop_time() + backoff)
             self._began = None
             self._progress.failing = False

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 
+from kruntimes_core.cluster.drains import the_runs
 from kruntimes_core.cluster.scaling.state import Pod
 from kruntimes_core.cluster.scaling.usage import PodRuns
 from kruntimes_core.model.active_runs import never_ends
-from kruntimes_core.model.messages import first_names
 
-_MOST_NAMES = 5
 _ENDLESS = " (a function, which ends when you set its spec.cancelRequested)"
 
 
@@ -44,24 +42,9 @@ class Progress:
         return StoppedError(f"timed out after {seconds:g} s of waiting for {what}: {advice}")
 
 
-def now() -> float:
-    """Return the time of the running loop, in seconds."""
-    return asyncio.get_running_loop().time()
-
-
 def all_pods(pods: Iterable[Pod]) -> str:
     """List every Pod, for lines about Pods that the user may have to attend to."""
     return ", ".join(pod.title for pod in pods)
-
-
-def some(names: Sequence[str]) -> str:
-    """List the first few names, and count the others."""
-    return first_names(names, _MOST_NAMES)
-
-
-def the_runs(names: Sequence[str]) -> str:
-    """Refer to some Runs in a sentence; empty if there are none."""
-    return f"{'the Run' if len(names) == 1 else 'the Runs'} {some(names)}" if names else ""
 
 
 def active_runs(usage: PodRuns, pods: Iterable[Pod]) -> str:

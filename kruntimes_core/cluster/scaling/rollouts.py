@@ -6,8 +6,8 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from math import inf
 
-from kruntimes_core.cluster.scaling import emptying
-from kruntimes_core.cluster.scaling.state import Deployment, Key, Pod, Runtime, State
+from kruntimes_core.cluster.drains import QUIET_SECONDS, Key
+from kruntimes_core.cluster.scaling.state import Deployment, Pod, Runtime, State
 
 NO_CHANGE_SECONDS = 30.0
 """A Deployment looks finished until the platform's controller reacts, which usually takes about 2 s."""
@@ -45,7 +45,7 @@ class _Changes:
     def may_go_on(self, at: float, since: float) -> bool:
         """Return whether the Deployment may still change. For the times, see `Rollouts.observe`."""
         # Even after a reaction, a second change of the same command may still be on its way.
-        patience = emptying.QUIET_SECONDS if self.any and not self.unanswered else NO_CHANGE_SECONDS
+        patience = QUIET_SECONDS if self.any and not self.unanswered else NO_CHANGE_SECONDS
         return at - max(since, self.seen_at) < patience
 
 

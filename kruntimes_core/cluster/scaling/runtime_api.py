@@ -20,17 +20,16 @@ from kruntimes_core.cluster.client.errors import (
 from kruntimes_core.cluster.client.json_body import read_json
 from kruntimes_core.cluster.client.resources import DEPLOYMENTS, PODS, RUNS, RUNTIMES, WORKSPACES, ApiResource
 from kruntimes_core.cluster.client.transport import Call, Response, Transport, TransportError
-from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.clock import Clock, loop_time
+from kruntimes_core.cluster.drains import Key
 from kruntimes_core.cluster.informers.event_handler import ResourceCollection
 from kruntimes_core.cluster.informers.lister_watcher import ListerWatcher
 from kruntimes_core.cluster.scaling.outages import Outages
-from kruntimes_core.cluster.scaling.progress import Progress, now
+from kruntimes_core.cluster.scaling.progress import Progress
 from kruntimes_core.cluster.scaling.state import (
     CLAIM,
     Annotations,
     Deployment,
-    Key,
-    Object,
     Pod,
     Runtime,
     State,
@@ -40,7 +39,7 @@ from kruntimes_core.cluster.scaling.state import (
 )
 from kruntimes_core.cluster.scaling.usage import PodRuns
 from kruntimes_core.model.decode import Decoder
-from kruntimes_core.model.fields import members
+from kruntimes_core.model.fields import Object, members
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.pod import RUNTIME_LABEL
 
@@ -181,7 +180,7 @@ class RuntimeApi:
         return applied
 
     async def _patch(self, resource: ApiResource, key: Key, body: Object) -> bool:
-        (namespace, name), outdated_at = key, now() + _FRESH_SECONDS
+        (namespace, name), outdated_at = key, loop_time() + _FRESH_SECONDS
         title = in_namespace(resource.title, namespace)
         call = Call(
             method="PATCH",
@@ -189,7 +188,7 @@ class RuntimeApi:
             headers=_MERGE_PATCH,
             body=json.dumps(body).encode(),
             timeout_seconds=_CALL_SECONDS,
-            gate=lambda: now() < outdated_at,
+            gate=lambda: loop_time() < outdated_at,
         )
         response = await self._send(call, "patch", title)
         if response.status == 200:

@@ -44,10 +44,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from math import inf
 
+from kruntimes_core.cluster.clock import loop_time
+from kruntimes_core.cluster.drains import some
 from kruntimes_core.cluster.scaling import emptying
 from kruntimes_core.cluster.scaling.choice import Goal, check_named, check_resizable, choose
 from kruntimes_core.cluster.scaling.emptying import Emptying, check_ties, pause_after, undo_until
-from kruntimes_core.cluster.scaling.progress import Progress, StoppedError, active_runs, all_pods, now, some
+from kruntimes_core.cluster.scaling.progress import Progress, StoppedError, active_runs, all_pods
 from kruntimes_core.cluster.scaling.runtime_api import RuntimeApi
 from kruntimes_core.cluster.scaling.shortage import pods_may_be_coming, shortage
 from kruntimes_core.cluster.scaling.state import DRAINING, REMOVING, Pod, Runtime, State
@@ -106,7 +108,7 @@ class Scaler:
 
         Before it raises, and if it is cancelled, it undoes its drains.
         """
-        self._deadline = now() + timeout_seconds
+        self._deadline = loop_time() + timeout_seconds
         try:
             async with asyncio.timeout_at(self._deadline + _PARTIAL_SECONDS * self._goal.partial):
                 await self._scale()
@@ -120,8 +122,8 @@ class Scaler:
 
     async def _first_state(self) -> State:
         """Read the state, once the controllers have had time to react to a change that was just made."""
-        patient_until = now() + SETTLE_SECONDS
-        while self._is_unsettled(state := await self._state()) and now() < patient_until:
+        patient_until = loop_time() + SETTLE_SECONDS
+        while self._is_unsettled(state := await self._state()) and loop_time() < patient_until:
             self._progress.wait_for("the Runtime's Deployment to catch up")
             await asyncio.sleep(emptying.POLL_SECONDS)
         if self._api.deployments_forbidden is not None:
@@ -186,7 +188,7 @@ class Scaler:
             check_ties(usage, chosen, state.pods)
             return chosen
         others = [pod for pod in state.pods if pod not in chosen]
-        late = now() >= self._deadline
+        late = loop_time() >= self._deadline
         if busy := [pod for pod in chosen if usage.tied_to(pod, others) or (late and usage.active_on(pod))]:
             self._kept_for = active_runs(usage, busy)
             # After the timeout there is no time to drain other Pods in their place.
@@ -204,7 +206,7 @@ class Scaler:
         empty = _EmptyingWithCost(self._api.outages, self._progress)
         last: State | None = None  # the state from which step 5 was decided
         while True:
-            began = now()
+            began = loop_time()
             # The Runs are read first, as the slowest list: the versions that guard the writes stay fresh.
             usage, state = await self._api.usage(), await self._state()
             if last is not None and (state.runtime.stage, state.runtime.claimed_by) == (REMOVING, self._id):
@@ -278,8 +280,8 @@ class Scaler:
             command = state.runtime.claimed_by
             if state.lags or len(state.pods) > state.runtime.replicas:
                 no_surplus_since.pop(command, None)
-            since = max(no_surplus_since.setdefault(command, now()), self._api.outages.caught_up_at)
-            settled = now() - since >= SETTLE_SECONDS
+            since = max(no_surplus_since.setdefault(command, loop_time()), self._api.outages.caught_up_at)
+            settled = loop_time() - since >= SETTLE_SECONDS
             if state.claimed and not settled:
                 self._progress.wait_for(f"Kubernetes to delete {some([pod.name for pod in state.claimed])}")
                 await asyncio.sleep(emptying.POLL_SECONDS)
@@ -352,4 +354,4 @@ class _EmptyingWithCost(Emptying):
         if not (self.quiet and all(pod.goes_first for pod in pods)):
             self._cost_since = None
         elif self._cost_since is None:
-            self._cost_since = now()
+            self._cost_since = loop_time()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kruntimes_core.cluster.scaling.progress import some
+from kruntimes_core.cluster.drains import some
 from kruntimes_core.cluster.scaling.state import State
 
 

@@ -5,22 +5,26 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from kruntimes_core.model.fields import condition, marked_for_deletion, members, text, texts
-from kruntimes_core.model.metadata import DRAIN_MARK, SCALE_MARK, UNSCHEDULABLE, is_drained, is_retired
+from kruntimes_core.cluster.drains import Key, selects_replicas
+from kruntimes_core.model.fields import Object, condition, marked_for_deletion, members, text, texts
+from kruntimes_core.model.metadata import (
+    DELETION_COST,
+    DRAIN_MARK,
+    SCALE_MARK,
+    UNSCHEDULABLE,
+    is_drained,
+    is_retired,
+)
 from kruntimes_core.model.pod import RUNTIME_LABEL, RUNTIMED_READY, has_ended
 
-Object = Mapping[str, Any]
 Annotations = dict[str, str | None]
 """Changes of annotations, as in a merge patch: None removes one."""
-Key = tuple[str, str]
-"""The namespace and the name of an object."""
 
 CLAIM = "kruntimes.io/scaling"
 """On a Runtime: `draining ID` or `removing ID`. The ID is that of one attempt of `scale`."""
 DRAINING, REMOVING = "draining", "removing"
-DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 LOWEST_COST = str(-(2**31))
 
 GIVEN_UP = "given-up"
@@ -314,11 +318,6 @@ def _detail(message: object) -> str:
 
 def _as_json(value: object) -> str:
     return json.dumps(value, sort_keys=True) if value else ""
-
-
-def selects_replicas(labels: Mapping[str, str]) -> bool:
-    """Return whether these are the two labels by which the platform's Deployment selects its Pods."""
-    return RUNTIME_LABEL in labels and labels.get("app") == f"kruntimes-{labels[RUNTIME_LABEL]}"
 
 
 def _revision(metadata: Object) -> tuple[str, int]:

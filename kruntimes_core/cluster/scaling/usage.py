@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable
 
-from kruntimes_core.cluster.scaling.state import Key, Pod
+from kruntimes_core.cluster.drains import Key
+from kruntimes_core.cluster.scaling.state import Pod
 from kruntimes_core.model.active_runs import never_ends
 from kruntimes_core.model.run import Phase, Run, RunObservation
 from kruntimes_core.model.targets import Targets

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 
-from kruntimes_core.cluster.scaling.state import Deployment, Key, Pod, Runtime
+from kruntimes_core.cluster.drains import Key
+from kruntimes_core.cluster.scaling.state import Deployment, Pod, Runtime
 from kruntimes_core.cluster.scaling.usage import PodRuns
 from kruntimes_core.model.run import Phase
 

@@ -11,9 +11,10 @@ from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind
 from kruntimes_core.cluster.client.resources import PODS, RUNS, WORKSPACES
 from kruntimes_core.cluster.client.transport import Transport
 from kruntimes_core.cluster.clock import Clock, TimeSlices
-from kruntimes_core.cluster.informers.event_handler import Object, ResourceEventHandler
+from kruntimes_core.cluster.informers.event_handler import ResourceEventHandler
 from kruntimes_core.cluster.informers.lister_watcher import ListerWatcher
 from kruntimes_core.engine.engine import Engine
+from kruntimes_core.model.fields import Object
 from kruntimes_core.model.metadata import older
 from kruntimes_core.model.pod import PodObservation
 from kruntimes_core.model.run import RunObservation

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Collection
 
 from kruntimes_core.cluster.api_dispatcher import ApiDispatcher
+from kruntimes_core.cluster.clock import loop_time
 from kruntimes_core.cluster.informers.event_handler import WITHOUT_WATCHED
 from kruntimes_core.cluster.informers.health_checks import followed_checks, watch_checks
 from kruntimes_core.cluster.informers.informers import Informers
@@ -55,7 +55,7 @@ class BlockedProfiles:
             return []
         # A profile that places its Runs as fast as they come has none pending most of the time.
         since = max(self._plugin_worker.worked_at, *(block.since for block in blocks))
-        return blocks if asyncio.get_running_loop().time() - since >= _BLOCKED_SECONDS else []
+        return blocks if loop_time() - since >= _BLOCKED_SECONDS else []
 
 
 class HealthChecks:

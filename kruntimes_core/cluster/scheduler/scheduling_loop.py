@@ -69,8 +69,8 @@ class KeepFailures:
                 self._failed(work, key, value)
 
     def _failed(self, work: KeepWork, key: str, failure: KeepFailure) -> None:
-        # The first word is the class of an exception. The rest may differ for each object.
-        cause = (work.plugin, work.watch, failure.place, failure.problem.partition(" ")[0])
+        # The problem itself may differ for each object.
+        cause = (work.plugin, work.watch, failure.place, failure.raised)
         said = self._said.setdefault(work.profile, set())
         if cause not in said:
             said.add(cause)

@@ -69,6 +69,7 @@ class Cache:
 
     def __init__(
         self,
+        *,
         namespaces: Namespaces,
         watched: Callable[[str], Watched],
         handler: CacheEventHandler,

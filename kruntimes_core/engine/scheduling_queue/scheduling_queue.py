@@ -75,6 +75,7 @@ class SchedulingQueue:
 
     def __init__(
         self,
+        *,
         profiles: CurrentProfiles,
         pods_of: Callable[[str, str], Pods],
         watched: WatchedValues,

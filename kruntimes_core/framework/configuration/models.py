@@ -36,6 +36,10 @@ Path = tuple[str | int, ...]
 class ConfigurationError(InputError):
     """A configuration cannot be used: `FILE:LINE: path.to.field: what is wrong and what to write`."""
 
+    path: Path = ()
+    problem = ""
+    """Both are empty unless the error is about one field."""
+
 
 @dataclass(frozen=True, slots=True)
 class Origin:
@@ -49,9 +53,9 @@ class Origin:
 
     def error(self, path: Path, problem: str) -> ConfigurationError:
         """Return, without raising it, the error `FILE:LINE: path: problem` for the field at `path`."""
-        return ConfigurationError(
-            ": ".join(part for part in (self.place(path), dotted(path), problem) if part)
-        )
+        error = ConfigurationError(": ".join(filter(None, (self.place(path), dotted(path), problem))))
+        error.path, error.problem = path, problem
+        return error
 
     def place(self, path: Path) -> str:
         """Return `FILE:LINE` for the field at `path`, only `FILE` if no line is found, or "" if no file."""

@@ -113,9 +113,13 @@ def check_invalid_run(plugin: ActivePlugin, invalid: InvalidRun) -> tuple[str, s
     except BaseException as error:  # noqa: BLE001 - a subclass may have left them out
         raise plugin_error(plugin, "prefilter", error) from None
     if not isinstance(reason, str) or not CAMEL_CASE.fullmatch(reason):
-        raise plugin.error("prefilter", f"InvalidRun with reason {safe_repr(reason)}; use a CamelCase name")
+        raise plugin.error(
+            "prefilter", f"InvalidRun with reason {safe_repr(reason)}", advice="use a CamelCase name"
+        )
     if not isinstance(message, str):
-        raise plugin.error("prefilter", f"InvalidRun with message {safe_repr(message)}; use a string")
+        raise plugin.error(
+            "prefilter", f"InvalidRun with message {safe_repr(message)}", advice="use a string"
+        )
     return str.__str__(reason), str.__str__(message)
 
 
@@ -129,18 +133,20 @@ def check_rejection(plugin: ActivePlugin, result: Any, hook: str = "filter") -> 
     if result is None:
         return None
     if not isinstance(result, Reject):
-        raise plugin.error(hook, f"returned {safe_repr(result)}; return None or Reject(reason)")
+        raise plugin.error(hook, f"returned {safe_repr(result)}", advice="return None or Reject(reason)")
     reason, detail, retry_at = result.reason, result.detail, result.retry_at
     if not isinstance(reason, str) or reason not in plugin.reasons:
-        raise plugin.error(hook, f"gave reason {safe_repr(reason)}; declare it in `reasons`")
+        raise plugin.error(hook, f"gave reason {safe_repr(reason)}", advice="declare it in `reasons`")
     if not isinstance(detail, str | None):
-        raise plugin.error(hook, f"gave detail {safe_repr(detail)}; use a string")
+        raise plugin.error(hook, f"gave detail {safe_repr(detail)}", advice="use a string")
     if not isinstance(result.pinned_elsewhere, bool):
         raise plugin.error(
-            hook, f"gave pinned_elsewhere {safe_repr(result.pinned_elsewhere)}; use True or False"
+            hook, f"gave pinned_elsewhere {safe_repr(result.pinned_elsewhere)}", advice="use True or False"
         )
     if result.permanent is not False and (hook != "admit" or result.permanent is not True):
-        raise plugin.error(hook, f"gave permanent {safe_repr(result.permanent)}; only admit may give True")
+        raise plugin.error(
+            hook, f"gave permanent {safe_repr(result.permanent)}", advice="only admit may give True"
+        )
     if retry_at is not None:
         retry_at = _plain_time(plugin, hook, retry_at)
     if type(result) is Reject and type(reason) is str and type(detail) in (str, type(None)) and not retry_at:
@@ -162,12 +168,14 @@ def check_nomination(plugin: ActivePlugin, result: Any) -> Nomination:
     if result is None:
         return Nomination()
     if not isinstance(result, Nomination) or not isinstance(result.pod, str | None):
-        problem = f"returned {safe_repr(result)}; return None, or a Nomination with the name of a Pod"
-        raise plugin.error("postfilter", problem)
+        problem = f"returned {safe_repr(result)}"
+        raise plugin.error(
+            "postfilter", problem, advice="return None, or a Nomination with the name of a Pod"
+        )
     pod, retry_at, expected = result.pod, result.retry_at, result.expected_duration
     if expected is not None and not (isinstance(expected, timedelta) and expected > timedelta(0)):
-        problem = f"gave expected_duration {safe_repr(expected)}; use a positive timedelta"
-        raise plugin.error("postfilter", problem)
+        problem = f"gave expected_duration {safe_repr(expected)}"
+        raise plugin.error("postfilter", problem, advice="use a positive timedelta")
     return Nomination(
         str.__str__(pod) if pod is not None else None,
         _plain_time(plugin, "postfilter", retry_at) if retry_at is not None else None,
@@ -181,7 +189,9 @@ def check_group_key(plugin: ActivePlugin, result: Any) -> float:
     Raises `PluginError` for a bool, for `nan`, and for anything but a real number.
     """
     if isinstance(result, bool) or not isinstance(result, Real) or result != result:
-        raise plugin.error("group_key", f"returned {safe_repr(result)}; return an int, a float or a Fraction")
+        raise plugin.error(
+            "group_key", f"returned {safe_repr(result)}", advice="return an int, a float or a Fraction"
+        )
     return float(result)
 
 
@@ -191,7 +201,9 @@ def check_group_cost(plugin: ActivePlugin, result: Any) -> float:
     Raises `PluginError` unless it is a real number from 0 to 1e100. The limit keeps sums of costs finite.
     """
     if isinstance(result, bool) or not isinstance(result, Real) or not 0 <= float(result) <= _GREATEST_COST:
-        raise plugin.error("group_cost", f"returned {safe_repr(result)}; return a number from 0 to 1e100")
+        raise plugin.error(
+            "group_cost", f"returned {safe_repr(result)}", advice="return a number from 0 to 1e100"
+        )
     return float(result)
 
 
@@ -202,7 +214,7 @@ def check_scores(plugin: ActivePlugin, results: list[Any]) -> list[Any]:
     may be any values that can be ordered, except bools.
     """
     if "normalize" not in plugin.hooks:
-        return _scores(plugin, "score", results, "returned {}; return an int from 0 to 100")
+        return _scores(plugin, "score", results, "returned", "return an int from 0 to 100")
     # There may be thousands of Pods, so check the set of types first, and each value only if necessary.
     kinds = set(map(type, results))
     if all(issubclass(kind, tuple) for kind in kinds):
@@ -210,8 +222,8 @@ def check_scores(plugin: ActivePlugin, results: list[Any]) -> list[Any]:
     if not kinds <= _ORDERED:
         for result in results:
             if isinstance(result, bool) or not can_be_ordered(result):
-                problem = f"returned {safe_repr(result)}; return a value that can be ordered"
-                raise plugin.error("score", problem)
+                problem = f"returned {safe_repr(result)}"
+                raise plugin.error("score", problem, advice="return a value that can be ordered")
     return results
 
 
@@ -221,18 +233,18 @@ def check_normalized_scores(plugin: ActivePlugin, result: Any, expected: int) ->
     Raises `PluginError` unless it is a sequence of `expected` integers from 0 to 100.
     """
     if not isinstance(result, Sequence) or isinstance(result, str | bytes):
-        raise plugin.error("normalize", f"returned {safe_repr(result)}; return a sequence of ints")
+        raise plugin.error("normalize", f"returned {safe_repr(result)}", advice="return a sequence of ints")
     values = list(result)
     if len(values) != expected:
         problem = f"returned {counted(len(values), 'value')} for {counted(expected, 'score')}"
         raise plugin.error("normalize", problem)
-    return _scores(plugin, "normalize", values, "gave {}; give ints from 0 to 100")
+    return _scores(plugin, "normalize", values, "gave", "give ints from 0 to 100")
 
 
-def _scores(plugin: ActivePlugin, hook: str, values: list[Any], problem: str) -> list[int]:
+def _scores(plugin: ActivePlugin, hook: str, values: list[Any], verb: str, advice: str) -> list[int]:
     """Return the values as plain ints. Other integer types, such as `IntEnum` or numpy's, are converted.
 
-    Raises `PluginError` with the message `problem` for a value that is not an integer from 0 to 100.
+    Raises `PluginError` with `verb` and `advice` for a value that is not an integer from 0 to 100.
     """
     if all([type(value) is int and 0 <= value <= MAX_SCORE for value in values]):  # noqa: C419 - faster
         return values
@@ -241,7 +253,7 @@ def _scores(plugin: ActivePlugin, hook: str, values: list[Any], problem: str) ->
         try:
             scores.append(whole("a score", value, 0, MAX_SCORE))
         except (TypeError, ValueError):
-            raise plugin.error(hook, problem.format(safe_repr(value))) from None
+            raise plugin.error(hook, f"{verb} {safe_repr(value)}", advice=advice) from None
     return scores
 
 
@@ -262,7 +274,7 @@ def _plain_time(plugin: ActivePlugin, hook: str, value: Any) -> datetime:
             moment = value.astimezone(UTC)
             plain = type(moment) is datetime
             return moment if plain else datetime.combine(moment.date(), moment.time(), UTC)
-    raise plugin.error(hook, f"gave retry_at {safe_repr(value)}; use an aware datetime")
+    raise plugin.error(hook, f"gave retry_at {safe_repr(value)}", advice="use an aware datetime")
 
 
 def describe(error: BaseException) -> str:

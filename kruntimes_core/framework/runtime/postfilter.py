@@ -173,8 +173,8 @@ class PostFilter:
         pod, named = inputs.snapshot.pods.get(name), inputs.pods.named({name})
         taken = name in view.held and view.held[name].hold is not view.own
         if pod is None or taken or not self._may_nominate(inputs, pod, named):
-            problem = f"nominated {plugin_calls.safe_repr(name)}; name the Pod of one of the candidates"
-            raise self.plugin.error("postfilter", problem)
+            problem = f"nominated {plugin_calls.safe_repr(name)}"
+            raise self.plugin.error("postfilter", problem, advice="name the Pod of one of the candidates")
         if not self.holdable(inputs, named & self.open_to(inputs, view), expected):
             return None
         return replace(candidates.on(pod), expected_duration=expected, renewed=now)

@@ -16,12 +16,12 @@ from kruntimes_core.lab.apiserver.errors import (
 )
 from kruntimes_core.lab.apiserver.kinds.strategy import Decoded, Resource
 from kruntimes_core.lab.apiserver.metadata import Misshapen
-from kruntimes_core.lab.apiserver.objects import Object
 from kruntimes_core.lab.apiserver.requests import IGNORE, STRICT, WriteOptions
 from kruntimes_core.lab.apiserver.schema import child, index
+from kruntimes_core.model.fields import ObjectDict
 
 
-def read(resource: Resource, body: Any, old: Object | None, options: WriteOptions) -> Decoded:
+def read(resource: Resource, body: Any, old: ObjectDict | None, options: WriteOptions) -> Decoded:
     """The object of a request. Raises `ApiError` (400) when it cannot be one of this resource."""
     body = _recognized(resource, body)
     try:
@@ -35,14 +35,14 @@ def read(resource: Resource, body: Any, old: Object | None, options: WriteOption
     return decoded
 
 
-def _recognized(resource: Resource, body: Any) -> Object:
+def _recognized(resource: Resource, body: Any) -> ObjectDict:
     """The object with its kind and apiVersion: a built-in kind may leave them to the path.
 
     Raises `ApiError` (400).
     """
     if not isinstance(body, dict | None):
         raise bad_request(f"the body must be an object of the kind {resource.kind}, not {body!r}")
-    found: Object = body or {}
+    found: ObjectDict = body or {}
     for name, wanted in (("apiVersion", resource.api_version), ("kind", resource.kind)):
         given = found.get(name)
         if resource.typed and not given:
@@ -53,7 +53,9 @@ def _recognized(resource: Resource, body: Any) -> Object:
     return found
 
 
-def read_patched(resource: Resource, patched: Object, shown: Object, options: WriteOptions) -> Decoded:
+def read_patched(
+    resource: Resource, patched: ObjectDict, shown: ObjectDict, options: WriteOptions
+) -> Decoded:
     """Decode a patched object. Raises `ApiError` (422, 500) if it no longer fits this resource."""
     for name, wanted in (("kind", resource.kind), ("apiVersion", resource.api_version)):
         if not resource.typed and not patched.get(name):

@@ -8,14 +8,15 @@ from kruntimes_core.lab.apiserver.errors import (
     conflict,
 )
 from kruntimes_core.lab.apiserver.kinds.strategy import Resource
-from kruntimes_core.lab.apiserver.objects import Object, metadata_of, with_metadata
+from kruntimes_core.lab.apiserver.objects import metadata_of, with_metadata
 from kruntimes_core.lab.apiserver.requests import DeleteOptions
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.times import format_time, parse_time
 
 _POLICY_FINALIZERS = {"Foreground": "foregroundDeletion", "Orphan": "orphan"}
 
 
-def check_preconditions(resource: Resource, obj: Object, options: DeleteOptions) -> None:
+def check_preconditions(resource: Resource, obj: ObjectDict, options: DeleteOptions) -> None:
     """Check the preconditions of a deletion. Raises `ApiError` (409)."""
     metadata = metadata_of(obj)
     for field, wanted in (("uid", options.uid), ("resourceVersion", options.resource_version)):
@@ -24,7 +25,7 @@ def check_preconditions(resource: Resource, obj: Object, options: DeleteOptions)
             raise conflict(resource.group, resource.kind, metadata["name"], why)
 
 
-def with_mark(resource: Resource, obj: Object, options: DeleteOptions, now: datetime) -> Object:
+def with_mark(resource: Resource, obj: ObjectDict, options: DeleteOptions, now: datetime) -> ObjectDict:
     """The object marked for deletion. It is removed once `is_over` is true."""
     obj = _with_policy(obj, options)
     grace = resource.strategy.grace_seconds(obj, options.grace_period_seconds)
@@ -40,7 +41,7 @@ def with_mark(resource: Resource, obj: Object, options: DeleteOptions, now: date
     return with_metadata(obj, deletionTimestamp=format_time(ends), deletionGracePeriodSeconds=wanted)
 
 
-def is_over(resource: Resource, obj: Object) -> bool:
+def is_over(resource: Resource, obj: ObjectDict) -> bool:
     """Whether a marked object has neither grace nor finalizers left."""
     metadata = metadata_of(obj)
     return (
@@ -51,7 +52,7 @@ def is_over(resource: Resource, obj: Object) -> bool:
     )
 
 
-def _begun(obj: Object, grace: int, now: datetime) -> Object:
+def _begun(obj: ObjectDict, grace: int, now: datetime) -> ObjectDict:
     generation = metadata_of(obj).get("generation")
     return with_metadata(
         obj,
@@ -61,14 +62,14 @@ def _begun(obj: Object, grace: int, now: datetime) -> Object:
     )
 
 
-def _with_policy(obj: Object, options: DeleteOptions) -> Object:
+def _with_policy(obj: ObjectDict, options: DeleteOptions) -> ObjectDict:
     """The object with the finalizer of the requested propagation policy, and no other policy's."""
     if options.propagation_policy is None or "deletionTimestamp" in metadata_of(obj):
         return obj
     return with_finalizer(obj, _POLICY_FINALIZERS.get(options.propagation_policy))
 
 
-def with_finalizer(obj: Object, wanted: str | None) -> Object:
+def with_finalizer(obj: ObjectDict, wanted: str | None) -> ObjectDict:
     """The object with only this policy finalizer. None removes both, as the garbage collector would."""
     standing = metadata_of(obj).get("finalizers", [])
     kept = [name for name in standing if name not in _POLICY_FINALIZERS.values() or name == wanted]

@@ -17,9 +17,10 @@ import yaml
 
 from kruntimes_core.lab.apiserver.errors import ApiError, not_acceptable
 from kruntimes_core.lab.apiserver.kinds.strategy import Resource
-from kruntimes_core.lab.apiserver.objects import Object, metadata_of, version_of, without
+from kruntimes_core.lab.apiserver.objects import metadata_of, version_of, without
 from kruntimes_core.lab.apiserver.storage import Stored
 from kruntimes_core.lab.apiserver.watch_cache import Event, Page
+from kruntimes_core.model.fields import ObjectDict
 
 try:
     from yaml import CSafeDumper as BaseDumper
@@ -77,7 +78,7 @@ def encode_item(resource: Resource, stored: Stored) -> bytes:
     return _remembered(stored, name, lambda: without(shown(stored.object), "kind", "apiVersion"))
 
 
-def encode_list(kind: str, api_version: str, metadata: Object, items: Iterable[bytes]) -> bytes:
+def encode_list(kind: str, api_version: str, metadata: ObjectDict, items: Iterable[bytes]) -> bytes:
     """A list of what is encoded already."""
     head = encode({"kind": kind, "apiVersion": api_version, "metadata": metadata})
     return b'%b,"items":[%b]}' % (head[:-1], b",".join(items))
@@ -150,7 +151,7 @@ class Renderer:
 
     def bookmark(self, version: int, *, initial_end: bool = False) -> bytes:
         """A bookmark line. initial_end: whether it marks the end of the initial events."""
-        metadata: Object = {"resourceVersion": str(version)}
+        metadata: ObjectDict = {"resourceVersion": str(version)}
         if initial_end:
             metadata["annotations"] = {"k8s.io/initial-events-end": "true"}
         bare = {"kind": self.resource.kind, "apiVersion": self.resource.api_version, "metadata": metadata}
@@ -162,21 +163,21 @@ class Renderer:
             bare = self._table(metadata, [self._row(Stored(bare, version))], heads=False)
         return encode_event("BOOKMARK", encode(bare))
 
-    def _list_metadata(self, page: Page) -> Object:
-        metadata: Object = {"resourceVersion": str(page.version)}
+    def _list_metadata(self, page: Page) -> ObjectDict:
+        metadata: ObjectDict = {"resourceVersion": str(page.version)}
         if page.continue_token:
             metadata["continue"] = page.continue_token
         if page.remaining:
             metadata["remainingItemCount"] = page.remaining
         return metadata
 
-    def _metadata(self, obj: Object) -> Object:
+    def _metadata(self, obj: ObjectDict) -> ObjectDict:
         return {"kind": Form.METADATA.value, "apiVersion": META, "metadata": metadata_of(obj)}
 
-    def _table_of(self, stored: Stored) -> Object:
+    def _table_of(self, stored: Stored) -> ObjectDict:
         return self._table({"resourceVersion": str(stored.version)}, [self._row(stored)], heads=True)
 
-    def _table(self, metadata: Object, rows: Sequence[Object], *, heads: bool) -> Object:
+    def _table(self, metadata: ObjectDict, rows: Sequence[ObjectDict], *, heads: bool) -> ObjectDict:
         shown = [column.as_object() for column in self.resource.columns] if heads else None
         return {
             "kind": "Table",
@@ -186,10 +187,10 @@ class Renderer:
             "rows": rows,
         }
 
-    def _row(self, stored: Stored) -> Object:
+    def _row(self, stored: Stored) -> ObjectDict:
         now = self.now()
         cells = [column.cell(stored.object, now) for column in self.resource.columns]
-        obj: Object | None = None
+        obj: ObjectDict | None = None
         if self.include == "Object":
             obj = self.resource.strategy.from_storage(stored.object)
         elif self.include != "None":

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Any, Final
 
-from kruntimes_core.lab.apiserver.objects import Object
+from kruntimes_core.model.fields import ObjectDict
 
 OMITTED: Final = object()
 """Stands for a value that the message does not show."""
@@ -123,8 +123,8 @@ class ApiError(Exception):
         code: int,
         reason: str,
         message: str,
-        details: Object | None = None,
-        metadata: Object | None = None,
+        details: ObjectDict | None = None,
+        metadata: ObjectDict | None = None,
         warnings: tuple[str, ...] = (),
     ) -> None:
         """warnings: what the client is warned of beside the error."""
@@ -136,9 +136,9 @@ class ApiError(Exception):
         self.metadata = metadata or {}
         self.warnings = warnings
 
-    def as_object(self) -> Object:
+    def as_object(self) -> ObjectDict:
         """The error as a v1 Status."""
-        status: Object = {
+        status: ObjectDict = {
             "kind": "Status",
             "apiVersion": "v1",
             "metadata": self.metadata,
@@ -152,14 +152,14 @@ class ApiError(Exception):
         return {**status, "code": self.code}
 
 
-def success(details: Object) -> Object:
+def success(details: ObjectDict) -> ObjectDict:
     """Return the Status with which the server responds when an object has been deleted."""
     return {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "details": details}
 
 
-def details_of(group: str, kind: str, name: str = "", **more: Any) -> Object:
+def details_of(group: str, kind: str, name: str = "", **more: Any) -> ObjectDict:
     """`Status.details`; what is empty is left out, as the API does."""
-    found: Object = {"name": name, "group": group, "kind": kind, **more}
+    found: ObjectDict = {"name": name, "group": group, "kind": kind, **more}
     return {key: value for key, value in found.items() if value not in ("", None)}
 
 
@@ -179,7 +179,7 @@ def unauthorized() -> ApiError:
 
 
 def forbidden_request(
-    group: str, plural: str, name: str, why: str, causes: Sequence[Object] | None = None
+    group: str, plural: str, name: str, why: str, causes: Sequence[ObjectDict] | None = None
 ) -> ApiError:
     """403: the user is known, and may not do it."""
     subject = f'{qualified(group, plural)} "{name}"' if name else qualified(group, plural)

@@ -15,8 +15,8 @@ from kruntimes_core.lab.apiserver.errors import (
     required,
     too_long,
 )
-from kruntimes_core.lab.apiserver.objects import Object, metadata_of
-from kruntimes_core.model.fields import DNS_LABEL, DNS_SUBDOMAIN, LABEL_NAME
+from kruntimes_core.lab.apiserver.objects import metadata_of
+from kruntimes_core.model.fields import DNS_LABEL, DNS_SUBDOMAIN, LABEL_NAME, ObjectDict
 
 NameProblems = Callable[[str], Iterator[str]]
 _KEY_CHARACTERS = (
@@ -104,7 +104,7 @@ class Misshapen(Exception):  # noqa: N818 - the name says what the object is, no
     """A field has a type that cannot be read; the message says which field."""
 
 
-def clean_metadata(metadata: object, unknown: list[str]) -> Object:
+def clean_metadata(metadata: object, unknown: list[str]) -> ObjectDict:
     """The metadata with the fields that every object may have, nulls and empty ones left out.
 
     `managedFields` are never kept. unknown: takes the paths of unknown fields. Raises `Misshapen`.
@@ -113,7 +113,7 @@ def clean_metadata(metadata: object, unknown: list[str]) -> Object:
         return {}
     if not isinstance(metadata, dict):
         raise Misshapen(f"metadata must be an object, not {metadata!r}")
-    known: Object = {}
+    known: ObjectDict = {}
     for name, value in metadata.items():
         if name not in _TYPES:
             unknown.append(f"metadata.{name}")
@@ -130,7 +130,7 @@ def _check_type(name: str, value: Any) -> None:
         raise Misshapen(f"metadata.{name} must be {_TYPE_NAMES[wanted]}, not {value!r}")
 
 
-def metadata_of_new(metadata: Mapping[str, Any], namespace: str, uid: str, now: str, name: str) -> Object:
+def metadata_of_new(metadata: Mapping[str, Any], namespace: str, uid: str, now: str, name: str) -> ObjectDict:
     """What a new object gets. Raises `ApiError` when a resourceVersion is set."""
     if metadata.get("resourceVersion") not in (None, "", "0"):
         raise ApiError(500, "", "resourceVersion should not be set on objects to be created")
@@ -140,7 +140,7 @@ def metadata_of_new(metadata: Mapping[str, Any], namespace: str, uid: str, now: 
     return {**created, "namespace": namespace} if namespace else created
 
 
-def metadata_of_changed(metadata: Mapping[str, Any], old: Mapping[str, Any]) -> Object:
+def metadata_of_changed(metadata: Mapping[str, Any], old: Mapping[str, Any]) -> ObjectDict:
     """The metadata of an update, with what only the server sets taken from the stored object."""
     kept = {key: value for key, value in metadata.items() if key not in ("creationTimestamp", "generation")}
     kept.setdefault("uid", old.get("uid"))

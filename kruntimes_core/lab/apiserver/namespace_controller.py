@@ -11,14 +11,15 @@ from datetime import datetime
 
 from kruntimes_core.lab.apiserver.errors import qualified
 from kruntimes_core.lab.apiserver.kinds.strategy import Resource
-from kruntimes_core.lab.apiserver.objects import Object, metadata_of, status_of
+from kruntimes_core.lab.apiserver.objects import metadata_of, status_of
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.times import format_time
 
-Remaining = Iterable[tuple[Resource, Object]]
+Remaining = Iterable[tuple[Resource, ObjectDict]]
 """What is still in a namespace: each object with its resource."""
 
 
-def waiting(namespace: Object, remaining: Remaining, now: datetime) -> Object:
+def waiting(namespace: ObjectDict, remaining: Remaining, now: datetime) -> ObjectDict:
     """The namespace with conditions that say what its deletion waits for.
 
     A condition that says what it said before stays as it is, with its time.
@@ -39,7 +40,7 @@ def waiting(namespace: Object, remaining: Remaining, now: datetime) -> Object:
     return {**namespace, "status": {**status_of(namespace), "conditions": [*conditions, *others]}}
 
 
-def _remains(remaining: Remaining) -> Iterable[Object]:
+def _remains(remaining: Remaining) -> Iterable[ObjectDict]:
     objects: Counter[str] = Counter()
     finalizers: Counter[str] = Counter()
     for resource, obj in remaining:
@@ -58,10 +59,10 @@ def _counted(what: str, numbers: Mapping[str, int]) -> str:
     return f"{what} remain: {listed}"
 
 
-def _condition(kind: str, reason: str, message: str, status: str = "False") -> Object:
+def _condition(kind: str, reason: str, message: str, status: str = "False") -> ObjectDict:
     return {"type": kind, "status": status, "reason": reason, "message": message}
 
 
-def _since(before: Object, condition: Object, now: datetime) -> Object:
+def _since(before: ObjectDict, condition: ObjectDict, now: datetime) -> ObjectDict:
     same = all(before.get(name) == value for name, value in condition.items())
     return before if same else {**condition, "lastTransitionTime": format_time(now)}

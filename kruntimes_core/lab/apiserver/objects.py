@@ -12,8 +12,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
-Object = dict[str, Any]
-"""One object of the API, or a part of one, as JSON."""
+from kruntimes_core.model.fields import ObjectDict
 
 Key = tuple[str, str]
 """(namespace, name); the namespace is empty where the kind has none. The order in which lists go."""
@@ -36,13 +35,13 @@ def version_of(obj: Mapping[str, Any]) -> str:
     return str(metadata_of(obj).get("resourceVersion") or "")
 
 
-def with_metadata(obj: Object, **changes: Any) -> Object:
+def with_metadata(obj: ObjectDict, **changes: Any) -> ObjectDict:
     """The object with other metadata; None takes a field away."""
     metadata = {**metadata_of(obj), **changes}
     return {**obj, "metadata": {name: value for name, value in metadata.items() if value is not None}}
 
 
-def without(obj: Mapping[str, Any], *names: str) -> Object:
+def without(obj: Mapping[str, Any], *names: str) -> ObjectDict:
     """The object without some of its top-level fields."""
     return {name: value for name, value in obj.items() if name not in names}
 
@@ -52,13 +51,13 @@ def micro_time(moment: datetime) -> str:
     return moment.astimezone(UTC).replace(tzinfo=None).isoformat(timespec="microseconds") + "Z"
 
 
-def status_of(obj: Object) -> Object:
+def status_of(obj: ObjectDict) -> ObjectDict:
     """Its status; empty where it has none."""
     status = obj.get("status")
     return status if isinstance(status, dict) else {}
 
 
-def spec_of(obj: Object) -> Object:
+def spec_of(obj: ObjectDict) -> ObjectDict:
     """Its spec; empty where it has none."""
     spec = obj.get("spec")
     return spec if isinstance(spec, dict) else {}

@@ -22,8 +22,8 @@ from kruntimes_core.lab.apiserver.errors import (
     unsupported_media_type,
 )
 from kruntimes_core.lab.apiserver.kinds.strategy import JSON_PATCH, STRATEGIC
-from kruntimes_core.lab.apiserver.objects import Object
 from kruntimes_core.lab.apiserver.requests import Patch
+from kruntimes_core.model.fields import ObjectDict
 
 _MAX_OPERATIONS = 10_000
 _MERGE_KEYS: Mapping[str, str] = {
@@ -63,7 +63,7 @@ def check_patch(patch: Patch, accepted: Sequence[str]) -> None:
         raise too_large(f"the patch must have at most {_MAX_OPERATIONS} operations")
 
 
-def patched(patch: Patch, target: Object) -> Object:
+def patched(patch: Patch, target: ObjectDict) -> ObjectDict:
     """The target after the patch. Raises `ApiError`: 422 or 500 for what cannot be applied."""
     if patch.media_type == STRATEGIC:
         return strategic_merged(target, patch.document)
@@ -78,7 +78,7 @@ def patched(patch: Patch, target: Object) -> Object:
     return found
 
 
-def merge_patched(target: Any, patch: Mapping[str, Any]) -> Object:
+def merge_patched(target: Any, patch: Mapping[str, Any]) -> ObjectDict:
     """`target` after the patch: null takes a field away, an object goes deeper, anything else replaces."""
     result = dict(target) if isinstance(target, dict) else {}
     for name, value in patch.items():

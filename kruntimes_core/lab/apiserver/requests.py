@@ -19,7 +19,7 @@ from kruntimes_core.lab.apiserver.errors import (
     qualified,
 )
 from kruntimes_core.lab.apiserver.kinds.strategy import Resource, Resources
-from kruntimes_core.lab.apiserver.objects import Object
+from kruntimes_core.model.fields import ObjectDict
 
 STRICT, WARN, IGNORE = "Strict", "Warn", "Ignore"
 _MATCH = "resourceVersionMatch"
@@ -48,7 +48,7 @@ class Patch:
 class ApiResponse:
     """The result of a write: the object or Status, the HTTP status, and warnings for the client."""
 
-    object: Object
+    object: ObjectDict
     code: int = 200
     warnings: tuple[str, ...] = ()
 
@@ -158,8 +158,8 @@ class AcceptedWrite:
     plural: str
     group: str
     subresource: str
-    before: Object | None
-    after: Object | None
+    before: ObjectDict | None
+    after: ObjectDict | None
 
 
 _ON_OBJECT = {"GET": "get", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}

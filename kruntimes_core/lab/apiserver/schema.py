@@ -12,7 +12,7 @@ from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import Any
 
-from kruntimes_core.lab.apiserver.objects import Object
+from kruntimes_core.model.fields import ObjectDict
 
 
 def child(path: str, name: str) -> str:
@@ -171,8 +171,8 @@ def prune(node: Node, value: Any, old: Any, path: str, unknown: list[str]) -> An
     return value
 
 
-def _object(node: Node, value: Object, old: Object, path: str, unknown: list[str]) -> Object:
-    kept: Object = {}
+def _object(node: Node, value: ObjectDict, old: ObjectDict, path: str, unknown: list[str]) -> ObjectDict:
+    kept: ObjectDict = {}
     changed = False
     for name, below in value.items():
         known = node.properties.get(name, node.values)
@@ -207,8 +207,8 @@ def fill(node: Node, value: Any, old: Any) -> Any:
     return value
 
 
-def _object_defaults(node: Node, value: Object, old: Object) -> Object:
-    changes: Object = {}
+def _object_defaults(node: Node, value: ObjectDict, old: ObjectDict) -> ObjectDict:
+    changes: ObjectDict = {}
     for name, known in node.properties.items():
         below = value.get(name)
         if below is None and known.has_default and (name not in value or not known.nullable):

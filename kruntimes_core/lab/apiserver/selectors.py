@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from kruntimes_core.lab.apiserver.errors import bad_request
 from kruntimes_core.lab.apiserver.metadata import problems_of_key, problems_of_value
-from kruntimes_core.lab.apiserver.objects import Object, metadata_of
+from kruntimes_core.lab.apiserver.objects import metadata_of
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.selectors import Operator, written_requirements
 
 # Labels
@@ -60,7 +61,7 @@ def _check(shown: str, problems: Iterable[str]) -> None:
 
 # Fields
 
-ReadField = Callable[[Object], str]
+ReadField = Callable[[ObjectDict], str]
 Readers = Mapping[str, ReadField]
 
 _SPLIT = re.compile(r"(?<!\\),")
@@ -70,7 +71,7 @@ _TERM = re.compile(r"(.*?)(!=|==|=)(.*)", re.DOTALL)
 def at(*path: str) -> ReadField:
     """Reads one text of an object; what is missing is empty."""
 
-    def read(obj: Object) -> str:
+    def read(obj: ObjectDict) -> str:
         value: object = obj
         for name in path:
             value = value.get(name) if isinstance(value, dict) else None
@@ -86,7 +87,7 @@ METADATA: Readers = {
 """What every kind offers."""
 
 
-def field_requirements(text: str, readers: Readers) -> Iterator[Callable[[Object], bool]]:
+def field_requirements(text: str, readers: Readers) -> Iterator[Callable[[ObjectDict], bool]]:
     """What a field selector requires, all at once. readers: the fields that the kind offers.
 
     Raises `ApiError` (400).
@@ -103,5 +104,5 @@ def field_requirements(text: str, readers: Readers) -> Iterator[Callable[[Object
             yield _comparison(readers[field], re.sub(r"\\([\\,=])", r"\1", value), equal=operator != "!=")
 
 
-def _comparison(read: ReadField, value: str, *, equal: bool) -> Callable[[Object], bool]:
+def _comparison(read: ReadField, value: str, *, equal: bool) -> Callable[[ObjectDict], bool]:
     return lambda obj: (read(obj) == value) is equal

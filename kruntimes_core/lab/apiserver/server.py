@@ -38,7 +38,6 @@ from kruntimes_core.lab.apiserver.kinds.strategy import Decoded, Resource, Resou
 from kruntimes_core.lab.apiserver.metadata import check_place, generated, metadata_of_changed, metadata_of_new
 from kruntimes_core.lab.apiserver.namespace_controller import waiting
 from kruntimes_core.lab.apiserver.objects import (
-    Object,
     key_of,
     metadata_of,
     spec_of,
@@ -58,6 +57,7 @@ from kruntimes_core.lab.apiserver.requests import (
 )
 from kruntimes_core.lab.apiserver.storage import HISTORY_LIMIT, Store, Stored, Table
 from kruntimes_core.lab.apiserver.watch_cache import CacheWatcher, Page, Selection, list_page
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.times import format_time
 
 Observer = Callable[[AcceptedWrite], None]
@@ -76,7 +76,7 @@ class ApiServer:
         now: Callable[[], datetime],
         uid: Callable[[], str],
         source: random.Random | None = None,
-        definitions_served: Sequence[Object] | None = None,
+        definitions_served: Sequence[ObjectDict] | None = None,
         history_limit: int = HISTORY_LIMIT,
         controllers: bool = False,
     ) -> None:
@@ -101,7 +101,7 @@ class ApiServer:
         """
         self._begin(crds() if definitions_served is None else definitions_served)
 
-    def _begin(self, served: Sequence[Object]) -> None:
+    def _begin(self, served: Sequence[ObjectDict]) -> None:
         for name in ("default", "kube-system"):
             self.create(self.resources.named("namespaces"), None, {"metadata": {"name": name}})
         for definition in served:
@@ -125,11 +125,11 @@ class ApiServer:
         selection = Selection(resource, namespace, options)
         return list_page(self.table(resource), self.store.version, selection, options)
 
-    def get(self, resource: Resource, namespace: str | None, name: str) -> Object:
+    def get(self, resource: Resource, namespace: str | None, name: str) -> ObjectDict:
         """One object. Raises `ApiError` (404)."""
         return resource.strategy.from_storage(self.stored(resource, namespace, name).object)
 
-    def list(self, resource: Resource, namespace: str | None = None) -> Sequence[Object]:
+    def list(self, resource: Resource, namespace: str | None = None) -> Sequence[ObjectDict]:
         """All objects, whole and current."""
         items = self.page(resource, namespace, ListOptions()).items
         return [resource.strategy.from_storage(stored.object) for stored in items]
@@ -147,7 +147,9 @@ class ApiServer:
 
     # What changes
 
-    def accept(self, resource: Resource, subresource: str, before: Object | None, after: Object) -> Stored:
+    def accept(
+        self, resource: Resource, subresource: str, before: ObjectDict | None, after: ObjectDict
+    ) -> Stored:
         """Store a valid object, and call the observers."""
         stored = self.table(resource).put(after)
         if resource.strategy.table == DEFINITIONS_TABLE:
@@ -156,13 +158,13 @@ class ApiServer:
         self._tell(AcceptedWrite(resource.plural, resource.group, subresource, before, stored.object))
         return stored
 
-    def remove(self, resource: Resource, obj: Object) -> Stored:
+    def remove(self, resource: Resource, obj: ObjectDict) -> Stored:
         """Remove an object from the store, and call the observers."""
         gone = self.table(resource).remove(key_of(obj))
         self._tell(AcceptedWrite(resource.plural, resource.group, "", obj, None))
         return gone
 
-    def identity(self, resource: Resource, namespace: str, metadata: Object) -> tuple[str, str]:
+    def identity(self, resource: Resource, namespace: str, metadata: ObjectDict) -> tuple[str, str]:
         """(uid, name) for a new object; the name is generated if only `generateName` is given."""
         name = metadata.get("name") or ""
         if not name and metadata.get("generateName"):
@@ -192,7 +194,7 @@ class ApiServer:
         self,
         resource: Resource,
         namespace: str | None,
-        body: Object,
+        body: ObjectDict,
         options: WriteOptions | None = None,
     ) -> ApiResponse:
         """Create an object. Raises `ApiError`: 400, 403, 404 (namespace), 409 (exists), 422."""
@@ -227,7 +229,7 @@ class ApiServer:
         resource: Resource,
         namespace: str | None,
         name: str,
-        body: Object,
+        body: ObjectDict,
         subresource: str = "",
         options: WriteOptions | None = None,
     ) -> ApiResponse:
@@ -270,7 +272,7 @@ class ApiServer:
         return self._replace(resource, subresource, old, decoded, options)
 
     def _replace(
-        self, resource: Resource, subresource: str, old: Object, decoded: Decoded, options: WriteOptions
+        self, resource: Resource, subresource: str, old: ObjectDict, decoded: Decoded, options: WriteOptions
     ) -> ApiResponse:
         strategy = resource.strategy
         _check_version(resource, decoded.object, old)
@@ -291,7 +293,7 @@ class ApiServer:
         self._judge(resource, obj, problems, warnings)
         return ApiResponse(self._keep(resource, subresource, old, obj), 200, warnings)
 
-    def _keep(self, resource: Resource, subresource: str, old: Object, obj: Object) -> Object:
+    def _keep(self, resource: Resource, subresource: str, old: ObjectDict, obj: ObjectDict) -> ObjectDict:
         if subresource != "status" and is_over(resource, obj):
             self.remove(resource, old)
             kept = obj
@@ -302,7 +304,7 @@ class ApiServer:
         return resource.strategy.from_storage(kept)
 
     def _judge(
-        self, resource: Resource, obj: Object, problems: Iterable[FieldError], warnings: tuple[str, ...]
+        self, resource: Resource, obj: ObjectDict, problems: Iterable[FieldError], warnings: tuple[str, ...]
     ) -> None:
         if not self.validating:
             return
@@ -356,7 +358,7 @@ class ApiServer:
             self.delete(resource, *key_of(stored.object), options)
         return found
 
-    def _marked(self, resource: Resource, obj: Object, options: DeleteOptions) -> Object:
+    def _marked(self, resource: Resource, obj: ObjectDict, options: DeleteOptions) -> ObjectDict:
         """The object marked for deletion; it is stored that way unless it is removed in the same step."""
         after = with_mark(resource, obj, options, self.now())
         if self._controllers:
@@ -367,7 +369,7 @@ class ApiServer:
             return self.accept(resource, "", obj, after).object
         return after
 
-    def _delete_namespace(self, resource: Resource, obj: Object, options: DeleteOptions) -> Object:
+    def _delete_namespace(self, resource: Resource, obj: ObjectDict, options: DeleteOptions) -> ObjectDict:
         name = metadata_of(obj)["name"]
         if name in IMMORTAL:
             raise forbidden_request("", "namespaces", name, "this namespace may not be deleted")
@@ -411,7 +413,7 @@ class ApiServer:
         elif after != obj:
             self.accept(resource, "", obj, after)
 
-    def _content(self, namespace: str) -> Sequence[tuple[Resource, Object]]:
+    def _content(self, namespace: str) -> Sequence[tuple[Resource, ObjectDict]]:
         """All objects in a namespace, each once."""
         tables = {one.strategy.table: one for one in self.resources if one.namespaced}
         return [
@@ -424,7 +426,7 @@ class ApiServer:
 # Guards
 
 
-def _check_uid(resource: Resource, obj: Object, old: Object) -> None:
+def _check_uid(resource: Resource, obj: ObjectDict, old: ObjectDict) -> None:
     """Check that the UID in a write is that of the stored object. Raises `ApiError` (409)."""
     wanted, uid = metadata_of(obj).get("uid"), metadata_of(old).get("uid")
     if wanted and wanted != uid:
@@ -432,7 +434,7 @@ def _check_uid(resource: Resource, obj: Object, old: Object) -> None:
         raise conflict(resource.group, resource.plural, metadata_of(old)["name"], why)
 
 
-def _check_version(resource: Resource, obj: Object, old: Object) -> None:
+def _check_version(resource: Resource, obj: ObjectDict, old: ObjectDict) -> None:
     """Check that a write was made from the stored version. Raises `ApiError`: 409, 422 without a version."""
     said = version_of(obj)
     name = metadata_of(old)["name"]

@@ -9,14 +9,15 @@ from bisect import bisect_right
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from kruntimes_core.lab.apiserver.objects import Key, Object, key_of, with_metadata
+from kruntimes_core.lab.apiserver.objects import Key, key_of, with_metadata
+from kruntimes_core.model.fields import ObjectDict
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Stored:
     """One version of one object. `encoded` keeps its texts, so that each is written once."""
 
-    object: Object
+    object: ObjectDict
     version: int
     encoded: dict[str, bytes] = field(default_factory=dict)
 
@@ -93,7 +94,7 @@ class Table:
         """The object of this key, None when there is none."""
         return self._objects.get(key)
 
-    def put(self, obj: Object) -> Stored:
+    def put(self, obj: ObjectDict) -> Stored:
         """Store an object under a new version, replacing any object with the same key."""
         key = key_of(obj)
         before = self._objects.get(key)
@@ -123,7 +124,7 @@ class Table:
                 objects[change.key] = change.before
         return _in_order(objects)
 
-    def _versioned(self, obj: Object) -> Stored:
+    def _versioned(self, obj: ObjectDict) -> Stored:
         version = self._next_version()
         return Stored(with_metadata(obj, resourceVersion=str(version)), version)
 

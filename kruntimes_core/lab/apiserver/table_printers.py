@@ -11,7 +11,8 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
-from kruntimes_core.lab.apiserver.objects import Object, metadata_of, spec_of, status_of
+from kruntimes_core.lab.apiserver.objects import metadata_of, spec_of, status_of
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.times import format_duration, parse_time
 
 # Ages
@@ -25,7 +26,7 @@ def age(text: object, now: datetime) -> str:
 
 # Columns
 
-Cell = Callable[[Object, datetime], Any]
+Cell = Callable[[ObjectDict, datetime], Any]
 _STEP = re.compile(r"\.([^.\[\]]+)|\[([0-9]+)\]|\['([^']+)'\]")
 
 
@@ -40,7 +41,7 @@ class PrinterColumn:
     description: str = ""
     priority: int = 0
 
-    def as_object(self) -> Object:
+    def as_object(self) -> ObjectDict:
         """The head as a TableColumnDefinition."""
         return {
             "name": self.name,
@@ -138,16 +139,16 @@ CONFIG_MAP_COLUMNS = (
 _NONE = "<none>"
 
 
-def _containers(obj: Object) -> list[Any]:
+def _containers(obj: ObjectDict) -> list[Any]:
     return [entry for entry in status_of(obj).get("containerStatuses", ()) if isinstance(entry, dict)]
 
 
-def _ready(obj: Object, _: datetime) -> str:
+def _ready(obj: ObjectDict, _: datetime) -> str:
     running = [one for one in _containers(obj) if one.get("ready") and "running" in one.get("state", {})]
     return f"{len(running)}/{len(spec_of(obj).get('containers') or ())}"
 
 
-def _phase(obj: Object, _: datetime) -> str:
+def _phase(obj: ObjectDict, _: datetime) -> str:
     status = status_of(obj)
     shown: str = status.get("reason") or status.get("phase", "")
     for container in reversed(_containers(obj)):
@@ -159,17 +160,17 @@ def _phase(obj: Object, _: datetime) -> str:
     return shown
 
 
-def _restarts(obj: Object, _: datetime) -> str:
+def _restarts(obj: ObjectDict, _: datetime) -> str:
     return str(sum(container.get("restartCount", 0) for container in _containers(obj)))
 
 
-def _gates(obj: Object, _: datetime) -> str:
+def _gates(obj: ObjectDict, _: datetime) -> str:
     gates = [gate.get("conditionType") for gate in spec_of(obj).get("readinessGates", ())]
     true = {one.get("type") for one in status_of(obj).get("conditions", ()) if one.get("status") == "True"}
     return f"{sum(gate in true for gate in gates)}/{len(gates)}" if gates else _NONE
 
 
-def _address(obj: Object, _: datetime) -> str:
+def _address(obj: ObjectDict, _: datetime) -> str:
     addresses = status_of(obj).get("podIPs")
     return addresses[0].get("ip") or _NONE if addresses else _NONE
 
@@ -191,7 +192,7 @@ POD_COLUMNS = (
 # Nodes
 
 
-def _node_status(node: Object, _: datetime) -> str:
+def _node_status(node: ObjectDict, _: datetime) -> str:
     conditions = {one.get("type"): one.get("status") for one in status_of(node).get("conditions", ())}
     shown = (
         "Unknown" if "Ready" not in conditions else "Ready" if conditions["Ready"] == "True" else "NotReady"
@@ -199,14 +200,14 @@ def _node_status(node: Object, _: datetime) -> str:
     return f"{shown},SchedulingDisabled" if spec_of(node).get("unschedulable") else shown
 
 
-def _roles(node: Object, _: datetime) -> str:
+def _roles(node: ObjectDict, _: datetime) -> str:
     labels, prefix = metadata_of(node).get("labels", {}), "node-role.kubernetes.io/"
     roles = {key.removeprefix(prefix) for key in labels if key.startswith(prefix)}
     return ",".join(sorted(filter(None, {*roles, labels.get("kubernetes.io/role")}))) or _NONE
 
 
 def _node_address(name: str, kind: str) -> PrinterColumn:
-    def cell(node: Object, _: datetime) -> str:
+    def cell(node: ObjectDict, _: datetime) -> str:
         addresses = status_of(node).get("addresses", ())
         return next((one.get("address", "") for one in addresses if one.get("type") == kind), _NONE)
 
@@ -233,11 +234,11 @@ NODE_COLUMNS = (
 # Events
 
 
-def _first_seen(event: Object, now: datetime) -> str:
+def _first_seen(event: ObjectDict, now: datetime) -> str:
     return age(event.get("firstTimestamp") or event.get("eventTime"), now)
 
 
-def _last_seen(event: Object, now: datetime) -> str:
+def _last_seen(event: ObjectDict, now: datetime) -> str:
     series = event.get("series")
     if series:
         return age(series.get("lastObservedTime"), now)
@@ -245,18 +246,18 @@ def _last_seen(event: Object, now: datetime) -> str:
     return age(last, now) if last else _first_seen(event, now)
 
 
-def _count(event: Object, _: datetime) -> int:
+def _count(event: ObjectDict, _: datetime) -> int:
     series = event.get("series")
     return series.get("count", 0) if series else event.get("count") or 1
 
 
-def _object(event: Object, _: datetime) -> str:
+def _object(event: ObjectDict, _: datetime) -> str:
     about = event.get("involvedObject", {})
     kind = about.get("kind", "").lower()
     return f"{kind}/{about['name']}" if about.get("name") else kind
 
 
-def _source(event: Object, _: datetime) -> str:
+def _source(event: ObjectDict, _: datetime) -> str:
     source = event.get("source", {})
     component = source.get("component") or event.get("reportingComponent", "")
     instance = source.get("host") or event.get("reportingInstance", "")

@@ -26,8 +26,8 @@ from kruntimes_core.lab.apiserver.errors import (
     too_many,
     type_invalid,
 )
-from kruntimes_core.lab.apiserver.objects import Object
 from kruntimes_core.lab.apiserver.schema import Node, ValidationRule, child, index, json_type
+from kruntimes_core.model.fields import ObjectDict
 
 if TYPE_CHECKING:
     from cel import Program
@@ -131,7 +131,7 @@ class Checker:
                 self.check(node.items, item, ABSENT if before is None else before, index(path, place))
         self._check_limits(node, "array", len(value), len(value), path)
 
-    def _object(self, node: Node, value: Object, old: Object, path: str) -> None:
+    def _object(self, node: Node, value: ObjectDict, old: ObjectDict, path: str) -> None:
         self._check_limits(node, "object", len(value), len(value), path)
         for name, below in value.items():
             known = node.properties.get(name, node.values)
@@ -185,7 +185,7 @@ def partner_finder(node: Node, old: Any) -> Callable[[Any], Any]:
     return lambda item: known.get(_key(node, item)) if isinstance(item, dict) else None
 
 
-def _key(node: Node, item: Object) -> str:
+def _key(node: Node, item: ObjectDict) -> str:
     return _identity([item.get(name) for name in node.list_keys])
 
 

@@ -18,10 +18,11 @@ from kruntimes_core.lab.apiserver.errors import (
     too_large_version,
 )
 from kruntimes_core.lab.apiserver.kinds.strategy import Resource
-from kruntimes_core.lab.apiserver.objects import Object, key_of, metadata_of
+from kruntimes_core.lab.apiserver.objects import key_of, metadata_of
 from kruntimes_core.lab.apiserver.requests import ListOptions
 from kruntimes_core.lab.apiserver.selectors import field_requirements, label_requirements
 from kruntimes_core.lab.apiserver.storage import StorageEvent, Stored, Table
+from kruntimes_core.model.fields import ObjectDict
 
 _TOKEN_VERSION = "meta.k8s.io/v1"  # noqa: S105 - the format of continue tokens, no secret
 _TOO_OLD_TO_CONTINUE = (
@@ -46,7 +47,7 @@ class Selection:
         """Whether labels or fields leave something out."""
         return bool(self._labels or self._fields)
 
-    def matches(self, obj: Object) -> bool:
+    def matches(self, obj: ObjectDict) -> bool:
         """Whether a stored object is selected."""
         metadata = metadata_of(obj)
         if self._namespace is not None and metadata.get("namespace", "") != self._namespace:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from kruntimes_core.lab.apiserver.objects import Object
 from kruntimes_core.lab.apiserver.server import ApiServer
 from kruntimes_core.lab.runtimes.controllers import NODES
+from kruntimes_core.model.fields import ObjectDict
 
 _ZONE = "topology.kubernetes.io/zone"
 _CAPACITY = {"cpu": "32", "memory": "128Gi", "pods": "110"}
@@ -20,7 +20,7 @@ def create_nodes(api: ApiServer) -> None:
     """Create them, ready."""
     resource = api.resources.named("nodes")
     for name, labels in zip(NODES, _LABELS, strict=True):
-        node: Object = {
+        node: ObjectDict = {
             "metadata": {"name": name, "labels": {"kubernetes.io/hostname": name, **labels}},
             "status": {"capacity": _CAPACITY, "conditions": [{"type": "Ready", "status": "True"}]},
         }

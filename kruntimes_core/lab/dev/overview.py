@@ -11,11 +11,12 @@ from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.engine.decisions import Outcome
 from kruntimes_core.engine.engine import Engine
-from kruntimes_core.lab.apiserver.objects import Object, metadata_of
+from kruntimes_core.lab.apiserver.objects import metadata_of
 from kruntimes_core.lab.apiserver.requests import AcceptedWrite
 from kruntimes_core.lab.dev.workload import NAMESPACE
 from kruntimes_core.lab.runtimes.objects import runtime_of
 from kruntimes_core.lab.runtimes.run_life import attempt
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import TERMINAL_PHASES, Phase
 
@@ -84,7 +85,7 @@ class PhaseCounts:
         if write.plural == "runs":
             self._run(write.before, write.after)
 
-    def _run(self, before: Object | None, after: Object | None) -> None:
+    def _run(self, before: ObjectDict | None, after: ObjectDict | None) -> None:
         was, now = _phase(before), _phase(after)
         if before is not None and after is not None and attempt(after) > attempt(before):
             self.retries += 1
@@ -103,7 +104,7 @@ class PhaseCounts:
         if now == Phase.SCHEDULED and after is not None:
             self._placed(after)
 
-    def _placed(self, run: Object) -> None:
+    def _placed(self, run: ObjectDict) -> None:
         now = self._clock.now().ticks
         self.placements += 1
         self.placed_on[run["status"]["assignedPod"]] += 1
@@ -111,7 +112,7 @@ class PhaseCounts:
         self._recent.append(now)
 
 
-def _phase(run: Object | None) -> str | None:
+def _phase(run: ObjectDict | None) -> str | None:
     if run is None:
         return None
     return str(run.get("status", {}).get("phase") or Phase.PENDING.value)

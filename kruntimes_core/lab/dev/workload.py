@@ -10,10 +10,10 @@ from random import Random
 from typing import Any
 
 from kruntimes_core.lab.apiserver.errors import ApiError
-from kruntimes_core.lab.apiserver.objects import Object
 from kruntimes_core.lab.apiserver.server import ApiServer
 from kruntimes_core.lab.object_builders import build_custom_resource, build_term, build_terms
 from kruntimes_core.lab.runtimes.behaviour import LONG_RUN
+from kruntimes_core.model.fields import ObjectDict
 
 NAMESPACE = "default"
 DEMO_RUNTIMES = ("py", "node", "sql")
@@ -29,7 +29,7 @@ _KEPT_SECONDS = 30
 _PAUSE_SECONDS = (1.0, 2.5)
 _RETRIES = {"maxAttempts": 4, "backoff": "1s"}
 _TENANTS = ("blue", "green")
-_FUNCTION: Object = {
+_FUNCTION: ObjectDict = {
     "mode": {"function": {"handler": "api.handle"}},
     "source": {"inline": "def handle(event): ...", "inlinePath": "api.py"},
 }
@@ -38,25 +38,25 @@ _FUNCTION: Object = {
 # Objects
 
 
-def runtime(name: str, replicas: int, capacity: Mapping[str, str]) -> Object:
+def runtime(name: str, replicas: int, capacity: Mapping[str, str]) -> ObjectDict:
     """A Runtime whose Pods advertise a capacity: resource to quantity."""
     template = {"spec": {"containers": [_CONTAINER]}}
     spec = {"replicas": replicas, "capacity": {"resources": dict(capacity)}, "template": template}
     return _object("Runtime", name, {}, spec)
 
 
-def workspace(name: str, of_runtime: str) -> Object:
+def workspace(name: str, of_runtime: str) -> ObjectDict:
     """A PersistentWorkspace."""
     return _object("PersistentWorkspace", name, {}, {"runtime": of_runtime})
 
 
-def run(name: str, of_runtime: str, labels: Mapping[str, str] | None = None, **spec: Any) -> Object:
+def run(name: str, of_runtime: str, labels: Mapping[str, str] | None = None, **spec: Any) -> ObjectDict:
     """A Run: a task, unless `spec` has another `mode`."""
     mode = {"task": {"entrypoint": "main.py"}}
     return _object("Run", name, labels or {}, {"runtime": of_runtime, "mode": mode, **spec})
 
 
-def _object(kind: str, name: str, labels: Mapping[str, str], spec: Object) -> Object:
+def _object(kind: str, name: str, labels: Mapping[str, str], spec: ObjectDict) -> ObjectDict:
     metadata = {"namespace": NAMESPACE, "name": name, **({"labels": dict(labels)} if labels else {})}
     return build_custom_resource(kind, metadata, spec)
 
@@ -69,7 +69,7 @@ class Submission:
     """Objects that are created together, some seconds after the arrival before."""
 
     after_seconds: float
-    objects: tuple[Object, ...]
+    objects: tuple[ObjectDict, ...]
     caption: str = ""
     """What these objects show, in one line for people."""
 
@@ -144,7 +144,9 @@ class _Stage:
     capacity: Mapping[str, int]
     random: Random
 
-    def run(self, name: str, labels: Mapping[str, str] | None = None, share: int = 0, **spec: Any) -> Object:
+    def run(
+        self, name: str, labels: Mapping[str, str] | None = None, share: int = 0, **spec: Any
+    ) -> ObjectDict:
         """A Run of this scene. share: the part (2: half) of a Pod's processors that it requests, if any."""
         cpu = self.capacity.get("cpu", 0) // share if share else 0
         if cpu:
@@ -153,33 +155,33 @@ class _Stage:
         return run(f"{name}-{self.number}", self.runtime, labels, **policy | spec)
 
 
-def _batch(stage: _Stage) -> list[Object]:
+def _batch(stage: _Stage) -> list[ObjectDict]:
     """Runs without constraints go to the least loaded Pods."""
     return [stage.run(f"batch-{letter}", share=8) for letter in "abcd"[: stage.random.randint(2, 4)]]
 
 
-def _replicas(stage: _Stage) -> list[Object]:
+def _replicas(stage: _Stage) -> list[ObjectDict]:
     """Replicas of one service keep apart: each runs on a Pod of its own."""
     app = {"app": f"web-{stage.number}"}
     affinity = {"runAntiAffinity": build_terms(required=[build_term(app)])}
     return [stage.run(f"web-{letter}", app, affinity=affinity) for letter in "abc"[: stage.pods]]
 
 
-def _cohort(stage: _Stage) -> list[Object]:
+def _cohort(stage: _Stage) -> list[ObjectDict]:
     """A cohort stays together: the first goes anywhere, the others join it."""
     team = {"team": f"etl-{stage.number}"}
     affinity = {"runAffinity": build_terms(required=[build_term(team)])}
     return [stage.run(f"etl-{letter}", team, affinity=affinity) for letter in "abc"]
 
 
-def _notebook(stage: _Stage) -> list[Object]:
+def _notebook(stage: _Stage) -> list[ObjectDict]:
     """Runs of one workspace go to the Pod that has its files."""
     name = f"notebook-{stage.runtime}"
     cells = [stage.run(f"cell-{letter}", share=8, workspace={"name": name}) for letter in "ab"]
     return [workspace(name, stage.runtime), *cells]
 
 
-def _function(stage: _Stage) -> list[Object]:
+def _function(stage: _Stage) -> list[ObjectDict]:
     """The caller of a function prefers the same Pod."""
     app = {"app": f"api-{stage.number}"}
     affinity = {"runAffinity": build_terms(preferred=[(100, build_term(app))])}
@@ -187,7 +189,7 @@ def _function(stage: _Stage) -> list[Object]:
     return [stage.run("api", app, **_FUNCTION), stage.run("caller", affinity=affinity)]
 
 
-def _large(stage: _Stage) -> list[Object]:
+def _large(stage: _Stage) -> list[ObjectDict]:
     """A model is served on each Pod, and then a Run needs a whole Pod: capacity is held for it."""
     # All of one tenant, or the large Run could have its turn first, and take a Pod that is still idle.
     tenant = {"tenant": _TENANTS[stage.number % 2]}
@@ -202,7 +204,7 @@ def _large(stage: _Stage) -> list[Object]:
     return [*models, stage.run("render", tenant, share=1)]
 
 
-def _rush(stage: _Stage) -> list[Object]:
+def _rush(stage: _Stage) -> list[ObjectDict]:
     """Two tenants submit more Runs than the Pods can take, so the last ones wait until others end."""
     return [
         stage.run(f"train-{number + 1}", {"tenant": _TENANTS[number > stage.pods]}, share=2)
@@ -218,7 +220,7 @@ class Scene:
     """How the names of its Runs begin."""
     shows: str
     """Short enough for a terminal of 80 columns."""
-    objects: Callable[[_Stage], list[Object]]
+    objects: Callable[[_Stage], list[ObjectDict]]
 
 
 SCENES = (

@@ -12,11 +12,11 @@ from typing import Any
 
 from kruntimes_core.lab.offline_plan.field_lines import Place, Step, name_place
 from kruntimes_core.lab.offline_plan.manifests import GROUP, POD, RUN, WORKSPACE, Manifest, identify
-from kruntimes_core.model.fields import members, text
+from kruntimes_core.model.fields import Object, members, text
 from kruntimes_core.model.messages import InputError, quoted
 from kruntimes_core.model.pod import RUNTIME_LABEL
 from kruntimes_core.model.times import parse_time
-from kruntimes_core.model.watch import Object, object_key
+from kruntimes_core.model.watch import object_key
 
 DEFINITION = "CustomResourceDefinition"
 _ANY_KEY = object()

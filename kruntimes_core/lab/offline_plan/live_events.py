@@ -10,9 +10,9 @@ from kruntimes_core.cluster.client.resources import EVENTS, ApiResource
 from kruntimes_core.cluster.client.transport import Transport
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.event_recorder.event import CONTROLLER, EventReason, split_note
-from kruntimes_core.cluster.informers.event_handler import Object, ResourceCollection
+from kruntimes_core.cluster.informers.event_handler import ResourceCollection
 from kruntimes_core.cluster.informers.lister_watcher import ListerWatcher
-from kruntimes_core.model.fields import members
+from kruntimes_core.model.fields import Object, members
 from kruntimes_core.model.times import parse_time
 
 ERRORS = (EventReason.PLUGIN_ERROR, EventReason.FAILED_UPDATE_STATUS)

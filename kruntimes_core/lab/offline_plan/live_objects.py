@@ -13,11 +13,7 @@ from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind
 from kruntimes_core.cluster.client.resources import PODS, RUNS, WORKSPACES, ApiResource
 from kruntimes_core.cluster.client.transport import Call, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock
-from kruntimes_core.cluster.informers.event_handler import (
-    Object,
-    resource_event_handlers,
-    watched_object_handler,
-)
+from kruntimes_core.cluster.informers.event_handler import resource_event_handlers, watched_object_handler
 from kruntimes_core.cluster.informers.lister_watcher import ListerWatcher
 from kruntimes_core.engine import events
 from kruntimes_core.framework.profile import Profiles
@@ -26,6 +22,7 @@ from kruntimes_core.lab.offline_plan.manifest_reader import Reading, Unreadable
 from kruntimes_core.lab.offline_plan.planner import PlanInput
 from kruntimes_core.lab.offline_plan.watched_input import WatchedInput, declared_watches
 from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.fields import Object
 from kruntimes_core.model.run import Phase, RunObservation
 from kruntimes_core.model.watch import Source, object_key, source_of
 

@@ -50,11 +50,12 @@ from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND
 from kruntimes_core.lab.offline_plan.watched_input import WatchedInput
 from kruntimes_core.lab.virtual_time import VirtualTimeDriver
 from kruntimes_core.lab.watch_feed import RUNS, WatchFeed
+from kruntimes_core.model.fields import Object
 from kruntimes_core.model.messages import InputError, object_hint, quoted
 from kruntimes_core.model.pod import PodObservation
 from kruntimes_core.model.run import Phase, Run, RunObservation
 from kruntimes_core.model.times import format_time
-from kruntimes_core.model.watch import Object, PackedObject
+from kruntimes_core.model.watch import PackedObject
 from kruntimes_core.model.workspace import WorkspaceObservation
 
 _Document = TypeVar("_Document")

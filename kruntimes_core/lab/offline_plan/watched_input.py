@@ -20,12 +20,11 @@ from kruntimes_core.lab.offline_plan.as_stored import DEFINITION, has_namespaces
 from kruntimes_core.lab.offline_plan.field_lines import Place, name_place, name_places
 from kruntimes_core.lab.offline_plan.manifests import Manifest, as_dump, manifests_in
 from kruntimes_core.lab.offline_plan.sources import InputSource
-from kruntimes_core.model.fields import members, text
+from kruntimes_core.model.fields import Object, members, text
 from kruntimes_core.model.kept_values import KeepFailure, frozen_value
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.watch import (
     CORE_WITHOUT_NAMESPACE,
-    Object,
     Watch,
     declaration_of,
     object_key,

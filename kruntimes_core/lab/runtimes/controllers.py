@@ -13,21 +13,20 @@ from math import ceil
 from typing import Any
 
 from kruntimes_core.cluster.client.resources import PODS, RUNTIMES, WORKSPACES
-from kruntimes_core.cluster.scaling.state import DELETION_COST
 from kruntimes_core.engine.clock import SECOND, ticks
 from kruntimes_core.lab.runtimes import pod_life
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.lab.runtimes.objects import (
     KnownObject,
     NextRequest,
-    Object,
     ObjectIndex,
     WriteRequest,
     delete,
     patch_status,
 )
 from kruntimes_core.lab.runtimes.pod_life import TEMPLATE_HASH
-from kruntimes_core.model.metadata import CAPACITY_PREFIX, is_retired
+from kruntimes_core.model.fields import Object
+from kruntimes_core.model.metadata import CAPACITY_PREFIX, DELETION_COST, is_retired
 from kruntimes_core.model.pod import RUNTIME_LABEL
 from kruntimes_core.model.times import format_time
 

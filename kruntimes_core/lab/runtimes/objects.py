@@ -8,9 +8,8 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from kruntimes_core.cluster.client.resources import PODS, RUNS, RUNTIMES, WORKSPACES, ApiResource
+from kruntimes_core.model.fields import Object
 from kruntimes_core.model.pod import RUNTIME_LABEL
-
-Object = Mapping[str, Any]
 
 FOLLOWED = (RUNTIMES, PODS, RUNS, WORKSPACES)
 """What the simulation reads."""

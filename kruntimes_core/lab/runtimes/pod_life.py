@@ -20,8 +20,8 @@ from typing import Any
 
 from kruntimes_core.lab.apiserver.kinds.pods import PodStrategy
 from kruntimes_core.lab.apiserver.kinds.typed import read_schemas
-from kruntimes_core.model.encode import API_VERSION, Object
-from kruntimes_core.model.fields import condition, members, text
+from kruntimes_core.model.encode import API_VERSION
+from kruntimes_core.model.fields import ObjectDict, condition, members, text
 from kruntimes_core.model.metadata import CAPACITY_PREFIX, RETIRED, RETIRED_AT, UNSCHEDULABLE, is_retired
 from kruntimes_core.model.pod import RUNTIME_LABEL, RUNTIMED_READY
 from kruntimes_core.model.times import format_time
@@ -43,7 +43,7 @@ def platform_labels(runtime: str) -> dict[str, str]:
     return {RUNTIME_LABEL: runtime, "app": f"kruntimes-{runtime}", TEMPLATE_HASH: _USUAL_HASH}
 
 
-def create(pod: Pod, runtime_uid: str = "", port: int = _USUAL_PORT) -> Object:
+def create(pod: Pod, runtime_uid: str = "", port: int = _USUAL_PORT) -> ObjectDict:
     """Add the platform's labels, owner, sidecar and defaults. The labels that the Pod has already stay.
 
     pod: has a name, the label `runtime` and the annotations of its capacity. Its `spec`, if it has one, is
@@ -87,7 +87,7 @@ def create(pod: Pod, runtime_uid: str = "", port: int = _USUAL_PORT) -> Object:
     }
 
 
-def store(pod: Pod, now: datetime) -> Object:
+def store(pod: Pod, now: datetime) -> ObjectDict:
     """Add what the API server adds to a new Pod, for the imitations that do not send it to one."""
     strategy = PodStrategy("pods", read_schemas()["Pod"])
     stored = strategy.prepare_create(strategy.decode({"spec": pod["spec"]}, None).object)
@@ -95,12 +95,12 @@ def store(pod: Pod, now: datetime) -> Object:
     return {**pod, **stored, "metadata": metadata}
 
 
-def run(pod: Pod, now: datetime, *, ready: bool = True) -> Object:
+def run(pod: Pod, now: datetime, *, ready: bool = True) -> ObjectDict:
     """Let a Pod run and send a heartbeat. What others wrote into its status stays, and so do its times."""
     status, moment = pod.get("status", {}), format_time(now)
     standing = status.get("conditions", ())
 
-    def reported(kind: str, is_true: bool = True) -> Object:
+    def reported(kind: str, is_true: bool = True) -> ObjectDict:
         former = condition(standing, kind)
         since = former.get("lastTransitionTime") if former.get("status") == str(is_true) else None
         times = {"lastProbeTime": None, "lastTransitionTime": since or moment}
@@ -116,7 +116,7 @@ def run(pod: Pod, now: datetime, *, ready: bool = True) -> Object:
     return {**pod, "status": {**started, **status, "phase": "Running", "conditions": conditions}}
 
 
-def retire(pod: Pod, now: datetime) -> Object:
+def retire(pod: Pod, now: datetime) -> ObjectDict:
     """Take a result of `create` out of its ReplicaSet, and mark it as the guard does."""
     metadata = pod["metadata"]
     owner = {
@@ -132,7 +132,7 @@ def retire(pod: Pod, now: datetime) -> Object:
     return {**pod, "metadata": {**metadata, **marks}}
 
 
-def delete(pod: Pod, now: datetime) -> Object:
+def delete(pod: Pod, now: datetime) -> ObjectDict:
     """Begin the grace period of a stored Pod."""
     seconds = pod["spec"]["terminationGracePeriodSeconds"]
     end = format_time(now + timedelta(seconds=seconds))
@@ -140,7 +140,7 @@ def delete(pod: Pod, now: datetime) -> Object:
     return {**pod, "metadata": {**pod["metadata"], **marks}}
 
 
-def started(pod: Pod, now: datetime, *, ready: bool = True) -> Object:
+def started(pod: Pod, now: datetime, *, ready: bool = True) -> ObjectDict:
     """Take the steps from `create` to `run` at once, and `retire` too if the Pod has the label for it."""
     running = run(store(create(pod), now), now, ready=ready)
     return retire(running, now) if is_retired(pod["metadata"]["labels"]) else running
@@ -154,7 +154,7 @@ def owning_runtime_uid(pod: Pod) -> str | None:
     return None
 
 
-def _runtime_container(given: Pod, port: int) -> Object:
+def _runtime_container(given: Pod, port: int) -> ObjectDict:
     usual = _container({"tcpSocket": {"port": port}}, requests=("250m", "256Mi"), limits=("2", "2Gi"))
     return {
         **usual,
@@ -165,7 +165,7 @@ def _runtime_container(given: Pod, port: int) -> Object:
     }
 
 
-def _runtimed_container(runtime: str, port: int, workers: str | None) -> Object:
+def _runtimed_container(runtime: str, port: int, workers: str | None) -> ObjectDict:
     live, ready = ({"httpGet": {"path": path, "port": _HEALTH_PORT}} for path in ("/healthz", "/readyz"))
     variables = {"HOSTNAME": "metadata.name", "POD_NAMESPACE": "metadata.namespace"}
     arguments = [f"--runtime-endpoint=127.0.0.1:{port}", "--status-addr=:9093", f"--runtime-name={runtime}"]
@@ -181,7 +181,7 @@ def _runtimed_container(runtime: str, port: int, workers: str | None) -> Object:
     }
 
 
-def _container(*probes: Object, requests: tuple[str, str], limits: tuple[str, str]) -> Object:
+def _container(*probes: ObjectDict, requests: tuple[str, str], limits: tuple[str, str]) -> ObjectDict:
     """Return what both containers have. probes: for liveness and for readiness, or one for both."""
     amounts = {"requests": requests, "limits": limits}
     return {
@@ -199,13 +199,13 @@ def _container(*probes: Object, requests: tuple[str, str], limits: tuple[str, st
     }
 
 
-def _with(listed: object, entry: Object) -> list[object]:
+def _with(listed: object, entry: ObjectDict) -> list[object]:
     """Return a list of the template with this entry, which replaces one of the same name."""
     given = listed if isinstance(listed, list) else []
     return [*(one for one in given if members(one).get("name") != entry["name"]), entry]
 
 
-def _started(pod: Pod, moment: str, ready: bool) -> Object:
+def _started(pod: Pod, moment: str, ready: bool) -> ObjectDict:
     """Return the fields of the status that the kubelet writes once. The addresses lead nowhere."""
     node, own = (
         _address("192.0.2", pod["spec"].get("nodeName", "")),

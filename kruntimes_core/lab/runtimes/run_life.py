@@ -21,10 +21,10 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from kruntimes_core.model import fields
+from kruntimes_core.model.fields import Object
 from kruntimes_core.model.status_patches import condition, with_conditions
 from kruntimes_core.model.times import after, format_time, parse_duration, parse_time
 
-Object = Mapping[str, Any]
 Status = dict[str, Any]
 
 POD_LOSSES = {

@@ -13,13 +13,12 @@ from kruntimes_core.lab.runtimes.behaviour import LONG_RUN, LONG_RUN_SECONDS, Be
 from kruntimes_core.lab.runtimes.objects import (
     KnownObject,
     NextRequest,
-    Object,
     ObjectIndex,
     WriteRequest,
     delete,
     patch_status,
 )
-from kruntimes_core.model.fields import condition
+from kruntimes_core.model.fields import Object, condition
 from kruntimes_core.model.pod import has_ended
 from kruntimes_core.model.run import ACTIVE_PHASES, TERMINAL_PHASES
 from kruntimes_core.model.times import parse_time

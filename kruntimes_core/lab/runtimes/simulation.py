@@ -22,7 +22,6 @@ from kruntimes_core.lab.runtimes.objects import (
     FOLLOWED,
     KnownObject,
     NextRequest,
-    Object,
     ObjectIndex,
     ObjectRef,
     WriteRequest,
@@ -31,6 +30,7 @@ from kruntimes_core.lab.runtimes.objects import (
     runtime_of,
 )
 from kruntimes_core.lab.runtimes.runtimed import run_stage, run_step
+from kruntimes_core.model.fields import Object
 from kruntimes_core.model.metadata import older
 
 _BACKOFF = 1 * SECOND

@@ -15,7 +15,8 @@ from kruntimes_core.lab.runtimes import pod_life, run_life
 from kruntimes_core.lab.simulation.workload import Arrival, Workload
 from kruntimes_core.lab.virtual_time import VirtualTimeDriver
 from kruntimes_core.lab.watch_feed import PODS, RUNS, WatchFeed
-from kruntimes_core.model.encode import Object, advertised, encode_pod, encode_run
+from kruntimes_core.model.encode import advertised, encode_pod, encode_run
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.metadata import CAPACITY_PREFIX
 from kruntimes_core.model.pod import DEFAULT_RUNS, PodObservation, RuntimePod, Unavailability
@@ -31,7 +32,7 @@ class OwnRuns:
     def __init__(self, driver: VirtualTimeDriver, feed: WatchFeed) -> None:
         self._driver = driver
         self._feed = feed
-        self._open: dict[str, Object] = {}
+        self._open: dict[str, ObjectDict] = {}
         """The Runs that have not ended, by UID."""
 
     def arrived(self, seen: RunObservation) -> None:
@@ -109,7 +110,7 @@ class OwnPods:
         """Show that a Pod has left."""
         self._feed.changed(encode_pod(seen, self._driver.now.wall), None)
 
-    def _object(self, seen: PodObservation) -> Object:
+    def _object(self, seen: PodObservation) -> ObjectDict:
         now, why = self._driver.now.wall, seen.pod.unavailable
         plain, joined = encode_pod(seen, now), self._joined.setdefault(seen.pod.uid, now)
         pod = pod_life.started(plain, joined)

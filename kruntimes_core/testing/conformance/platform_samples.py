@@ -10,28 +10,29 @@ from typing import Any
 from kruntimes_core.lab.runtimes import pod_life
 from kruntimes_core.lab.runtimes.run_life import begin_retry, cancel, fail, lose_pod, start, succeed, time_out
 from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.run import Phase
 from kruntimes_core.model.status_patches import terminal_patch
 from kruntimes_core.testing.builders import NOW
-from kruntimes_core.testing.objects import Object, pod_object, run_object, time_text
+from kruntimes_core.testing.objects import pod_object, run_object, time_text
 from kruntimes_core.testing.platform_objects import Step, after_steps, bind_to, run_spec
 
 _CREATED = NOW - timedelta(minutes=5)
 _STEP_SECONDS = 30
 
 
-def _end_unplaced(phase: Phase, reason: str, run: Mapping[str, Any], now: datetime) -> Object:
-    status: Object = terminal_patch(Decoder().run(run), phase, reason, "it was not placed", now)["status"]
+def _end_unplaced(phase: Phase, reason: str, run: Mapping[str, Any], now: datetime) -> ObjectDict:
+    status: ObjectDict = terminal_patch(Decoder().run(run), phase, reason, "it was not placed", now)["status"]
     return status
 
 
-def run_samples() -> dict[str, Object]:
+def run_samples() -> dict[str, ObjectDict]:
     """Return Runs by their description. All their times are before the kit's initial time."""
     bind, bind_again = bind_to("py-0", "uid-py-0"), bind_to("py-1", "uid-py-1")
     retried, timed = run_spec(max_attempts=2), run_spec(timeout=_STEP_SECONDS)
     cancelled = {"cancelRequested": True}
     again = (bind, start, fail, begin_retry)
-    lives: dict[str, tuple[Object, tuple[Step, ...]]] = {
+    lives: dict[str, tuple[ObjectDict, tuple[Step, ...]]] = {
         "is Running": ({}, (bind, start)),
         "is Pending": ({}, ()),
         "is Scheduled": ({}, (bind,)),
@@ -57,14 +58,14 @@ def run_samples() -> dict[str, Object]:
     return runs | {"a Run that is new and has no status": new}
 
 
-def _run(spec: Object, steps: tuple[Step, ...]) -> Object:
+def _run(spec: ObjectDict, steps: tuple[Step, ...]) -> ObjectDict:
     run = run_object("x", spec=spec, metadata={"creationTimestamp": time_text(_CREATED), "generation": 1})
     for number, step in enumerate(steps):
         run = after_steps(run, _CREATED + timedelta(seconds=number * _STEP_SECONDS), step)
     return run
 
 
-def pod_samples() -> dict[str, Object]:
+def pod_samples() -> dict[str, ObjectDict]:
     """Return Pods of a Runtime by their description."""
     pod = pod_object(capacity={"runs": 4})
     ready = pod_life.started(pod, _CREATED)

@@ -177,8 +177,7 @@ class Trial:
             returned_at = self.observer and self.observer.returned_at
             if returned_at or self.report.passes(Check.ANSWERS):
                 place = self.own.place(*returned_at) if returned_at else self.place(hook)
-                problem, _, advice = error.problem.partition("; ")
-                self.report.fail(Check.ANSWERS, place, f"{hook} {problem}", advice, example)
+                self.report.fail(Check.ANSWERS, place, f"{hook} {error.mistake}", error.advice, example)
         except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
             self._report_raised(hook, error, example)
         finally:
@@ -230,15 +229,15 @@ class Trial:
         try:
             return frozen_value(result)
         except (TypeError, ValueError) as error:
-            problem = f"returned {brief(result)}, but {error}; return a small JSON value"
-            raise self.plugin.error("keep", problem) from None
+            problem = f"returned {brief(result)}, but {error}"
+            raise self.plugin.error("keep", problem, advice="return a small JSON value") from None
 
     def _valid_nomination(self, result: Any, candidates: Sequence[str]) -> Nomination:
         nomination = plugin_calls.check_nomination(self.plugin, result)
         name = nomination.pod
         if name is not None and name not in candidates:
-            problem = f"nominated {brief(name)}; return the Pod of one of the candidates"
-            raise self.plugin.error("postfilter", problem)
+            problem = f"nominated {brief(name)}"
+            raise self.plugin.error("postfilter", problem, advice="return the Pod of one of the candidates")
         return nomination
 
     def _report_raised(self, hook: str, error: BaseException, example: str) -> None:

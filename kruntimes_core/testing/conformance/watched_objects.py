@@ -8,13 +8,14 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from kruntimes_core.model.encode import omit_empty
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.metadata import RETIRED, RETIRED_AT, UNSCHEDULABLE, is_retired
 from kruntimes_core.model.pod import RUNTIME_LABEL
 from kruntimes_core.model.selectors import LabelSelector, LabelSet
 from kruntimes_core.model.watch import CORE_WITH_NAMESPACE, Watch, source_of
 from kruntimes_core.testing.builders import NAMESPACE, NOW
 from kruntimes_core.testing.conformance.platform_samples import pod_samples, run_samples
-from kruntimes_core.testing.objects import Object, time_text
+from kruntimes_core.testing.objects import time_text
 from kruntimes_core.testing.platform_objects import node_status
 
 _TIME, _LATER = time_text(NOW), "2026-01-02T03:09:05Z"
@@ -28,8 +29,8 @@ _TAINTS = [
 
 class _Kind(NamedTuple):
     name: str
-    bare: Object
-    usual: Object
+    bare: ObjectDict
+    usual: ObjectDict
     labels: Mapping[str, str] = {}
 
 
@@ -82,9 +83,9 @@ class Sample(NamedTuple):
     encoded: str
     text: str | None = None
 
-    def decoded(self, *, later: bool = False) -> Object:
+    def decoded(self, *, later: bool = False) -> ObjectDict:
         """A new copy. later: after a heartbeat, which changes nothing else."""
-        obj: Object = json.loads(self.encoded)
+        obj: ObjectDict = json.loads(self.encoded)
         metadata = obj["metadata"]
         for owner, name in ((metadata, "labels"), (metadata, "annotations"), (obj, "data")):
             with suppress(KeyError):
@@ -122,7 +123,7 @@ def samples(watch: Watch, keys: Sequence[str], values: Sequence[str]) -> Iterato
             yield sample._replace(text=value)
 
 
-def _marked(obj: Object, texts: dict[str, str]) -> Object:
+def _marked(obj: ObjectDict, texts: dict[str, str]) -> ObjectDict:
     """The object with these further labels and annotations."""
     metadata = obj.get("metadata", {})
     if obj["kind"] == "Pod":
@@ -133,7 +134,7 @@ def _marked(obj: Object, texts: dict[str, str]) -> Object:
     return obj | {"metadata": metadata | marked}
 
 
-def _objects(watch: Watch, selector: LabelSelector) -> tuple[dict[str, Object], dict[str, Object]]:
+def _objects(watch: Watch, selector: LabelSelector) -> tuple[dict[str, ObjectDict], dict[str, ObjectDict]]:
     """The objects to try as they are, and those to try with the keys that are looked up, by description."""
     if watch.resource == _RUNS:
         runs = run_samples()
@@ -152,7 +153,7 @@ def _objects(watch: Watch, selector: LabelSelector) -> tuple[dict[str, Object], 
         only_runtimes |= not LabelSet().satisfies(by_retirement)
         others = {} if only_runtimes else {"a Pod of no Runtime, without optional fields": _OTHER_POD}
         return pods | others, {f"{about},": pod for about, pod in pods.items()}
-    empty: Object = {"spec": {}, "status": {}}
+    empty: ObjectDict = {"spec": {}, "status": {}}
     kind = (_KINDS | _PARTLY_KNOWN).get(watch.resource) or _Kind(watch.kind or "Object", empty, empty)
     title = f"a {kind.name}" if has_known_fields(watch) else f"one of the {watch.resource}"
     usual = _marked(kind.usual | {"kind": kind.name}, {**_USUAL_LABELS, **kind.labels})
@@ -164,7 +165,7 @@ def _objects(watch: Watch, selector: LabelSelector) -> tuple[dict[str, Object], 
     return plain, {title: usual}
 
 
-def _sample(watch: Watch, selector: LabelSelector, about: str, obj: Object) -> Sample:
+def _sample(watch: Watch, selector: LabelSelector, about: str, obj: ObjectDict) -> Sample:
     name = "node-1" if obj["kind"] == "Node" else "x"
     metadata = {"name": name, "uid": "uid-x", "resourceVersion": "1", "creationTimestamp": _TIME}
     metadata |= obj.get("metadata", {})

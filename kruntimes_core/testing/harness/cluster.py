@@ -6,9 +6,10 @@ from collections.abc import Callable, Mapping
 from datetime import datetime
 from typing import Any
 
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness.object_tracker import PODS, RUNS, WORKSPACES, ObjectTracker
-from kruntimes_core.testing.objects import Object, pod_object, run_object, time_text, workspace_object
+from kruntimes_core.testing.objects import pod_object, run_object, time_text, workspace_object
 
 
 class SimulatedCluster:
@@ -19,23 +20,25 @@ class SimulatedCluster:
         self._wall = wall
         self._beating: set[tuple[str, str]] = set()
 
-    def pod(self, name: str = "py-0", *, runs: int | str = 1, beating: bool = True, **fields: Any) -> Object:
+    def pod(
+        self, name: str = "py-0", *, runs: int | str = 1, beating: bool = True, **fields: Any
+    ) -> ObjectDict:
         """Create a Runtime Pod with capacity for `runs` Runs, alive now. fields: of `pod_object`."""
         capacity = {"runs": str(runs), **fields.pop("capacity", {})}
         fields.setdefault("probed_at", self._wall())
         return self.create_pod(pod_object(name, capacity=capacity, **fields), beating=beating)
 
-    def create_pod(self, pod: Object, *, beating: bool = True) -> Object:
+    def create_pod(self, pod: ObjectDict, *, beating: bool = True) -> ObjectDict:
         """Create this Pod. beating: whether it sends heartbeats."""
         if beating:
             self._beating.add((pod["metadata"]["namespace"], pod["metadata"]["name"]))
         return self.server.create(pod)
 
-    def run(self, name: str, **fields: Any) -> Object:
+    def run(self, name: str, **fields: Any) -> ObjectDict:
         """Create a Run; on a Pod when `pod` is given. fields: of `run_object`."""
         return self.server.create(run_object(name, **fields))
 
-    def workspace(self, name: str = "ws", **fields: Any) -> Object:
+    def workspace(self, name: str = "ws", **fields: Any) -> ObjectDict:
         """Create a PersistentWorkspace, or change the one of that name. fields: of `workspace_object`."""
         fields.setdefault("uid", f"uid-{name}")
         if self.server.exists(WORKSPACES, fields.get("namespace", NAMESPACE), name):

@@ -23,9 +23,9 @@ from kruntimes_core.lab.apiserver.storage import StorageEvent, Table
 from kruntimes_core.lab.invariants import ENDED, READERS, Invariant, InvariantChecker, RunVersion
 from kruntimes_core.lab.object_builders import build_namespace
 from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.status_patches import status_conditions
 from kruntimes_core.testing.builders import NAMESPACE, NOW
-from kruntimes_core.testing.objects import Object
 
 RUNS, PODS, WORKSPACES = "Run", "Pod", "PersistentWorkspace"
 PLURALS = {RUNS: "runs", PODS: "pods", WORKSPACES: "persistentworkspaces"}
@@ -41,7 +41,7 @@ class Listing:
     """All objects of a kind at one version."""
 
     version: str
-    objects: tuple[Object, ...]
+    objects: tuple[ObjectDict, ...]
 
 
 class ObjectTracker:
@@ -81,14 +81,14 @@ class ObjectTracker:
 
     # What a client may do
 
-    def create(self, obj: Object) -> Object:
+    def create(self, obj: ObjectDict) -> ObjectDict:
         """Create an object, or replace the one of that name as if it had been deleted before."""
         kind, metadata = obj["kind"], obj["metadata"]
         if self.exists(kind, metadata["namespace"], metadata["name"]):
             self.delete(kind, metadata["namespace"], metadata["name"])
         return self._spelled(self.api.accept(self._resources[kind], "", None, deepcopy(obj)).object)
 
-    def change(self, kind: str, namespace: str, name: str, patch: Mapping[str, Any]) -> Object:
+    def change(self, kind: str, namespace: str, name: str, patch: Mapping[str, Any]) -> ObjectDict:
         """Change an object by an unguarded merge patch."""
         before = self._stored(kind, namespace, name)
         after = merge_patched(before, deepcopy(dict(patch)))
@@ -132,7 +132,7 @@ class ObjectTracker:
 
     # What a test may look at
 
-    def get(self, kind: str, namespace: str, name: str) -> Object:
+    def get(self, kind: str, namespace: str, name: str) -> ObjectDict:
         """One object. Raises `KeyError` when there is none."""
         return self._spelled(self._stored(kind, namespace, name))
 
@@ -140,7 +140,7 @@ class ObjectTracker:
         """Whether there is such an object."""
         return self._table(kind).get((namespace, name)) is not None
 
-    def all(self, kind: str) -> Iterator[Object]:
+    def all(self, kind: str) -> Iterator[ObjectDict]:
         """All objects of a kind, in order of their names."""
         return (self._spelled(stored.object) for stored in self._table(kind).now())
 
@@ -148,7 +148,7 @@ class ObjectTracker:
         """The changes of a kind that are later than a version, in order."""
         return self._table(kind).history.after(since)
 
-    def told(self, change: StorageEvent) -> Object:
+    def told(self, change: StorageEvent) -> ObjectDict:
         """The object in the watch event for a change: its new state, or its last state if deleted."""
         return self._spelled(change.told.object)
 
@@ -157,17 +157,17 @@ class ObjectTracker:
     def _table(self, kind: str) -> Table:
         return self.api.table(self._resources[kind])
 
-    def _stored(self, kind: str, namespace: str, name: str) -> Object:
+    def _stored(self, kind: str, namespace: str, name: str) -> ObjectDict:
         found = self._table(kind).get((namespace, name))
         if found is None:
             raise KeyError(f"{kind} {namespace}/{name}")
         return found.object
 
-    def _spelled(self, obj: Object) -> Object:
+    def _spelled(self, obj: ObjectDict) -> ObjectDict:
         version = self._spell(int(obj["metadata"]["resourceVersion"]))
         return with_metadata(obj, resourceVersion=version) if self._spell is not str else obj
 
-    def _with_true_version(self, body: Mapping[str, Any], before: Object) -> Mapping[str, Any]:
+    def _with_true_version(self, body: Mapping[str, Any], before: ObjectDict) -> Mapping[str, Any]:
         """The body with the version as the server writes it. Raises `ApiError` for another guard."""
         metadata = dict(body.get("metadata", {}))
         guard = metadata.get("resourceVersion")
@@ -192,5 +192,5 @@ class ObjectTracker:
 
 
 @cache
-def _definitions() -> list[Object]:
+def _definitions() -> list[ObjectDict]:
     return crds()

@@ -9,8 +9,8 @@ from random import Random
 from virtual.transport import FaultyTransport
 
 from kruntimes_core.cluster.client.transport import Response
+from kruntimes_core.cluster.clock import loop_time
 from kruntimes_core.cluster.guard.guard import Guard
-from kruntimes_core.cluster.scaling.progress import now
 from kruntimes_core.model.metadata import RETIRED
 from tests.cluster.scaling.scene import on_four_pods
 from tests.lab.runtimes.scene import NAMESPACE
@@ -67,9 +67,9 @@ class Replica:
         return await self._ask(pod, "operator", subResource="eviction", object={"deleteOptions": options})
 
     async def _ask(self, pod, user, **fields):
-        began, request = now(), {"namespace": NAMESPACE, "name": pod, "userInfo": {"username": user}}
+        began, request = loop_time(), {"namespace": NAMESPACE, "name": pod, "userInfo": {"username": user}}
         refusal = await self.guard.admission.review({**request, **fields})
-        self.answered_after = now() - began
+        self.answered_after = loop_time() - began
         return refusal
 
 

@@ -6,8 +6,8 @@ import pytest
 from virtual.calls import always, status, target
 
 from embedded.bodies import pod_body
+from kruntimes_core.cluster.drains import QUIET_SECONDS
 from kruntimes_core.cluster.guard.cache import GuardedPod, PlacedRun
-from kruntimes_core.cluster.scaling.emptying import QUIET_SECONDS
 from kruntimes_core.model.metadata import RETIRED, UNSCHEDULABLE
 from tests.cluster.guard.scene import REPLICA_SET, RUN_SECONDS, Replica, retired, with_guard
 from tests.cluster.scaling.scene import ALL, annotate, annotations, place

@@ -14,14 +14,15 @@ import pytest
 from virtual.transport import FaultyTransport
 
 from kruntimes_core.cluster.client.transport import Call, NotSentError, Response
+from kruntimes_core.cluster.clock import loop_time
 from kruntimes_core.cluster.scaling.choice import Goal
 from kruntimes_core.cluster.scaling.drainer import Drainer, PodSelection
-from kruntimes_core.cluster.scaling.progress import Progress, StoppedError, now
+from kruntimes_core.cluster.scaling.progress import Progress, StoppedError
 from kruntimes_core.cluster.scaling.runtime_api import RuntimeApi
 from kruntimes_core.cluster.scaling.scaler import Scaler
-from kruntimes_core.cluster.scaling.state import CLAIM, DELETION_COST, DRAIN_MARK, SCALE_MARK
+from kruntimes_core.cluster.scaling.state import CLAIM, DRAIN_MARK, SCALE_MARK
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
-from kruntimes_core.model.metadata import UNSCHEDULABLE
+from kruntimes_core.model.metadata import DELETION_COST, UNSCHEDULABLE
 from tests.lab.runtimes.scene import NAMESPACE, RuntimeCluster, passes, phases, play
 
 ALL = ["py-0", "py-1", "py-2", "py-3"]
@@ -93,12 +94,12 @@ class Client:
 
     def outage(self, seconds, status=None):
         """From now on, calls get no response, or this status."""
-        until = now() + seconds
+        until = loop_time() + seconds
 
         async def fail(_):
-            if now() < until and status is None:
+            if loop_time() < until and status is None:
                 raise NotSentError("connection refused")
-            return Response(status) if now() < until else None
+            return Response(status) if loop_time() < until else None
 
         self.transport.faults.insert(0, fail)
 

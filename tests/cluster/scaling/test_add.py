@@ -5,7 +5,8 @@ import asyncio
 import pytest
 
 from kruntimes_core.cluster.client.transport import MaybeSentError
-from kruntimes_core.cluster.scaling.progress import StoppedError, now
+from kruntimes_core.cluster.clock import loop_time
+from kruntimes_core.cluster.scaling.progress import StoppedError
 from kruntimes_core.model.metadata import RETIRED
 from tests.cluster.scaling.scene import (
     Command,
@@ -143,12 +144,12 @@ def test_under_a_full_quota_it_adds_nothing_and_replicas_warns():
     async def scene(site):
         with_quota(site, 4)
         resize(site, 8)
-        deployment, began = Deployment(site, refused=True), now()
+        deployment, began = Deployment(site, refused=True), loop_time()
         reason = "Runtime py has 4 of 8 Pods, because its new Pods are refused (no quota)"
         for dry_run in (True, False):
             said = await refusal(Command(site, add=1).seeing(deployment), dry_run=dry_run)
             assert said == f"added nothing, since more replicas would not help: {reason}"
-        assert now() == began
+        assert loop_time() == began
         for replicas, warnings in ((9, [f"warning: more replicas may not help: {reason}"]), (9, []), (7, [])):
             command = Command(site, replicas).seeing(deployment)
             await command.start()
@@ -189,13 +190,13 @@ def test_without_a_reason_it_first_gives_the_controllers_15_seconds(seen, reason
     async def scene(site):
         with_quota(site, 4)
         resize(site, 5)
-        deployment, began = Deployment(site), now()
+        deployment, began = Deployment(site), loop_time()
         deployment.observed = seen != "lagging"
         command = Command(site, add=1).seeing(deployment)
         if seen == "forbidden":
             command.forbidding("GET", "deployments")
         assert reason in await refusal(command)
-        assert now() - began == pytest.approx(15)
+        assert loop_time() - began == pytest.approx(15)
 
     on_four_pods(scene)
 

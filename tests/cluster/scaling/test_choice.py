@@ -6,8 +6,9 @@ import pytest
 
 from kruntimes_core.cluster.scaling.choice import Goal, check_named, check_resizable, choose
 from kruntimes_core.cluster.scaling.progress import StoppedError
-from kruntimes_core.cluster.scaling.state import DELETION_COST, LOWEST_COST, SCALE_MARK
+from kruntimes_core.cluster.scaling.state import LOWEST_COST, SCALE_MARK
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.metadata import DELETION_COST
 from tests.cluster.scaling.objects import DRAINED, PENDING_RANK, deployment, pod, run_on, state, usage
 
 A, B, C = pod("a"), pod("b"), pod("c")

@@ -8,7 +8,8 @@ import pytest
 
 from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.client.transport import MaybeSentError
-from kruntimes_core.cluster.scaling.progress import StoppedError, now
+from kruntimes_core.cluster.clock import loop_time
+from kruntimes_core.cluster.scaling.progress import StoppedError
 from kruntimes_core.cluster.scaling.state import SCALE_MARK
 from kruntimes_core.lab.dev import workload
 from kruntimes_core.model.messages import InputError
@@ -471,9 +472,9 @@ def test_without_a_command_the_selected_pods_stay_drained_until_undo(namespace, 
 
 def test_deleting_a_pod_awaits_no_rollout():
     async def scene(site):
-        began = now()
+        began = loop_time()
         await Drain(site, pods=["py-1"]).start(Change(lambda: site.delete("pods", "py-1")))
-        assert now() - began < 15
+        assert loop_time() - began < 15
 
     under_load(scene, 4)
 

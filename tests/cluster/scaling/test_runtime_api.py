@@ -8,7 +8,8 @@ from virtual.time import VirtualClock
 
 from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.client.transport import NotSentError, Response
-from kruntimes_core.cluster.scaling.progress import Progress, now
+from kruntimes_core.cluster.clock import loop_time
+from kruntimes_core.cluster.scaling.progress import Progress
 from kruntimes_core.cluster.scaling.runtime_api import RuntimeApi
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.pod import RUNTIMED_READY
@@ -94,7 +95,7 @@ async def test_an_interrupted_write_is_awaited_even_if_it_fails():
     writing.cancel()
     with pytest.raises(asyncio.CancelledError):
         await writing
-    assert now() == 3
+    assert loop_time() == 3
 
 
 @in_virtual_time
@@ -108,7 +109,7 @@ async def test_reads_are_repeated_after_the_first_write_and_the_others_get_time_
     server = Server(runs=[Response(503)] * 2)
     await server.api.update(runtime(), None)
     await server.api.usage()
-    assert server.api.outages.caught_up_at > now() > 0
+    assert server.api.outages.caught_up_at > loop_time() > 0
 
 
 @in_virtual_time

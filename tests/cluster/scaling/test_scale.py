@@ -12,10 +12,10 @@ import pytest
 from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.client.transport import Call, MaybeSentError
 from kruntimes_core.cluster.scaling.progress import StoppedError
-from kruntimes_core.cluster.scaling.state import DELETION_COST, LOWEST_COST, SCALE_MARK
+from kruntimes_core.cluster.scaling.state import LOWEST_COST, SCALE_MARK
 from kruntimes_core.lab.dev import workload
 from kruntimes_core.model.messages import InputError
-from kruntimes_core.model.metadata import UNSCHEDULABLE
+from kruntimes_core.model.metadata import DELETION_COST, UNSCHEDULABLE
 from tests.cluster.scaling.scene import (
     FUNCTION,
     LAG_SECONDS,

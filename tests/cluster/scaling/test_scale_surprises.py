@@ -7,7 +7,8 @@ from contextlib import nullcontext
 import pytest
 
 from kruntimes_core.cluster.client.transport import Response
-from kruntimes_core.cluster.scaling.progress import StoppedError, now
+from kruntimes_core.cluster.clock import loop_time
+from kruntimes_core.cluster.scaling.progress import StoppedError
 from kruntimes_core.cluster.scaling.state import CLAIM, LOWEST_COST, SCALE_MARK
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.metadata import UNSCHEDULABLE
@@ -73,9 +74,9 @@ def test_it_says_that_it_waits_for_the_deployment_and_may_keep_the_size_during_a
     async def scene(site):
         deployment = Deployment(site, rolling=True)
         deployment.observed = False
-        command, began = Command(site, 4).seeing(deployment), now()
+        command, began = Command(site, 4).seeing(deployment), loop_time()
         await command.start()
-        assert (now() - began, command.writes) == (15, 0)
+        assert (loop_time() - began, command.writes) == (15, 0)
         assert command.lines == [
             "waiting for the Runtime's Deployment to catch up",
             "Runtime py already has replicas: 4",
@@ -178,10 +179,10 @@ def test_it_takes_over_from_a_crashed_command_and_waits_anew(pod):
     async def scene(site):
         async def lowering(call):
             if b'"replicas"' in (call.body or b""):
-                seen.append((now() - began >= 6, annotations(site, "py-0")))
+                seen.append((loop_time() - began >= 6, annotations(site, "py-0")))
 
         left_by_a_crash(site, "draining", pod)
-        command, began, seen = Command(site, 3, "py-3"), now(), []
+        command, began, seen = Command(site, 3, "py-3"), loop_time(), []
         command.transport.faults.append(lowering)
         await command.start()
         assert seen == [(True, {})]

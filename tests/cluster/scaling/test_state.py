@@ -6,7 +6,6 @@ import pytest
 
 from kruntimes_core.cluster.scaling.state import (
     CLAIM,
-    DELETION_COST,
     DRAIN_MARK,
     LOWEST_COST,
     SCALE_MARK,
@@ -16,7 +15,7 @@ from kruntimes_core.cluster.scaling.state import (
     decode_pod,
     decode_runtime,
 )
-from kruntimes_core.model.metadata import UNSCHEDULABLE
+from kruntimes_core.model.metadata import DELETION_COST, UNSCHEDULABLE
 from kruntimes_core.model.pod import RUNTIMED_READY
 from kruntimes_core.testing.builders import NAMESPACE
 from tests.cluster.scaling.objects import DRAINED, PY, deployment, pod, state

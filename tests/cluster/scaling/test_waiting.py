@@ -6,9 +6,10 @@ from contextlib import nullcontext
 import pytest
 
 from kruntimes_core.cluster.client.errors import ApiFailure, unavailable
+from kruntimes_core.cluster.clock import loop_time
 from kruntimes_core.cluster.scaling.emptying import Emptying, pause_after, undo_until
 from kruntimes_core.cluster.scaling.outages import Outages
-from kruntimes_core.cluster.scaling.progress import Progress, StoppedError, now
+from kruntimes_core.cluster.scaling.progress import Progress, StoppedError
 from kruntimes_core.model.run import Phase
 from tests.cluster.scaling.objects import DRAINED, in_virtual_time, pod, run_on, usage
 
@@ -27,15 +28,15 @@ class Waiting:
         """Observe once a second. Returns whether the Pods counted as empty after each round."""
         quiet = []
         for _ in range(number):
-            self.emptying.observe(pods, usage(*runs), now())
+            self.emptying.observe(pods, usage(*runs), loop_time())
             quiet.append(self.emptying.quiet)
             await asyncio.sleep(1)
         return quiet
 
     async def outage(self, seconds):
-        until = now() + seconds
+        until = loop_time() + seconds
         await self.outages.sit_out(failure(0))
-        await asyncio.sleep(until - now())
+        await asyncio.sleep(until - loop_time())
         await self.outages.sit_out(failure(0))
 
 
@@ -132,7 +133,7 @@ async def test_only_failures_that_pass_by_themselves_are_waited_out(code):
     passing = code not in (400, 403, 409, 422)
     with nullcontext() if passing else pytest.raises(ApiFailure):
         await Waiting().outages.sit_out(failure(code))
-    assert (now() > 0) == passing
+    assert (loop_time() > 0) == passing
 
 
 @in_virtual_time
@@ -157,8 +158,8 @@ async def test_a_refusal_counts_as_part_of_an_outage_for_ten_seconds():
 @in_virtual_time
 async def test_the_pause_is_as_long_as_the_round_within_limits(round_seconds, pause):
     await asyncio.sleep(100)
-    await pause_after(now() - round_seconds)
-    assert now() == 100 + pause
+    await pause_after(loop_time() - round_seconds)
+    assert loop_time() == 100 + pause
 
 
 @pytest.mark.parametrize(("deadline", "ends_at"), [(0, 25), (600, 600)])
@@ -166,7 +167,7 @@ async def test_the_pause_is_as_long_as_the_round_within_limits(round_seconds, pa
 async def test_undoing_gets_25_seconds_even_after_the_deadline(deadline, ends_at):
     reasons = []
     await undo_until(deadline, asyncio.Event().wait, reasons.append)
-    assert (now(), reasons) == (ends_at, ["the API server does not respond"])
+    assert (loop_time(), reasons) == (ends_at, ["the API server does not respond"])
 
 
 @in_virtual_time

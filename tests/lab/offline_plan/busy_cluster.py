@@ -12,8 +12,9 @@ from uuid import NAMESPACE_URL, uuid5
 
 import yaml
 
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.testing import affinity_object, condition_object, pod_object, run_object, term_object
-from kruntimes_core.testing.objects import Object, time_text
+from kruntimes_core.testing.objects import time_text
 
 NAMESPACES = ("shop", "studio")
 START = datetime(2026, 3, 9, 14, 20, tzinfo=UTC)
@@ -93,7 +94,7 @@ def uid(namespace: str, name: str) -> str:
     return str(uuid5(NAMESPACE_URL, f"{namespace}/{name}"))
 
 
-def runs(namespace: str) -> Iterator[Object]:
+def runs(namespace: str) -> Iterator[ObjectDict]:
     for name, given in STARTED.items():
         scheduled = condition_object("Scheduled", reason="Assigned", message=given["pod"], since=START)
         status = {"attempt": 1, "conditions": [scheduled], "startTime": time_text(START)}
@@ -109,7 +110,7 @@ def runs(namespace: str) -> Iterator[Object]:
         yield pending
 
 
-def pods() -> Iterator[Object]:
+def pods() -> Iterator[ObjectDict]:
     for age, (name, given) in enumerate(PODS.items()):
         probed_at = HEARTBEAT - timedelta(seconds=age)
         pod = pod_object(name, probed_at=probed_at, annotations={"example.com/owner": "ops"}, **given)
@@ -118,7 +119,7 @@ def pods() -> Iterator[Object]:
     yield pod_object("proxy", metadata={"labels": {"app": "proxy"}}) | {"status": {"phase": "Pending"}}
 
 
-def add_noise(obj: Object) -> None:
+def add_noise(obj: ObjectDict) -> None:
     """Add fields that a real dump has, and that do not change the plan."""
     if obj["kind"] == "Run":
         obj["spec"] |= {"env": [{"name": "RETRIES", "value": "3"}], "timeout": "45m"}
@@ -129,7 +130,7 @@ def add_noise(obj: Object) -> None:
         obj["status"]["qosClass"] = "Burstable"
 
 
-def listing(namespace: str) -> Object:
+def listing(namespace: str) -> ObjectDict:
     items = sorted(runs(namespace), key=lambda obj: obj["metadata"]["name"])
     items += sorted(pods(), key=lambda obj: obj["metadata"]["name"])
     for version, obj in enumerate(items, start=7300):

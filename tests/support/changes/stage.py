@@ -110,9 +110,6 @@ async def play(
             await places.acquire()
             group.create_task(play_one(name))
             await asyncio.sleep(_SECONDS_BETWEEN_STARTS)
-    # A socket that outlived the loop would fail whichever test runs when it is collected.
-    connector.abort_shutdowns()
-    await asyncio.sleep(0)
 
 
 def play_all(

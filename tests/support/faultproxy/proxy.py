@@ -265,5 +265,3 @@ async def _serving(cluster: Cluster, ca_file: Path, context: ssl.SSLContext) -> 
             yield proxy
         finally:
             await runner.cleanup()
-            connector.abort_shutdowns()
-            await asyncio.sleep(0)

@@ -30,7 +30,7 @@ from kruntimes_core.lab.apiserver.http.serving import (
     sent_text,
 )
 from kruntimes_core.lab.apiserver.kinds.strategy import JSON_PATCH, MERGE, Resource, Resources
-from kruntimes_core.lab.apiserver.objects import Object
+from kruntimes_core.model.fields import ObjectDict
 
 AGGREGATED = "apidiscovery.k8s.io/v2"
 
@@ -52,33 +52,33 @@ VERSION: Mapping[str, str] = {
 """This server speaks the API of Kubernetes 1.37; the suffix shows that it is not the real one."""
 
 
-def api_versions(address: str) -> Object:
+def api_versions(address: str) -> ObjectDict:
     """`/api`; address: host and port of the server."""
     by_client = [{"clientCIDR": "0.0.0.0/0", "serverAddress": address}]
     return {"kind": "APIVersions", "versions": ["v1"], "serverAddressByClientCIDRs": by_client}
 
 
-def group_list(resources: Iterable[Resource]) -> Object:
+def group_list(resources: Iterable[Resource]) -> ObjectDict:
     """`/apis`."""
     names = dict.fromkeys(resource.group for resource in resources if resource.group)
     groups = [_group(name, resources) for name in names]
     return {"kind": "APIGroupList", "apiVersion": "v1", "groups": groups}
 
 
-def group(name: str, resources: Iterable[Resource]) -> Object | None:
+def group(name: str, resources: Iterable[Resource]) -> ObjectDict | None:
     """`/apis/<group>`; None when there is no such group."""
     if not any(resource.group == name for resource in resources):
         return None
     return {"kind": "APIGroup", "apiVersion": "v1", **_group(name, resources)}
 
 
-def _group(name: str, resources: Iterable[Resource]) -> Object:
+def _group(name: str, resources: Iterable[Resource]) -> ObjectDict:
     served = dict.fromkeys(resource.version for resource in resources if resource.group == name)
     versions = [{"groupVersion": f"{name}/{version}", "version": version} for version in served]
     return {"name": name, "versions": versions, "preferredVersion": versions[0]}
 
 
-def resource_list(group_name: str, version: str, resources: Iterable[Resource]) -> Object | None:
+def resource_list(group_name: str, version: str, resources: Iterable[Resource]) -> ObjectDict | None:
     """`/api/v1` and `/apis/<group>/<version>`; None when there is no such version."""
     found = [one for one in resources if (one.group, one.version) == (group_name, version)]
     if not found:
@@ -89,8 +89,8 @@ def resource_list(group_name: str, version: str, resources: Iterable[Resource]) 
     return {**head, "groupVersion": found[0].api_version, "resources": listed}
 
 
-def _entries(resource: Resource) -> Iterable[Object]:
-    entry: Object = {
+def _entries(resource: Resource) -> Iterable[ObjectDict]:
+    entry: ObjectDict = {
         "name": resource.plural,
         "singularName": resource.singular,
         "namespaced": resource.namespaced,
@@ -108,15 +108,15 @@ def _entries(resource: Resource) -> Iterable[Object]:
         }
 
 
-def _other_names(resource: Resource) -> Object:
+def _other_names(resource: Resource) -> ObjectDict:
     found = {"shortNames": list(resource.short_names), "categories": list(resource.categories)}
     return {key: names for key, names in found.items() if names}
 
 
-def aggregated(resources: Iterable[Resource], *, core: bool) -> Object:
+def aggregated(resources: Iterable[Resource], *, core: bool) -> ObjectDict:
     """`/api` (core) or `/apis` in one response, as newer clients ask for it."""
     chosen = [resource for resource in resources if (resource.group == "") is core]
-    groups: dict[str, dict[str, list[Object]]] = {}
+    groups: dict[str, dict[str, list[ObjectDict]]] = {}
     for resource in chosen:
         versions = groups.setdefault(resource.group, {})
         versions.setdefault(resource.version, []).append(_aggregated_entry(resource))
@@ -124,7 +124,7 @@ def aggregated(resources: Iterable[Resource], *, core: bool) -> Object:
     return {"kind": "APIGroupDiscoveryList", "apiVersion": AGGREGATED, "metadata": {}, "items": items}
 
 
-def _aggregated_group(name: str, versions: Mapping[str, list[Object]]) -> Object:
+def _aggregated_group(name: str, versions: Mapping[str, list[ObjectDict]]) -> ObjectDict:
     listed = [
         {"version": version, "resources": entries, "freshness": "Current"}
         for version, entries in versions.items()
@@ -132,11 +132,11 @@ def _aggregated_group(name: str, versions: Mapping[str, list[Object]]) -> Object
     return {"metadata": {"name": name} if name else {}, "versions": listed}
 
 
-def _aggregated_entry(resource: Resource) -> Object:
+def _aggregated_entry(resource: Resource) -> ObjectDict:
     # Go types leave group and version to the group that lists them.
     group_name, version = ("", "") if resource.typed else (resource.group, resource.version)
     kind = {"group": group_name, "version": version, "kind": resource.kind}
-    entry: Object = {
+    entry: ObjectDict = {
         "resource": resource.plural,
         "responseKind": kind,
         "scope": "Namespaced" if resource.namespaced else "Cluster",
@@ -163,13 +163,13 @@ _V2_TYPE_BEFORE = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 _INFO = {"title": "Kubernetes", "version": "v1.37.2"}
 
 
-def openapi_index(resources: Iterable[Resource]) -> Object:
+def openapi_index(resources: Iterable[Resource]) -> ObjectDict:
     """`/openapi/v3`: where the document of each group and version is."""
     paths = dict.fromkeys(resource.path for resource in resources)
     return {"paths": {path: {"serverRelativeURL": f"/openapi/v3/{path}"} for path in paths}}
 
 
-def openapi_document(path: str, resources: Iterable[Resource]) -> Object | None:
+def openapi_document(path: str, resources: Iterable[Resource]) -> ObjectDict | None:
     """The document of one group and version, such as `apis/kruntimes.io/v1alpha1`; None for no such."""
     found = [resource for resource in resources if resource.path == path]
     if not found:
@@ -187,7 +187,7 @@ def _url(resource: Resource) -> str:
     return f"/{resource.path}{place}/{resource.plural}/{{name}}"
 
 
-def _patch(resource: Resource) -> Object:
+def _patch(resource: Resource) -> ObjectDict:
     names = ("dryRun", "fieldManager", "fieldValidation", "force")
     parameters = [
         {"name": name, "in": "query", "schema": {"type": "boolean" if name == "force" else "string"}}
@@ -203,7 +203,7 @@ def _patch(resource: Resource) -> Object:
     }
 
 
-def _kind(resource: Resource) -> Object:
+def _kind(resource: Resource) -> ObjectDict:
     return {"group": resource.group, "version": resource.version, "kind": resource.kind}
 
 
@@ -212,7 +212,7 @@ def _name(resource: Resource) -> str:
     return f"{backwards}.{resource.version}.{resource.kind}"
 
 
-def _schema(resource: Resource) -> Object:
+def _schema(resource: Resource) -> ObjectDict:
     schema = dict(resource.schema or {"type": "object", "x-kubernetes-preserve-unknown-fields": True})
     return {**schema, "x-kubernetes-group-version-kind": [_kind(resource)]}
 
@@ -260,7 +260,7 @@ def _document(resources: Resources, segments: list[str], request: ReceivedReques
     return in_encoding_of(sent_object(found), request.accept)
 
 
-def _discovered(resources: Resources, first: str, rest: list[str], address: str) -> Object | None:
+def _discovered(resources: Resources, first: str, rest: list[str], address: str) -> ObjectDict | None:
     if first == "api":
         return resource_list("", rest[0], resources) if rest else api_versions(address)
     if not rest:

@@ -20,7 +20,6 @@ from kruntimes_core.lab.apiserver.errors import (
 )
 from kruntimes_core.lab.apiserver.http import protobuf
 from kruntimes_core.lab.apiserver.kinds.strategy import APPLY, Resource
-from kruntimes_core.lab.apiserver.objects import Object
 from kruntimes_core.lab.apiserver.requests import (
     IGNORE,
     STRICT,
@@ -31,6 +30,7 @@ from kruntimes_core.lab.apiserver.requests import (
     WriteOptions,
     no_dry_run,
 )
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.yaml_files import load_documents
 
@@ -92,7 +92,7 @@ def _number(text: str) -> int:
 def delete_options(query: Query, content_type: str, body: bytes) -> DeleteOptions:
     """The options of a deletion, of its body and its query. Raises `ApiError`: 400, 415."""
     found = read_body(content_type, body) if body else {}
-    options: Object = dict(found) if isinstance(found, dict) else {}
+    options: ObjectDict = dict(found) if isinstance(found, dict) else {}
     if "propagationPolicy" in query:
         options["propagationPolicy"] = query["propagationPolicy"]
     if "gracePeriodSeconds" in query:

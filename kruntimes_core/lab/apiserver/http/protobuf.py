@@ -8,7 +8,7 @@ from __future__ import annotations
 from base64 import b64encode
 from collections.abc import Iterator, Mapping
 
-from kruntimes_core.lab.apiserver.objects import Object
+from kruntimes_core.model.fields import ObjectDict
 
 KINDS: Mapping[str, Mapping[int, str]] = {"Namespace": {}, "ConfigMap": {2: "data", 3: "binaryData"}}
 """The maps of each kind, by the numbers of their fields."""
@@ -16,7 +16,7 @@ _MAGIC = b"k8s\x00"
 _IMMUTABLE = 4
 
 
-def read(kind: str, body: bytes) -> Object:
+def read(kind: str, body: bytes) -> ObjectDict:
     """An object of one of `KINDS` as JSON would have it. Raises `ValueError` for anything else."""
     if not body.startswith(_MAGIC):
         raise ValueError("the envelope of protocol buffers is missing")
@@ -32,15 +32,15 @@ def read(kind: str, body: bytes) -> Object:
     return {**obj, **_maps(message, KINDS[kind])}
 
 
-def _metadata(message: bytes) -> Object:
+def _metadata(message: bytes) -> ObjectDict:
     fields = dict(_fields(message))
     texts = {1: "name", 2: "generateName", 3: "namespace", 5: "uid", 6: "resourceVersion"}
     found = {name: fields[number].decode() for number, name in texts.items() if fields.get(number)}
     return {**found, **_maps(message, {11: "labels", 12: "annotations"})}
 
 
-def _maps(message: bytes, names: Mapping[int, str]) -> Object:
-    found: Object = {}
+def _maps(message: bytes, names: Mapping[int, str]) -> ObjectDict:
+    found: ObjectDict = {}
     for number, value in _fields(message):
         if number in names:
             entry = dict(_fields(value))

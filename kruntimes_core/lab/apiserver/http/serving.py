@@ -19,10 +19,11 @@ from kruntimes_core.lab.apiserver.http.negotiation import (
     read_patch,
     write_options,
 )
-from kruntimes_core.lab.apiserver.objects import Object, version_of
+from kruntimes_core.lab.apiserver.objects import version_of
 from kruntimes_core.lab.apiserver.requests import IGNORE, ApiResponse, RequestInfo
 from kruntimes_core.lab.apiserver.server import ApiServer
 from kruntimes_core.lab.apiserver.storage import Stored
+from kruntimes_core.model.fields import ObjectDict
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +50,7 @@ class Sent:
     warnings: Sequence[str] = ()
 
 
-def sent_object(obj: Object, code: int = 200, warnings: Sequence[str] = ()) -> Sent:
+def sent_object(obj: ObjectDict, code: int = 200, warnings: Sequence[str] = ()) -> Sent:
     """Return a response that contains an object."""
     return Sent(code, encode(obj), warnings=warnings)
 

@@ -17,7 +17,7 @@ from kruntimes_core.lab.apiserver.kinds.pods import PodStrategy
 from kruntimes_core.lab.apiserver.kinds.strategy import Decoded, Resource
 from kruntimes_core.lab.apiserver.kinds.typed import TypedStrategy, read_schemas
 from kruntimes_core.lab.apiserver.metadata import NameProblems, problems_of_label
-from kruntimes_core.lab.apiserver.objects import Object, metadata_of, spec_of, status_of, without
+from kruntimes_core.lab.apiserver.objects import metadata_of, spec_of, status_of, without
 from kruntimes_core.lab.apiserver.schema import Node
 from kruntimes_core.lab.apiserver.selectors import METADATA, at
 from kruntimes_core.lab.apiserver.table_printers import (
@@ -29,6 +29,7 @@ from kruntimes_core.lab.apiserver.table_printers import (
     POD_COLUMNS,
     custom_columns,
 )
+from kruntimes_core.model.fields import ObjectDict
 
 IMMORTAL = ("default", "kube-system", "kube-public")
 """Namespaces that cannot be deleted."""
@@ -39,15 +40,15 @@ class NamespaceStrategy(TypedStrategy):
 
     updates_unconditionally = True
     returns_deleted = True
-    zero_fields: Object = {"spec": {}, "status": {}}  # noqa: RUF012
+    zero_fields: ObjectDict = {"spec": {}, "status": {}}  # noqa: RUF012
     name_problems: NameProblems = staticmethod(problems_of_label)
 
-    def decode(self, obj: Object, old: Object | None) -> Decoded:
+    def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
         """With the label that carries the name."""
         decoded = super().decode(obj, old)
         return Decoded(_with_label(decoded.object), decoded.unknown)
 
-    def prepare_create(self, obj: Object) -> Object:
+    def prepare_create(self, obj: ObjectDict) -> ObjectDict:
         """Active, to be finished by the namespace controller."""
         finalizers = [*obj["spec"].get("finalizers", ())]
         if "kubernetes" not in finalizers:
@@ -55,29 +56,29 @@ class NamespaceStrategy(TypedStrategy):
         # Set the label again, because the name may only just have been generated.
         return {**_with_label(obj), "spec": {"finalizers": finalizers}, "status": {"phase": "Active"}}
 
-    def prepare_update(self, obj: Object, old: Object) -> Object:
+    def prepare_update(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """Keep the stored finalizers and status."""
         return {**obj, "spec": old["spec"], "status": old["status"]}
 
-    def prepare_status(self, obj: Object, old: Object) -> Object:
+    def prepare_status(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """Keep the stored spec."""
         return {**without(obj, "spec"), "spec": old["spec"]}
 
-    def prepare_finalize(self, obj: Object, old: Object) -> Object:
+    def prepare_finalize(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """Keep the stored status."""
         return {**obj, "status": old["status"]}
 
-    def blocks_deletion(self, obj: Object) -> bool:
+    def blocks_deletion(self, obj: ObjectDict) -> bool:
         """Whether finalizers in its spec still wait for its contents to be deleted."""
         return bool(obj["spec"].get("finalizers"))
 
 
-def is_terminating(namespace: Object) -> bool:
+def is_terminating(namespace: ObjectDict) -> bool:
     """Whether a namespace has been deleted, and takes nothing new."""
     return status_of(namespace).get("phase") == "Terminating"
 
 
-def check_takes(namespace: Object, resource: Resource, name: str) -> None:
+def check_takes(namespace: ObjectDict, resource: Resource, name: str) -> None:
     """Check that a namespace accepts new objects. Raises `ApiError` (403) while it is terminating."""
     if not is_terminating(namespace):
         return
@@ -86,7 +87,7 @@ def check_takes(namespace: Object, resource: Resource, name: str) -> None:
     raise forbidden_request(resource.group, resource.plural, name, ending, [cause])
 
 
-def _with_label(obj: Object) -> Object:
+def _with_label(obj: ObjectDict) -> ObjectDict:
     metadata = metadata_of(obj)
     name = metadata.get("name")
     if not name:
@@ -102,17 +103,17 @@ class LeaseStrategy(TypedStrategy):
     """Leases of `coordination.k8s.io/v1`."""
 
     creates_on_update = True
-    zero_fields: Object = {"spec": {}}  # noqa: RUF012
+    zero_fields: ObjectDict = {"spec": {}}  # noqa: RUF012
 
-    def prepare_create(self, obj: Object) -> Object:
+    def prepare_create(self, obj: ObjectDict) -> ObjectDict:
         """Without what belongs to coordinated leader election, which is off by default."""
         return {**obj, "spec": without(obj["spec"], *_COORDINATED)}
 
-    def prepare_update(self, obj: Object, old: Object) -> Object:
+    def prepare_update(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """The same for an update."""
         return self.prepare_create(obj)
 
-    def problems(self, obj: Object, old: Object | None) -> Iterator[FieldError]:
+    def problems(self, obj: ObjectDict, old: ObjectDict | None) -> Iterator[FieldError]:
         """Durations and counts that are out of range."""
         spec = obj["spec"]
         duration = spec.get("leaseDurationSeconds")

@@ -10,8 +10,9 @@ from kruntimes_core.lab.apiserver.errors import FieldError, forbidden, invalid, 
 from kruntimes_core.lab.apiserver.kinds.strategy import Decoded
 from kruntimes_core.lab.apiserver.kinds.typed import TypedStrategy
 from kruntimes_core.lab.apiserver.metadata import Misshapen
-from kruntimes_core.lab.apiserver.objects import Object, without
+from kruntimes_core.lab.apiserver.objects import without
 from kruntimes_core.model.bounded import MIB
+from kruntimes_core.model.fields import ObjectDict
 
 _DATA = ("data", "binaryData")
 _KEY = re.compile(r"(?!\.$|\.\.)[-._a-zA-Z0-9]{1,253}")
@@ -22,7 +23,7 @@ class ConfigMapStrategy(TypedStrategy):
 
     updates_unconditionally = True
 
-    def decode(self, obj: Object, old: Object | None) -> Decoded:
+    def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
         """Without empty maps, which Go omits."""
         decoded = super().decode(obj, old)
         found = decoded.object
@@ -33,7 +34,7 @@ class ConfigMapStrategy(TypedStrategy):
                 raise Misshapen(f"binaryData.{key} must be base64") from None
         return Decoded(without(found, *(name for name in _DATA if not found.get(name))), decoded.unknown)
 
-    def problems(self, obj: Object, old: Object | None) -> Iterator[FieldError]:
+    def problems(self, obj: ObjectDict, old: ObjectDict | None) -> Iterator[FieldError]:
         """Changes of an immutable one, bad keys and too much data."""
         if old is not None and old.get("immutable"):
             for name in ("immutable", *_DATA):

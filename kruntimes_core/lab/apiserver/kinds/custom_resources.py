@@ -13,10 +13,11 @@ from kruntimes_core.lab.apiserver.metadata import (
     problems_of_changed,
     problems_of_new,
 )
-from kruntimes_core.lab.apiserver.objects import Object, metadata_of, without
+from kruntimes_core.lab.apiserver.objects import metadata_of, without
 from kruntimes_core.lab.apiserver.schema import Node, fill, prune, read_schema
 from kruntimes_core.lab.apiserver.table_printers import custom_columns
 from kruntimes_core.lab.apiserver.validation import ABSENT, Checker, broken_rules, repeated
+from kruntimes_core.model.fields import ObjectDict
 
 DEFINITIONS_TABLE = "customresourcedefinitions.apiextensions.k8s.io"
 _SCOPES = ("Cluster", "Namespaced")
@@ -27,7 +28,7 @@ class DefinitionStrategy(Strategy):
 
     updates_unconditionally = False
 
-    def decode(self, obj: Object, old: Object | None) -> Decoded:
+    def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
         """Metadata cleaned; what the schema says is kept as it came."""
         spec = obj.get("spec")
         if not isinstance(spec, dict):
@@ -39,22 +40,22 @@ class DefinitionStrategy(Strategy):
         metadata = clean_metadata(obj.get("metadata"), [])
         return Decoded({**obj, "metadata": metadata, "spec": filled})
 
-    def prepare_create(self, obj: Object) -> Object:
+    def prepare_create(self, obj: ObjectDict) -> ObjectDict:
         """Established in its first generation."""
         metadata = {**metadata_of(obj), "generation": 1}
         return {**obj, "metadata": metadata, "status": _established(obj, metadata["creationTimestamp"])}
 
-    def prepare_update(self, obj: Object, old: Object) -> Object:
+    def prepare_update(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """With the names that it is served under now."""
         since = old["status"]["conditions"][0]["lastTransitionTime"]
         kept = {**without(obj, "status"), "status": _established(obj, since)}
         return next_generation(kept, old, obj["spec"] != old["spec"])
 
-    def prepare_status(self, obj: Object, old: Object) -> Object:
+    def prepare_status(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """Keep the stored definition: only the server sets its status."""
         return old
 
-    def problems(self, obj: Object, old: Object | None) -> Iterator[FieldError]:
+    def problems(self, obj: ObjectDict, old: ObjectDict | None) -> Iterator[FieldError]:
         """What is wrong with the few fields that serving needs."""
         spec = obj["spec"]
         names = spec["names"]
@@ -77,7 +78,7 @@ class DefinitionStrategy(Strategy):
             yield invalid("status.storedVersions", None, "must have at least one stored version")
 
 
-def _established(obj: Object, since: str) -> Object:
+def _established(obj: ObjectDict, since: str) -> ObjectDict:
     def condition(kind: str, reason: str, message: str) -> dict[str, Any]:
         return {
             "lastTransitionTime": since,
@@ -114,45 +115,45 @@ class CustomStrategy(Strategy):
         self._schema = schema
         self._has_status = has_status
 
-    def decode(self, obj: Object, old: Object | None) -> Decoded:
+    def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
         """Metadata cleaned, unknown fields dropped, defaults filled in."""
         unknown: list[str] = []
         metadata = clean_metadata(obj.get("metadata"), unknown)
         kept = prune(self._schema, obj, old or {}, "", unknown)
         return Decoded({**fill(self._schema, kept, old or {}), "metadata": metadata}, tuple(sorted(unknown)))
 
-    def prepare_create(self, obj: Object) -> Object:
+    def prepare_create(self, obj: ObjectDict) -> ObjectDict:
         """Without a status, in its first generation."""
         metadata = {**metadata_of(obj), "generation": 1}
         return {**(without(obj, "status") if self._has_status else obj), "metadata": metadata}
 
-    def prepare_update(self, obj: Object, old: Object) -> Object:
+    def prepare_update(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """Keep the stored status. The generation counts changes outside the metadata."""
         if self._has_status:
             obj = without(obj, "status")
             obj = {**obj, "status": old["status"]} if "status" in old else obj
         return next_generation(obj, old, without(obj, "metadata") != without(old, "metadata"))
 
-    def prepare_status(self, obj: Object, old: Object) -> Object:
+    def prepare_status(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """The stored object with the new status."""
         kept = without(old, "status")
         return {**kept, "status": obj["status"]} if "status" in obj else kept
 
-    def problems_of_new(self, obj: Object) -> Iterable[FieldError]:
+    def problems_of_new(self, obj: ObjectDict) -> Iterable[FieldError]:
         """Metadata, schema, keys of lists, and then the rules."""
         if wrong := list(self._type_problems(obj)):
             return wrong
         metadata = problems_of_new(metadata_of(obj), self.name_problems)
         return self._with_rules([*metadata, *self.problems(obj, None)], obj, None)
 
-    def problems_of_update(self, obj: Object, old: Object) -> Iterable[FieldError]:
+    def problems_of_update(self, obj: ObjectDict, old: ObjectDict) -> Iterable[FieldError]:
         """The same for a change."""
         if wrong := list(self._type_problems(obj)):
             return wrong
         metadata = problems_of_changed(metadata_of(obj), metadata_of(old))
         return self._with_rules([*metadata, *self.problems(obj, old)], obj, old)
 
-    def problems_of_status(self, obj: Object, old: Object) -> Iterable[FieldError]:
+    def problems_of_status(self, obj: ObjectDict, old: ObjectDict) -> Iterable[FieldError]:
         """The schema of the status alone, as its subresource judges it."""
         checker = Checker("status")
         node = self._schema.properties.get("status")
@@ -160,7 +161,7 @@ class CustomStrategy(Strategy):
             checker.check(node, obj["status"], old.get("status", ABSENT), "status")
         return self._with_rules([*checker.errors, *repeated(self._schema, obj, old, "")], obj, old)
 
-    def warnings(self, obj: Object, old: Object | None) -> tuple[str, ...]:
+    def warnings(self, obj: ObjectDict, old: ObjectDict | None) -> tuple[str, ...]:
         """New finalizers without a domain."""
         known = metadata_of(old or {}).get("finalizers", ())
         added = [name for name in metadata_of(obj).get("finalizers", ()) if name not in known]
@@ -170,20 +171,22 @@ class CustomStrategy(Strategy):
             if "/" not in name
         )
 
-    def problems(self, obj: Object, old: Object | None) -> Iterator[FieldError]:
+    def problems(self, obj: ObjectDict, old: ObjectDict | None) -> Iterator[FieldError]:
         """Schema and keys of lists."""
         checker = Checker()
         checker.check(self._schema, obj, ABSENT if old is None else old, "")
         yield from checker.errors
         yield from repeated(self._schema, obj, old, "")
 
-    def _type_problems(self, obj: Object) -> Iterator[FieldError]:
+    def _type_problems(self, obj: ObjectDict) -> Iterator[FieldError]:
         if obj.get("kind") != self._kind:
             yield invalid("kind", obj.get("kind"), f"must be {self._kind}")
         if obj.get("apiVersion") != self._api_version:
             yield invalid("apiVersion", obj.get("apiVersion"), f"must be {self._api_version}")
 
-    def _with_rules(self, found: list[FieldError], obj: Object, old: Object | None) -> list[FieldError]:
+    def _with_rules(
+        self, found: list[FieldError], obj: ObjectDict, old: ObjectDict | None
+    ) -> list[FieldError]:
         if not self._schema.has_rules:
             return found
         if any(error.stops_rules for error in found):

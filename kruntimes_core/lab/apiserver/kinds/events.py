@@ -10,8 +10,9 @@ from collections.abc import Iterator, Mapping
 from kruntimes_core.lab.apiserver.errors import FieldError, invalid, required
 from kruntimes_core.lab.apiserver.kinds.typed import TypedStrategy
 from kruntimes_core.lab.apiserver.metadata import problems_of_key
-from kruntimes_core.lab.apiserver.objects import Object, metadata_of
+from kruntimes_core.lab.apiserver.objects import metadata_of
 from kruntimes_core.lab.apiserver.selectors import METADATA, Readers, at
+from kruntimes_core.model.fields import ObjectDict
 
 _OLD_TO_NEW: Mapping[str, str] = {
     "involvedObject": "regarding",
@@ -42,7 +43,7 @@ _IMMUTABLE = (
 _LIMITS = (("reportingInstance", 128), ("action", 128), ("reason", 128), ("message", 1024))
 
 
-def _source(event: Object) -> str:
+def _source(event: ObjectDict) -> str:
     return str(event.get("source", {}).get("component") or event.get("reportingComponent", ""))
 
 
@@ -62,7 +63,7 @@ class EventStrategy(TypedStrategy):
     updates_unconditionally = True
     _controller_field = "reportingComponent"
 
-    def problems(self, obj: Object, old: Object | None) -> Iterator[FieldError]:
+    def problems(self, obj: ObjectDict, old: ObjectDict | None) -> Iterator[FieldError]:
         """What is wrong with an Event, whichever group it came through."""
         place = obj["involvedObject"].get("namespace", "")
         namespace = metadata_of(obj).get("namespace", "")
@@ -80,7 +81,7 @@ class EventStrategy(TypedStrategy):
             if len(value.encode()) > limit:
                 yield invalid(field, "", f"can have at most {limit} characters")
 
-    def _controller_problems(self, obj: Object) -> Iterator[FieldError]:
+    def _controller_problems(self, obj: ObjectDict) -> Iterator[FieldError]:
         controller = obj["reportingComponent"]
         if not controller:
             yield required(self._controller_field)
@@ -93,7 +94,7 @@ class NewEventStrategy(EventStrategy):
 
     _controller_field = "reportingController"
 
-    def from_storage(self, obj: Object) -> Object:
+    def from_storage(self, obj: ObjectDict) -> ObjectDict:
         """As the new group spells it."""
         renamed = {_OLD_TO_NEW.get(name, name): value for name, value in obj.items()}
         for name in ("reportingController", "reportingInstance"):
@@ -101,12 +102,12 @@ class NewEventStrategy(EventStrategy):
                 renamed.pop(name, None)
         return {**renamed, "apiVersion": "events.k8s.io/v1"}
 
-    def to_storage(self, obj: Object) -> Object:
+    def to_storage(self, obj: ObjectDict) -> ObjectDict:
         """As the core group spells it."""
         renamed = {_NEW_TO_OLD.get(name, name): value for name, value in obj.items()}
         return {"reportingComponent": "", "reportingInstance": "", **renamed, "apiVersion": "v1"}
 
-    def problems(self, obj: Object, old: Object | None) -> Iterator[FieldError]:
+    def problems(self, obj: ObjectDict, old: ObjectDict | None) -> Iterator[FieldError]:
         """The strict rules of this group too."""
         yield from super().problems(obj, old)
         if old is None or obj.get("series") != old.get("series"):
@@ -123,7 +124,7 @@ class NewEventStrategy(EventStrategy):
                 yield invalid(field, "", "needs to be unset")
 
 
-def _series_problems(series: Object | None) -> Iterator[FieldError]:
+def _series_problems(series: ObjectDict | None) -> Iterator[FieldError]:
     if series is None:
         return
     if series.get("count", 0) < 2:
@@ -132,7 +133,7 @@ def _series_problems(series: Object | None) -> Iterator[FieldError]:
         yield required("series.lastObservedTime")
 
 
-def _changed(obj: Object, old: Object) -> Iterator[FieldError]:
+def _changed(obj: ObjectDict, old: ObjectDict) -> Iterator[FieldError]:
     for field in _IMMUTABLE:
         if obj.get(field) != old.get(field):
             shown = "reportingController" if field == "reportingComponent" else field

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from kruntimes_core.lab.apiserver.kinds.strategy import Decoded
 from kruntimes_core.lab.apiserver.kinds.typed import TypedStrategy
-from kruntimes_core.lab.apiserver.objects import Object, without
+from kruntimes_core.lab.apiserver.objects import without
+from kruntimes_core.model.fields import ObjectDict
 
 _NOT_READY = {"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}
 
@@ -13,9 +14,9 @@ class NodeStrategy(TypedStrategy):
     """Unlike other objects, a new Node keeps the status that it is sent with."""
 
     updates_unconditionally = True
-    zero_fields: Object = {"spec": {}, "status": {}}  # noqa: RUF012
+    zero_fields: ObjectDict = {"spec": {}, "status": {}}  # noqa: RUF012
 
-    def decode(self, obj: Object, old: Object | None) -> Decoded:
+    def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
         """`allocatable` defaults to `capacity`, and Go omits what is false or empty."""
         decoded = super().decode(obj, old)
         spec, status = decoded.object["spec"], decoded.object["status"]
@@ -24,17 +25,17 @@ class NodeStrategy(TypedStrategy):
             status = {"allocatable": status["capacity"], **status}
         return Decoded({**decoded.object, "spec": spec, "status": status}, decoded.unknown)
 
-    def prepare_create(self, obj: Object) -> Object:
+    def prepare_create(self, obj: ObjectDict) -> ObjectDict:
         """With the taint of the admission plugin TaintNodesByCondition."""
         taints = obj["spec"].get("taints", [])
         if any(_NOT_READY.items() <= taint.items() for taint in taints):
             return obj
         return {**obj, "spec": {**obj["spec"], "taints": [*taints, _NOT_READY]}}
 
-    def prepare_update(self, obj: Object, old: Object) -> Object:
+    def prepare_update(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """Keep the stored status."""
         return {**obj, "status": old["status"]}
 
-    def prepare_status(self, obj: Object, old: Object) -> Object:
+    def prepare_status(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """Keep the stored spec."""
         return {**obj, "spec": old["spec"]}

@@ -16,13 +16,14 @@ from kruntimes_core.lab.apiserver.errors import (
 from kruntimes_core.lab.apiserver.kinds.strategy import Decoded, next_generation
 from kruntimes_core.lab.apiserver.kinds.typed import TypedStrategy
 from kruntimes_core.lab.apiserver.metadata import problems_of_label
-from kruntimes_core.lab.apiserver.objects import Object, metadata_of, without
+from kruntimes_core.lab.apiserver.objects import metadata_of, without
+from kruntimes_core.model.fields import ObjectDict
 
 _PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
 _PROBE = {"timeoutSeconds": 1, "periodSeconds": 10, "successThreshold": 1, "failureThreshold": 3}
 
 
-def _with_defaults(container: Object) -> Object:
+def _with_defaults(container: ObjectDict) -> ObjectDict:
     """A container with the pull policy that follows from its image's tag, and complete parts."""
     filled = {"imagePullPolicy": _pull_policy(container.get("image", "")), **container}
     for name, complete in (("ports", _port), ("env", _variable)):
@@ -40,25 +41,25 @@ def _pull_policy(image: str) -> str:
     return "IfNotPresent" if tagged else "Always"
 
 
-def _port(port: Object) -> Object:
+def _port(port: ObjectDict) -> ObjectDict:
     return {"protocol": "TCP", **port}
 
 
-def _variable(variable: Object) -> Object:
+def _variable(variable: ObjectDict) -> ObjectDict:
     source: Any = variable.get("valueFrom")
     if not isinstance(source, dict) or not isinstance(source.get("fieldRef"), dict):
         return variable
     return {**variable, "valueFrom": {**source, "fieldRef": {"apiVersion": "v1", **source["fieldRef"]}}}
 
 
-def _probe(probe: Object) -> Object:
+def _probe(probe: ObjectDict) -> ObjectDict:
     filled = {**_PROBE, **probe}
     if isinstance(probe.get("httpGet"), dict):
         filled["httpGet"] = {"path": "/", "scheme": "HTTP", **probe["httpGet"]}
     return filled
 
 
-def _resources(resources: Object) -> Object:
+def _resources(resources: ObjectDict) -> ObjectDict:
     """Requests default to the limits."""
     limits = resources.get("limits")
     return {**resources, "requests": {**limits, **resources.get("requests", {})}} if limits else resources
@@ -89,9 +90,9 @@ class PodStrategy(TypedStrategy):
 
     updates_unconditionally = True
     returns_deleted = True
-    zero_fields: Object = {"spec": {"containers": None}, "status": {}}  # noqa: RUF012
+    zero_fields: ObjectDict = {"spec": {"containers": None}, "status": {}}  # noqa: RUF012
 
-    def decode(self, obj: Object, old: Object | None) -> Decoded:
+    def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
         """As every built-in kind, with complete containers."""
         decoded = super().decode(obj, old)
         spec = decoded.object["spec"]
@@ -102,7 +103,7 @@ class PodStrategy(TypedStrategy):
         }
         return Decoded({**decoded.object, "spec": {**spec, **filled}}, decoded.unknown)
 
-    def prepare_create(self, obj: Object) -> Object:
+    def prepare_create(self, obj: ObjectDict) -> ObjectDict:
         """Pending, in the first generation, with the tolerations that admission adds."""
         spec = obj["spec"]
         kept = spec.get("tolerations", [])
@@ -117,12 +118,12 @@ class PodStrategy(TypedStrategy):
             "status": status,
         }
 
-    def prepare_update(self, obj: Object, old: Object) -> Object:
+    def prepare_update(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """Keep the stored status."""
         kept = {**without(obj, "status"), "status": old["status"]}
         return next_generation(kept, old, obj["spec"] != old["spec"])
 
-    def prepare_status(self, obj: Object, old: Object) -> Object:
+    def prepare_status(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """Keep the stored spec and owners; labels and annotations may be changed along with the status."""
         metadata = {**metadata_of(obj)}
         metadata.pop("ownerReferences", None)
@@ -133,7 +134,7 @@ class PodStrategy(TypedStrategy):
             {**obj, "metadata": metadata, "spec": old["spec"], "status": status}, old, False
         )
 
-    def problems(self, obj: Object, old: Object | None) -> Iterator[FieldError]:
+    def problems(self, obj: ObjectDict, old: ObjectDict | None) -> Iterator[FieldError]:
         """Problems in the parts of the spec that matter to this system."""
         spec = obj["spec"]
         if not spec.get("containers"):
@@ -147,12 +148,12 @@ class PodStrategy(TypedStrategy):
         if spec["restartPolicy"] not in _RESTART_POLICIES:
             yield not_supported("spec.restartPolicy", spec["restartPolicy"], _RESTART_POLICIES)
 
-    def row_conditions(self, obj: Object) -> list[Object]:
+    def row_conditions(self, obj: ObjectDict) -> list[ObjectDict]:
         """Whether it has ended, so that kubectl can leave it out."""
         found = _ENDINGS.get(obj["status"].get("phase", ""))
         return [] if found is None else [{"type": "Completed", "status": "True", **found}]
 
-    def grace_seconds(self, obj: Object, wanted: int | None) -> int:
+    def grace_seconds(self, obj: ObjectDict, wanted: int | None) -> int:
         """What the client wants, else the Pod's own grace; 0 for a Pod without a node or one that ended."""
         if not obj["spec"].get("nodeName") or obj["status"].get("phase") in _ENDINGS:
             return 0
@@ -160,13 +161,13 @@ class PodStrategy(TypedStrategy):
         return grace if grace >= 0 else 1
 
 
-def _with_addresses(status: Object) -> Object:
+def _with_addresses(status: ObjectDict) -> ObjectDict:
     """Fill in the list of addresses from the single address, which is all that older clients write."""
     address, listed = status.get("podIP"), status.get("podIPs")
     return {**status, "podIPs": [{"ip": address}]} if address and not listed else status
 
 
-def _container_problems(container: Object, path: str, seen: set[str]) -> Iterator[FieldError]:
+def _container_problems(container: ObjectDict, path: str, seen: set[str]) -> Iterator[FieldError]:
     name = container.get("name", "")
     if not name:
         yield required(f"{path}.name")
@@ -179,7 +180,7 @@ def _container_problems(container: Object, path: str, seen: set[str]) -> Iterato
         yield required(f"{path}.image")
 
 
-def _fixed(spec: Object) -> Object:
+def _fixed(spec: ObjectDict) -> ObjectDict:
     """The part of a spec that an update must leave as it is."""
     fixed = without(spec, "activeDeadlineSeconds", "tolerations")
     for name in ("containers", "initContainers"):
@@ -188,7 +189,7 @@ def _fixed(spec: Object) -> Object:
     return fixed
 
 
-def _changed(spec: Object, old: Object) -> Iterator[FieldError]:
+def _changed(spec: ObjectDict, old: ObjectDict) -> Iterator[FieldError]:
     """What is wrong with a change of the spec."""
     if spec is old:
         return
@@ -200,7 +201,7 @@ def _changed(spec: Object, old: Object) -> Iterator[FieldError]:
         yield forbidden("spec", _IMMUTABLE)
 
 
-def _quality(spec: Object) -> str:
+def _quality(spec: ObjectDict) -> str:
     resources: list[Any] = [container.get("resources", {}) for container in spec.get("containers", ())]
     if not any(resource.get("requests") or resource.get("limits") for resource in resources):
         return "BestEffort"

@@ -13,16 +13,17 @@ from kruntimes_core.lab.apiserver.metadata import (
     problems_of_new,
     problems_of_subdomain,
 )
-from kruntimes_core.lab.apiserver.objects import Object, metadata_of
+from kruntimes_core.lab.apiserver.objects import metadata_of
 from kruntimes_core.lab.apiserver.selectors import METADATA, Readers
 from kruntimes_core.lab.apiserver.table_printers import PrinterColumn
+from kruntimes_core.model.fields import ObjectDict
 
 
 @dataclass(frozen=True, slots=True)
 class Decoded:
     """An object as the server understands it, and the fields that it does not know."""
 
-    object: Object
+    object: ObjectDict
     unknown: tuple[str, ...] = ()
 
 
@@ -37,80 +38,80 @@ class Strategy:
     """Whether a PUT may come without a resourceVersion."""
     returns_deleted = False
     """Whether a deletion responds with the object instead of a Status."""
-    zero_fields: Object = {}  # noqa: RUF012 - objects are never changed
+    zero_fields: ObjectDict = {}  # noqa: RUF012 - objects are never changed
     """What Go writes beside the metadata of an empty object, as in a bookmark."""
     name_problems: NameProblems = staticmethod(problems_of_subdomain)
 
     def __init__(self, table: str) -> None:
         self.table = table
 
-    def decode(self, obj: Object, old: Object | None) -> Decoded:
+    def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
         """Read an object that a client sent, with defaults. old: what it replaces, as stored.
 
         Raises `Misshapen` when a field has a type that cannot be read at all.
         """
         raise NotImplementedError
 
-    def from_storage(self, obj: Object) -> Object:
+    def from_storage(self, obj: ObjectDict) -> ObjectDict:
         """A kept object as this resource shows it."""
         return obj
 
-    def to_storage(self, obj: Object) -> Object:
+    def to_storage(self, obj: ObjectDict) -> ObjectDict:
         """An object of this resource as it is kept."""
         return obj
 
-    def prepare_create(self, obj: Object) -> Object:
+    def prepare_create(self, obj: ObjectDict) -> ObjectDict:
         """What a new object begins with: without what creation cannot set."""
         return obj
 
-    def prepare_update(self, obj: Object, old: Object) -> Object:
+    def prepare_update(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """What a PUT or PATCH of the object itself may change."""
         return obj
 
-    def prepare_status(self, obj: Object, old: Object) -> Object:
+    def prepare_status(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """What a PUT or PATCH of the status may change."""
         return obj
 
-    def prepare_finalize(self, obj: Object, old: Object) -> Object:
+    def prepare_finalize(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """What a PUT of the subresource `finalize` may change, where there is one."""
         return obj
 
-    def problems_of_new(self, obj: Object) -> Iterable[FieldError]:
+    def problems_of_new(self, obj: ObjectDict) -> Iterable[FieldError]:
         """What is wrong with an object that is to be created."""
         yield from problems_of_new(metadata_of(obj), self.name_problems)
         yield from self.problems(obj, None)
 
-    def problems_of_update(self, obj: Object, old: Object) -> Iterable[FieldError]:
+    def problems_of_update(self, obj: ObjectDict, old: ObjectDict) -> Iterable[FieldError]:
         """What is wrong with a change of the object itself."""
         yield from problems_of_changed(metadata_of(obj), metadata_of(old))
         yield from self.problems(obj, old)
 
-    def problems_of_status(self, obj: Object, old: Object) -> Iterable[FieldError]:
+    def problems_of_status(self, obj: ObjectDict, old: ObjectDict) -> Iterable[FieldError]:
         """What is wrong with a change of the status."""
         return self.problems_of_update(obj, old)
 
-    def problems(self, obj: Object, old: Object | None) -> Iterator[FieldError]:
+    def problems(self, obj: ObjectDict, old: ObjectDict | None) -> Iterator[FieldError]:
         """What is wrong outside the metadata; old: None for a new object."""
         return iter(())
 
-    def warnings(self, obj: Object, old: Object | None) -> tuple[str, ...]:
+    def warnings(self, obj: ObjectDict, old: ObjectDict | None) -> tuple[str, ...]:
         """Warnings for the client about an accepted object; old: None for a new object."""
         return ()
 
-    def row_conditions(self, obj: Object) -> list[Object]:
+    def row_conditions(self, obj: ObjectDict) -> list[ObjectDict]:
         """What the row of a table says beside its cells."""
         return []
 
-    def blocks_deletion(self, obj: Object) -> bool:
+    def blocks_deletion(self, obj: ObjectDict) -> bool:
         """Whether something other than the grace period and `metadata.finalizers` blocks the deletion."""
         return False
 
-    def grace_seconds(self, obj: Object, wanted: int | None) -> int | None:
+    def grace_seconds(self, obj: ObjectDict, wanted: int | None) -> int | None:
         """The grace period of a deletion; None if this kind has none."""
         return None
 
 
-def next_generation(obj: Object, old: Object, changed: bool) -> Object:
+def next_generation(obj: ObjectDict, old: ObjectDict, changed: bool) -> ObjectDict:
     """The object with its generation: one more when what it asks for changed."""
     generation = metadata_of(old).get("generation", 0) + (1 if changed else 0)
     return {**obj, "metadata": {**metadata_of(obj), "generation": generation}} if generation else obj

@@ -16,8 +16,9 @@ import yaml
 
 from kruntimes_core.lab.apiserver.kinds.strategy import Decoded, Strategy
 from kruntimes_core.lab.apiserver.metadata import Misshapen, clean_metadata
-from kruntimes_core.lab.apiserver.objects import Object, micro_time
+from kruntimes_core.lab.apiserver.objects import micro_time
 from kruntimes_core.lab.apiserver.schema import Node, child, index, json_type, read_schema
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.times import format_time, parse_time
 
 _LIMITS = {"int32": 2**31, "int64": 2**63}
@@ -39,7 +40,7 @@ class TypedStrategy(Strategy):
         super().__init__(table)
         self._schema = schema
 
-    def decode(self, obj: Object, old: Object | None) -> Decoded:
+    def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
         """Metadata cleaned, unknown fields dropped, times rewritten, defaults filled in."""
         unknown: list[str] = []
         read = _read(self._schema, obj, "", unknown)
@@ -66,8 +67,8 @@ def _read(node: Node, value: Any, path: str, unknown: list[str]) -> Any:
     return value
 
 
-def _read_object(node: Node, value: Object, path: str, unknown: list[str]) -> Object:
-    kept: Object = {}
+def _read_object(node: Node, value: ObjectDict, path: str, unknown: list[str]) -> ObjectDict:
+    kept: ObjectDict = {}
     for name, below in value.items():
         known = node.properties.get(name, node.values)
         if known is None:

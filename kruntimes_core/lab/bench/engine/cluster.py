@@ -13,8 +13,9 @@ from kruntimes_core.engine.api_calls import Write
 from kruntimes_core.engine.events import RunGone, RunObserved
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.lab.bench.engine.shape import Shape
-from kruntimes_core.lab.bench.objects import COHORT_LABEL, Object, alive, pod_object, run_object
+from kruntimes_core.lab.bench.objects import COHORT_LABEL, alive, pod_object, run_object
 from kruntimes_core.model.decode import Decoder
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.pod import PodObservation
 from kruntimes_core.model.run import RunObservation
 from kruntimes_core.model.times import format_time
@@ -37,7 +38,9 @@ class Pool:
 class BenchRun:
     """A Run as the API server has it. Each event is a newer version, decoded anew as in the scheduler."""
 
-    def __init__(self, pool: Pool, obj: Object, decoder: Decoder, next_version: Callable[[], str]) -> None:
+    def __init__(
+        self, pool: Pool, obj: ObjectDict, decoder: Decoder, next_version: Callable[[], str]
+    ) -> None:
         self.pool = pool
         self.name: str = obj["metadata"]["name"]
         self.pod: str | None = obj["status"].get("assignedPod")
@@ -136,7 +139,7 @@ class MeasuredCluster:
             yield self.arrival(place, {resource: 1 + self._kind(place) % self.shape.requests})
 
     def arrival(
-        self, place: int, request: dict[str, int] | None = None, affinity: Object | None = None
+        self, place: int, request: dict[str, int] | None = None, affinity: ObjectDict | None = None
     ) -> BenchRun:
         """The Run at position `place` in the order of arrival. Arrivals go to each pool in turn."""
         asked = request or {"cpu": 1 + self._kind(place) % self.shape.requests}
@@ -152,7 +155,7 @@ class MeasuredCluster:
         cohort: int,
         request: dict[str, int],
         *,
-        affinity: Object | None = None,
+        affinity: ObjectDict | None = None,
         status: Mapping[str, Any] | None = None,
     ) -> BenchRun:
         """A Run that was not there before; Pending unless `status` says otherwise."""
@@ -165,7 +168,7 @@ class MeasuredCluster:
         """An amount that no Run has asked for yet."""
         return next(self._names)
 
-    def _stored(self, pool: Pool, obj: Object, status: Mapping[str, Any]) -> Object:
+    def _stored(self, pool: Pool, obj: ObjectDict, status: Mapping[str, Any]) -> ObjectDict:
         """An object with what an API server adds to it."""
         metadata = {
             **obj["metadata"],
@@ -185,7 +188,7 @@ class MeasuredCluster:
         return place // len(self.pools)
 
 
-def on_pod(pod: str, phase: str) -> Object:
+def on_pod(pod: str, phase: str) -> ObjectDict:
     """The status of a Run that is, or was, on a Pod."""
     return {"phase": phase, "assignedPod": pod, "assignedPodUID": _uid(pod)}
 

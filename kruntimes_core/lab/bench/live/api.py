@@ -17,7 +17,7 @@ from kruntimes_core.cluster.client.connection import Connection
 from kruntimes_core.cluster.client.errors import status_of
 from kruntimes_core.cluster.client.resources import RUNS, ApiResource
 from kruntimes_core.cluster.client.transport import Call, MaybeSentError, Query, Response, Transport
-from kruntimes_core.lab.bench.objects import Object
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.messages import InputError
 
 NAMESPACES = ApiResource(plural="namespaces")
@@ -68,12 +68,16 @@ class Api:
         listed: dict[str, Any] = from_json(_accepted("list", resource, response).body)
         return listed
 
-    async def create(self, resource: ApiResource, body: Object, namespace: str | None = None) -> Object:
+    async def create(
+        self, resource: ApiResource, body: ObjectDict, namespace: str | None = None
+    ) -> ObjectDict:
         """Create an object; returns its metadata."""
         response = await self._send("POST", resource.path(namespace), body)
         return self._metadata(_accepted("create", resource, response))
 
-    async def patch_status(self, resource: ApiResource, namespace: str, name: str, body: Object) -> Object:
+    async def patch_status(
+        self, resource: ApiResource, namespace: str, name: str, body: ObjectDict
+    ) -> ObjectDict:
         """Merge into the status of an object; returns its metadata."""
         response = await self._send("PATCH", resource.path(namespace, name, "status"), body)
         return self._metadata(_accepted("patch", resource, response))
@@ -98,7 +102,12 @@ class Api:
         raise InputError(f"{resource.title} of {namespace} still exist after {_ATTEMPTS} deletions")
 
     async def _send(
-        self, method: str, path: str, body: Object | None = None, query: Query = (), accept: str = _METADATA
+        self,
+        method: str,
+        path: str,
+        body: ObjectDict | None = None,
+        query: Query = (),
+        accept: str = _METADATA,
     ) -> Response:
         headers = {"accept": accept}
         if method == "PATCH":
@@ -120,8 +129,8 @@ class Api:
             await asyncio.sleep(min(asked or 1.0, 5.0))
         return response
 
-    def _metadata(self, response: Response) -> Object:
-        metadata: Object = from_json(response.body)["metadata"]
+    def _metadata(self, response: Response) -> ObjectDict:
+        metadata: ObjectDict = from_json(response.body)["metadata"]
         self.own_versions.add(metadata["resourceVersion"])
         return metadata
 

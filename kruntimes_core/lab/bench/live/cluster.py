@@ -12,7 +12,8 @@ from kruntimes_core.lab.bench import objects
 from kruntimes_core.lab.bench.live.api import FORBIDDEN, GONE, NAMESPACES, Api, RefusedError, together
 from kruntimes_core.lab.bench.live.load import BenchLoad, Cell, cell, cells
 from kruntimes_core.lab.bench.live.watch import BenchWatch
-from kruntimes_core.lab.bench.objects import BENCH_LABEL, COHORT_LABEL, ROLE_LABEL, Object
+from kruntimes_core.lab.bench.objects import BENCH_LABEL, COHORT_LABEL, ROLE_LABEL
+from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.messages import InputError
 
 HOPELESS, ELSEWHERE, HOLDER, PROBE = "hopeless", "elsewhere", "holder", "probe"
@@ -94,7 +95,7 @@ class LoadedCluster:
         runtime: str | None = None,
         requests: dict[str, int] | None = None,
         cohort: str | None = None,
-    ) -> Object:
+    ) -> ObjectDict:
         """Make a Run; returns its metadata. runtime: overrides that of its cell."""
         labels, affinity = {BENCH_LABEL: self.bench, ROLE_LABEL: role}, None
         if cohort is not None:
@@ -153,7 +154,7 @@ class LoadedCluster:
     async def _is_there(self, namespace: str) -> bool:
         return (await self.api.get(NAMESPACES.path(None, namespace))).status != GONE
 
-    async def _create_pod(self, namespace: str, body: Object) -> Object:
+    async def _create_pod(self, namespace: str, body: ObjectDict) -> ObjectDict:
         """A cluster refuses Pods until its controllers have made the namespace's ServiceAccount."""
         for _ in range(_PAUSES):
             try:

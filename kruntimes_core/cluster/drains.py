@@ -1,0 +1,30 @@
+"""What the guard has in common with `scale` and `drain`: all three drain Pods, and wait for their Runs."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from kruntimes_core.model.messages import first_names
+from kruntimes_core.model.pod import RUNTIME_LABEL
+
+Key = tuple[str, str]
+"""The namespace and the name of an object."""
+
+QUIET_SECONDS = 3.0
+"""The time that the scheduler or a controller gets to see a write, and to finish what it had begun."""
+_MOST_NAMES = 5
+
+
+def selects_replicas(labels: Mapping[str, str]) -> bool:
+    """Return whether these are the two labels by which the platform's Deployment selects its Pods."""
+    return RUNTIME_LABEL in labels and labels.get("app") == f"kruntimes-{labels[RUNTIME_LABEL]}"
+
+
+def some(names: Sequence[str]) -> str:
+    """List the first few names, and count the others."""
+    return first_names(names, _MOST_NAMES)
+
+
+def the_runs(names: Sequence[str]) -> str:
+    """Refer to some Runs in a sentence; empty if there are none."""
+    return f"{'the Run' if len(names) == 1 else 'the Runs'} {some(names)}" if names else ""
