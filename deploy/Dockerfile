@@ -1,6 +1,6 @@
 # The image of `kruntimes scheduler`. Build it from the root of the checkout, on a base that you name by tag and digest:
 #
-#   docker build --file deploy/Dockerfile --tag <repository>:0.5.0 \
+#   docker build --file deploy/Dockerfile --tag <repository>:0.6.0 \
 #     --build-arg BASE_IMAGE=docker.io/library/python:3.11-slim-trixie@sha256:<digest> .
 #
 # Third-party packages are pinned by hash in the two lock files. Our own packages come only from this checkout.
@@ -36,7 +36,7 @@ RUN pip --python /opt/kruntimes install --no-index --no-deps --no-cache-dir --no
 FROM ${BASE_IMAGE}
 LABEL org.opencontainers.image.title="kruntimes-scheduler" \
       org.opencontainers.image.description="Places Runs on warm Runtime Pods; every rule of placement is a plugin" \
-      org.opencontainers.image.version="0.5.0" \
+      org.opencontainers.image.version="0.6.0" \
       org.opencontainers.image.licenses="Apache-2.0"
 COPY --from=build /opt/kruntimes /opt/kruntimes
 ENV PATH=/opt/kruntimes/bin:$PATH \

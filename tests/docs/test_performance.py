@@ -37,30 +37,14 @@ def report(median: float) -> figures.Report:
     }
 
 
-def test_each_headline_has_the_figure_of_its_own_command_and_keeps_its_conditions() -> None:
+def test_the_comparison_has_a_column_for_each_scheduler_and_keeps_its_rows() -> None:
     # No real measurement gives these values, so every row of the table changes.
-    medians = {
-        figures.BACKLOG: 7_001,
-        figures.LARGE_BACKLOG: 5_001,
-        figures.ROUNDS_OF_STEADY: 0.002,
-        figures.DECISION: 11,
-        figures.NEW_REQUEST: 12,
-        figures.BURST: 13e6,
-        figures.MEMORY: 99_000,
-    }
+    ours, go = (dict.fromkeys(figures.COMMANDS, report(median)) for median in (2e6, 4e6))
     readme = page("README.md").text
-    written = figures.with_headlines(readme, {command: report(one) for command, one in medians.items()})
+    written = figures.with_comparison(readme, ours, go)
     changed = [(old, new) for old, new in zip(rows(readme), rows(written), strict=True) if old != new]
-    assert [new[1] for _, new in changed] == [
-        "7,001 Runs a second",
-        "5,001 Runs a second",
-        "2.0 ms at the median, 2.0 ms at p99",
-        "11 µs",
-        "12 µs",
-        "13 MB",
-        "99 kB",
-    ]
-    assert all((old[0], old[2]) == (new[0], new[2]) for old, new in changed)
+    assert [old[0] for old, _ in changed] == [new[0] for _, new in changed] == list(figures.COMPARED)
+    assert changed[-1][1][1:] == ["2.0 (1.0 to 30)", "4.0 (2.0 to 60)"]
 
 
 def test_a_measurement_changes_the_figures_and_nothing_else() -> None:

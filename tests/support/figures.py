@@ -1,7 +1,7 @@
 """`python tests/support/figures.py` measures the figures of docs/performance.md, and writes them there.
 
-It also writes the README's headline figures. It starts its own etcd and kube-apiserver, and needs a quiet
-machine. With `--tiny` it only tries every command at a tiny size, and prints the pages.
+With `--go-scheduler` it measures the README's comparison instead. It starts its own etcd and kube-apiserver,
+and needs a quiet machine. With `--tiny` it only tries every command at a tiny size, and prints the page.
 """
 
 from __future__ import annotations
@@ -11,10 +11,12 @@ import json
 import os
 import platform
 import re
+import shlex
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -81,18 +83,40 @@ CPU = ("processorSecondsPerRun", 1_000)
 LATENCY_COLUMNS = [("p50Seconds", 1_000), ("p99Seconds", 1_000), CPU]
 BACKLOG_COLUMNS = [("perSecond", 1), ("firstSeconds", 1), CPU]
 
+# A row is its title, the arguments of `kruntimes bench`, the key in the report, and the factor to its unit.
+COMPARED = {
+    "Runs placed a second, from a backlog of 1,000": (BACKLOG, "perSecond", 1),
+    "median time to place a Run at 40 Runs a second, ms": (ROUNDS_OF_STEADY, "p50Seconds", 1_000),
+    "the same for the slowest 1 %, ms": (ROUNDS_OF_STEADY, "p99Seconds", 1_000),
+    "CPU time for each Run at that rate, ms": (ROUNDS_OF_STEADY, *CPU),
+    "time from the start to the first placement, s": (BACKLOG, "firstSeconds", 1),
+    "memory with that backlog, MB": (BACKLOG, "residentBytes", 1e-6),
+}
+_GO_FLAGS = "--kubeconfig={kubeconfig} --metrics-bind-address=0 --health-probe-bind-address=0"
 
-def measured(*, tiny: bool) -> dict[str, Report]:
-    """The report of each command."""
+
+@contextmanager
+def _api_server() -> Iterator[Path]:
+    """Start an API server with our CRDs, and give its kubeconfig."""
     ensure()
     with tempfile.TemporaryDirectory(prefix="kruntimes-") as folder, running_cluster(Path(folder)) as cluster:
         install_crds(cluster, crds())
-        return {one: _report(one, cluster.kubeconfig, tiny=tiny) for one in COMMANDS}
+        yield cluster.kubeconfig
+
+
+def compared(kubeconfig: Path, go_scheduler: str, *, tiny: bool) -> tuple[dict[str, Report], ...]:
+    """The reports of our scheduler and of the Go scheduler, which take turns at each command."""
+    ours, go = {}, {}
+    start_go = shlex.quote(f"{shlex.quote(go_scheduler)} {_GO_FLAGS}")
+    for command in dict.fromkeys(command for command, _, _ in COMPARED.values()):
+        ours[command] = _report(command, kubeconfig, tiny=tiny)
+        go[command] = _report(f"{command} --scheduler-cmd {start_go}", kubeconfig, tiny=tiny)
+    return ours, go
 
 
 def _report(command: str, kubeconfig: Path, *, tiny: bool) -> Report:
     sys.stderr.write(f"kruntimes bench {command}\n")
-    arguments = [*command.split(), "-o", "json"]
+    arguments = [*shlex.split(command), "-o", "json"]
     if not command.startswith("engine"):
         arguments += ["--kubeconfig", str(kubeconfig)]
     if tiny:
@@ -137,28 +161,14 @@ def rewritten(page: str, reports: Mapping[str, Report]) -> str:
     return re.sub(r"(?m)^Hardware: .*", lambda _: _hardware(reports[BACKLOG]), page)
 
 
-def with_headlines(readme: str, reports: Mapping[str, Report]) -> str:
-    """The README with these figures, and the conditions of each, in the table of its section "Figures"."""
-    small, large = (reports[one]["summary"]["perSecond"]["median"] for one in (BACKLOG, LARGE_BACKLOG))
-    steady = reports[ROUNDS_OF_STEADY]["summary"]
-    p50, p99 = (_number(steady[key]["median"] * 1_000) for key in ("p50Seconds", "p99Seconds"))
-    cached, new = (_number(_figure(reports[one], "decide")["median"]) for one in (DECISION, NEW_REQUEST))
-    base, run = _megabytes(reports[BURST]), _figure(reports[MEMORY], "a Run")["median"] / 1_000
-    rows = [
-        ("placing a backlog of 1,000 Runs on 20 Pods", f"{_number(small)} Runs a second", "real"),
-        ("placing a backlog of 5,000 Runs on 500 Pods", f"{_number(large)} Runs a second", "real"),
-        (
-            "from creation to bind, at 40 Runs a second on 20 Pods",
-            f"{p50} ms at the median, {p99} ms at p99",
-            "real",
-        ),
-        ("a decision among 1,000 Pods, for a request whose results are cached", f"{cached} µs", "none"),
-        ("a decision among 1,000 Pods, for a new request", f"{new} µs", "none"),
-        ("memory of the scheduler with 50 Runs and 2 Pods", f"{_number(base)} MB", "real"),
-        ("memory for each stored Run, if 70 % of the Runs have ended", f"{_number(run)} kB", "none"),
-    ]
-    table = _lines(rows)
-    return re.sub(r"(## Figures\n(?s:.*?)\| --- .*\n)(?:\|.*\n)*", lambda found: found[1] + table, readme)
+def with_comparison(readme: str, ours: Mapping[str, Report], go: Mapping[str, Report]) -> str:
+    """The README with the figures of both schedulers in the table of its comparison."""
+    table = _lines(
+        [title, *(_cell(reports[command]["summary"][key], factor) for reports in (ours, go))]
+        for title, (command, key, factor) in COMPARED.items()
+    )
+    heading = r"(## Compared with the Go scheduler\n(?s:.*?)\| --- .*\n)(?:\|.*\n)*"
+    return re.sub(heading, lambda found: found[1] + table, readme)
 
 
 def _lines(rows: Iterable[Sequence[str]]) -> str:
@@ -239,11 +249,18 @@ def _hardware(report: Report) -> str:
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--tiny", action="store_true")
-    is_tiny = parser.parse_args().tiny
-    all_reports = measured(tiny=is_tiny)
-    for path, rewrite in ((ROOT / "docs/performance.md", rewritten), (ROOT / "README.md", with_headlines)):
-        text = rewrite(path.read_text(), all_reports)
-        if is_tiny:
-            sys.stdout.write(text)
+    parser.add_argument("--go-scheduler", metavar="PROGRAM", help="measure the README's comparison instead")
+    given = parser.parse_args()
+    with _api_server() as server:
+        if given.go_scheduler:
+            path = ROOT / "README.md"
+            text = with_comparison(path.read_text(), *compared(server, given.go_scheduler, tiny=given.tiny))
         else:
-            path.write_text(text)
+            path = ROOT / "docs/performance.md"
+            text = rewritten(
+                path.read_text(), {one: _report(one, server, tiny=given.tiny) for one in COMMANDS}
+            )
+    if given.tiny:
+        sys.stdout.write(text)
+    else:
+        path.write_text(text)
