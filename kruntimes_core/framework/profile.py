@@ -28,14 +28,7 @@ class PluginError(Exception):
     """A plugin raised, or returned a value that its hook does not allow. This is never a rejection."""
 
     def __init__(
-        self,
-        plugin: str,
-        origin: str,
-        hook: str,
-        problem: str,
-        overtime: bool = False,
-        place: str = "",
-        advice: str = "",
+        self, plugin: str, origin: str, hook: str, problem: str, overtime: bool = False, place: str = ""
     ) -> None:
         """Describe a failure of the plugin with the name `plugin` in `hook`.
 
@@ -43,10 +36,7 @@ class PluginError(Exception):
         problem: what went wrong, in one line.
         overtime: whether the call was interrupted at the time limit, which earlier calls may have used up.
         place: the line of the plugin's own code that raised, as in `acme/rules.py:12`, or empty if none did.
-        advice: what the plugin should do instead. The attribute `problem` ends with it.
         """
-        self.mistake, self.advice = problem, advice
-        problem = f"{problem}; {advice}" if advice else problem
         super().__init__(f"plugin {plugin} ({origin}) failed in {hook}: {problem}")
         self.plugin = plugin
         self.origin = origin
@@ -63,6 +53,15 @@ class PluginError(Exception):
     def with_place(self) -> str:
         """The error's message, followed by the file and line in the plugin's code if they are known."""
         return f"{self}, at {self.place}" if self.place else str(self)
+
+
+class InvalidResultError(PluginError):
+    """A hook returned a value that it may not. `problem` is the `mistake`, followed by the `advice`."""
+
+    def __init__(self, plugin: ActivePlugin, hook: str, mistake: str, advice: str) -> None:
+        super().__init__(plugin.name, plugin.origin, hook, f"{mistake}; {advice}")
+        self.mistake = mistake
+        self.advice = advice
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,11 +129,9 @@ class ActivePlugin:
         """Return a copy that lacks this hook. Its other hooks belong to the same instance."""
         return replace(self, hooks={name: one for name, one in self.hooks.items() if name != hook})
 
-    def error(
-        self, hook: str, problem: str, overtime: bool = False, place: str = "", advice: str = ""
-    ) -> PluginError:
+    def error(self, hook: str, problem: str, overtime: bool = False, place: str = "") -> PluginError:
         """Return, without raising it, a `PluginError` for this plugin. See that class for the arguments."""
-        return PluginError(self.name, self.origin, hook, problem, overtime, place, advice)
+        return PluginError(self.name, self.origin, hook, problem, overtime, place)
 
 
 @dataclass(frozen=True, slots=True)

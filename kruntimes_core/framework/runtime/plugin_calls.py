@@ -21,7 +21,13 @@ from typing import Any
 from pydantic import ValidationError
 
 from kruntimes_core.framework.hookspecs import InvalidRun, Nomination, Reject
-from kruntimes_core.framework.profile import ActivePlugin, Hook, InterruptedCallError, PluginError
+from kruntimes_core.framework.profile import (
+    ActivePlugin,
+    Hook,
+    InterruptedCallError,
+    InvalidResultError,
+    PluginError,
+)
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import Ratio
 from kruntimes_core.model.validation import whole
@@ -113,12 +119,12 @@ def check_invalid_run(plugin: ActivePlugin, invalid: InvalidRun) -> tuple[str, s
     except BaseException as error:  # noqa: BLE001 - a subclass may have left them out
         raise plugin_error(plugin, "prefilter", error) from None
     if not isinstance(reason, str) or not CAMEL_CASE.fullmatch(reason):
-        raise plugin.error(
-            "prefilter", f"InvalidRun with reason {safe_repr(reason)}", advice="use a CamelCase name"
+        raise InvalidResultError(
+            plugin, "prefilter", f"InvalidRun with reason {safe_repr(reason)}", "use a CamelCase name"
         )
     if not isinstance(message, str):
-        raise plugin.error(
-            "prefilter", f"InvalidRun with message {safe_repr(message)}", advice="use a string"
+        raise InvalidResultError(
+            plugin, "prefilter", f"InvalidRun with message {safe_repr(message)}", "use a string"
         )
     return str.__str__(reason), str.__str__(message)
 
@@ -133,19 +139,21 @@ def check_rejection(plugin: ActivePlugin, result: Any, hook: str = "filter") -> 
     if result is None:
         return None
     if not isinstance(result, Reject):
-        raise plugin.error(hook, f"returned {safe_repr(result)}", advice="return None or Reject(reason)")
+        raise InvalidResultError(
+            plugin, hook, f"returned {safe_repr(result)}", "return None or Reject(reason)"
+        )
     reason, detail, retry_at = result.reason, result.detail, result.retry_at
     if not isinstance(reason, str) or reason not in plugin.reasons:
-        raise plugin.error(hook, f"gave reason {safe_repr(reason)}", advice="declare it in `reasons`")
+        raise InvalidResultError(plugin, hook, f"gave reason {safe_repr(reason)}", "declare it in `reasons`")
     if not isinstance(detail, str | None):
-        raise plugin.error(hook, f"gave detail {safe_repr(detail)}", advice="use a string")
+        raise InvalidResultError(plugin, hook, f"gave detail {safe_repr(detail)}", "use a string")
     if not isinstance(result.pinned_elsewhere, bool):
-        raise plugin.error(
-            hook, f"gave pinned_elsewhere {safe_repr(result.pinned_elsewhere)}", advice="use True or False"
+        raise InvalidResultError(
+            plugin, hook, f"gave pinned_elsewhere {safe_repr(result.pinned_elsewhere)}", "use True or False"
         )
     if result.permanent is not False and (hook != "admit" or result.permanent is not True):
-        raise plugin.error(
-            hook, f"gave permanent {safe_repr(result.permanent)}", advice="only admit may give True"
+        raise InvalidResultError(
+            plugin, hook, f"gave permanent {safe_repr(result.permanent)}", "only admit may give True"
         )
     if retry_at is not None:
         retry_at = _plain_time(plugin, hook, retry_at)
@@ -169,13 +177,13 @@ def check_nomination(plugin: ActivePlugin, result: Any) -> Nomination:
         return Nomination()
     if not isinstance(result, Nomination) or not isinstance(result.pod, str | None):
         problem = f"returned {safe_repr(result)}"
-        raise plugin.error(
-            "postfilter", problem, advice="return None, or a Nomination with the name of a Pod"
+        raise InvalidResultError(
+            plugin, "postfilter", problem, "return None, or a Nomination with the name of a Pod"
         )
     pod, retry_at, expected = result.pod, result.retry_at, result.expected_duration
     if expected is not None and not (isinstance(expected, timedelta) and expected > timedelta(0)):
         problem = f"gave expected_duration {safe_repr(expected)}"
-        raise plugin.error("postfilter", problem, advice="use a positive timedelta")
+        raise InvalidResultError(plugin, "postfilter", problem, "use a positive timedelta")
     return Nomination(
         str.__str__(pod) if pod is not None else None,
         _plain_time(plugin, "postfilter", retry_at) if retry_at is not None else None,
@@ -189,8 +197,8 @@ def check_group_key(plugin: ActivePlugin, result: Any) -> float:
     Raises `PluginError` for a bool, for `nan`, and for anything but a real number.
     """
     if isinstance(result, bool) or not isinstance(result, Real) or result != result:
-        raise plugin.error(
-            "group_key", f"returned {safe_repr(result)}", advice="return an int, a float or a Fraction"
+        raise InvalidResultError(
+            plugin, "group_key", f"returned {safe_repr(result)}", "return an int, a float or a Fraction"
         )
     return float(result)
 
@@ -201,8 +209,8 @@ def check_group_cost(plugin: ActivePlugin, result: Any) -> float:
     Raises `PluginError` unless it is a real number from 0 to 1e100. The limit keeps sums of costs finite.
     """
     if isinstance(result, bool) or not isinstance(result, Real) or not 0 <= float(result) <= _GREATEST_COST:
-        raise plugin.error(
-            "group_cost", f"returned {safe_repr(result)}", advice="return a number from 0 to 1e100"
+        raise InvalidResultError(
+            plugin, "group_cost", f"returned {safe_repr(result)}", "return a number from 0 to 1e100"
         )
     return float(result)
 
@@ -223,7 +231,7 @@ def check_scores(plugin: ActivePlugin, results: list[Any]) -> list[Any]:
         for result in results:
             if isinstance(result, bool) or not can_be_ordered(result):
                 problem = f"returned {safe_repr(result)}"
-                raise plugin.error("score", problem, advice="return a value that can be ordered")
+                raise InvalidResultError(plugin, "score", problem, "return a value that can be ordered")
     return results
 
 
@@ -233,7 +241,9 @@ def check_normalized_scores(plugin: ActivePlugin, result: Any, expected: int) ->
     Raises `PluginError` unless it is a sequence of `expected` integers from 0 to 100.
     """
     if not isinstance(result, Sequence) or isinstance(result, str | bytes):
-        raise plugin.error("normalize", f"returned {safe_repr(result)}", advice="return a sequence of ints")
+        raise InvalidResultError(
+            plugin, "normalize", f"returned {safe_repr(result)}", "return a sequence of ints"
+        )
     values = list(result)
     if len(values) != expected:
         problem = f"returned {counted(len(values), 'value')} for {counted(expected, 'score')}"
@@ -253,7 +263,7 @@ def _scores(plugin: ActivePlugin, hook: str, values: list[Any], verb: str, advic
         try:
             scores.append(whole("a score", value, 0, MAX_SCORE))
         except (TypeError, ValueError):
-            raise plugin.error(hook, f"{verb} {safe_repr(value)}", advice=advice) from None
+            raise InvalidResultError(plugin, hook, f"{verb} {safe_repr(value)}", advice) from None
     return scores
 
 
@@ -274,7 +284,7 @@ def _plain_time(plugin: ActivePlugin, hook: str, value: Any) -> datetime:
             moment = value.astimezone(UTC)
             plain = type(moment) is datetime
             return moment if plain else datetime.combine(moment.date(), moment.time(), UTC)
-    raise plugin.error(hook, f"gave retry_at {safe_repr(value)}", advice="use an aware datetime")
+    raise InvalidResultError(plugin, hook, f"gave retry_at {safe_repr(value)}", "use an aware datetime")
 
 
 def describe(error: BaseException) -> str:

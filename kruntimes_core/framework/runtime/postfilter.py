@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
 
 from kruntimes_core.framework.hookspecs import Nomination
-from kruntimes_core.framework.profile import Profile
+from kruntimes_core.framework.profile import InvalidResultError, Profile
 from kruntimes_core.framework.runtime import plugin_calls
 from kruntimes_core.framework.runtime.filter import CachedVerdicts, Filters
 from kruntimes_core.framework.runtime.holds_view import HoldsView
@@ -174,7 +174,9 @@ class PostFilter:
         taken = name in view.held and view.held[name].hold is not view.own
         if pod is None or taken or not self._may_nominate(inputs, pod, named):
             problem = f"nominated {plugin_calls.safe_repr(name)}"
-            raise self.plugin.error("postfilter", problem, advice="name the Pod of one of the candidates")
+            raise InvalidResultError(
+                self.plugin, "postfilter", problem, "name the Pod of one of the candidates"
+            )
         if not self.holdable(inputs, named & self.open_to(inputs, view), expected):
             return None
         return replace(candidates.on(pod), expected_duration=expected, renewed=now)

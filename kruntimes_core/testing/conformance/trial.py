@@ -14,7 +14,13 @@ from typing import Any
 
 from kruntimes_core.engine.scheduling_queue.queue_sort import check_key
 from kruntimes_core.framework.hookspecs import GROUP_HOOKS, InvalidRun, Nomination, Reject
-from kruntimes_core.framework.profile import ActivePlugin, CurrentCall, InterruptedCallError, PluginError
+from kruntimes_core.framework.profile import (
+    ActivePlugin,
+    CurrentCall,
+    InterruptedCallError,
+    InvalidResultError,
+    PluginError,
+)
 from kruntimes_core.framework.runtime import plugin_calls
 from kruntimes_core.framework.runtime.watch_reads import WatchedArgument, WatchReads
 from kruntimes_core.model.kept_values import frozen_value
@@ -177,7 +183,10 @@ class Trial:
             returned_at = self.observer and self.observer.returned_at
             if returned_at or self.report.passes(Check.ANSWERS):
                 place = self.own.place(*returned_at) if returned_at else self.place(hook)
-                self.report.fail(Check.ANSWERS, place, f"{hook} {error.mistake}", error.advice, example)
+                problem, advice = error.problem, ""
+                if isinstance(error, InvalidResultError):
+                    problem, advice = error.mistake, error.advice
+                self.report.fail(Check.ANSWERS, place, f"{hook} {problem}", advice, example)
         except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
             self._report_raised(hook, error, example)
         finally:
@@ -230,14 +239,16 @@ class Trial:
             return frozen_value(result)
         except (TypeError, ValueError) as error:
             problem = f"returned {brief(result)}, but {error}"
-            raise self.plugin.error("keep", problem, advice="return a small JSON value") from None
+            raise InvalidResultError(self.plugin, "keep", problem, "return a small JSON value") from None
 
     def _valid_nomination(self, result: Any, candidates: Sequence[str]) -> Nomination:
         nomination = plugin_calls.check_nomination(self.plugin, result)
         name = nomination.pod
         if name is not None and name not in candidates:
             problem = f"nominated {brief(name)}"
-            raise self.plugin.error("postfilter", problem, advice="return the Pod of one of the candidates")
+            raise InvalidResultError(
+                self.plugin, "postfilter", problem, "return the Pod of one of the candidates"
+            )
         return nomination
 
     def _report_raised(self, hook: str, error: BaseException, example: str) -> None:
