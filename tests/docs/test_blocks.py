@@ -71,7 +71,8 @@ def test_what_is_not_run_says_why_and_needs_what_a_test_does_not_have(page: Page
         if block.role == "not run":
             assert block.target, block.text
             assert re.search(
-                r"\b(pip (install|wheel)|kubectl|tox|git|docker|realcluster|soak|jq|sacct)\b", block.text
+                r"\b(pip (install|wheel)|kubectl|tox|git|docker|realcluster|soak|jq|sacct|go-scheduler)\b",
+                block.text,
             )
 
 

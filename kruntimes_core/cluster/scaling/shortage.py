@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from kruntimes_core.cluster.drains import some
 from kruntimes_core.cluster.scaling.state import State
+from kruntimes_core.model.messages import counted
 
 
 def pods_may_be_coming(state: State) -> bool:
@@ -21,7 +22,7 @@ def shortage(state: State) -> str:
     count = sum(not pod.cannot_start for pod in state.pods)
     if count >= replicas:
         return ""
-    return f"Runtime {name} has {count} of {replicas} Pods, {_reason(state, f'runtime-{name}')}"
+    return f"Runtime {name} has {count} of {counted(replicas, 'Pod')}, {_reason(state, f'runtime-{name}')}"
 
 
 def _reason(state: State, deployment: str) -> str:
