@@ -123,7 +123,9 @@ def demo(seed: int, runtimes: Sequence[str], pods: int, capacity: Mapping[str, i
     for number in count(1):
         # Scenes and Runtimes both take turns, whatever the numbers of both.
         scene = SCENES[(number - 1) % len(SCENES)]
-        stage = _Stage(number, runtimes[(number - 1) % len(runtimes)], max(pods, 1), capacity, random)
+        # The advice for the Run that never fits drains the first Runtime, so nothing there may stop a drain.
+        allowed = runtimes[1:] if scene.stops_a_drain and len(runtimes) > 1 else runtimes
+        stage = _Stage(number, allowed[(number - 1) % len(allowed)], max(pods, 1), capacity, random)
         pause = random.uniform(*_PAUSE_SECONDS) if number > 1 else 0.0
         yield Submission(pause, tuple(scene.objects(stage)), f"scene {number} ({scene.runs}): {scene.shows}")
 
@@ -221,14 +223,16 @@ class Scene:
     shows: str
     """Short enough for a terminal of 80 columns."""
     objects: Callable[[_Stage], list[ObjectDict]]
+    stops_a_drain: bool = False
+    """Whether it has a workspace, or a function without a timeout."""
 
 
 SCENES = (
     Scene("batch", "Runs without constraints go to the least loaded Pods", _batch),
     Scene("web", "anti-affinity keeps replicas on different Pods", _replicas),
     Scene("etl", "affinity keeps related Runs on one Pod", _cohort),
-    Scene("cell", "Runs of one workspace go to the Pod that has its files", _notebook),
+    Scene("cell", "Runs of one workspace go to the Pod that has its files", _notebook, stops_a_drain=True),
     Scene("train", "two tenants ask for more than fits, so some Runs wait", _rush),
-    Scene("api, caller", "a caller prefers the Pod of its function", _function),
+    Scene("api, caller", "a caller prefers the Pod of its function", _function, stops_a_drain=True),
     Scene("model, render", "render needs a whole Pod, so Backfill may hold one", _large),
 )

@@ -132,7 +132,7 @@ def test_cells_of_a_notebook_go_where_its_files_are(seen: tuple[Witness, PhaseCo
     for name, run in witness.run.items():
         if "workspace" in run["spec"]:
             where[run["spec"]["workspace"]["name"]].add(witness.pod_of[name])
-    assert set(where) == {f"notebook-{runtime}" for runtime in DEMO_RUNTIMES}
+    assert set(where) == {f"notebook-{runtime}" for runtime in DEMO_RUNTIMES[1:]}
     assert all(len(pods) == 1 for pods in where.values())
 
 
@@ -177,6 +177,16 @@ def test_runs_are_in_the_namespace_that_they_say(seen: tuple[Witness, PhaseCount
 def test_fair_share_shows_the_two_tenants(seen: tuple[Witness, PhaseCounts]) -> None:
     witness, _ = seen
     assert witness.tenants == {"", "blue", "green"}
+
+
+def test_nothing_stops_the_drain_that_is_advised_for_the_first_runtime() -> None:
+    specs = [obj["spec"] for one in islice(demo(1, DEMO_RUNTIMES, 3, CAPACITY), 50) for obj in one.objects]
+    lasting = [
+        spec
+        for spec in specs
+        if "workspace" in spec or ("function" in spec.get("mode", ()) and "timeout" not in spec)
+    ]
+    assert {spec["runtime"] for spec in lasting} == set(DEMO_RUNTIMES[1:])
 
 
 def test_the_demo_is_the_same_for_the_same_seed() -> None:
