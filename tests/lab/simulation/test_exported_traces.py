@@ -94,8 +94,13 @@ def test_only_a_job_of_github_that_did_not_run_is_left_out(read, titles, cells, 
     other = "200,203,210" + ",x" * len(titles.split(","))
     trace = read(f"created_at,started_at,completed_at,{titles}\n{cells}\n{other}\n", **TIMES)
     assert times(trace)[ran:] == [(100 * ran, 7, 3)]
-    note = "t.csv: left out 1 line with a job that was skipped, or cancelled before it ran (first on line 2)"
-    assert (note in trace.notes) != ran
+    repeated = cells.startswith("100,20,")
+    cause = (
+        "ran earlier, and that a re-run only lists again"
+        if repeated
+        else "was skipped, or cancelled before it ran"
+    )
+    assert (f"t.csv: left out 1 line with a job that {cause} (first on line 2)" in trace.notes) != ran
     guessed = (titles, cells) == ("conclusion", "100,100,900,cancelled")
     assert any("add the column runner_name" in note for note in trace.notes) == guessed
 

@@ -153,7 +153,7 @@ class _Table:
             waits = self._between(ARRIVAL, START)
             if durations and self._rows.ci_jobs.may_repeat_jobs:
                 ran = [not repeated for repeated in map(is_repeated, waits, durations)]
-                self._keep(ran, Remark.NEVER_RAN)
+                self._keep(ran, Remark.REPEATED)
                 spans[DURATION], waits = list(compress(durations, ran)), list(compress(waits, ran))
             self._rows.remark(Remark.STARTED_BEFORE_ARRIVAL, [wait >= 0 for wait in waits])
             spans[REAL_WAIT] = [wait if wait >= 0 else None for wait in waits]

@@ -16,6 +16,7 @@ class Remark(Enum):
         " add the column Start to leave out jobs that never started"
     )
     NEVER_RAN = "left out {} with a job that was skipped, or cancelled before it ran"
+    REPEATED = "left out {} with a job that ran earlier, and that a re-run only lists again"
     NO_START = "left out {} with a job that has not started"
     NO_END = "left out {} with a job that has not ended"
     ENDED_BEFORE_START = "left out {} with a job whose end is before its start"
