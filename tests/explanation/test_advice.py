@@ -187,7 +187,8 @@ def test_a_patch_keeps_its_drain_and_tells_of_the_guard_and_of_manifests(profile
     scheduler = CAUSES["too large"][0](profiles)
     action = asked(scheduler)["explanation"]["actions"][-1]
     assert action["command"].startswith("kruntimes drain py -n team-a -- kubectl patch runtime py ")
-    assert "under a drain. With the guard, the part after `--` is enough. " in action["text"]
+    assert "under a drain. New Runs then wait until the rollout has ended, " in action["text"]
+    assert " If the guard is installed, you need only the part of the command after `--`. " in action["text"]
     assert action["text"].endswith("its next apply undoes the patch:")
     without_command = estimated(scheduler, 50, pods=["like=py-0"])["explanation"]["actions"][-1]
     assert without_command["text"].endswith("under a drain.")

@@ -48,7 +48,7 @@ def test_there_is_no_maximum_and_no_rounding(digits, caplog):
 def test_anything_else_counts_as_0_with_a_warning(text, caplog):
     assert key(text) == key("0")
     (warning,) = caplog.messages
-    assert "is no whole number, and counts as priority 0" in warning
+    assert "is not a whole number, and counts as priority 0" in warning
 
 
 def test_one_run_is_reported_in_each_minute_of_real_time(caplog, monkeypatch):
@@ -58,7 +58,7 @@ def test_one_run_is_reported_in_each_minute_of_real_time(caplog, monkeypatch):
         cluster.submit(name, labels={"priority": "secret"})
         cluster.advance(100)
     assert caplog.messages == [
-        f"the label priority of the Run team-a/{name} is no whole number, and counts as priority 0;"
+        f"the label priority of the Run team-a/{name} is not a whole number, and counts as priority 0;"
         " other such Runs are not reported for a minute"
         for name in "ad"
     ]

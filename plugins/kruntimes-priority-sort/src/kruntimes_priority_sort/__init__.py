@@ -44,7 +44,7 @@ class PrioritySort:
         if perf_counter() >= self._quiet_until:
             self._quiet_until = perf_counter() + 60
             _log.warning(
-                "the label %s of the Run %s/%s is no whole number, and counts as priority 0;"
+                "the label %s of the Run %s/%s is not a whole number, and counts as priority 0;"
                 " other such Runs are not reported for a minute",
                 self._label,
                 run.namespace,
