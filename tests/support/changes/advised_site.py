@@ -121,7 +121,7 @@ class AdvisedSite(GuardedSite):
 
     async def _keep_retrying(self) -> None:
         while True:
-            await self._retry_creations()
+            await self._wake_replica_sets()
             await asyncio.sleep(1)
 
     # The advice
