@@ -64,14 +64,14 @@ class PluginThread:
 
     def interrupt(self) -> None:
         """Raise `InterruptedCallError` in the job, as soon as it runs Python code."""
-        if self._thread.ident is not None:
-            _raise_in(self._thread.ident)
+        threads = [] if self._thread.ident is None else [self._thread.ident]
         if sys.version_info < (3, 12):
             # Python 3.11 has one flag for the pending exceptions of all threads. While a blocked job leaves
             # it set, every call under a debugger or profiler spins for ever. Catching an exception here
             # clears the flag, and the job sets it again when it wakes.
-            with suppress(InterruptedCallError):
-                _raise_in(get_ident())
+            threads.append(get_ident())
+        with suppress(InterruptedCallError):
+            _raise_in(threads)
 
     @property
     def frame(self) -> FrameType | None:
@@ -114,7 +114,9 @@ class PluginThread:
             del job
 
 
-def _raise_in(thread_id: int) -> None:
-    ctypes.pythonapi.PyThreadState_SetAsyncExc(
-        ctypes.c_ulong(thread_id), ctypes.py_object(InterruptedCallError)
-    )
+def _raise_in(thread_ids: list[int]) -> None:
+    # One loop, because a call of a Python function between two threads could already spin.
+    for thread_id in thread_ids:
+        ctypes.pythonapi.PyThreadState_SetAsyncExc(
+            ctypes.c_ulong(thread_id), ctypes.py_object(InterruptedCallError)
+        )

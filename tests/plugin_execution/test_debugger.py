@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import io
+import subprocess
 import sys
 import threading
 import time
@@ -134,3 +135,25 @@ def test_debuggers_and_profilers_work_beside_an_abandoned_call(
     assert not thread.is_alive()
     go_on.set()
     assert interrupted.wait(10)
+
+
+OBSERVED_FROM_THE_START = """
+import sys, threading, time
+from kruntimes_core.plugin_execution.thread import PluginThread
+
+began, thread = threading.Event(), PluginThread()
+thread.execute(lambda: (began.set(), threading.Event().wait()))
+began.wait()
+while thread.frame.f_code.co_name != "wait":
+    time.sleep(0.01)
+getattr(sys, sys.argv[1])(lambda *_: None)
+thread.interrupt()
+print((lambda: "went on")())
+"""
+
+
+@pytest.mark.parametrize("observe", ["settrace", "setprofile"])
+def test_a_thread_under_a_debugger_or_profiler_can_interrupt_a_blocked_call(observe: str) -> None:
+    # In a process of its own, because the fault is a loop that nothing ends.
+    command = [sys.executable, "-c", OBSERVED_FROM_THE_START, observe]
+    assert subprocess.check_output(command, text=True, timeout=30) == "went on\n"
