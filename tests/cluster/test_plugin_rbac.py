@@ -70,6 +70,7 @@ def test_the_rules_include_those_of_a_plugin_file(tmp_path, capsys, monkeypatch)
     [
         (["-o", "manifests", "--serviceaccount", "host"], "is not NAMESPACE:NAME"),
         (["-o", "manifests", "--serviceaccount", "system:serviceaccount:a:b"], "is not NAMESPACE:NAME"),
+        (["-o", "manifests", "--serviceaccount", "Team_A:host"], "is not NAMESPACE:NAME"),
         (["--serviceaccount", "a:b"], "needs -o manifests"),
     ],
 )

@@ -233,6 +233,16 @@ def test_an_invalid_run_is_told_apart_also_after_a_failover(profiles: Profiles) 
     assert ask(scheduler, ifs=["label.team=a"])["pod"] == "py-0"
 
 
+def test_a_run_that_ended_while_it_waited_is_not_said_to_wait(scheduler: SteppedScheduler) -> None:
+    scheduler.run("r")
+    scheduler.settle()
+    scheduler.change("r", status={"phase": "Timeout", "message": "it took too long"})
+    scheduler.settle()
+    assert ask(scheduler)["summary"].startswith(
+        f"{NAMESPACE}/r has no Pod, and its phase is Timeout: it took too long"
+    )
+
+
 def test_no_workspace_helps_a_scheduler_that_may_not_read_it(scheduler: SteppedScheduler) -> None:
     scheduler.tell(WorkspacesListed(observations=(), forbidden=True))
     scheduler.pod()

@@ -217,6 +217,12 @@ def test_labels_that_are_strings_count_even_beside_one_that_is_not() -> None:
     assert observation.active
 
 
+def test_a_resource_name_that_yaml_read_as_a_number_makes_the_run_invalid() -> None:
+    run = run_object()
+    run["spec"]["resources"] = {"requests": {1: "1"}}
+    assert "a resource name must be a string" in Decoder().run(run).invalid.message
+
+
 WRONG: dict[str, dict[str, Any]] = {
     "InvalidObject": {"runtime": 5},
     "InvalidResources": {"resources": {"requests": {"gpu": "1K"}}},

@@ -1,7 +1,8 @@
-"""What the configuration file decides reaches the scheduler."""
+"""How the command sets the scheduler up: the settings of its file, and its log."""
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 from typing import Any
 
@@ -19,14 +20,14 @@ def given(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
     given: list[dict[str, Any]] = []
 
     class Leaving(Scheduler):
-        """A scheduler that ends when it is to begin."""
+        """A scheduler that reports an error to the event loop, and ends at once."""
 
         def __init__(self, **arguments: Any) -> None:
             given.append(arguments)
             super().__init__(**arguments)
 
         async def run(self) -> None:
-            return None
+            asyncio.get_running_loop().call_exception_handler({"message": "accepting"})
 
     monkeypatch.setattr(serving, "Scheduler", Leaving)
     return given
@@ -38,6 +39,17 @@ def given(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
 def test_the_settings_are_those_of_the_file(
     text: str, expected: tuple[int, bool], given: list[dict[str, Any]], tmp_path: Path
 ) -> None:
+    serve(tmp_path, text)
+    assert [(one["in_flight"], one["runtime_label"]) for one in given] == [expected]
+
+
+@pytest.mark.usefixtures("given")
+def test_an_error_of_the_event_loop_is_in_the_log(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+    serve(tmp_path)
+    assert "unhandled error in the event loop" in capfd.readouterr().err
+
+
+def serve(tmp_path: Path, text: str = "") -> None:
     configuration = tmp_path / "scheduler.yaml"
     configuration.write_text(text)
     addresses = (f"--{name}-bind-address=127.0.0.1:0" for name in ("metrics", "health-probe"))
@@ -45,4 +57,3 @@ def test_the_settings_are_those_of_the_file(
         kubeconfig = place.kubeconfig_of(ADMINISTRATOR, tmp_path)
         arguments = ["scheduler", f"--kubeconfig={kubeconfig}", f"--config={configuration}", *addresses]
         assert main(arguments) == 0
-    assert [(one["in_flight"], one["runtime_label"]) for one in given] == [expected]

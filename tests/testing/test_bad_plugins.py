@@ -417,6 +417,10 @@ BAD = {
         "warning (answers): filter rejects a Pod until a later time",
         "hook filter(self, snapshot): return NO if snapshot.now.hour < 8 else None  # here",
     ),
+    "an opening day without retry_at": (
+        "warning (answers): filter rejects a Pod until a later time",
+        "hook filter(self, snapshot): return NO if str(snapshot.now) < '2026-01-03' else None  # here",
+    ),
     "a fraction as a score": (
         "failed (answers): score returned 0.0",
         'hook score(self, pod): return pod.usage.get("runs", 0) / pod.capacity["runs"]  # here',

@@ -84,6 +84,12 @@ def test_the_samples_of_the_check_include_a_run_that_lost_its_pod():
     assert life([running, lost]) == recorded()["gets-another-pod"][1:3]
 
 
+def test_the_times_of_a_sample_are_in_order():
+    run = next(run for run in run_samples().values() if run.get("status", {}).get("phase") == "Succeeded")
+    status = run["status"]
+    assert run["metadata"]["creationTimestamp"] < status["startTime"] < status["completionTime"]
+
+
 def time_used(run):
     status = run.get("status", {})
     if "startTime" not in status or "completionTime" not in status:

@@ -169,6 +169,7 @@ def test_results_of_different_workloads_get_a_warning(run, trace, more, said):
     [
         ("", "", "pack.yaml r.json", "r.json is a result and pack.yaml a configuration"),
         ("", "", "r.json r.json --seed 0", "not simulated again"),
+        ("", "", "r.json r.json --pods 3", "not simulated again"),
         ("", "", "pack.yaml random.yaml", "random.yaml is 'kruntimes.io/scenario/v1'"),
         ("", "", "pack.yaml none.yaml", "none.yaml: no such file"),
         ("", "", "empty.json empty.json", "empty.json is empty"),

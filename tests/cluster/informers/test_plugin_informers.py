@@ -122,9 +122,9 @@ def test_a_source_that_cannot_be_read_stops_only_its_profile_until_it_can(verbs,
         assert "team-a" not in note(site)
         assert "in team-a" in note(site, names=True)
         assert site.log.count("cannot list leases.coordination.k8s.io in team-a") == 1
-        assert ("kruntimes config rbac" in note(site), "kruntimes config rbac" in site.log) == (
-            reason == "WatchForbidden",
-        ) * 2
+        (warning,) = (line for line in site.log.splitlines() if "cannot list leases" in line)
+        for text in (note(site), warning):
+            assert ("kruntimes config rbac" in text) is (reason == "WatchForbidden")
         assert metric(site, f'waiting_runs{{plugin="Gate",reason="{reason}",tier="error"}}') == 1
         assert metric(site, MISSING) == (reason == "WatchForbidden")
         assert metric(site, FOLLOWING) == 0

@@ -8,6 +8,7 @@ import pytest
 from kruntimes_core.cli.main import main
 from kruntimes_core.framework.configuration import build_profiles, describe_plugins, load_configuration
 from kruntimes_core.framework.plugin_registry import PluginRegistry, bundled, registry
+from kruntimes_core.framework.plugin_registry.plugin_file import PluginFile
 from kruntimes_core.model.messages import InputError
 
 SOURCE = """
@@ -89,6 +90,13 @@ def test_an_installed_one_decides_and_list_and_log_say_so(
     assert (plugin.distribution, plugin.version) == (distribution, version)
     assert [(record.levelname, record.getMessage()) for record in caplog.records] == [(level, why)]
     assert listed() == [(distribution, version, "active", ""), (OURS, "2.0", "shadowed", why)]
+
+
+def test_the_log_does_not_say_that_an_installed_one_is_used_if_a_file_replaces_it(environment, caplog):
+    environment.install("RunAffinity", distribution=OURS, version="1.0")
+    (file := environment.root / "mine.py").write_text(SOURCE.replace("Rule", "RunAffinity"))
+    build_profiles(CONFIGURATION, PluginRegistry(files=[PluginFile.read(str(file))]))
+    assert "is used instead" not in caplog.text
 
 
 @pytest.mark.parametrize("edit", ["", "# an earlier build"])

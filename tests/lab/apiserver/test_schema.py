@@ -38,6 +38,7 @@ INVALID, TYPE = "FieldValueInvalid", "FieldValueTypeInvalid"
         ({"type": "object"}, [], TYPE),
         ({"type": "boolean"}, None, TYPE),
         ({"type": "string", "format": "date-time"}, "x", TYPE),
+        ({"type": "string", "format": "date-time"}, 5, TYPE),
         ({"type": "integer", "minimum": 1}, 0, INVALID),
         ({"type": "integer", "maximum": 1}, 2, INVALID),
         ({"type": "string", "minLength": 2}, "a", INVALID),

@@ -190,6 +190,7 @@ def test_an_unusable_export_is_refused(read, content, columns, error):
         ("memory", "ReqMem|NNodes|NCPUS", "4Gc|2|16", 64 * GI),
         ("memory", "ReqMem|NNodes|NCPUS", "4G|2|16", 4 * GI),
         ("memory", "ReqMem|AllocTRES", "512Mc|cpu=6,node=1", 3 * GI),
+        ("memory", "ReqMem", "4096K", 4 << 20),
         ("memory", "ReqMem", "0n", None),
     ],
 )

@@ -284,6 +284,7 @@ def test_a_state_cannot_carry_watched_into_a_later_hook():
         ({"resource": "nodes", "selector": "a in"}, "no label selector.*a in"),
         ({"resource": "node"}, "no resource 'node': did you mean nodes?"),
         ({"resource": "deployments"}, "with its group"),
+        ({"resource": "jobs"}, "no resource 'jobs': write the full plural"),
         ({"resource": "nodes", "version": "v1beta1"}, "only the version v1"),
         ({"resource": "namespaces", "namespace": "ops"}, "are in no namespace"),
         ({"resource": "configmaps", "selector": "metadata.name=switches"}, "metadata.name is a field"),

@@ -19,6 +19,7 @@ def test_what_kubectl_reads_before_it_applies() -> None:
         assert patch["x-kubernetes-group-version-kind"]["kind"] == "Run"
         schema = document["components"]["schemas"]["io.kruntimes.v1alpha1.Run"]
         assert "runtime" in schema["properties"]["spec"]["properties"]
+        assert client.request("GET", "/apis", accept="text/html").status == 406
         assert client.request("GET", "/openapi/v2").body["swagger"] == "2.0"
         protobuf = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
         old = client.request("GET", "/openapi/v2", accept=protobuf)

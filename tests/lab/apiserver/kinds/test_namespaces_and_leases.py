@@ -73,10 +73,12 @@ def test_a_namespace_comes_as_protocol_buffers_from_kubectl() -> None:
         return bytes([number << 3 | 2, len(content)]) + content
 
     labels = field(11, field(1, b"a") + field(2, b"b"))
-    metadata = field(1, b"team-b") + b"\x38\x00" + labels
+    metadata = field(1, b"team-b") + field(2, b"team-") + b"\x38\x00" + labels
     kind = field(1, b"v1") + field(2, b"Namespace")
     body = b"k8s\x00" + field(1, kind) + field(2, field(1, metadata))
-    assert protobuf.read("Namespace", body) == namespace_body("team-b", labels={"a": "b"})
+    assert protobuf.read("Namespace", body) == namespace_body(
+        "team-b", generateName="team-", labels={"a": "b"}
+    )
     for broken in (
         body[:-1],
         body[4:],
