@@ -88,9 +88,7 @@ def queue_page(scheduler: Scheduler, clock: Clock) -> Page:
             raise PageError(404, f"this scheduler does not watch the namespace {quoted(namespace)}")
         if namespace in scheduler.paused:
             raise PageError(503, why_paused(namespace))
-        if not scheduler.deciding:
-            raise PageError(503, "this scheduler is not deciding: ask the leader")
-        await scheduler.missing_pods.refresh(await scheduler.read_pending_groups(namespace) or ())
+        await scheduler.missing_pods.refresh(await _groups(scheduler, namespace))
         groups, listed = await _queue(scheduler, clock, namespace, int(runs))
         missing, now = scheduler.missing_pods.latest(groups), clock.now().wall
         standings = await scheduler.read_standings(namespace)
@@ -102,12 +100,20 @@ def queue_page(scheduler: Scheduler, clock: Clock) -> Page:
     return page
 
 
+async def _groups(scheduler: Scheduler, namespace: str | None) -> list[PendingGroup]:
+    """Return the rows of the queue. Only the leader knows them, and it can stop leading during a request."""
+    groups = await scheduler.read_pending_groups(namespace)
+    if groups is None:
+        raise PageError(503, "this scheduler is not deciding: ask the leader")
+    return groups
+
+
 async def _queue(
     scheduler: Scheduler, clock: Clock, namespace: str | None, runs: int
 ) -> tuple[list[PendingGroup], list[ListedRun]]:
     """Return the rows of the queue and their first Runs, sorted in time slices between placements."""
     if not runs:
-        return await scheduler.read_pending_groups(namespace) or [], []
+        return await _groups(scheduler, namespace), []
     listing = await in_short_slices(scheduler.engine.pending.listing_in_steps(clock.now(), namespace), clock)
     await in_short_slices(listing.find_first(runs), clock)
     return listing.groups, listing.runs

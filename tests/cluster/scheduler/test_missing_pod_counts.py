@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from typing import Any, cast
 
+import pytest
 from virtual.scheduler_cluster import SchedulerCluster, play
 
+from kruntimes_core.cluster.observability.endpoints import PageError
 from kruntimes_core.engine.events import ObjectsListed
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.model.watch import Source
@@ -96,5 +99,19 @@ def test_there_is_no_gauge_without_the_label(profiles: Profiles) -> None:
         await site.passes(1)
         assert await in_queue(site)
         assert b"missing_pods" not in site.scheduler.metrics.exposition()
+
+    play(profiles, scene)
+
+
+def test_a_leader_that_stops_while_it_counts_does_not_show_an_empty_queue(profiles: Profiles) -> None:
+    async def scene(site: SchedulerCluster) -> None:
+        site.run("r")
+        site.start()
+        await site.passes(1)
+        asking = asyncio.create_task(in_queue(site))
+        await asyncio.sleep(0)
+        await site.end_scheduler()
+        with pytest.raises(PageError, match="not deciding"):
+            await asking
 
     play(profiles, scene)
