@@ -183,6 +183,7 @@ def test_a_port_in_use_is_one_line(tmp_path: Path) -> None:
         (["--capacity", "a/b=1"], "'a/b=1' does not name a resource: write it as runs=4,cpu=8"),
         (["--capacity", "cpu=1,cpu=2"], "cpu is given twice: keep one"),
         (["--runtime", "Py"], "'Py' is not a valid name"),
+        (["--runtime", "a" * 51, "--runs", "1", "--exit-when-done"], "use at most 50 of a-z"),
         (["--runtime", "a", "--runtime", "a"], "a is given twice: name each Runtime once"),
         (["--runtime", "a", "--runtime", "runtime.kruntimes.io/a"], "a is given twice"),
         (["--runtime", "pod/a"], "'pod/a' names a Pod, not a Runtime"),

@@ -129,3 +129,12 @@ def test_a_former_leader_forgets_the_corrections_of_deleted_runs(scheduler):
         scheduler.delete(name)
     scheduler.advance(60)
     assert scheduler.engine.sizes["timers"] == 1  # the sweep
+
+
+def test_a_former_leader_begins_no_corrections(scheduler):
+    waiting(scheduler, 3)
+    full_pod(scheduler)
+    scheduler.engine.stand_down(scheduler.now)
+    before = scheduler.engine.sizes
+    scheduler.advance(60)
+    assert scheduler.engine.sizes == before

@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 
 from harness import SteppedScheduler
+from kruntimes_core import Reject
+from kruntimes_core.engine.plugin_work import BatchRetryWork
 from kruntimes_core.framework.profile import Profile, Profiles
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS, RUNS
@@ -79,3 +81,21 @@ def test_a_list_and_a_reload_leave_nothing_behind(scheduler: SteppedScheduler) -
     scheduler.server.delete(RUNS, NAMESPACE, "r1")
     scheduler.relist(RUNS)
     assert pending(scheduler) == []
+
+
+def test_a_run_does_not_join_the_retry_of_another_profile() -> None:
+    """Otherwise a plugin that hangs would hold up the Runs of a profile that does not use it."""
+    room = fake_plugin("Room", filter=lambda pod: None if pod.available else Reject("No"), reasons=["No"])
+    go = Profile(name="go", plugins=(room,), runtimes=frozenset({"go"}))
+    scheduler = SteppedScheduler(Profiles((Profile(plugins=(room,)), go)))
+    scheduler.pod("go-0", runtime="go")
+    scheduler.pod("py-0", ready=False)
+    scheduler.run("r1")
+    scheduler.settle()
+    scheduler.ready("py-0", True)
+    scheduler.run("g1", runtime="go")
+    scheduler.observe()
+    retry = scheduler.take()
+    assert isinstance(retry, BatchRetryWork)
+    assert (retry.profile.name, retry.next_plan) == ("default", None)
+    assert scheduler.take().profile.name == "go"

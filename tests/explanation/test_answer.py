@@ -324,6 +324,7 @@ def test_among_many_pods_the_one_that_helps_is_found_and_plans_lose_nothing(prof
     answer = ask(scheduler)
     assert helps(answer)[0] == "an operator: py-77 becomes ready"
     assert (len(answer["candidates"]), answer["help"]["complete"]) == (MOST_CANDIDATES, False)
+    assert "the search was limited to the nearest Pods and the fewest changes" in answer["help"]["notes"]
     before = scheduler.pods()
     calls.clear()
     scheduler.ready("py-77", True)

@@ -235,6 +235,21 @@ def test_a_queue_too_long_to_follow_gives_no_false_advice(
     assert ask(scheduler, pods=["like=py-0,runs=140,cpu=140"])["reason"] == "Queued"
 
 
+def test_a_complete_count_with_holds_is_not_repeated_without_them(sharing: Profiles) -> None:
+    invented: list[str] = []
+    noting = fake_plugin("Noting", filter=lambda pod: invented.append(pod.name))
+    scheduler = SteppedScheduler(profiles_of(noting, *sharing.all[0].plugins))
+    scheduler.pod(runs=1)
+    for number in range(3):
+        scheduler.run(f"q{number}")
+    scheduler.run("too-large", requests={"gpu": 1})
+    scheduler.settle()
+    count = Questions(scheduler.engine).missing_pods("team-a", "py", scheduler.now)
+    missing = count.advance(count.profile, lambda: False)
+    assert (missing["pods"], missing["complete"]) == (2, True)
+    assert invented.count("py-new-3") == 1  # it takes no Run, and so the count ends
+
+
 def test_a_count_that_holds_make_too_costly_goes_on_without_them(
     sharing: Profiles, monkeypatch: pytest.MonkeyPatch
 ) -> None:

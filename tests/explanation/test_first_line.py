@@ -3,6 +3,7 @@
 import pytest
 
 from kruntimes_core.cli.main import main
+from kruntimes_core.explanation import Answer, AnswerOptions, BasisSource, Questions
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS
 from tests.engine.retired_pods import IN_WORKSPACE, SANDBOX, near
@@ -90,3 +91,29 @@ def test_why_exits_with_1_if_the_pod_cannot_start_the_run(placed, monkeypatch, t
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "none"))
     monkeypatch.setattr("kruntimes_core.cli.why.find_run", lambda *_: ask(placed))
     assert main(["why", "r"]) == code
+
+
+def test_why_exits_with_1_if_the_run_has_ended_without_a_pod(scheduler, monkeypatch, tmp_path):
+    scheduler.run("r", spec={"cancelRequested": True})
+    scheduler.settle()
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "none"))
+    monkeypatch.setattr("kruntimes_core.cli.why.find_run", lambda *_: ask(scheduler))
+    assert main(["why", "r"]) == 1
+
+
+def test_why_says_so_if_the_plugins_could_not_be_asked(scheduler, monkeypatch, tmp_path, capsys):
+    scheduler.run("r")
+    scheduler.settle()
+    question = Questions(scheduler.engine).about(NAMESPACE, "r", scheduler.now, BasisSource.HOST)
+    answer = Answer(question, AnswerOptions()).without_plugins("one of them hangs")
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "none"))
+    monkeypatch.setattr("kruntimes_core.cli.why.find_run", lambda *_: answer)
+    main(["why", "r"])
+    assert "the plugins could not be asked: one of them hangs" in capsys.readouterr().out
+
+
+def test_no_pod_is_blamed_if_a_scheduled_run_names_none(scheduler):
+    scheduler.run("r")
+    scheduler.change("r", status={"phase": "Scheduled"})
+    assert "that Pod" not in first_line(scheduler)
+    assert ask(scheduler)["reason"] != "PodGone"

@@ -90,6 +90,15 @@ def test_there_is_no_latest_start_while_an_urgent_run_waits():
     assert promises_a_start(scheduler)
 
 
+def test_a_hold_is_not_blamed_for_the_wait_of_an_urgent_run():
+    scheduler = held_with_priorities()
+    submit(scheduler, "ordinary", 3, timeout=900)
+    submit(scheduler, "urgent", 3, timeout=900, labels={"priority": "1"})
+    assert placed(scheduler) == []
+    answers = [ask(scheduler, name) for name in ("urgent", "ordinary")]
+    assert ["RoomHeld" in str(answer["candidates"]) for answer in answers] == [False, True]
+
+
 def test_an_urgent_run_of_another_tenant_leaves_the_latest_start():
     scheduler = held_with_priorities(fair_share())
     submit(scheduler, "urgent", 3, timeout=900, tenant="other", labels={"priority": "1"})

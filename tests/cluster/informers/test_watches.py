@@ -211,6 +211,18 @@ async def test_broken_watches_cause_no_list_if_those_between_them_have_events(si
 
 
 @scheduler_scene()
+async def test_watches_that_end_early_cause_no_list_if_they_have_events(site):
+    await started(site)
+    for number in range(5):
+        site.run(f"r{number}")
+        await site.passes(0.1)
+        site.api.stream_of("runs").end()
+        while site.api.count("watch", "runs") < number + 2:
+            await site.passes(0.1)
+    assert site.api.count("list", "runs") == 1
+
+
+@scheduler_scene()
 async def test_the_version_is_checked_after_a_watch_that_had_events_but_ended_early(site):
     await started(site)
     site.run("r1")

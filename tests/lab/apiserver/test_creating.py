@@ -189,6 +189,19 @@ def test_nothing_is_judged_where_validation_is_off(runs: ResourceClient) -> None
     assert runs.create(run_body(spec={"mode": None}))["spec"] == {"runtime": "py"}
 
 
+def test_only_a_final_dash_of_a_generated_name_is_excused(runs: ResourceClient) -> None:
+    error = refusal(lambda: runs.create({**run_body(), "metadata": {"generateName": "r."}}))
+    assert "metadata.generateName" in {at for at, _ in causes(error)}
+
+
+def test_a_finalizer_without_a_domain_gets_one_warning(runs: ResourceClient) -> None:
+    created = runs.api.create(runs.resource, "team-a", run_body(finalizers=["mine"]))
+    (warning,) = created.warnings
+    assert "prefer a name with a domain" in warning
+    created.object["metadata"]["labels"] = {"a": "b"}
+    assert runs.api.update(runs.resource, "team-a", "r1", created.object).warnings == ()
+
+
 def test_a_generated_name_that_is_taken_is_generated_again(
     runs: ResourceClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:

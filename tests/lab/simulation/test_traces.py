@@ -272,6 +272,7 @@ REFUSED = {
     "arrival\n1\nnan\n": ":3: column 'arrival': 'nan' is not a time",
     "arrival\n1\n1_0\n": ":3: column 'arrival': '1_0' is not a time",
     "arrival\n1767225600000\n": ":2: column 'arrival': '1767225600000' is beyond 100 years",
+    "arrival\n1900-01-01T00:00:00Z\n2026-01-01T00:00:00Z\n": ":3: column 'arrival': '2026-01-01T00:00:00Z'",
     "arrival,duration\n1,1e999\n": ":2: column 'duration': '1e999' is beyond 100 years",
     "arrival,duration\n1,-1\n": ":2: column 'duration': '-1' is negative",
     "arrival,duration\n1,1:30\n": ":2: column 'duration': '1:30' is not a duration",

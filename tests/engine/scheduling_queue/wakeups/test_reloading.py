@@ -2,18 +2,27 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
 from typing import Any
 
 import pytest
 
 from harness import SteppedScheduler, refuse
 from kruntimes_core import Reject, RuntimePod, Snapshot
+from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.engine.plugin_work import BatchRetryWork, ReserveWork
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.testing import condition_object
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+
+
+def test_a_reload_happens_at_the_time_that_it_is_given(scheduler: SteppedScheduler) -> None:
+    now = scheduler.now
+    later = Now(ticks=now.ticks + SECOND, wall=now.wall + timedelta(seconds=1))
+    scheduler.engine.reload(scheduler.engine.profiles, later)
+    assert scheduler.engine.now == later
 
 
 def test_reload_wakes_all_and_counts_them(scheduler: SteppedScheduler) -> None:
