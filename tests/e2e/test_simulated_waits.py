@@ -31,6 +31,8 @@ from tests.e2e.schedulers import Start
 from timed import TIMED
 
 MOST_ERROR = 0.15
+# A trace has whole seconds, so a simulation draws the fractions. One draw moves the mean wait by a tenth.
+SIMULATION_SEEDS = range(8 if TIMED else 1)
 PODS, SLOTS, CPU = 3, 4, 4
 ARRIVAL_SECONDS = 60 if TIMED else 2
 CONFIGURATION = STEADY + "plugins: {enabled: [{name: Backfill, arguments: {afterSeconds: 2}}, FairShare]}\n"
@@ -123,18 +125,20 @@ def test_simulated_waits_are_near_the_real_ones(
     trace.write_text(kruntimes("trace", "--kubeconfig", kubeconfig, "-n", work.namespace).stdout)
     config.write_text(CONFIGURATION)
     pods = ("--pods", PODS, "--capacity", f"runs={SLOTS},cpu={CPU}")
-    done = kruntimes("simulate", "--trace", trace, "--config", config, *pods, "--seed", seed, "-o", "json")
-    result = json.loads(done.stdout)
+    simulate = ("simulate", "--trace", trace, "--config", config, *pods, "-o", "json")
+    done = [kruntimes(*simulate, "--seed", one) for one in SIMULATION_SEEDS]
+    results = [json.loads(one.stdout) for one in done]
 
     waits = [float(row["real_wait"]) for row in csv.DictReader(trace.read_text().splitlines())]
     real = {"mean": fmean(waits), "p95": quantiles(waits, n=20, method="inclusive")[-1]}
-    simulated = {figure: result["waitSeconds"][figure] for figure in real}
+    simulated = {figure: fmean(one["waitSeconds"][figure] for one in results) for figure in real}
     # `pytest -rP` shows it.
-    print(f"{done.stderr}{len(runs)} Runs, load average {load:.1f}")  # noqa: T201
+    print(f"{done[0].stderr}{len(runs)} Runs, load average {load:.1f}")  # noqa: T201
     for figure, value in real.items():
-        print(f"{figure}: real {value:.2f}s, simulated {simulated[figure]:.2f}s")  # noqa: T201
-    assert len(waits) == result["runs"]["placed"] == len(runs)
-    assert "estimated a start latency of" in done.stderr
+        each = " ".join(f"{one['waitSeconds'][figure]:.2f}" for one in results)
+        print(f"{figure}: real {value:.2f}s, simulated {simulated[figure]:.2f}s ({each})")  # noqa: T201
+    assert {len(waits), *(one["runs"]["placed"] for one in results)} == {len(runs)}
+    assert "estimated a start latency of" in done[0].stderr
     if TIMED:
         assert real["mean"] >= 2
         assert simulated == pytest.approx(real, rel=MOST_ERROR)
