@@ -235,6 +235,11 @@ def test_a_queue_too_long_to_follow_gives_no_false_advice(
     assert ask(scheduler, pods=["like=py-0,runs=140,cpu=140"])["reason"] == "Queued"
 
 
+def missing_pods(scheduler: SteppedScheduler) -> Any:
+    count = Questions(scheduler.engine).missing_pods("team-a", "py", scheduler.now)
+    return count.advance(count.profile, lambda: False)
+
+
 def test_a_complete_count_with_holds_is_not_repeated_without_them(sharing: Profiles) -> None:
     invented: list[str] = []
     noting = fake_plugin("Noting", filter=lambda pod: invented.append(pod.name))
@@ -244,8 +249,7 @@ def test_a_complete_count_with_holds_is_not_repeated_without_them(sharing: Profi
         scheduler.run(f"q{number}")
     scheduler.run("too-large", requests={"gpu": 1})
     scheduler.settle()
-    count = Questions(scheduler.engine).missing_pods("team-a", "py", scheduler.now)
-    missing = count.advance(count.profile, lambda: False)
+    missing = missing_pods(scheduler)
     assert (missing["pods"], missing["complete"]) == (2, True)
     assert invented.count("py-new-3") == 1  # it takes no Run, and so the count ends
 
@@ -259,8 +263,7 @@ def test_a_count_that_holds_make_too_costly_goes_on_without_them(
     for number in range(100):
         scheduler.run(f"q{number}", labels={"tenant": f"t{number % 20}"}, requests={"cpu": 1})
     scheduler.settle()
-    count = Questions(scheduler.engine).missing_pods("team-a", "py", scheduler.now)
-    missing = count.advance(count.profile, lambda: False)
+    missing = missing_pods(scheduler)
     assert missing is not None
     assert (missing["pods"], missing["runs"], missing["complete"]) == (49, 98, False)
 
@@ -273,9 +276,8 @@ def test_a_count_grows_with_the_runs_although_they_all_differ(profiles: Profiles
         for number in range(runs):
             scheduler.run(f"q{number}", requests={"memory": 1 + number})
         scheduler.settle()
-        count = Questions(scheduler.engine).missing_pods("team-a", "py", scheduler.now)
         calls.clear()
-        missing = count.advance(count.profile, lambda: False)
+        missing = missing_pods(scheduler)
         assert missing is not None
         assert missing["pods"] == runs // 2 - 1
         return calls.count("filter")

@@ -84,31 +84,36 @@ def test_a_scheduled_run_is_told_what_is_wrong_with_its_pod(placed, fate, reason
     assert advice in answer["summary"]
 
 
+@pytest.fixture
+def why(monkeypatch, tmp_path):
+    """Runs the command `why` as if a scheduler had given this answer, and returns the exit code."""
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "none"))
+
+    def run(answer):
+        monkeypatch.setattr("kruntimes_core.cli.why.find_run", lambda *_: answer)
+        return main(["why", "r"])
+
+    return run
+
+
 @pytest.mark.parametrize(("patch", "code"), [({}, 0), (TERMINATING, 1)])
-def test_why_exits_with_1_if_the_pod_cannot_start_the_run(placed, monkeypatch, tmp_path, patch, code):
+def test_why_exits_with_1_if_the_pod_cannot_start_the_run(placed, why, patch, code):
     change(patch)(placed)
     placed.settle()
-    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "none"))
-    monkeypatch.setattr("kruntimes_core.cli.why.find_run", lambda *_: ask(placed))
-    assert main(["why", "r"]) == code
+    assert why(ask(placed)) == code
 
 
-def test_why_exits_with_1_if_the_run_has_ended_without_a_pod(scheduler, monkeypatch, tmp_path):
+def test_why_exits_with_1_if_the_run_has_ended_without_a_pod(scheduler, why):
     scheduler.run("r", spec={"cancelRequested": True})
     scheduler.settle()
-    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "none"))
-    monkeypatch.setattr("kruntimes_core.cli.why.find_run", lambda *_: ask(scheduler))
-    assert main(["why", "r"]) == 1
+    assert why(ask(scheduler)) == 1
 
 
-def test_why_says_so_if_the_plugins_could_not_be_asked(scheduler, monkeypatch, tmp_path, capsys):
+def test_why_says_so_if_the_plugins_could_not_be_asked(scheduler, why, capsys):
     scheduler.run("r")
     scheduler.settle()
     question = Questions(scheduler.engine).about(NAMESPACE, "r", scheduler.now, BasisSource.HOST)
-    answer = Answer(question, AnswerOptions()).without_plugins("one of them hangs")
-    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "none"))
-    monkeypatch.setattr("kruntimes_core.cli.why.find_run", lambda *_: answer)
-    main(["why", "r"])
+    why(Answer(question, AnswerOptions()).without_plugins("one of them hangs"))
     assert "the plugins could not be asked: one of them hangs" in capsys.readouterr().out
 
 
