@@ -7,11 +7,10 @@ from collections.abc import Container, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from immutables import Map
-
 from kruntimes_core.model.bounded import KIB
 from kruntimes_core.model.change_log import ChangeMark
 from kruntimes_core.model.frozen import FrozenMap, interned
+from kruntimes_core.model.persistent_map import PersistentMap
 
 LARGEST_VALUE = 64 * KIB
 """The largest size of a kept value, in characters of JSON."""
@@ -88,7 +87,7 @@ def _freeze(value: Any) -> Any:
 class KeptValues:
     """The values of one watch of one plugin by key, and a log of the keys that changed lately."""
 
-    by_key: Map[str, Any] = field(default_factory=Map)
+    by_key: PersistentMap[str, Any] = field(default_factory=PersistentMap)
     mark: ChangeMark = field(default_factory=lambda: ChangeMark([], 0))
 
     def replacing(self, key: str, value: Any) -> KeptValues:

@@ -7,10 +7,9 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import TypeVar, overload
 
-from immutables import Map
-
 from kruntimes_core.model.change_log import ChangeMark
 from kruntimes_core.model.kept_values import NOTHING_WATCHED, Watched
+from kruntimes_core.model.persistent_map import PersistentMap
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.targets import Targets
 from kruntimes_core.model.usage import NO_USAGE, Usage
@@ -40,7 +39,7 @@ class Pods(Mapping[str, RuntimePod]):
             check_instance("a member of Pods", pod, RuntimePod)
             if pod.name != name:
                 raise ValueError(f"Pods[{name!r}] is the Pod {pod.name!r}: give each Pod under its own name")
-        self._by_name: Map[str, RuntimePod] = Map(by_name)
+        self._by_name: PersistentMap[str, RuntimePod] = PersistentMap(by_name)
         self.mark = ChangeMark([], 0)
         """The position of this version in the log of changes. It is opaque, and its type is not public."""
 
@@ -97,7 +96,7 @@ class Snapshot:
     """The Pods of this Runtime in this namespace, including unavailable, drained and retired ones."""
     targets: Targets = field(default_factory=Targets)
     """The active and assumed Runs of the whole namespace, by label set."""
-    workspaces: Mapping[str, Workspace] = field(default_factory=Map)
+    workspaces: Mapping[str, Workspace] = field(default_factory=PersistentMap)
     """The namespace's workspaces, by name."""
     workspaces_forbidden: bool = False
     """True if the scheduler may not read the namespace's workspaces; `workspaces` is empty then."""
@@ -130,7 +129,7 @@ class Snapshot:
         check_time("Snapshot.now", self.now)
 
 
-_USUAL_TYPES = (str, str, Pods, Targets, Map)
+_USUAL_TYPES = (str, str, Pods, Targets, PersistentMap)
 
 
 def named_workspace(snapshot: Snapshot, name: str | None) -> Workspace | None:

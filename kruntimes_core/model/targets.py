@@ -8,10 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from immutables import Map
-
 from kruntimes_core.model import deprecated
 from kruntimes_core.model.bounded import LARGE
+from kruntimes_core.model.persistent_map import PersistentMap
 from kruntimes_core.model.selectors import LabelSelector, LabelSet, selector_size
 from kruntimes_core.model.validation import check_instance, mapping, whole
 
@@ -89,7 +88,7 @@ class Targets(Mapping[LabelSet, int]):
         for labels, number in mapping("Targets", sets).items():
             check_instance("a key of Targets", labels, LabelSet)
             counted[labels] = whole("a number of Targets", number, 1)
-        self._sets: Map[LabelSet, int] = Map(counted)
+        self._sets: PersistentMap[LabelSet, int] = PersistentMap(counted)
         self._counts = SelectorCounts(SelectorIndex()) if len(self._sets) > _FEW_SETS else None
 
     def any(self, selector: LabelSelector) -> bool:
@@ -99,7 +98,7 @@ class Targets(Mapping[LabelSet, int]):
             counted = counts.get(selector)
             return (self.count(selector) if counted is None else counted) > 0
         # Hooks call this in each decision; a generator would cost as much as the matching.
-        for labels in self._sets:  # noqa: SIM110
+        for labels, _ in self._sets.unordered_items():  # noqa: SIM110
             if labels.satisfies(selector):
                 return True
         return False
@@ -113,7 +112,7 @@ class Targets(Mapping[LabelSet, int]):
         counts = self._counts
         counted = counts.get(selector) if counts is not None else None
         if counted is None:
-            counted = sum(n for labels, n in self._sets.items() if labels.satisfies(selector))
+            counted = sum(n for labels, n in self._sets.unordered_items() if labels.satisfies(selector))
             if counts is not None and selector_size(selector) <= LARGE:
                 if len(counts) >= _COUNTED_SELECTORS:
                     counts = self._counts = SelectorCounts(SelectorIndex())
@@ -122,7 +121,8 @@ class Targets(Mapping[LabelSet, int]):
 
     def matching(self, selector: LabelSelector) -> Targets:
         """Return the targets whose labels match `selector`. Unlike `any` and `count`, this reads them all."""
-        return Targets({labels: n for labels, n in self._sets.items() if labels.satisfies(selector)})
+        sets = self._sets.unordered_items()
+        return Targets({labels: n for labels, n in sets if labels.satisfies(selector)})
 
     def total(self) -> int:
         """Return the number of targets. `len`, in contrast, counts their distinct label sets."""

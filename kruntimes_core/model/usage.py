@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Any
 
-from immutables import Map
+from kruntimes_core.model.persistent_map import PersistentMap
 
 Amounts = Mapping[str, int]
 NO_AMOUNTS: Amounts = MappingProxyType({})
@@ -29,7 +29,7 @@ class Usage:
     __slots__ = ("_totals",)
 
     def __init__(self) -> None:
-        self._totals: Map[tuple[str, ...], Amounts] = Map()
+        self._totals: PersistentMap[tuple[str, ...], Amounts] = PersistentMap()
         """By (label, value); by (label,) for any value that is not empty; by () for all Runs."""
 
     def of(self, label: str, value: str) -> Mapping[str, int]:

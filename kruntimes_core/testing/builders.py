@@ -14,10 +14,9 @@ from datetime import UTC, datetime, timedelta
 from fractions import Fraction
 from operator import attrgetter
 
-from immutables import Map
-
 from kruntimes_core.model.active_runs import ActiveRun
 from kruntimes_core.model.frozen import FrozenMap
+from kruntimes_core.model.persistent_map import PersistentMap
 from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.selectors import (
@@ -237,6 +236,6 @@ def make_snapshot(
         runtime=runtime,
         pods=Pods({pod.name: pod for pod in pods}),
         targets=Targets(counts),
-        workspaces=Map({workspace.name: workspace for workspace in workspaces}),
+        workspaces=PersistentMap({workspace.name: workspace for workspace in workspaces}),
         now=now,
     )

@@ -9,8 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from dataclasses import dataclass, field
 
-from immutables import Map
-
+from kruntimes_core.model.persistent_map import PersistentMap
 from kruntimes_core.model.snapshot import Pods
 from kruntimes_core.model.targets import Targets
 from kruntimes_core.model.usage import NO_USAGE, Usage
@@ -22,7 +21,7 @@ class NamespaceInfo:
     """The state of one namespace, as immutable values. `version` increases with each change."""
 
     targets: Targets = field(default_factory=Targets)
-    workspaces: Map[str, Workspace] = field(default_factory=Map)
+    workspaces: PersistentMap[str, Workspace] = field(default_factory=PersistentMap)
     pods: dict[str, Pods] = field(default_factory=dict)
     """By Runtime."""
     usage: Usage = NO_USAGE

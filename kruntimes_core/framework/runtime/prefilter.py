@@ -11,14 +11,13 @@ from operator import attrgetter
 from typing import Any
 from weakref import WeakValueDictionary, ref
 
-from immutables import Map
-
 from kruntimes_core.framework.hookspecs import InvalidRun
 from kruntimes_core.framework.profile import ActivePlugin, Hook, Profile
 from kruntimes_core.framework.runtime import plugin_calls
 from kruntimes_core.framework.runtime.state_equality import StateKey, share_key
 from kruntimes_core.framework.runtime.watch_reads import WatchedArgument, WatchReads
 from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
+from kruntimes_core.model.persistent_map import PersistentMap
 from kruntimes_core.model.run import Run, run_size
 from kruntimes_core.model.selectors import LabelSelector, LabelSet
 from kruntimes_core.model.snapshot import Snapshot, named_workspace
@@ -102,7 +101,7 @@ class ReadTargets(Targets):
         return result
 
     @property
-    def _sets(self) -> Map[LabelSet, int]:  # type: ignore[override]
+    def _sets(self) -> PersistentMap[LabelSet, int]:  # type: ignore[override]
         """The underlying sets. All other methods use them, so they count as a read of all targets."""
         self.reads.whole = self._targets
         return self._targets._sets

@@ -7,10 +7,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from immutables import Map
-
 from kruntimes_core.framework.profile import Hook
 from kruntimes_core.model.kept_values import KeptValues, Watched, plain_value, same_value
+from kruntimes_core.model.persistent_map import PersistentMap
 from kruntimes_core.model.watch import Watch, misspelt_resource, object_key, wrong_version
 from kruntimes_core.testing.conformance.cases import Case, Vocabulary
 from kruntimes_core.testing.conformance.report import Check, ConformanceReport
@@ -93,7 +92,7 @@ def _watched(trial: Trial, chosen: Mapping[str, tuple[Sample, Any]]) -> Watched:
     values = {}
     for name, (sample, value) in chosen.items():
         keys = [object_key(sample.decoded()), *_keys_read(trial, name)]
-        values[trial.plugin.name, name] = KeptValues(Map(dict.fromkeys(keys, value)))
+        values[trial.plugin.name, name] = KeptValues(PersistentMap(dict.fromkeys(keys, value)))
     return Watched(values)
 
 
