@@ -1,4 +1,4 @@
-"""The map shows the packages, the stages and the modules that there are."""
+"""The architecture page agrees with the code: its steps, plugins, files, packages and stages."""
 
 import re
 from configparser import ConfigParser
@@ -6,6 +6,7 @@ from configparser import ConfigParser
 import pytest
 
 from kruntimes_core.engine.runs import Stage
+from kruntimes_core.framework.plugin_registry import PluginRegistry
 from tests.docs.pages import ROOT, first_column, page, rows
 
 MAP = page("docs/design/architecture.md")
@@ -15,6 +16,27 @@ def rules() -> ConfigParser:
     parser = ConfigParser(interpolation=None)
     parser.read_string((ROOT / ".importlinter").read_text())
     return parser
+
+
+def test_each_step_lists_the_supplied_plugins_that_have_its_hooks() -> None:
+    registry = PluginRegistry()
+    names = (folder.name.removeprefix("kruntimes-") for folder in ROOT.glob("plugins/*/"))
+    plugins = [registry.load(name.title().replace("-", "")) for name in names]
+    steps = list(rows(MAP.section("The way of one Run")))
+    assert steps
+    for step, hooks, said, *_ in steps:
+        expected = {
+            one.name if one.declaration.on_by_default else f"*{one.name}*"
+            for one in plugins
+            if set(hooks.split(", ")) & set(one.hooks)
+        }
+        assert set(said.split(", ")) == (expected or {"none"}), step
+
+
+def test_the_file_and_the_tests_of_each_step_exist() -> None:
+    for *_, file, tests in rows(MAP.section("The way of one Run")):
+        assert (ROOT / "kruntimes_core" / file).is_file()
+        assert (ROOT / "tests" / tests).exists()
 
 
 def test_the_layers_are_those_that_are_enforced() -> None:
@@ -31,7 +53,7 @@ def test_the_sizes_are_right_within_a_fifth() -> None:
     (said["plugins/*/src/**/*.py"],) = re.findall(r"`plugins/`, have ([\d,]+) lines", MAP.text)
     sizes = {pattern: int(size.replace(",", "")) for pattern, size in said.items()}
     assert {pattern: lines(pattern) for pattern in sizes} == pytest.approx(sizes, rel=0.2)
-    (total,) = re.findall(r"this project has about (\d+),000", page("README.md").text)
+    (total,) = re.findall(r"this project has about (\d+),000", MAP.text)
     assert sum(map(lines, sizes)) == pytest.approx(int(total) * 1_000, rel=0.2)
 
 
