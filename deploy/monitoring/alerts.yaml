@@ -100,7 +100,8 @@ groups:
       severity: critical
   - alert: KruntimesSchedulerWritesInDoubt
     annotations:
-      description: The Runs of these writes wait, and the capacity that they may have taken stays reserved.
+      description: The scheduler has written to some Runs, and got no clear response. These Runs wait, and any capacity that
+        was reserved for them stays reserved.
       runbook: docs/runbooks.md#writesindoubt
       summary: For 5 minutes the scheduler has not known whether {{ $value }} of its writes were applied.
     expr: max by (cluster, job, namespace) (kruntimes_scheduler_writes_outcome_unknown{job="kruntimes-scheduler-host",namespace="kruntimes-system"})

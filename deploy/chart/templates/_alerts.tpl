@@ -90,7 +90,7 @@ or on () absent({{ $series }})
   labels: {severity: warning}
   annotations:
     summary: For 5 minutes the scheduler has not known whether {{ "{{ $value }}" }} of its writes were applied.
-    description: The Runs of these writes wait, and the capacity that they may have taken stays reserved.
+    description: The scheduler has written to some Runs, and got no clear response. These Runs wait, and any capacity that was reserved for them stays reserved.
 - alert: KruntimesSchedulerConflicts
   # More than one of ten placements, and not a single one by chance.
   expr: |-
