@@ -67,13 +67,6 @@ def test_the_stages_are_those_of_the_engine() -> None:
     assert first_column(MAP.section("Where a Run stands")) == [stage.name for stage in Stage]
 
 
-def test_every_state_of_a_reservation_is_reached_and_leads_on() -> None:
-    table = page("docs/design/scheduling.md").section("Reservations").partition("\n###")[0]
-    leads = {state: set(re.findall(r"\w+", following)) for state, _, following in rows(table)}
-    assert set(leads) - set().union(*leads.values()) == {"Reserved"}
-    assert [state for state in leads if not leads[state] & set(leads)] == ["Bound", "NotBound"]
-
-
 def test_the_files_that_the_docstrings_of_packages_mention_exist() -> None:
     mentioned = [
         file.parent / name

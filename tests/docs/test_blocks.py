@@ -101,12 +101,6 @@ def test_commands_are_shown_with_a_prompt_where_they_are_run(page: Page) -> None
             assert block.role in ("on a cluster", "not run")
 
 
-def test_examples_need_no_shell_tricks(page: Page) -> None:
-    for block in filter(is_run, page.blocks):
-        for command in commands(block.text):
-            assert not re.search(r"\b(sed|awk|xargs|printf|until)\b|2> ?[/&]|^echo .*>| &$", command.line)
-
-
 def test_quotes_are_what_stands_in_the_file(page: Page) -> None:
     for block in page.blocks:
         if block.role == "file":

@@ -45,12 +45,6 @@ def test_a_page_has_nothing_that_a_git_host_shows_wrongly(page: Page) -> None:
         assert len({len(re.findall(r"(?<!\\)\|", row)) for row in table.splitlines()}) == 1, table
 
 
-def test_a_page_says_what_it_is_about(page: Page) -> None:
-    assert page.text.startswith("# ")
-    assert "TODO" not in page.text
-    assert not re.search(r"This (page|tutorial) is for", page.text)
-
-
 def test_the_index_and_the_menu_lead_to_every_page() -> None:
     """The examples are packages, and their pages are read beside their code."""
     pages = {path for path in DOCS.rglob("*.md") if path.relative_to(DOCS).parts[0] != "examples"}

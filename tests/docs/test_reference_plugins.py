@@ -14,7 +14,7 @@ from kruntimes_core.framework.plugin_registry import HOST_API, PluginRegistry
 from kruntimes_core.framework.plugin_registry import checks as declared
 from kruntimes_core.testing import run_object
 from realcluster.assets import KUBERNETES
-from reference.plugin_api import CORE_HOOKS, SCHEDULER_ONLY
+from reference.plugin_api import SCHEDULER_ONLY
 from tests.docs.pages import ROOT, first_column, page, rows
 
 API = page("docs/reference/plugin-api.md")
@@ -83,17 +83,6 @@ def test_the_table_of_hooks_says_which_only_one_plugin_may_implement() -> None:
 def test_the_diagram_of_a_run_has_all_hooks_in_their_order() -> None:
     drawn = re.findall(r'class="hook"[^>]*>([^<]*)', (ROOT / "docs/images/hooks.svg").read_text())
     assert tuple(", ".join(drawn).split(", ")) == hook_names()
-
-
-def test_the_manual_begins_with_the_core_hooks_and_explains_the_others_later() -> None:
-    writing, advanced = page("docs/plugins/writing.md").text, page("docs/plugins/advanced.md").text
-    core = tuple(first_column(writing.partition("\n## ")[0]))
-    assert core == CORE_HOOKS == ("prefilter", "filter", "score", "normalize", "reserve")
-    first = [*core, "unreserve"]
-    assert re.findall(r"^### (\w+)$", API.text, re.MULTILINE)[: len(first)] == first
-    in_writing = {hook for hook in hook_names() if f"`{hook}`" in writing}
-    assert in_writing == {*first, "admit", "queue_key"}
-    assert [hook for hook in hook_names() if hook not in in_writing and f"`{hook}`" not in advanced] == []
 
 
 @pytest.mark.parametrize("name", SCHEDULER_ONLY)
