@@ -1,7 +1,7 @@
 """Reads and writes times and durations in the formats of the Kubernetes API.
 
 Python's own parser of ISO 8601 accepts much that Kubernetes never writes (week dates, missing
-separators, no zone), so the spelling is checked before it is called.
+separators, no zone, and since Python 3.14 the hour 24), so the spelling is checked before it is called.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import re
 from datetime import UTC, datetime, timedelta
 
 _RFC3339 = re.compile(
-    r"([0-9]{4}-[0-9]{2}-[0-9]{2})[Tt]([0-9]{2}:[0-9]{2}:[0-9]{2})(\.[0-9]{1,32})?"
+    r"([0-9]{4}-[0-9]{2}-[0-9]{2})[Tt]((?:[01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9])(\.[0-9]{1,32})?"
     r"(?:([Zz])|([+-](?:[01][0-9]|2[0-3]):[0-5][0-9]))"
 )
 

@@ -114,7 +114,9 @@ def _dates_and_clocks(cells: Sequence[str]) -> tuple[list[str], list[int], bool]
 
 def _clock(match: re.Match[str]) -> int | None:
     _, hour, minute, second, fraction, half, _, sign, hours, minutes = match.groups("0")
-    if int(hour) > (12 if match["half"] else 23):
+    # ISO 8601 allows 24:00 for the end of a day, and since Python 3.14 the fast way reads it too.
+    last_hour = 23 if (minute + second + fraction[:6]).strip("0") else 24
+    if int(hour) > (12 if match["half"] else last_hour):
         return None
     since_midnight = int(hour) % 12 + 12 * (half in "Pp") if match["half"] else int(hour)
     offset = (int(hours) * 60 + int(minutes)) * (-1 if sign == "-" else 1)
