@@ -7,7 +7,9 @@ taking the descriptors, the processor or the log of a scheduler.
 from __future__ import annotations
 
 import asyncio
+import errno
 import logging
+import os
 from collections.abc import Awaitable, Callable, Iterator
 from ipaddress import ip_address
 from ssl import SSLContext
@@ -81,8 +83,11 @@ async def listen(
     await runner.setup()
     try:
         await web.TCPSite(runner, host, port, ssl_context=tls, backlog=_ACCEPTED_AT_ONCE).start()
-    except OSError:
+    except OSError as error:
         await runner.cleanup()
+        if error.errno is None:
+            # Newer Pythons skip each address that this machine lacks, and give no number if none is left.
+            raise OSError(errno.EADDRNOTAVAIL, os.strerror(errno.EADDRNOTAVAIL)) from error
         raise
     return runner
 
