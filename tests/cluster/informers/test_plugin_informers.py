@@ -204,7 +204,11 @@ def test_no_object_outlives_its_keep():
         begin(site)
         await site.passes(1)
         (lease,) = listed
-        assert (type(lease), gc.get_referrers(lease)) == (dict, [listed])
+        # Since Python 3.14, this coroutine counts as a referrer of its own variable.
+        referrers = [
+            one for one in gc.get_referrers(lease) if getattr(one, "cr_code", None) is not scene.__code__
+        ]
+        assert (type(lease), referrers) == (dict, [listed])
         assert not [one for one in gc.get_objects() if type(one) is PackedObject]
 
     play(gated(gate(leases(listed.append))), scene)
