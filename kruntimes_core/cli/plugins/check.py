@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import partial
+from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -19,7 +20,7 @@ from kruntimes_core.output.text import printable, wrapped
 
 if TYPE_CHECKING:
     from kruntimes_core.framework.configuration import Configuration
-    from kruntimes_core.framework.plugin_registry import PluginRegistry
+    from kruntimes_core.framework.plugin_registry import IgnoredPlugin, PluginRegistry
     from kruntimes_core.testing.conformance import ConformanceReport
 
 _DOCUMENT_VERSION = "kruntimes.io/plugin-check/v1"
@@ -58,7 +59,9 @@ def check(wanted: str | None, config: str | None, strict: bool, form: str) -> Ex
 
     configuration, screen = configuration_from(config), standard_output()
     reports: list[ConformanceReport] = []
-    for report in _reports(*select_plugins(wanted), configuration):
+    registry, names = select_plugins(wanted)
+    ignored = () if wanted in registry.names else registry.ignored
+    for report in chain(_reports(registry, names, configuration), map(_report_of_ignored, ignored)):
         if form == "table":
             print_lines(_lines(report, screen, with_table=wanted is not None), screen)
         reports.append(report)
@@ -93,6 +96,15 @@ def _reports(
                 print_note(problem)
             else:
                 yield report
+
+
+def _report_of_ignored(ignored: IgnoredPlugin) -> ConformanceReport:
+    """The report of an entry point in the wrong group. Like the scheduler, this does not import it."""
+    from kruntimes_core.testing.conformance import Check, ConformanceReport
+
+    report = ConformanceReport(ignored.name, ignored.owner)
+    report.warn(Check.LOAD, "", ignored.problem, ignored.advice)
+    return report
 
 
 def _arguments(name: str, configuration: Configuration) -> list[dict[str, Any]]:

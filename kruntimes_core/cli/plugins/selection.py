@@ -21,6 +21,9 @@ def select_plugins(wanted: str | None) -> tuple[PluginRegistry, tuple[str, ...]]
     if wanted in registry.names:
         return registry, (wanted,)
     if not os.path.exists(wanted) and os.sep not in wanted:
+        for ignored in registry.ignored:
+            if wanted in (ignored.name, ignored.entry_point.name, ignored.entry_point.attr):
+                raise InputError(f"{ignored.problem}: {ignored.advice}")
         raise InputError(f"no plugin {wanted!r} is installed{did_you_mean(wanted, registry.names)}")
     tree = SourceTree(Path(wanted))
     registry = PluginRegistry([tree])

@@ -27,6 +27,7 @@ from kruntimes_core.framework.plugin_registry.registry import (
     build_plugin,
 )
 from kruntimes_core.framework.plugin_registry.source_tree import SourceTree
+from kruntimes_core.framework.plugin_registry.wrong_group import IgnoredPlugin
 
 __all__ = [
     "CAPACITY",
@@ -34,6 +35,7 @@ __all__ = [
     "HOST_API",
     "DiscoveredPlugin",
     "HangingPluginError",
+    "IgnoredPlugin",
     "InvalidPlugin",
     "LoadError",
     "LoadedPlugin",

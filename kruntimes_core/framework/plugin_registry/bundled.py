@@ -49,6 +49,8 @@ def with_bundled(installed: Sequence[DiscoveredPlugin]) -> tuple[DiscoveredPlugi
             found.append(replace(claim, shadowed_by=by, newer=_is_newer(claim, winner)))
         elif not _is_installed_code(claim):
             found.append(replace(claim, shadowed_by=by + OTHER_FILES))
+        else:
+            found[found.index(winner)] = replace(winner, supplied=True)
     return tuple(found)
 
 
@@ -69,7 +71,7 @@ def _bundled() -> Iterator[DiscoveredPlugin]:
         except InputError:
             name, problem = file.parent.name, f"{file} cannot be read: reinstall kruntimes-core"
             claims = (DiscoveredPlugin(name, name, "of unknown version", problem=problem),)
-        yield from (replace(claim, bundled=True) for claim in claims)
+        yield from (replace(claim, bundled=True, supplied=True) for claim in claims)
 
 
 def _is_newer(claim: DiscoveredPlugin, other: DiscoveredPlugin) -> bool:

@@ -34,6 +34,7 @@ from kruntimes_core.framework.hookspecs import (
     hook_names,
 )
 from kruntimes_core.framework.plugin_registry.errors import HOST_API, InvalidPlugin, plugin_code
+from kruntimes_core.framework.plugin_registry.lost_hooks import misdeclared
 from kruntimes_core.framework.plugin_registry.signatures import function_types, parameters_of
 from kruntimes_core.framework.profile import Hook, Subject
 from kruntimes_core.framework.runtime.plugin_calls import safe_repr
@@ -224,16 +225,31 @@ def _check_marks(plugin: object, found: Sequence[HookImplementation]) -> None:
     known = hook_names()
     for implementation in found:
         if implementation.hook not in known:
+            _check_misdeclared(plugin, implementation.hook)
             advice = did_you_mean(implementation.hook, known)
             raise InvalidPlugin(
                 f"it implements {implementation.hook!r}, which is not a hook{advice}", implementation.function
             )
+    if not found:
+        _check_misdeclared(plugin)
     marked = {implementation.hook for implementation in found}
     for name in known:
         if name not in marked and not (found and _may_predate(plugin, name)):
-            _check_unmarked(name, inspect.getattr_static(plugin, name, None))
+            try:
+                _check_unmarked(name, inspect.getattr_static(plugin, name, None))
+            except InvalidPlugin:
+                _check_misdeclared(plugin, name)
+                raise
+    if inspect.isroutine(plugin) and not found:
+        raise InvalidPlugin("it is a function: name the class or the module that has the hooks")
     if not found:
         raise InvalidPlugin(f"it has no hooks: mark at least one of {', '.join(known)} with hookimpl")
+
+
+def _check_misdeclared(plugin: object, name: str | None = None) -> None:
+    """Raise `InvalidPlugin` if the function `name`, or by default any, has a wrong marker or a prefix."""
+    for problem, advice, function in misdeclared(plugin, name):
+        raise InvalidPlugin(f"{problem}: {advice}", function)
 
 
 def _may_predate(plugin: object, hook: str) -> bool:

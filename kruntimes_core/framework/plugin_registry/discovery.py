@@ -11,7 +11,7 @@ import re
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from importlib.metadata import Distribution, EntryPoint, distributions
 from importlib.util import find_spec
 from pathlib import Path
@@ -37,6 +37,7 @@ class DiscoveredPlugin:
     shadowed_by: the distribution that is used instead of this one, or None.
     bundled: whether this is the copy that comes with kruntimes-core.
     newer: whether this version is newer than the one that shadows it. It is set only for a bundled copy.
+    supplied: whether this is a bundled plugin, or an installed copy of it with the same version and code.
     """
 
     name: str
@@ -47,6 +48,7 @@ class DiscoveredPlugin:
     shadowed_by: str | None = None
     bundled: bool = False
     newer: bool = False
+    supplied: bool = field(default=False, compare=False)
 
     @property
     def origin(self) -> str:
@@ -56,7 +58,7 @@ class DiscoveredPlugin:
 
 
 @dataclass(frozen=True, slots=True)
-class _Metadata:
+class Metadata:
     """A distribution's metadata. If it is unusable, `problem` says why and `name` comes from the folder."""
 
     distribution: Distribution
@@ -74,9 +76,22 @@ def discover(installed: Iterable[Distribution] | None = None) -> tuple[Discovere
     claims of a loser are marked as `shadowed_by` the winner, or left out if its version and entry points are
     the same. Distributions without a name all count as different.
     """
+    return claims_of(relevant(distributions() if installed is None else installed))
+
+
+def relevant(installed: Iterable[Distribution]) -> list[Metadata]:
+    """Return the metadata of the distributions that may have a plugin, sorted as by `in_order`.
+
+    The metadata of the others is not parsed, which would take most of the time of discovery.
+    """
+    return list(in_order(filter(_mentions_us, installed)))
+
+
+def claims_of(installed: Iterable[Metadata]) -> tuple[DiscoveredPlugin, ...]:
+    """Return the result of `discover` for the result of `relevant`."""
     found: list[DiscoveredPlugin] = []
-    counting: dict[str, tuple[_Metadata, list[DiscoveredPlugin]]] = {}
-    for metadata in _in_order(distributions() if installed is None else installed):
+    counting: dict[str, tuple[Metadata, list[DiscoveredPlugin]]] = {}
+    for metadata in installed:
         claims = list(_claims(metadata))
         if not claims:
             continue
@@ -153,7 +168,7 @@ def _change(then: _Owner | None, now: _Owner | None) -> str:
 # Metadata
 
 
-def _in_order(installed: Iterable[Distribution]) -> Iterator[_Metadata]:
+def in_order(installed: Iterable[Distribution]) -> Iterator[Metadata]:
     """Return the metadata in the order of the path, and within one folder with the newest version first.
 
     Folders that an interrupted pip left behind are skipped.
@@ -165,7 +180,7 @@ def _in_order(installed: Iterable[Distribution]) -> Iterator[_Metadata]:
     return (one for one in known if not Path(one.folder).name.startswith(_LEFTOVER))
 
 
-def _metadata(distribution: Distribution) -> _Metadata:
+def _metadata(distribution: Distribution) -> Metadata:
     # No public attribute gives the folder. For a distribution without one, use the name of its class.
     folder = str(getattr(distribution, "_path", type(distribution).__name__))
     name, version, problem = "", "", None
@@ -186,18 +201,18 @@ def _metadata(distribution: Distribution) -> _Metadata:
     if problem is not None:
         problem = f"{problem} (in {folder}): reinstall that distribution, or remove the folder"
     stem = Path(folder).name.rpartition(".")[0] or Path(folder).name
-    return _Metadata(distribution, folder, name or stem, version or _UNKNOWN_VERSION, problem)
+    return Metadata(distribution, folder, name or stem, version or _UNKNOWN_VERSION, problem)
 
 
-def _identity(metadata: _Metadata) -> str:
+def _identity(metadata: Metadata) -> str:
     return metadata.folder if metadata.problem else str(canonicalize_name(metadata.name))
 
 
-def _parent(metadata: _Metadata) -> str:
+def _parent(metadata: Metadata) -> str:
     return str(Path(metadata.folder).parent)
 
 
-def _version(metadata: _Metadata) -> Version:
+def _version(metadata: Metadata) -> Version:
     try:
         return Version(metadata.version)
     except InvalidVersion:
@@ -207,9 +222,16 @@ def _version(metadata: _Metadata) -> Version:
 # Entry points
 
 
-def _claims(metadata: _Metadata) -> Iterator[DiscoveredPlugin]:
+def _mentions_us(distribution: Distribution) -> bool:
     try:
-        text = _entry_points_text(metadata)
+        return "kruntimes" in _entry_points_text(distribution).lower()
+    except Exception:  # noqa: BLE001 - `_claims` reports it
+        return True
+
+
+def _claims(metadata: Metadata) -> Iterator[DiscoveredPlugin]:
+    try:
+        text = _entry_points_text(metadata.distribution)
         if ENTRY_POINT_GROUP not in text:
             return
         entry_points = metadata.distribution.entry_points.select(group=ENTRY_POINT_GROUP)
@@ -228,26 +250,26 @@ def _claims(metadata: _Metadata) -> Iterator[DiscoveredPlugin]:
         yield DiscoveredPlugin(name, metadata.name, metadata.version, entry_point, wrong)
 
 
-def _entry_points_text(metadata: _Metadata) -> str:
+def _entry_points_text(distribution: Distribution) -> str:
     """Return the text of `entry_points.txt`, or "" if the file is missing. Raises if it is unreadable.
 
     A file that is not UTF-8 and does not mention our entry point group declares no plugin, so that is not an
     error either.
     """
     try:
-        text = metadata.distribution.read_text(_ENTRY_POINTS)
+        text = distribution.read_text(_ENTRY_POINTS)
     except UnicodeDecodeError as error:
         if ENTRY_POINT_GROUP.encode() in bytes(error.object):
             raise
         return ""
     if text is None:
-        _check_absent(metadata)
+        _check_absent(distribution)
     return text or ""
 
 
-def _check_absent(metadata: _Metadata) -> None:
+def _check_absent(distribution: Distribution) -> None:
     """Raise `OSError` if `entry_points.txt` is unreadable, which the standard library reports as missing."""
-    folder = getattr(metadata.distribution, "_path", None)
+    folder = getattr(distribution, "_path", None)
     if isinstance(folder, Path) and folder.is_dir():
         try:
             (folder / _ENTRY_POINTS).read_bytes()

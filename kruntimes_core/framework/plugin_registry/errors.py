@@ -7,6 +7,7 @@ import traceback
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import CodeType
+from typing import NamedTuple
 
 from kruntimes_core import __version__
 from kruntimes_core.framework.hookspecs import HOST_APIS
@@ -18,6 +19,15 @@ HOST_API = HOST_APIS[-1]
 
 HOST = f"kruntimes-core {__version__}"
 """The scheduler's distribution and version, as errors about plugins show them."""
+
+
+class Omission(NamedTuple):
+    """Something that a plugin lacks although it loads, and what to do. It causes a warning, and no error."""
+
+    problem: str
+    advice: str
+    function: Callable[..., object] | None = None
+    """The function that the problem is about, if there is one."""
 
 
 class InvalidPlugin(Exception):  # noqa: N818 - as `InvalidRun`: a verdict, not an error of the scheduler
@@ -60,12 +70,16 @@ class HangingPluginError(InputError):
 
 @contextmanager
 def plugin_code(
-    problem: str = "", advice: str = "", passes: type[BaseException] = InvalidPlugin
+    problem: str = "",
+    advice: str = "",
+    passes: type[BaseException] = InvalidPlugin,
+    explain: Callable[[ImportError], str | None] = lambda _: None,
 ) -> Iterator[None]:
     """Turn whatever a plugin's code raises in the block, `SystemExit` included, into `InvalidPlugin`.
 
     The message is `problem: what was raised and where: advice`. `InvalidPlugin`, `KeyboardInterrupt` and
-    exceptions of the type `passes` are raised unchanged.
+    exceptions of the type `passes` are raised unchanged. `explain` may return better advice for an import
+    that failed.
     """
     try:
         yield
@@ -75,6 +89,8 @@ def plugin_code(
         # The import fails before the plugin's `host_api` can be read.
         if isinstance(error, ImportError) and error.name == "kruntimes_core":
             advice = "correct that name, or upgrade kruntimes-core if the plugin is for a newer release"
+        elif isinstance(error, ImportError):
+            advice = explain(error) or advice
         parts = (problem, _described(error), advice)
         raise InvalidPlugin(": ".join(part for part in parts if part)) from error
 

@@ -12,6 +12,7 @@ import os
 import re
 import sys
 import traceback
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -22,6 +23,8 @@ from types import ModuleType
 from kruntimes_core.framework.hookspecs import NEWER_HOOKS, hook_names
 from kruntimes_core.framework.plugin_registry.collectors import replacing_collectors
 from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin
+from kruntimes_core.framework.plugin_registry.lost_hooks import without_prefix
+from kruntimes_core.framework.plugin_registry.wrong_group import plugin_name
 from kruntimes_core.framework.runtime.plugin_calls import describe
 from kruntimes_core.model.messages import InputError, did_you_mean
 from kruntimes_core.model.yaml_files import SETTINGS_BYTES, read_file
@@ -82,9 +85,12 @@ class PluginFile:
     def name(self) -> str:
         """The plugin's name: that of its class, or else of its file, in UpperCamelCase."""
         module = self.path.parent.name if self.path.stem == "__init__" else self.path.stem
-        words = re.findall("[A-Za-z0-9]+", self.attribute or module)
-        name = "".join(word[0].upper() + word[1:] for word in words)
-        return name if name[:1].isalpha() else f"Plugin{name}"
+        return plugin_name(self.attribute or module)
+
+    @property
+    def module_name(self) -> str:
+        """The name of its module. It is not that of the file, because a `queue.py` would replace Python's."""
+        return f"plugin_{self.name}"
 
     @property
     def version(self) -> str:
@@ -122,8 +128,7 @@ class PluginFile:
         return f"{self.file}:{lines[-1]}" if lines else self.file
 
     def _new_module(self) -> ModuleType:
-        # Do not use the file's own name, because a `queue.py` would then replace Python's module.
-        name = f"plugin_{self.name}"
+        name = self.module_name
         spec = spec_from_file_location(name, self.path)
         assert spec is not None
         # A script may import the modules beside it. Its folder goes last, so that they hide no others.
@@ -157,7 +162,12 @@ def _plugin_classes(tree: ast.Module) -> list[str]:
     classes = [node for node in tree.body if isinstance(node, ast.ClassDef)]
     older = frozenset(hook_names() - NEWER_HOOKS.keys())
     newer = frozenset(() if _has_name(tree, older) else NEWER_HOOKS)
-    for is_hook in (_is_marked, partial(_is_named, older), partial(_is_named, newer)):
+    tests: list[Callable[[ast.stmt], bool]] = [
+        _is_marked,
+        partial(_is_named, older),
+        partial(_is_named, newer),
+    ]
+    for is_hook in tests if _has_name(tree, frozenset(hook_names())) else [*tests, _has_prefix]:
         bases: dict[str, set[str]] = {}
         for node in classes:
             named = set(map(ast.unparse, node.bases))
@@ -170,6 +180,10 @@ def _plugin_classes(tree: ast.Module) -> list[str]:
 
 def _is_named(names: frozenset[str], node: ast.stmt) -> bool:
     return getattr(node, "name", None) in names
+
+
+def _has_prefix(node: ast.stmt) -> bool:
+    return isinstance(node, ast.FunctionDef) and without_prefix(node.name) is not None
 
 
 def _has_name(tree: ast.Module, names: frozenset[str]) -> bool:

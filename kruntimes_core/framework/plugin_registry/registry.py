@@ -13,8 +13,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from copy import copy
 from dataclasses import dataclass, replace
+from functools import partial
 from importlib import invalidate_caches
 from importlib.metadata import Distribution, distributions
+from types import ModuleType
 from typing import Any
 
 from pydantic import ValidationError
@@ -31,13 +33,18 @@ from kruntimes_core.framework.plugin_registry.discovery import (
     OTHER_FILES,
     DiscoveredPlugin,
     changed_owners,
+    claims_of,
     discover,
     module_changed_at,
     other_owner,
     owner_key,
+    relevant,
 )
-from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin, LoadError, plugin_code
+from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin, LoadError, Omission, plugin_code
+from kruntimes_core.framework.plugin_registry.lost_hooks import hooks_beside, misdeclared, missed_classes
 from kruntimes_core.framework.plugin_registry.plugin_file import PluginFile
+from kruntimes_core.framework.plugin_registry.requirements import Requirements
+from kruntimes_core.framework.plugin_registry.wrong_group import ignored_plugins
 from kruntimes_core.framework.profile import ActivePlugin, CurrentCall, Hook
 from kruntimes_core.model.messages import InputError
 
@@ -92,7 +99,13 @@ class PluginRegistry:
         self._path = list(sys.path)
         self._given = None if distributions is None else tuple(distributions)
         self._discovered: dict[str, tuple[DiscoveredPlugin, ...]] = {}
-        claims = self._discover()
+        metadata = relevant(self._installed)
+        claims = self._with_bundled(claims_of(metadata))
+        self.ignored = tuple(ignored_plugins(metadata))
+        """The entry points that are not loaded, because they are in the wrong group."""
+        self._requirements = Requirements(
+            self._path, {owner_key(one): one.version for one in claims if one.bundled}
+        )
         for plugin in claims:
             if plugin.shadowed_by is None:
                 self._discovered[plugin.name] = (*self.discovered(plugin.name), plugin)
@@ -111,8 +124,7 @@ class PluginRegistry:
     def _installed(self) -> Iterable[Distribution]:
         return distributions(path=self._path) if self._given is None else self._given
 
-    def _discover(self) -> tuple[DiscoveredPlugin, ...]:
-        claims = discover(self._installed)
+    def _with_bundled(self, claims: tuple[DiscoveredPlugin, ...]) -> tuple[DiscoveredPlugin, ...]:
         return with_bundled(claims) if self._given is None else claims
 
     def version_of(self, distribution: str) -> str:
@@ -133,7 +145,7 @@ class PluginRegistry:
         invalidate_caches()
         claims = [claim for claims in self._discovered.values() for claim in claims]
         again = copy(self)
-        again.changed = self._edited() | changed_owners(claims, self._discover())
+        again.changed = self._edited() | changed_owners(claims, self._with_bundled(discover(self._installed)))
         again.current = CurrentCall()
         again._loaded = {
             name: outcome
@@ -192,11 +204,37 @@ class PluginRegistry:
                 _interpreter_kept(),
                 self.current.load(name, f"{first.distribution} {first.version}", "import"),
             ):
-                self._loaded[name] = _load(self._discovered[name], self._installed, self._files.get(name))
+                self._loaded[name] = _load(
+                    self._discovered[name], self._installed, self._files.get(name), self._requirements
+                )
         outcome = self._loaded[name]
         if isinstance(outcome, LoadError):
             raise outcome.with_traceback(None)
         return outcome
+
+    def omissions(self, name: str) -> list[Omission]:
+        """Return what the plugin `name` lacks: unmet requirements, and hooks that are never called.
+
+        A supplied plugin is not examined, so that it adds nothing to the start. Raises `LoadError`.
+        """
+        loaded, claim = self.load(name), self._discovered[name][0]
+        if claim.supplied:
+            return []
+        found = [*misdeclared(loaded.value), *self._hooks_beside(loaded, claim)]
+        return found + _unmet(claim, self._requirements)
+
+    def _hooks_beside(self, loaded: LoadedPlugin, claim: DiscoveredPlugin) -> Iterable[Omission]:
+        if loaded.file is not None:
+            source, module = loaded.file.file, sys.modules.get(loaded.file.module_name)
+            named = [one.attribute for one in self._files.values() if one.path == loaded.file.path]
+        elif claim.entry_point is not None:
+            source, module = claim.entry_point.module, sys.modules.get(claim.entry_point.module)
+            entry_points = (one.entry_point for claims in self._discovered.values() for one in claims)
+            targets = [one for one in entry_points if one is not None and one.dist is claim.entry_point.dist]
+            named = [one.attr for one in targets if one.attr or one.module == source]
+        else:
+            return ()
+        return hooks_beside(loaded.value, module, source, named) if type(module) is ModuleType else ()
 
     def register(self, name: str, value: object) -> None:
         """Add a class, module or object that is already imported, for tests. Raises `LoadError`."""
@@ -288,7 +326,36 @@ def _interpreter_kept() -> Iterator[None]:
             sys.path += lost
 
 
-def _import(discovered: DiscoveredPlugin, installed: Iterable[Distribution] | None) -> object:
+def _unmet(claim: DiscoveredPlugin, requirements: Requirements) -> list[Omission]:
+    if claim.entry_point is None:
+        return []
+    return list(requirements.unmet(claim.entry_point, f"{claim.distribution} {claim.version}"))
+
+
+def _explain_import(claim: DiscoveredPlugin, requirements: Requirements, error: ImportError) -> str | None:
+    """Return advice if the import failed for a dot in place of a colon, or may have for a requirement."""
+    if claim.entry_point is not None and not claim.entry_point.attr:
+        module, _, last = claim.entry_point.module.rpartition(".")
+        if error.name == claim.entry_point.module and last in getattr(
+            sys.modules.get(module), "__dict__", ()
+        ):
+            return f'write the entry point with a colon, as "{module}:{last}", and install the package again'
+    return "; ".join(f"{one.problem}: {one.advice}" for one in _unmet(claim, requirements))
+
+
+def _check_target(claim: DiscoveredPlugin, value: object) -> None:
+    """Raise `InvalidPlugin` if the entry point refers to a module, but the hooks are in a class of it."""
+    if claim.entry_point is not None and (classes := missed_classes(value)):
+        target = f"{getattr(value, '__name__', '')}:{claim.name if claim.name in classes else classes[0]}"
+        raise InvalidPlugin(
+            f"its entry point refers to a module, but the hooks are in a class ({', '.join(classes)}): write"
+            f' {claim.name} = "{target}", and install the package again'
+        )
+
+
+def _import(
+    discovered: DiscoveredPlugin, installed: Iterable[Distribution] | None, requirements: Requirements
+) -> object:
     """Import and return the class, module or object that the entry point refers to.
 
     Raises `InvalidPlugin` if that fails, or if another distribution's module of the same name was imported.
@@ -299,7 +366,10 @@ def _import(discovered: DiscoveredPlugin, installed: Iterable[Distribution] | No
     make_importable(entry_point)
     try:
         with (
-            plugin_code(advice=f"correct or upgrade {discovered.distribution}"),
+            plugin_code(
+                advice=f"correct or upgrade {discovered.distribution}",
+                explain=partial(_explain_import, discovered, requirements),
+            ),
             replacing_collectors(entry_point.module),
         ):
             return entry_point.load()
@@ -316,6 +386,7 @@ def _load(
     discovered: tuple[DiscoveredPlugin, ...],
     installed: Iterable[Distribution] | None,
     file: PluginFile | None,
+    requirements: Requirements,
 ) -> LoadedPlugin | LoadError:
     first = discovered[0]
     if len(discovered) > 1:
@@ -323,8 +394,12 @@ def _load(
         return LoadError(first.name, owners, "both claim this name: uninstall one of them")
     value: object = None
     try:
-        value = _import(first, installed) if file is None else file.load()
-        declaration, hooks = _checked(value)
+        value = _import(first, installed, requirements) if file is None else file.load()
+        try:
+            declaration, hooks = _checked(value)
+        except InvalidPlugin:
+            _check_target(first, value)
+            raise
     except InvalidPlugin as invalid:
         if file is not None:
             return LoadError(first.name, file.place(invalid), str(invalid))

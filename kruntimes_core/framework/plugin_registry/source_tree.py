@@ -6,8 +6,10 @@ import os
 import tomllib
 from importlib.metadata import Distribution
 from pathlib import Path
+from typing import Any
 
-from kruntimes_core.framework.plugin_registry.discovery import ENTRY_POINT_GROUP
+from kruntimes_core.framework.plugin_registry.discovery import ENTRY_POINT_GROUP, relevant
+from kruntimes_core.framework.plugin_registry.wrong_group import ignored_plugins
 from kruntimes_core.model.messages import InputError
 
 
@@ -22,24 +24,21 @@ class SourceTree(Distribution):
         file = folder / "pyproject.toml"
         try:
             project = tomllib.loads(file.read_text(encoding="utf-8"))["project"]
-            lines = [
-                f"{name} = {value}" for name, value in project["entry-points"][ENTRY_POINT_GROUP].items()
-            ]
+            self._files = {"METADATA": _metadata(project, folder), "entry_points.txt": _entry_points(project)}
+            has_plugin = bool(project["entry-points"].get(ENTRY_POINT_GROUP))
         except OSError as error:
             advice = "name a plugin, a Python file, or the folder of a package"
             raise InputError(f"{file}: {str(error.strerror).lower()}: {advice}") from error
         except ValueError as error:
             raise InputError(f"{file}: {error}: correct it") from error
         except (KeyError, TypeError, AttributeError):
-            lines = []
-        if not lines:
+            self._files, has_plugin = {}, False
+        if not has_plugin:
+            for ignored in ignored_plugins(relevant([self])):
+                raise InputError(f"{file}: {ignored.problem}: {ignored.advice}")
             raise InputError(
                 f'{file} names no plugin: add it to [project.entry-points."{ENTRY_POINT_GROUP}"]'
             )
-        self._files = {
-            "METADATA": f"Name: {project.get('name', folder)}\nVersion: {project.get('version', '')}\n",
-            "entry_points.txt": "\n".join([f"[{ENTRY_POINT_GROUP}]", *lines]),
-        }
 
     def read_text(self, filename: str) -> str | None:
         """Return the text of a metadata file, or None if there is no such file."""
@@ -48,3 +47,19 @@ class SourceTree(Distribution):
     def locate_file(self, path: str | os.PathLike[str]) -> Path:
         """Return the path of one of the distribution's files."""
         return self._folder / path
+
+
+def _metadata(project: dict[str, Any], folder: Path) -> str:
+    required = project.get("dependencies")
+    lines = [f"Name: {project.get('name', folder)}", f"Version: {project.get('version', '')}"]
+    if isinstance(required, list):
+        lines += [f"Requires-Dist: {' '.join(str(one).split())}" for one in required]
+    return "\n".join([*lines, ""])
+
+
+def _entry_points(project: dict[str, Any]) -> str:
+    lines = []
+    for group, entries in project["entry-points"].items():
+        if group.lower().startswith("kruntimes"):
+            lines += [f"[{group}]", *(f"{name} = {value}" for name, value in entries.items())]
+    return "\n".join(lines)

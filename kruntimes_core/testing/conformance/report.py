@@ -19,7 +19,9 @@ class Check(StrEnum):
     """Fails if the scheduler refuses the plugin or cannot build it. Warns if a packaged plugin has no
     `host_api`, or if `host_api` includes a version that lacks something that the plugin uses. Also warns of
     code that has no effect: `unreserve` without `reserve`, unused `watches`, a misspelt or misplaced
-    attribute, or a function that has the name of a newer hook but no `hookimpl`.
+    attribute, or a function that has the name of a newer hook but no `hookimpl`. Gives the scheduler's
+    warnings about an incomplete plugin too: an unmet requirement, an entry point in the wrong group, or a
+    hook that is outside the plugin or has a wrong marker or a prefix.
     """
     IMPORT = "import"
     """Warns if the import takes more than 1 s of CPU time."""
@@ -128,7 +130,9 @@ class ConformanceReport:
 
     def add(self, finding: Finding) -> None:
         """Add a finding, unless its check has one at that place: the first example is the simplest."""
-        self._findings.setdefault((finding.check, finding.status, finding.place), finding)
+        # What `load` finds in the metadata has no place, and each of those findings is another mistake.
+        where = finding.place or (finding.problem if finding.check is Check.LOAD else "")
+        self._findings.setdefault((finding.check, finding.status, where), finding)
 
     def done(self, check: Check, detail: str) -> None:
         """Note that a check ran to its end. detail: what to report if it found nothing."""

@@ -70,9 +70,16 @@ def check_conformance(
         if not thread.daemon:
             advice = "make it a daemon: otherwise it delays the end of each command"
             report.warn(Check.THREADS, "", f"it starts the thread {thread.name!r}", advice)
+    _check_omissions(registry, name, report)
     with suppress(TrialAbortedError):
         _Suite(registry.load(name), arguments, plugin, registry.current, report).run(started)
     return report
+
+
+def _check_omissions(registry: PluginRegistry, name: str, report: ConformanceReport) -> None:
+    for problem, advice, function in registry.omissions(name):
+        place = "" if function is None else OwnCode(registry.load(name)).place_of(function)
+        report.warn(Check.LOAD, place, problem, advice)
 
 
 def _check_import(registry: PluginRegistry, name: str, report: ConformanceReport) -> None:

@@ -224,3 +224,11 @@ def test_a_plan_on_files_calls_a_reserve_without_dry_run_and_unreserves_at_its_e
     assert calls == [f"reserve {name}" for name in placed] + [f"unreserve {n} False True" for n in placed]
     assert "failed in unreserve: LookupError" in error
     assert done.returncode == 2
+
+
+def test_a_class_beside_a_top_level_hook_causes_a_warning(kruntimes: Command, rule: Path) -> None:
+    rule.write_text(RULE + "@hookimpl\ndef score(pod):\n    return 1\n")
+    assert "warning from Rule: the class Only is ignored" in kruntimes(*PLAN, "--plugin", "rule.py").stderr
+    checked = kruntimes("plugins", "check", "rule.py", "--strict")
+    assert checked.returncode == 1
+    assert "rule.py:5: warning (load): the class Only is ignored" in checked.stdout

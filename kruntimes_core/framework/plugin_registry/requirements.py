@@ -1,0 +1,158 @@
+"""Finds the requirements of a plugin that are not met, including those of the packages that it requires.
+
+A library may import a dependency only when it needs it, so a plugin can load, and then fail in a hook. If
+the plugin catches that error, nothing else would show that it does not work.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from importlib.metadata import Distribution, EntryPoint, distributions
+from typing import TYPE_CHECKING, NamedTuple
+
+from packaging.utils import canonicalize_name
+from packaging.version import InvalidVersion, Version
+
+from kruntimes_core import __version__
+from kruntimes_core.framework.plugin_registry.discovery import Metadata, in_order
+from kruntimes_core.framework.plugin_registry.errors import Omission
+
+if TYPE_CHECKING:
+    from packaging.requirements import Requirement
+
+_CORE = "kruntimes-core"
+_NAME = re.compile(r"[\w.-]*")
+_NO_EXTRA = ""
+
+
+class _Need(NamedTuple):
+    """A requirement, the distributions that lead to it, and the installed distribution of that name."""
+
+    requirement: Requirement
+    through: tuple[str, ...]
+    found: Metadata | None
+
+
+class Requirements:
+    """Compares requirements with the distributions on an import path."""
+
+    def __init__(self, path: Sequence[str], bundled: Mapping[str, str]) -> None:
+        """`bundled` has the version of each bundled distribution, because those are not on the path."""
+        self._path = list(path)
+        self._included = {**bundled, _CORE: __version__}
+
+    def unmet(self, entry_point: EntryPoint, owner: str) -> Iterator[Omission]:
+        """Yield an omission for each package that the plugin of the distribution `owner` lacks.
+
+        The versions of the scheduler's own dependencies are compared too. What those require in turn is not
+        read, because the scheduler could not run without it.
+        """
+        if entry_point.dist is None or not _lines(entry_point.dist):
+            return
+        own = {
+            _name(line) for one in self._find(_CORE) for line in _lines(one.distribution) if ";" not in line
+        }
+        reported = set()
+        for need in self._walk(entry_point.dist, owner, entry_point.extras, complete={_CORE, *own}):
+            name = canonicalize_name(need.requirement.name)
+            if name not in reported and (omission := self._judge(need)) is not None:
+                reported.add(name)
+                yield omission
+
+    def _find(self, name: str) -> list[Metadata]:
+        """Return a list of the one distribution of this name that Python imports from, or an empty list."""
+        return list(in_order(distributions(name=name, path=self._path)))[:1]
+
+    def _walk(
+        self, root: Distribution, owner: str, extras: Iterable[str] = (), complete: Iterable[str] = ()
+    ) -> Iterator[_Need]:
+        """Yield what `root` requires, the nearest first. Of those in `complete`, read only their extras."""
+        seen = {(name, _NO_EXTRA) for name in complete}
+        waiting: deque[tuple[Distribution, tuple[str, ...], str]]
+        waiting = deque((root, (owner,), extra) for extra in (_NO_EXTRA, *extras))
+        while waiting:
+            distribution, through, extra = waiting.popleft()
+            for requirement in _required(distribution, extra):
+                found = next(iter(self._find(requirement.name)), None)
+                yield _Need(requirement, through, found)
+                for wanted in (_NO_EXTRA, *sorted(requirement.extras)):
+                    key = (canonicalize_name(requirement.name), wanted)
+                    if found is not None and key not in seen:
+                        seen.add(key)
+                        waiting.append(
+                            (found.distribution, (*through, f"{found.name} {found.version}"), wanted)
+                        )
+
+    def _judge(self, need: _Need) -> Omission | None:
+        """Return what is wrong and what to do, or None if the requirement is met."""
+        requirement, through, found = need
+        name = canonicalize_name(requirement.name)
+        extras = f"[{','.join(sorted(requirement.extras))}]" if requirement.extras else ""
+        # A URL is left out, because it may contain a password.
+        wanted = f"{requirement.name}{extras}{requirement.specifier}"
+        needs = f"{through[0]} needs {', which needs '.join((*through[1:], wanted))}"
+        install = f"install {shlex.quote(wanted)} where the plugin is installed"
+        if found is not None and found.problem is not None:
+            return Omission(f"{needs}, which cannot be checked", found.problem)
+        version = self._included.get(name) if found is None else found.version
+        if version is None:
+            # Somebody else may own this name on a public index.
+            remove = f"remove it from the dependencies of {through[-1]}, because the scheduler is {_CORE}"
+            return Omission(f"{needs}, which is not installed", remove if name == "kruntimes" else install)
+        if _accepts(requirement, version):
+            return None
+        other = f"install a version of {through[-1].partition(' ')[0]} that accepts {version}"
+        if name in self._included or name in self._used_by_core():
+            advice = f"{other}, because the scheduler itself uses {requirement.name}"
+        else:
+            advice = f"{install}, or {other}"
+        return Omission(f"{needs}, but {requirement.name} {version} is used", advice)
+
+    def _used_by_core(self) -> set[str]:
+        """Return all packages that the scheduler requires. This is slow, so it is only for a conflict."""
+        needs = (need for core in self._find(_CORE) for need in self._walk(core.distribution, _CORE))
+        return {canonicalize_name(need.requirement.name) for need in needs}
+
+
+def _lines(distribution: Distribution) -> list[str]:
+    try:
+        return [str(line) for line in distribution.requires or ()]
+    except Exception:  # noqa: BLE001 - broken metadata can raise anything, and `Metadata.problem` reports it
+        return []
+
+
+def _name(line: str) -> str:
+    name = _NAME.match(line.strip())
+    return canonicalize_name(name[0] if name else "")
+
+
+def _required(distribution: Distribution, extra: str) -> Iterator[Requirement]:
+    """Yield what a distribution requires on this machine, or what the given extra adds to that."""
+    # Imported late: the supplied plugins are not checked, so most commands start without it.
+    from packaging.requirements import Requirement
+
+    for line in _lines(distribution):
+        # Old packages have ranges that are not valid today, such as `pytz>dev`. Their names still count.
+        _, semicolon, marker = line.partition(";")
+        for text in (line, f"{_name(line)}{semicolon}{marker}"):
+            with suppress(ValueError, KeyError):  # also for a marker that cannot be evaluated
+                requirement = Requirement(text)
+                if _applies(requirement, extra) and not (extra and _applies(requirement, _NO_EXTRA)):
+                    yield requirement
+                break
+
+
+def _applies(requirement: Requirement, extra: str) -> bool:
+    return requirement.marker is None or requirement.marker.evaluate({"extra": extra})
+
+
+def _accepts(requirement: Requirement, version: str) -> bool:
+    """Return whether a version is in the required range, or True if it cannot be compared."""
+    try:
+        return requirement.specifier.contains(Version(version), prereleases=True)
+    except InvalidVersion:
+        return True
