@@ -11,6 +11,7 @@ import signal
 import sys
 
 _INPUT, _OUTPUT, _ERRORS = range(3)
+_BAD_INPUT = 2
 _SIGNALLED = 128
 _INIT = 1
 _YOUNG_OBJECTS = 50_000
@@ -18,6 +19,10 @@ _YOUNG_OBJECTS = 50_000
 
 def start() -> int:
     """Run the command with the arguments of the process. Returns the exit code."""
+    if sys.platform == "win32":
+        # Before anything else, because the next steps already need the signals and descriptors of Unix.
+        sys.stderr.write("error: on Windows, kruntimes needs WSL: install and run it there\n")
+        return _BAD_INPUT
     _end_quietly()
     _open_own_streams()
     environment = _user_environment()

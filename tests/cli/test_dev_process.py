@@ -64,6 +64,15 @@ def test_a_summary_for_people_is_the_last_line(tmp_path: Path) -> None:
     assert done.stdout.splitlines()[-1].startswith("3 Runs: 3 Succeeded; 3 placements in ")
 
 
+@pytest.mark.slow
+def test_without_the_library_for_the_rules_it_works_and_says_so_once(tmp_path: Path) -> None:
+    (tmp_path / "sitecustomize.py").write_text("import sys\nsys.modules['cel'] = None\n")
+    done = ended(tmp_path, "--runs", "3", *QUICK, PYTHONPATH=str(tmp_path))
+    assert (done.returncode, done.stderr) == (0, "")
+    assert done.stdout.count("the CRDs' rules are not checked") == 1
+    assert done.stdout.splitlines()[-1].startswith("3 Runs: 3 Succeeded")
+
+
 def test_runs_that_fail_make_it_a_no(tmp_path: Path) -> None:
     done = ended(tmp_path, "--runs", "4", "--failure-rate", "1", *QUICK, "-o", "json")
     assert done.returncode == 1

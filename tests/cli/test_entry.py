@@ -64,6 +64,14 @@ def test_the_first_process_of_a_container_ends_at_sigterm_before_it_is_ready(
     assert ended(tmp_path, "-c", CONSOLE_SCRIPT.format(before=as_pid)) == (code, "", "")
 
 
+@pytest.mark.parametrize("argument", ["--help", "version"])
+def test_native_windows_is_told_to_use_wsl(tmp_path: Path, argument: str) -> None:
+    as_windows = "import os; del os.register_at_fork; sys.platform = 'win32'"
+    code, shown, said = ended(tmp_path, "-c", CONSOLE_SCRIPT.format(before=as_windows), argument)
+    assert (code, shown) == (2, "")
+    assert said == "error: on Windows, kruntimes needs WSL: install and run it there\n"
+
+
 def test_next_to_nothing_is_imported_before_signals_are_seen_to(tmp_path: Path) -> None:
     program = (
         "import sys\n"

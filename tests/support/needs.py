@@ -3,6 +3,7 @@
 import fcntl
 import os
 import socket
+from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
@@ -29,6 +30,7 @@ def _needs(what: str, present: bool) -> pytest.MarkDecorator:
     return pytest.mark.skipif(not present, reason=f"this system lacks {what}")
 
 
+CEL = _needs("a wheel of common-expression-language", find_spec("cel") is not None)
 DEV_FULL = _needs("/dev/full", Path("/dev/full").is_char_device())
 PIDFD = _needs("pidfd_open", _has_pidfd())
 PIPE_SIZE = _needs("F_SETPIPE_SZ", hasattr(fcntl, "F_SETPIPE_SZ"))

@@ -33,6 +33,7 @@ from kruntimes_core.engine.decisions import Outcome, plugin_document
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.framework.configuration import Configuration, Profiles, configuration_from
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
+from kruntimes_core.lab.apiserver.validation import can_check_rules
 from kruntimes_core.lab.dev.cluster import DevCluster, DevScheduling, DevSettings, dev_cluster
 from kruntimes_core.lab.dev.kubeconfig import default_path, kubeconfig
 from kruntimes_core.lab.dev.overview import ClusterObserver, PhaseCounts
@@ -284,6 +285,8 @@ def _introduction(
     yield f"  export KUBECONFIG={quote(str(path))}"
     if live_page is not None:
         yield f"  live page: {live_page}"
+    if not can_check_rules():
+        yield "  note: the CRDs' rules are not checked, because common-expression-language is missing"
     columns = standard_output().columns
     for profile in profiles.all:
         whose = f" of profile {profile.name}" if len(profiles.all) > 1 else ""

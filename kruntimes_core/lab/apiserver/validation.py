@@ -12,6 +12,7 @@ import re
 from collections.abc import Callable, Iterator
 from datetime import date
 from functools import cache
+from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Final
 
 from kruntimes_core.lab.apiserver.errors import (
@@ -230,6 +231,12 @@ def _repeated_here(node: Node, value: list[Any], path: str) -> Iterator[FieldErr
 # Rules (`x-kubernetes-validations`), in the Common Expression Language. A rule about a part that did not
 # change is not evaluated: what it would refuse is only a warning on a kube-apiserver, and a rule that
 # compares with the old value has nothing to compare.
+
+
+@cache
+def can_check_rules() -> bool:
+    """Return whether the library for the rules is installed. It is left out where it has no wheel."""
+    return find_spec("cel") is not None
 
 
 def broken_rules(node: Node, value: Any, old: Any, path: str = "") -> Iterator[FieldError]:

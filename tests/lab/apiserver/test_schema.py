@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+import needs
 from kruntimes_core.lab.apiserver.errors import FieldError
 from kruntimes_core.lab.apiserver.schema import fill, prune, read_schema
 from kruntimes_core.lab.apiserver.validation import ABSENT, Checker, broken_rules, repeated
@@ -241,6 +242,7 @@ LIMIT: Schema = {
 }
 
 
+@needs.CEL
 def test_a_rule_is_told_at_its_field() -> None:
     schema = {"type": "object", "properties": {"x": LIMIT}}
     (error,) = broken(schema, {"x": {"a": 2, "b": 1}})
@@ -248,12 +250,14 @@ def test_a_rule_is_told_at_its_field() -> None:
     assert broken(schema, {"x": {"a": 1, "b": 1}}) == []
 
 
+@needs.CEL
 def test_a_rule_about_a_text_shows_the_text() -> None:
     schema = {"type": "string", "x-kubernetes-validations": [{"rule": "self != 'x'"}]}
     (error,) = broken({"type": "object", "properties": {"s": schema}}, {"s": "x"})
     assert str(error) == "s: Invalid value: \"x\": failed rule: self != 'x'"
 
 
+@needs.CEL
 def test_a_rule_that_compares_with_the_old_value_needs_one() -> None:
     schema = {
         "type": "object",
@@ -270,11 +274,13 @@ def test_a_rule_about_what_did_not_change_is_not_evaluated() -> None:
     assert broken(schema, {"x": bad, "y": "2"}, {"x": dict(bad), "y": "1"}) == []
 
 
+@needs.CEL
 def test_a_rule_that_cannot_be_evaluated_refuses() -> None:
     (error,) = broken(LIMIT, {"b": 1})
     assert "evaluating rule: a above b" in error.detail
 
 
+@needs.CEL
 def test_rules_reach_into_lists_and_maps() -> None:
     item = {"type": "string", "x-kubernetes-validations": [{"rule": "self != 'x'", "message": "no x"}]}
     schema = {

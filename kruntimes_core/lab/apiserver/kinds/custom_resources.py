@@ -16,7 +16,7 @@ from kruntimes_core.lab.apiserver.metadata import (
 from kruntimes_core.lab.apiserver.objects import metadata_of, without
 from kruntimes_core.lab.apiserver.schema import Node, fill, prune, read_schema
 from kruntimes_core.lab.apiserver.table_printers import custom_columns
-from kruntimes_core.lab.apiserver.validation import ABSENT, Checker, broken_rules, repeated
+from kruntimes_core.lab.apiserver.validation import ABSENT, Checker, broken_rules, can_check_rules, repeated
 from kruntimes_core.model.fields import ObjectDict
 
 DEFINITIONS_TABLE = "customresourcedefinitions.apiextensions.k8s.io"
@@ -187,7 +187,7 @@ class CustomStrategy(Strategy):
     def _with_rules(
         self, found: list[FieldError], obj: ObjectDict, old: ObjectDict | None
     ) -> list[FieldError]:
-        if not self._schema.has_rules:
+        if not (self._schema.has_rules and can_check_rules()):
             return found
         if any(error.stops_rules for error in found):
             return [*found, invalid("", OMITTED, _UNCHECKED)]
